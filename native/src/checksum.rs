@@ -1,13 +1,14 @@
-//! CRC-32C: etcd's log chains it from record to record, and etcd's hashes use it.
+//! CRC-32C checksums, which etcd uses for the chained checksums in its WAL and for its hashes.
 
 use std::sync::OnceLock;
 
-/// The checksum of earlier data and `data` together. `running` is the checksum of the earlier data.
+/// Extends `running`, the checksum of the preceding data, with `data`.
 pub fn extend(running: u32, data: &[u8]) -> u32 {
     crc32c::crc32c_append(running, data)
 }
 
-/// The checksum of two pieces of data together, from the checksum of each. The second piece has `length` bytes.
+/// Combines the checksums of two pieces of data into the checksum of their concatenation. `length` is the size of the
+/// second piece in bytes.
 pub fn join(first: u32, second: u32, length: usize) -> u32 {
     static SHIFTS: OnceLock<Vec<Shift>> = OnceLock::new();
     let shifts = SHIFTS.get_or_init(Shift::powers);
@@ -24,12 +25,12 @@ pub fn join(first: u32, second: u32, length: usize) -> u32 {
     shifted ^ second
 }
 
-/// Computes how a checksum changes if a certain number of zero bytes follows. That is linear, so one table for each byte of the
-/// checksum is enough.
+/// Lookup tables that advance a checksum over a fixed number of zero bytes. The operation is linear, so one table per
+/// checksum byte is sufficient.
 struct Shift([[u32; 256]; 4]);
 
 impl Shift {
-    /// The shifts by 1, 2, 4, ... bytes.
+    /// Builds the tables for shifts of 1, 2, 4, ... bytes.
     fn powers() -> Vec<Self> {
         const POLYNOMIAL: u32 = 0x82f6_3b78;
         let by_bit = |sum: u32| (sum >> 1) ^ if sum & 1 == 1 { POLYNOMIAL } else { 0 };
@@ -60,7 +61,7 @@ mod tests {
 
     #[test]
     fn pieces_have_the_checksum_of_the_whole() {
-        assert_eq!(extend(0, b"123456789"), 0xe306_9283); // the check value of the CRC catalogue
+        assert_eq!(extend(0, b"123456789"), 0xe306_9283); // This is the standard check value for CRC-32C.
         assert_eq!(extend(extend(0, b"1234"), b"56789"), 0xe306_9283);
     }
 

@@ -1,7 +1,8 @@
-//! One pass over a sound database: it checks the structure, computes etcd's HASH, and surveys the records; an optional second
-//! pass computes HashKV.
+//! Inspects a valid database file in a single pass that checks its structure, computes etcd's snapshot hash and
+//! collects statistics about its key-value records. An optional second pass computes HashKV.
 //!
-//! The Python twin is `src/backstay/snapshot/walk.py`, which also reads the files that this code rejects as `Unusual`.
+//! The Python implementation in `src/backstay/snapshot/walk.py` also handles the files that this module rejects as
+//! `Unusual`.
 
 use crate::bbolt::Unusual;
 use crate::bbolt::page::{self, Element, LEAF, Piece};
@@ -17,15 +18,15 @@ const RECORDS: &[u8] = b"key";
 const BUCKET_HEADER: usize = 16;
 const IS_BUCKET: u32 = 1;
 
-/// The positions of a bucket's name and of its value: a header and, if the bucket is stored inside its parent's page, its
-/// elements.
+/// The file offsets of a bbolt bucket's name and value. The value consists of the bucket header, followed by the
+/// elements if the bucket is stored inline in its parent's page.
 #[derive(Clone, Copy)]
 struct Bucket {
     name: Piece,
     header: Piece,
 }
 
-/// The state of the second pass.
+/// The state of the second pass over the database, which computes HashKV.
 struct Hashing {
     hash_kv: HashKv,
     classification: Option<Classification>,
@@ -51,24 +52,25 @@ impl Hashing {
     }
 }
 
-/// The inspection of one database, with its results so far.
+/// The progress and accumulated results of a database inspection.
 pub struct Inspection {
-    /// The pages of the file.
+    /// The page size and page usage of the database file.
     pub pages: Pages,
-    /// The survey of the records.
+    /// Statistics about the key-value records read so far.
     pub survey: Survey,
-    /// CRC-32C of the names, keys and values of all buckets, which `etcdutl snapshot status` calls the hash. None if it was
-    /// not requested: then most bytes of large values are not read.
+    /// The CRC-32C of the names, keys and values of all buckets, which `etcdutl snapshot status` reports as the hash.
+    /// `None` if hashing was not requested, in which case most of the content of large values is not read.
     pub hash: Option<u32>,
-    /// The number of bytes that elements take up in leaf pages. Other pages and unused space do not count.
+    /// The total size of the elements in leaf pages, in bytes, excluding other pages and unused space.
     pub size: usize,
-    /// The name and the number of elements of each bucket.
+    /// The name and element count of each bucket.
     pub buckets: Vec<(Vec<u8>, usize)>,
     waiting: Vec<Bucket>,
     records: Option<Bucket>,
     tree: Tree,
     elements: Vec<Element>,
-    /// The checksum of each leaf of records in order, so that the second pass need not read values.
+    /// The checksum of each leaf page in the `key` bucket, in order. The checksums are cached so that the second pass
+    /// does not need to read the values again.
     sums: VecDeque<u32>,
     tail: Vec<u8>,
     tail_elements: Vec<Element>,
@@ -76,7 +78,7 @@ pub struct Inspection {
 }
 
 impl Inspection {
-    /// Prepares the first pass over the database `file`, whose root bucket begins at page `root`.
+    /// Prepares the first pass over the database `file`, whose root bucket starts at page `root`.
     pub fn new(
         file: &[u8],
         mut pages: Pages,
@@ -110,7 +112,8 @@ impl Inspection {
         })
     }
 
-    /// Reads about `budget` further bytes; returns how many it read, 0 at the end.
+    /// Reads approximately `budget` more bytes of the database. Returns the number of bytes read, or 0 when the pass is
+    /// complete.
     pub fn read(&mut self, file: &[u8], budget: usize) -> Result<usize, Unusual> {
         let mut size = 0;
         while size < budget {
@@ -139,7 +142,8 @@ impl Inspection {
         self.take(file).map(drop)
     }
 
-    /// Processes the elements that were just read; returns their size in bytes.
+    /// Adds the most recently read leaf elements to the hash and statistics, and returns the size of their data in
+    /// bytes.
     fn take(&mut self, file: &[u8]) -> Result<usize, Unusual> {
         let (Some(first), Some(last)) = (self.elements.first(), self.elements.last()) else {
             return Ok(0);
@@ -163,8 +167,8 @@ impl Inspection {
         Ok(data.len())
     }
 
-    /// Adds a record that is in the log, but not in the database file yet. Call this in the order of revisions, after the last
-    /// `read`.
+    /// Adds a key-value record that is in the WAL but not yet in the database file. Must be called in revision order,
+    /// after the last call to `read`.
     pub fn add(&mut self, file: &[u8], key: &[u8], value: &[u8]) -> Result<(), Unusual> {
         let start = file.len() + self.tail.len();
         self.tail.extend_from_slice(key);
@@ -184,8 +188,8 @@ impl Inspection {
         )
     }
 
-    /// Begins the second pass, which computes HashKV at revision `at`. If `classifies` is set, it also collects what a backup
-    /// needs to know about every record.
+    /// Starts the second pass, which computes HashKV at revision `at`. If `classifies` is set, the pass also collects
+    /// the per-record information needed to take a backup.
     pub fn begin_hash(
         &mut self,
         file: &[u8],
@@ -215,7 +219,7 @@ impl Inspection {
         Ok(())
     }
 
-    /// Hashes about `budget` further bytes; returns how many it read, 0 at the end.
+    /// Hashes approximately `budget` more bytes. Returns the number of bytes read, or 0 when the pass is complete.
     pub fn read_hash(&mut self, file: &[u8], budget: usize) -> Result<usize, Unusual> {
         let hashing = self.hashing.as_mut().ok_or(Unusual)?;
         let mut size = 0;
@@ -246,20 +250,20 @@ impl Inspection {
         Ok(size)
     }
 
-    /// The HashKV, after the last `read_hash`.
+    /// Returns the computed HashKV. Call this after the last call to `read_hash`.
     pub fn hash_kv(&self) -> Option<u32> {
         self.hashing
             .as_ref()
             .map(|hashing| hashing.hash_kv.result())
     }
 
-    /// The classification that `read_hash` has collected. It can be taken only once.
+    /// Takes the record classification collected by `read_hash`. Subsequent calls return `None`.
     pub fn take_classification(&mut self) -> Option<Classification> {
         self.hashing.as_mut()?.classification.take()
     }
 }
 
-/// The checksum of a leaf; an empty leaf has none.
+/// Returns the cached checksum of the next leaf page, or `None` if the page is empty.
 fn next_sum(sums: &mut VecDeque<u32>, leaf: &[Element]) -> Option<u32> {
     if leaf.is_empty() {
         None
@@ -268,8 +272,8 @@ fn next_sum(sums: &mut VecDeque<u32>, leaf: &[Element]) -> Option<u32> {
     }
 }
 
-/// The tree of a bucket. A bucket that is stored inside its parent's page has no tree; its elements are put into `found` at
-/// once.
+/// Opens the B+ tree of a bucket. An inline bucket has no tree, so its elements are read directly into `found` and an
+/// empty tree is returned.
 fn open(file: &[u8], bucket: Bucket, found: &mut Vec<Element>) -> Result<Tree, Unusual> {
     found.clear();
     let (start, end) = bucket.header;
@@ -282,7 +286,8 @@ fn open(file: &[u8], bucket: Bucket, found: &mut Vec<Element>) -> Result<Tree, U
             Err(Unusual)
         };
     }
-    // The elements follow a page header: page number 0, the type "leaf", the element count, no overflow pages.
+    // An inline bucket starts with a leaf page header that holds the element count, with the page number and overflow
+    // count set to 0.
     let image = start + BUCKET_HEADER;
     let header = file.get(image..image + page::HEADER).ok_or(Unusual)?;
     let is_leaf =

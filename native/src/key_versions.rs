@@ -1,14 +1,15 @@
-//! The `create_revision` and `version` of the records of a database file, so that a list of keys need not read the file.
+//! An in-memory table of the `create_revision` and `version` of each key-value record in a database file, so that keys
+//! can be listed without reading the file.
 //!
-//! A record that creates its key takes no memory: both numbers follow from its revision. Without this table,
-//! `src/backstay/store/state.py` reads the same numbers from the records.
+//! Records that create a key are not stored, because both numbers can be derived from their revision. If this table is
+//! unavailable, `src/backstay/store/state.py` reads the numbers from the records instead.
 
 use crate::leaf_heads::{self, Head};
 use crate::leaf_record;
 use crate::packed_revision::unpack;
 use std::sync::Arc;
 
-/// A put that did not create its key.
+/// A put that updated an existing key.
 #[derive(Debug)]
 struct Update {
     packed: u128,
@@ -16,16 +17,17 @@ struct Update {
     version: i64,
 }
 
-/// All updates of one file, in the order of revisions. The table of a file that has grown shares the runs of the earlier table.
+/// A table of all updates to existing keys in one database file, in revision order. When the file grows, the new table
+/// shares its existing chunks with the previous table.
 #[derive(Clone, Debug, Default)]
 pub struct KeyVersions {
-    /// No run is empty.
+    /// The updates, stored in non-empty chunks.
     runs: Vec<Arc<Vec<Update>>>,
 }
 
 impl KeyVersions {
-    /// This table with the records of further leaves of `file`. None if one is unusual: the table would then take that record
-    /// for a creation.
+    /// Returns a copy of this table extended with the records from additional leaf pages of `file`. Returns `None` if a
+    /// record has an unexpected format, because omitting it would make it look like a key creation.
     pub fn extended(&self, file: &[u8], page_size: usize, leaves: &[u64]) -> Option<Self> {
         let mut run = Vec::new();
         for &number in leaves {
@@ -50,7 +52,8 @@ impl KeyVersions {
         Some(Self { runs })
     }
 
-    /// The `create_revision` and the `version` of a put that the file has.
+    /// Returns the `create_revision` and `version` of the put with the given packed revision, which must exist in the
+    /// file.
     pub fn of(&self, packed: u128) -> (i64, i64) {
         let later = self.runs.partition_point(|run| run[0].packed <= packed);
         let update = self.runs[..later].last().and_then(|run| {
@@ -61,7 +64,8 @@ impl KeyVersions {
     }
 }
 
-/// The update in a record, if it is one. The outer None means that the record is unusual.
+/// Extracts the update from a record. Returns `Some(None)` if the record creates or deletes a key, and `None` if it has
+/// an unexpected format.
 fn update_of(head: &Head<'_>) -> Option<Option<Update>> {
     let (main, _, is_tombstone) = unpack(head.packed);
     if is_tombstone {
@@ -83,7 +87,7 @@ mod tests {
     use crate::packed_revision::pack;
     use crate::record_leaves::{Leaves, Record};
 
-    /// Every third record creates its key.
+    /// Returns the create revision and version of a test record. Every third record is a key creation.
     fn numbers(main: i64) -> (i64, i64) {
         (main - main % 3, main % 3 + 1)
     }

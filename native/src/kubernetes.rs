@@ -1,32 +1,33 @@
-//! Reads Kubernetes' protobuf: fields one after the other, and the few types that JSON shows in a special form, such as times.
+//! Decodes Kubernetes protobuf messages field by field, including the types that have a special JSON representation,
+//! such as timestamps.
 //!
-//! The Python twins are in `src/backstay/kube/decode/`.
+//! The Python implementation is in `src/backstay/kube/decode/`.
 
 use crate::bbolt::Unusual;
 
-/// Reads the fields of a message in order, and never beyond the end of the message.
+/// A sequential, bounds-checked reader for the fields of a protobuf message.
 #[derive(Clone, Copy)]
 pub struct Fields<'a> {
     data: &'a [u8],
 }
 
 impl<'a> Fields<'a> {
-    /// The fields of the message `data`.
+    /// Creates a reader for the message in `data`.
     pub fn new(data: &'a [u8]) -> Self {
         Self { data }
     }
 
-    /// Whether all fields were read.
+    /// Returns `true` if all fields have been read.
     pub fn is_empty(&self) -> bool {
         self.data.is_empty()
     }
 
-    /// The bytes of the fields that were not read yet.
+    /// Returns the unread part of the message.
     pub fn rest(&self) -> &'a [u8] {
         self.data
     }
 
-    /// Reads a number (varint) of up to 64 bits.
+    /// Reads a varint of up to 64 bits.
     #[inline]
     pub fn number(&mut self) -> Result<u64, Unusual> {
         if let [byte @ ..0x80, rest @ ..] = self.data {
@@ -52,7 +53,7 @@ impl<'a> Fields<'a> {
         Err(Unusual)
     }
 
-    /// Reads a length, and then as many bytes.
+    /// Reads a length-prefixed byte string.
     pub fn bytes(&mut self) -> Result<&'a [u8], Unusual> {
         let size = usize::try_from(self.number()?).or(Err(Unusual))?;
         let (bytes, rest) = self.data.split_at_checked(size).ok_or(Unusual)?;
@@ -61,7 +62,8 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// The beginning of a stored object: the prefix `k8s\0`, a tag, and the object's type with its length. None for other values.
+/// Returns the header of a stored Kubernetes object, which consists of the `k8s\0` prefix, a tag and the
+/// length-prefixed type information. Returns `None` if the value does not start with this header.
 pub fn type_head(value: &[u8]) -> Option<&[u8]> {
     const BEFORE: &[u8] = b"k8s\0\x0a";
     match value.strip_prefix(BEFORE)? {
@@ -70,7 +72,7 @@ pub fn type_head(value: &[u8]) -> Option<&[u8]> {
     }
 }
 
-/// The content of a message that has only field 1, as text or bytes.
+/// Returns the content of a message whose only field is a string or bytes field with number 1.
 pub fn raw(data: &[u8]) -> Result<&[u8], Unusual> {
     let mut fields = Fields::new(data);
     if fields.is_empty() {
@@ -87,21 +89,21 @@ pub fn raw(data: &[u8]) -> Result<&[u8], Unusual> {
     }
 }
 
-/// The text of a quantity; `0` if it is empty.
+/// Returns the string form of a Kubernetes `Quantity`, or `0` if it is empty.
 pub fn quantity(data: &[u8]) -> Result<&[u8], Unusual> {
     let text = raw(data)?;
     Ok(if text.is_empty() { b"0" } else { text })
 }
 
-/// Kubernetes' type `IntOrString`. A port, for example, can be a number or a name.
+/// The Kubernetes `IntOrString` type, used for values such as ports that can be either a number or a name.
 pub enum IntOrString<'a> {
-    /// A number.
+    /// An integer value.
     Int(i32),
-    /// A string.
+    /// A string value.
     String(&'a [u8]),
 }
 
-/// Decodes an `IntOrString`. Its first field selects the number or the string.
+/// Decodes an `IntOrString` message. Its first field indicates whether the value is an integer or a string.
 pub fn int_or_string(data: &[u8]) -> Result<IntOrString<'_>, Unusual> {
     let (mut fields, mut kind, mut number, mut text) = (Fields::new(data), 0, 0, &b""[..]);
     while !fields.is_empty() {
@@ -119,12 +121,12 @@ pub fn int_or_string(data: &[u8]) -> Result<IntOrString<'_>, Unusual> {
     })
 }
 
-/// The first second of the year 1, which is Go's zero time.
+/// The Unix timestamp of Go's zero time, which is the start of year 1.
 const ZERO_TIME: i64 = -62_135_596_800;
-/// The first second of the year 10000.
+/// The Unix timestamp of the start of year 10000.
 const FAR_TIME: i64 = 253_402_300_800;
 
-/// A time as text, such as `2024-05-01T12:00:00Z`.
+/// A formatted timestamp, such as `2024-05-01T12:00:00Z`.
 #[derive(Debug, PartialEq, Eq)]
 pub struct PrintedTime {
     text: [u8; 27],
@@ -132,12 +134,12 @@ pub struct PrintedTime {
 }
 
 impl PrintedTime {
-    /// Its text.
+    /// Returns the formatted timestamp as bytes.
     pub fn as_bytes(&self) -> &[u8] {
         &self.text[..self.size]
     }
 
-    /// Writes `number` as decimal digits before `end`, with `digits` digits.
+    /// Writes `number` as a zero-padded decimal of `digits` digits, ending at offset `end`.
     fn put(&mut self, mut number: i64, digits: usize, end: usize) {
         for place in self.text[end - digits..end].iter_mut().rev() {
             *place = b'0' + (number % 10) as u8;
@@ -146,7 +148,7 @@ impl PrintedTime {
     }
 }
 
-/// Formats a time, with microseconds if `is_micro` is set. None for the zero time.
+/// Formats a protobuf timestamp, including microseconds if `is_micro` is set. Returns `None` for the zero time.
 pub fn time(data: &[u8], is_micro: bool) -> Result<Option<PrintedTime>, Unusual> {
     let (mut fields, mut seconds, mut nanos) = (Fields::new(data), 0, 0);
     if fields.is_empty() {
@@ -166,7 +168,7 @@ pub fn time(data: &[u8], is_micro: bool) -> Result<Option<PrintedTime>, Unusual>
         return Err(Unusual);
     }
     let (days, rest) = (seconds.div_euclid(86400), seconds.rem_euclid(86400));
-    // Count in eras of 400 years, and in years that begin on 1 March: then a leap day is the last day of its year.
+    // Count in 400-year eras and start each year on 1 March so that the leap day is the last day of the year.
     let (era, day) = (
         (days + 719_468).div_euclid(146_097),
         (days + 719_468).rem_euclid(146_097),
@@ -209,7 +211,7 @@ mod tests {
     fn a_typed_value_begins_with_its_type() {
         let value = b"k8s\0\x0a\x09\x0a\x02v1\x12\x03Pod\x12\x02\x0a\x00";
         assert_eq!(type_head(value), Some(&value[..15]));
-        assert_eq!(type_head(&value[..14]), None); // truncated
+        assert_eq!(type_head(&value[..14]), None); // The value is truncated.
         assert_eq!(type_head(b"k8s\0\x0a\x80\x01"), None);
         assert_eq!(type_head(b"{\"kind\":\"Pod\"}"), None);
     }

@@ -1,20 +1,22 @@
-//! Recognises Kubernetes' update transaction. The Python twin is `src/backstay/formats/requests/kubernetes_update.py`, which
-//! also describes the bytes.
+//! Recognises the etcd transaction that Kubernetes uses to update an object. The Python implementation in
+//! `src/backstay/formats/requests/kubernetes_update.py` also documents the byte layout.
 
-/// A transaction: if the mod revision of `key` is `mod_revision`, it puts `value`. Otherwise it reads the key or does nothing.
+/// A compare-and-swap transaction that puts `value` if the mod revision of `key` equals `mod_revision`. Otherwise, it
+/// either reads the key or does nothing.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Update<'a> {
-    /// The key.
+    /// The key to update.
     pub key: &'a [u8],
-    /// The required mod revision of the key.
+    /// The expected mod revision of the key.
     pub mod_revision: u64,
-    /// Its new value.
+    /// The new value of the key.
     pub value: &'a [u8],
-    /// Whether the key is read if the revision does not match.
+    /// Whether the transaction reads the key if the revision does not match.
     pub reads: bool,
 }
 
-/// The update in `body`, in the encoding that every client uses; None for anything else, well-formed or not.
+/// Parses `body` as a Kubernetes update transaction in the standard encoding used by clients. Returns `None` for any
+/// other input, even if it is a valid request.
 pub fn recognise(body: &[u8]) -> Option<Update<'_>> {
     let mut body = Rest(body);
     let mut compare = body.field(0x0a)?;
@@ -45,11 +47,11 @@ pub fn recognise(body: &[u8]) -> Option<Update<'_>> {
     })
 }
 
-/// The bytes that were not parsed yet.
+/// The remaining unparsed input.
 struct Rest<'a>(&'a [u8]);
 
 impl<'a> Rest<'a> {
-    /// The content of the next field, if it begins with `tag`.
+    /// Reads the next field and returns its content, or `None` if the field does not start with `tag`.
     fn field(&mut self, tag: u8) -> Option<Rest<'a>> {
         self.0 = self.0.strip_prefix(&[tag])?;
         let length = usize::try_from(self.number()?).ok()?;
@@ -58,7 +60,7 @@ impl<'a> Rest<'a> {
         Some(Rest(content))
     }
 
-    /// A number in its shortest form.
+    /// Reads a varint, which must be minimally encoded.
     fn number(&mut self) -> Option<u64> {
         let length = self.0.iter().take(9).position(|byte| *byte < 0x80)? + 1;
         let (bytes, rest) = self.0.split_at(length);

@@ -1,6 +1,7 @@
-//! Reads the revision and key of every record in leaf pages of bucket `key`. Values are located, but not read.
+//! Reads the revision and key of each key-value record in the leaf pages of the `key` bucket. Values are located but
+//! not read.
 //!
-//! The Python twin is in `src/backstay/store/base.py`; it reads every page that this code rejects as unusual.
+//! The Python implementation in `src/backstay/store/base.py` handles any page that this module rejects.
 
 use crate::packed_revision::pack;
 use crate::records::record;
@@ -10,22 +11,22 @@ pub(crate) const ELEMENT: usize = 16;
 pub(crate) const LEAF: u16 = 2;
 pub(crate) const REVISION: usize = 17;
 const TOMBSTONE: usize = 18;
-/// The tag of the user key in a stored record; its length follows in one or two bytes.
+/// The protobuf tag of the user key in a stored record. It is followed by a one- or two-byte length.
 const KEY_TAG: u8 = 0x0A;
 
-/// One record of a leaf.
+/// The revision and key of a key-value record in a leaf page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Head<'a> {
-    /// Its packed revision.
+    /// The packed revision of the record.
     pub packed: u128,
     /// The user key.
     pub key: &'a [u8],
-    /// The key and the value of its element in the bucket.
+    /// The raw key and value of the bbolt element that stores the record.
     pub element: (&'a [u8], &'a [u8]),
 }
 
 impl Head<'_> {
-    /// Its lease; 0 if it has none. None if its fields are unusual.
+    /// Returns the record's lease ID, or 0 if it has no lease. Returns `None` if the record has an unexpected format.
     pub fn lease(&self) -> Option<i64> {
         if self.packed & 1 == 1 {
             return Some(0);
@@ -35,8 +36,8 @@ impl Head<'_> {
     }
 }
 
-/// The revision and key of each record in a leaf page. `page` begins with that page, whose page number is `number`. None if
-/// anything is unusual.
+/// Returns the revision and key of each record in a leaf page, or `None` if the page has an unexpected format. `page`
+/// must start at the beginning of the page, and `number` is the expected page number.
 pub fn read(page: &[u8], number: u64, page_size: usize) -> Option<Vec<Head<'_>>> {
     let count = u16::from_le_bytes(array(page, 10)?);
     let overflow = u32::from_le_bytes(array(page, 12)?) as usize;
@@ -80,7 +81,7 @@ pub fn read(page: &[u8], number: u64, page_size: usize) -> Option<Vec<Head<'_>>>
     Some(heads)
 }
 
-/// The bytes at a position, if they exist.
+/// Returns the `N` bytes at offset `at`, or `None` if they are out of bounds.
 pub(crate) fn array<const N: usize>(data: &[u8], at: usize) -> Option<[u8; N]> {
     data.get(at..)?.first_chunk().copied()
 }
@@ -99,7 +100,7 @@ mod tests {
             for byte in [1, 0x7f, 0xff] {
                 let mut damaged = page.clone();
                 damaged[at] = byte;
-                let _ = read(&damaged, 7, 64); // must not panic, whatever the bytes are
+                let _ = read(&damaged, 7, 64); // Arbitrary input must not cause a panic.
             }
         }
         assert_eq!(read(&page[..20], 7, 64), None);

@@ -1,15 +1,17 @@
-//! Finds one record by its revision, in the leaf of bucket `key` that has it.
+//! Looks up a key-value record by revision in the leaf pages of the `key` bucket.
 //!
-//! The Python twin is in `src/backstay/store/record_lookup.py`; it also handles unusual input: damage, unknown fields.
+//! The Python implementation in `src/backstay/store/record_lookup.py` also handles corrupt pages and unknown fields.
 
 use crate::key_value::KeyValue;
 use crate::leaf_heads::{ELEMENT, HEADER, LEAF, REVISION, array};
 use crate::protobuf::{Fields, Value};
 use std::cmp::Ordering;
 
-/// The record of the put with the revision (`main`, `sub`) in the file `data`. None if it is missing, or if anything is
-/// unusual. `leaves` are the numbers of the leaf pages that may have it, in order: several if one transaction fills more than
-/// one page.
+/// Finds the record of the put at revision (`main`, `sub`) in the database file `data`. Returns `None` if the record is
+/// missing or the data has an unexpected format.
+///
+/// `leaves` lists the candidate leaf page numbers in order. There are several candidates if a transaction spans more
+/// than one page.
 pub fn find<'a>(
     data: &'a [u8],
     leaves: &[u64],
@@ -64,7 +66,7 @@ impl<'a> Leaf<'a> {
         })
     }
 
-    /// A key and its value.
+    /// Returns the key and value of the element at index `place`.
     fn element(&self, place: usize) -> Option<(&'a [u8], &'a [u8])> {
         let element = HEADER + place * ELEMENT;
         let field = |at| Some(u32::from_le_bytes(array(self.page, element + at)?) as usize);
@@ -74,7 +76,8 @@ impl<'a> Leaf<'a> {
     }
 }
 
-/// Parses a value. None if it has unknown fields, or if they are not in etcd's order.
+/// Decodes a stored `KeyValue` message. Returns `None` if it has unknown fields or its fields are not in the order that
+/// etcd writes them.
 pub(crate) fn read(value: &[u8]) -> Option<KeyValue<'_>> {
     let (mut item, mut newest) = (KeyValue::default(), 0);
     let mut fields = Fields::of(value);
@@ -123,7 +126,7 @@ mod tests {
         for at in 0..leaves.pages.len() {
             let mut damaged = leaves.pages.clone();
             damaged[at] ^= 0xff;
-            let _ = find(&damaged, &[0], 4096, 11, 0); // must not panic, whatever the bytes are
+            let _ = find(&damaged, &[0], 4096, 11, 0); // Arbitrary input must not cause a panic.
         }
         assert!(find(&leaves.pages[..100], &[0], 4096, 11, 0).is_none());
     }

@@ -1,7 +1,8 @@
-//! The parts of backstay that run without Python's global interpreter lock (GIL). Each has a Python twin: slower code that does
-//! the same.
+//! Native code for the parts of backstay that run without Python's global interpreter lock (GIL). Each part has a
+//! slower, equivalent Python implementation.
 //!
-//! Only `python` depends on Python; the other modules are plain Rust, and their tests need no interpreter.
+//! Only the `python` module depends on Python. The other modules are plain Rust and can be tested without an
+//! interpreter.
 
 pub mod bbolt;
 pub mod checksum;

@@ -1,12 +1,12 @@
-//! Encodes requests as entries of the log. Each entry is an `InternalRaftRequest` with an ID and one request. The Python twin
-//! is in `store/engine/log_entry.py`.
+//! Encodes requests as WAL entries. Each entry is an `InternalRaftRequest` that contains an ID and one request. The
+//! Python implementation is in `store/engine/log_entry.py`.
 
 use crate::protobuf::{bytes_field_length, varint_length, write_bytes_field, write_varint};
 
 const PUT: u8 = 0x22;
 const HEADER: [u8; 2] = [0xa2, 0x06];
 
-/// Encodes a put without a lease or options. `number` is the ID.
+/// Encodes a put request that has no lease or options. `number` is the request ID.
 pub fn put(key: &[u8], value: &[u8], number: u64) -> Vec<u8> {
     let length = bytes_field_length(key.len()) + bytes_field_length(value.len());
     whole(PUT, length, number, |to| {
@@ -15,7 +15,8 @@ pub fn put(key: &[u8], value: &[u8], number: u64) -> Vec<u8> {
     })
 }
 
-/// Encodes a request whose protobuf message is `body`. `tag` is the tag of the field for this kind of request.
+/// Wraps the encoded request `body` in an `InternalRaftRequest`. `tag` is the protobuf tag of the field for this
+/// request type.
 pub fn request(tag: u8, body: &[u8], number: u64) -> Vec<u8> {
     whole(tag, body.len(), number, |to| to.extend_from_slice(body))
 }

@@ -1,8 +1,8 @@
-//! Keeps the process alive when a memory-mapped file is truncated or its disk fails.
+//! Prevents the process from crashing when a memory-mapped file is truncated or its disk fails.
 //!
-//! If a program reads a page that no longer exists, the kernel sends SIGBUS, which ends the process. For registered files, the
-//! signal handler of this module replaces the page by zeros and records that. The reader must call `lacks_pages` before it
-//! relies on the data.
+//! Reading a page that no longer exists raises SIGBUS, which terminates the process. For registered files, this
+//! module's signal handler replaces the page with zeros and sets a flag. The reader must check that flag with
+//! `lacks_pages` before trusting the data.
 
 use std::io;
 use std::ptr;
@@ -11,7 +11,7 @@ use std::sync::{Mutex, PoisonError};
 
 use libc::{c_int, c_void, sigaction, siginfo_t};
 
-/// How many files can be registered at the same time. Databases and the segments of logs are registered.
+/// The maximum number of mapped files (databases and WAL segments) that can be registered at the same time.
 const MOST: usize = 4096;
 
 struct Slot {
@@ -20,7 +20,8 @@ struct Slot {
     lacks_pages: AtomicBool,
 }
 
-/// The registered ranges, as atomic numbers: a signal handler must not take a lock.
+/// The address ranges of the registered mappings. They are stored in atomics because a signal handler must not take a
+/// lock.
 static SLOTS: [Slot; MOST] = [const {
     Slot {
         start: AtomicUsize::new(0),
@@ -30,14 +31,14 @@ static SLOTS: [Slot; MOST] = [const {
 }; MOST];
 static REGISTERING: Mutex<()> = Mutex::new(());
 static PAGE_SIZE: AtomicUsize = AtomicUsize::new(0);
-/// The previous handler, for faults outside the registered files; null for the default.
+/// The previous SIGBUS handler, which handles faults outside the registered files, or null for the default action.
 static PREVIOUS: AtomicPtr<sigaction> = AtomicPtr::new(ptr::null_mut());
 
-/// The registration of a mapped file. Drop it before the file is unmapped.
+/// A guard that protects a memory-mapped file from SIGBUS. It must be dropped before the file is unmapped.
 pub struct Registration(&'static Slot);
 
 impl Registration {
-    /// Registers the `size` bytes that are mapped at `start`. Fails if too many files are registered.
+    /// Registers the mapping of `size` bytes at address `start`. Fails if too many files are already registered.
     pub fn new(start: usize, size: usize) -> io::Result<Self> {
         let _registering = REGISTERING.lock().unwrap_or_else(PoisonError::into_inner);
         install()?;
@@ -50,7 +51,7 @@ impl Registration {
         Ok(Self(slot))
     }
 
-    /// Whether a page could not be read and was replaced by zeros.
+    /// Returns `true` if an unreadable page has been replaced with zeros.
     pub fn lacks_pages(&self) -> bool {
         self.0.lacks_pages.load(Ordering::Acquire)
     }
@@ -62,9 +63,9 @@ impl Drop for Registration {
     }
 }
 
-/// Installs `on_bus_error` as the handler, again if another handler has replaced it.
+/// Installs `on_bus_error` as the SIGBUS handler, or reinstalls it if another handler has replaced it.
 fn install() -> io::Result<()> {
-    // SAFETY: both structures are valid; zeros are a valid `sigaction`.
+    // SAFETY: Both `sigaction` structs are valid, and all zeros is a valid bit pattern for `sigaction`.
     unsafe {
         PAGE_SIZE.store(
             libc::sysconf(libc::_SC_PAGESIZE) as usize,
@@ -84,7 +85,7 @@ fn install() -> io::Result<()> {
         } else {
             ptr::null_mut()
         };
-        // An older `sigaction` is never freed, because a signal handler may be reading it.
+        // The previously stored `sigaction` is deliberately leaked because a signal handler may still be reading it.
         PREVIOUS.store(previous, Ordering::Release);
         let mut action: sigaction = std::mem::zeroed();
         action.sa_sigaction = own;
@@ -97,7 +98,7 @@ fn install() -> io::Result<()> {
 }
 
 extern "C" fn on_bus_error(signal: c_int, info: *mut siginfo_t, context: *mut c_void) {
-    // SAFETY: the kernel gives a valid `info`.
+    // SAFETY: The kernel passes a valid `info` pointer.
     let address = unsafe { (*info).si_addr() } as usize;
     let holds = |slot: &&Slot| {
         let start = slot.start.load(Ordering::Acquire);
@@ -109,13 +110,14 @@ extern "C" fn on_bus_error(signal: c_int, info: *mut siginfo_t, context: *mut c_
     }
 }
 
-/// Replaces the page around `address`, which belongs to a registered mapping, by zeros.
+/// Replaces the page that contains `address` with zeros. The address must be within a registered mapping.
 fn put_zeros(address: usize) -> bool {
     let size = PAGE_SIZE.load(Ordering::Relaxed);
     let page = (address & !(size - 1)) as *mut c_void;
     let how = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED;
-    // SAFETY: the page is in a mapping that only its reader uses, and that reader waits for this handler. `mmap` is a plain
-    // system call; it may change `errno`, which the interrupted code may be about to read.
+    // SAFETY: The page belongs to a mapping that is used only by its reader, which is suspended while this handler
+    // runs. `mmap` is a plain system call. It may change `errno`, which the interrupted code may be about to read, so
+    // `errno` is saved and restored.
     unsafe {
         let errno = libc::__errno_location();
         let before = *errno;
@@ -125,16 +127,18 @@ fn put_zeros(address: usize) -> bool {
     }
 }
 
-/// Handles the signal as if this module did not exist.
+/// Forwards the signal to the previous handler, or restores the default action if there is none.
 fn pass_on(signal: c_int, info: *mut siginfo_t, context: *mut c_void) {
-    // Take the previous handler only once, because it may call this handler again.
+    // Clear the previous handler before calling it to avoid infinite recursion, because it may call this handler again.
     let previous = PREVIOUS.swap(ptr::null_mut(), Ordering::AcqRel);
-    // SAFETY: `previous` is null or was filled by `sigaction`, whose flags define the handler's arguments.
+    // SAFETY: `previous` is either null or was filled in by `sigaction`, and its flags determine the handler's
+    // signature.
     unsafe {
         if previous.is_null() {
             let mut default: sigaction = std::mem::zeroed();
             default.sa_sigaction = libc::SIG_DFL;
-            libc::sigaction(signal, &default, ptr::null_mut()); // the instruction runs again, and now ends the process
+            // The faulting instruction is retried on return and then terminates the process.
+            libc::sigaction(signal, &default, ptr::null_mut());
         } else if (*previous).sa_flags & libc::SA_SIGINFO != 0 {
             type Handler = extern "C" fn(c_int, *mut siginfo_t, *mut c_void);
             std::mem::transmute::<usize, Handler>((*previous).sa_sigaction)(signal, info, context);
@@ -159,7 +163,7 @@ mod tests {
             .open(&path)
             .unwrap();
         std::fs::remove_file(&path).unwrap();
-        // SAFETY: the mapping is new, and contains every byte that is read below.
+        // SAFETY: The mapping is newly created and covers every byte that is read below.
         let bytes = unsafe {
             let how = (libc::PROT_READ, libc::MAP_SHARED);
             libc::mmap(
@@ -173,7 +177,7 @@ mod tests {
             .cast::<u8>()
         };
         let registration = Registration::new(bytes as usize, 3 << 16).unwrap();
-        // SAFETY: as above.
+        // SAFETY: Every offset that is read lies within the mapping.
         let read = |at: usize| unsafe { bytes.add(at).read_volatile() };
         assert_eq!(
             (read(0), read(2 << 16), registration.lacks_pages()),

@@ -1,18 +1,19 @@
-//! Packs a revision into one number. These numbers sort like the revisions, and are odd for tombstones. `store/key_index.py`
-//! explains the format.
+//! Packs a revision into a single integer. Packed values sort in revision order and are odd for tombstones. The format
+//! is described in `store/key_index.py`.
 
 const MAIN_SHIFT: u32 = 61;
 const SUB_SHIFT: u32 = 20;
 const MOST_SUB: u64 = (1 << (MAIN_SHIFT - SUB_SHIFT)) - 1;
 
-/// Packs a revision. None if `sub` does not fit: no transaction has so many changes.
+/// Packs a revision into an integer. Returns `None` if `sub` is too large to fit, which does not happen for real
+/// transactions.
 pub fn pack(main: u64, sub: u64, is_tombstone: bool) -> Option<u128> {
     (sub <= MOST_SUB).then(|| {
         u128::from(main) << MAIN_SHIFT | u128::from(sub) << SUB_SHIFT | u128::from(is_tombstone)
     })
 }
 
-/// The main revision, the sub revision, and whether it is a tombstone.
+/// Unpacks a revision into its main revision, sub-revision and tombstone flag.
 pub fn unpack(packed: u128) -> (u64, u64, bool) {
     let sub = (packed >> SUB_SHIFT) as u64 & MOST_SUB;
     ((packed >> MAIN_SHIFT) as u64, sub, packed & 1 == 1)

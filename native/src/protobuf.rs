@@ -1,36 +1,36 @@
-//! Reads and writes protobuf's wire format, as far as this crate needs it.
+//! A minimal reader and writer for the protobuf wire format.
 
-/// The bytes are not a protobuf message.
+/// The error returned when the input is not a valid protobuf message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Malformed;
 
 const DEEPEST_GROUP: usize = 100;
 const LONGEST_VARINT: usize = 10;
 
-/// The value of a field.
+/// The value of a protobuf field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Value<'a> {
-    /// A number, a boolean or an enumeration.
+    /// An integer, boolean or enum value.
     Varint(u64),
-    /// Bytes, text or a message.
+    /// A length-delimited value: bytes, a string or a nested message.
     Bytes(&'a [u8]),
-    /// A wire type that none of our fields has; its value was skipped.
+    /// A skipped value whose wire type is not used by any supported field.
     Other,
 }
 
-/// Reads the fields of one message in order.
+/// A sequential reader for the fields of a protobuf message.
 #[derive(Debug)]
 pub struct Fields<'a> {
     rest: &'a [u8],
 }
 
 impl<'a> Fields<'a> {
-    /// The fields of `message`.
+    /// Creates a reader for the fields of `message`.
     pub fn of(message: &'a [u8]) -> Self {
         Self { rest: message }
     }
 
-    /// The number and value of the next field; None after the last one.
+    /// Returns the number and value of the next field, or `None` at the end of the message.
     pub fn next_field(&mut self) -> Result<Option<(u32, Value<'a>)>, Malformed> {
         if self.rest.is_empty() {
             return Ok(None);
@@ -94,7 +94,7 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// The number of bytes of a varint.
+/// Returns the encoded length of a varint in bytes.
 pub fn varint_length(value: u64) -> usize {
     (70 - (value | 1).leading_zeros() as usize) / 7
 }
@@ -108,7 +108,8 @@ pub fn write_varint(to: &mut Vec<u8>, mut value: u64) {
     to.push(value as u8);
 }
 
-/// The length of an integer field whose number is below 16. A value of zero has no field in proto3, so its length is 0.
+/// Returns the encoded length of an integer field whose field number is less than 16. The length is 0 for a zero value,
+/// which proto3 omits.
 pub fn int_field_length(value: i64) -> usize {
     if value == 0 {
         0
@@ -117,7 +118,7 @@ pub fn int_field_length(value: i64) -> usize {
     }
 }
 
-/// Writes an integer field whose number is below 16, or nothing if the value is 0.
+/// Writes an integer field, omitting it if the value is 0. The field number must be less than 16.
 pub fn write_int_field(to: &mut Vec<u8>, number: u8, value: i64) {
     if value != 0 {
         to.push(number << 3);
@@ -125,7 +126,8 @@ pub fn write_int_field(to: &mut Vec<u8>, number: u8, value: i64) {
     }
 }
 
-/// The length of a field that has `length` bytes and a number below 16. An empty value has no field, so its length is 0.
+/// Returns the encoded length of a bytes field with `length` bytes of content and a field number less than 16. The
+/// length is 0 for an empty value, which proto3 omits.
 pub fn bytes_field_length(length: usize) -> usize {
     if length == 0 {
         0
@@ -134,7 +136,7 @@ pub fn bytes_field_length(length: usize) -> usize {
     }
 }
 
-/// Writes a field of bytes whose number is below 16, or nothing if there are no bytes.
+/// Writes a bytes field, omitting it if the value is empty. The field number must be less than 16.
 pub fn write_bytes_field(to: &mut Vec<u8>, number: u8, bytes: &[u8]) {
     if !bytes.is_empty() {
         to.push(number << 3 | 2);

@@ -1,15 +1,16 @@
-//! Encodes records as leaf pages of bucket `key` in a bbolt file.
+//! Encodes key-value records as leaf pages of the `key` bucket in a bbolt file.
 //!
-//! The Python twins are `src/backstay/formats/bbolt/page_writer.py` and `formats/mvcc.py`, which also specify the bytes.
+//! The Python implementations in `src/backstay/formats/bbolt/page_writer.py` and `formats/mvcc.py` also specify the
+//! byte layout.
 
 use crate::key_value::KeyValue;
 use crate::leaf_heads::{ELEMENT, HEADER, LEAF, REVISION};
 use crate::packed_revision::unpack;
 
-/// The largest number of elements in a page.
+/// The maximum number of elements in a page.
 const MOST: usize = 65_534;
 
-/// One record to be written into a leaf.
+/// A key-value record to be written to a leaf page.
 pub struct Record<'a> {
     main: u64,
     sub: u64,
@@ -18,7 +19,7 @@ pub struct Record<'a> {
 }
 
 impl<'a> Record<'a> {
-    /// `packed` is the record's revision in the format of `store/key_index.py`.
+    /// Creates a record. `packed` is its revision in the format described in `store/key_index.py`.
     pub fn new(packed: u128, item: KeyValue<'a>) -> Self {
         let (main, sub, is_tombstone) = unpack(packed);
         let name_alone = KeyValue {
@@ -33,12 +34,12 @@ impl<'a> Record<'a> {
         }
     }
 
-    /// The length of the revision, which is the record's key in the bucket.
+    /// Returns the length of the encoded revision, which is the record's key in the bucket.
     fn key_length(&self) -> usize {
         REVISION + usize::from(self.is_tombstone)
     }
 
-    /// Writes the revision and the value as bucket `key` stores them. Returns the length of the revision.
+    /// Writes the revision and value in the format of the `key` bucket, and returns the length of the encoded revision.
     pub fn write(&self, to: &mut Vec<u8>) -> usize {
         self.write_key(to);
         self.item.write(to);
@@ -55,20 +56,20 @@ impl<'a> Record<'a> {
     }
 }
 
-/// Leaves that are filled one after the other.
+/// A builder that fills leaf pages sequentially.
 pub struct Leaves<'a> {
     page_size: usize,
     next_page: u64,
     group: Vec<(Record<'a>, usize)>,
     size: usize,
-    /// The finished pages.
+    /// The completed pages.
     pub pages: Vec<u8>,
-    /// The revision of the first record and the page number, for each leaf.
+    /// The first revision and page number of each leaf.
     pub places: Vec<(Vec<u8>, u64)>,
 }
 
 impl<'a> Leaves<'a> {
-    /// No leaves yet; the first one will be page `next_page`.
+    /// Creates an empty builder whose first leaf will have page number `next_page`.
     pub fn new(next_page: u64, page_size: usize) -> Self {
         Self {
             page_size,
@@ -80,7 +81,8 @@ impl<'a> Leaves<'a> {
         }
     }
 
-    /// Adds a record, which must be the newest so far. Returns how many records are not in `pages` yet.
+    /// Adds a record, which must be newer than all previous records. Returns the number of records that have not yet
+    /// been written to `pages`.
     pub fn add(&mut self, record: Record<'a>) -> usize {
         let length = record.item.length();
         let grown = ELEMENT + record.key_length() + length;
@@ -93,7 +95,8 @@ impl<'a> Leaves<'a> {
         self.group.len()
     }
 
-    /// Writes the current leaf to `pages`. Call it after the last record; `add` does it for full leaves.
+    /// Writes the current leaf to `pages`. Full leaves are written automatically by `add`, but this must be called
+    /// after the last record.
     pub fn finish(&mut self) {
         let Some((first, _)) = self.group.first() else {
             return;

@@ -1,6 +1,7 @@
-//! Finds where given byte strings occur in a large file. The Python twin is in `sources/lookup.py`.
+//! Searches a large file for byte strings. The Python implementation is in `sources/lookup.py`.
 //!
-//! The file is read, not mapped: for a gigabyte that is read only once, copying takes less time than mapping its pages.
+//! The file is read rather than memory-mapped, because copying is faster than mapping pages when a gigabyte of data is
+//! read only once.
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
@@ -12,16 +13,17 @@ use std::thread;
 
 use memchr::memmem::Finder;
 
-/// How many bytes a thread reads at a time. They must stay in the processor's cache until the thread has searched them.
+/// The number of bytes that a thread reads at a time. A chunk must be small enough to stay in the CPU cache until it
+/// has been searched.
 const PIECE: usize = 256 << 10;
-/// If several threads search, each has at least this much data. For less, starting a thread takes longer than it saves.
+/// The minimum amount of data per search thread. Below this size, starting a thread costs more time than it saves.
 const WORTH_A_THREAD: u64 = 16 << 20;
 const PAGE: usize = 4096;
-/// The largest number of threads. More of them would only wait for memory.
+/// The maximum number of search threads. Additional threads would be limited by memory bandwidth.
 const MOST_THREADS: u64 = 4;
 
-/// The first `limit` positions of any of `wanted` in the first `size` bytes of `file`, in order. A match may be missing if it
-/// overlaps an earlier match of the same byte string.
+/// Searches the first `size` bytes of `file` for any of the `wanted` byte strings and returns the first `limit` offsets
+/// in ascending order. A match may be omitted if it overlaps an earlier match of the same string.
 pub fn places(file: &File, size: u64, wanted: &[&[u8]], limit: usize) -> io::Result<Vec<u64>> {
     let processors = thread::available_parallelism().map_or(1, NonZero::get) as u64;
     let threads = (size / WORTH_A_THREAD).clamp(1, processors.min(MOST_THREADS));
@@ -42,7 +44,7 @@ struct Search<'a> {
     finders: Vec<Finder<'a>>,
     limit: usize,
     piece: usize,
-    /// The start of the next piece that no thread has taken. The file is read from beginning to end.
+    /// The offset of the next unclaimed chunk. Threads claim chunks in order so that the file is read sequentially.
     next: AtomicU64,
 }
 
@@ -64,7 +66,7 @@ impl Search<'_> {
         Ok(found)
     }
 
-    /// Takes one piece after the other, until none is left or enough was found.
+    /// Claims and searches chunks until the file is exhausted or enough matches have been found.
     fn pieces(&self) -> io::Result<Vec<u64>> {
         let longest = self
             .finders
@@ -72,9 +74,9 @@ impl Search<'_> {
             .map(|each| each.needle().len())
             .max()
             .unwrap_or(0);
-        // A match may begin in one piece and end in the next, so the buffer is longer than a piece.
-        // It begins at a page boundary. A large vector begins a few bytes after a page boundary,
-        // and some processors take three times as long to copy a file to such an address.
+        // The buffer is longer than a chunk because a match can span two chunks. It is page-aligned because a large
+        // `Vec` starts a few bytes past a page boundary, and some CPUs take three times as long to copy file data to
+        // such an address.
         let mut memory = vec![0; PAGE + self.piece + longest];
         let start = memory.as_ptr().align_offset(PAGE);
         let buffer = &mut memory[start..][..self.piece + longest];
@@ -95,7 +97,7 @@ impl Search<'_> {
         Ok(found)
     }
 
-    /// Fills `buffer`, or less at the end of the file.
+    /// Reads from offset `start` until `buffer` is full or the end of the file is reached.
     fn read<'b>(&self, buffer: &'b mut [u8], start: u64) -> io::Result<&'b [u8]> {
         let wanted = buffer.len().min((self.size - start) as usize);
         let mut done = 0;
@@ -104,7 +106,7 @@ impl Search<'_> {
                 .file
                 .read_at(&mut buffer[done..wanted], start + done as u64)
             {
-                Ok(0) => break, // the file was truncated
+                Ok(0) => break, // The file was truncated.
                 Ok(size) => done += size,
                 Err(problem) if problem.kind() == ErrorKind::Interrupted => {}
                 Err(problem) => return Err(problem),
@@ -130,7 +132,7 @@ mod tests {
             let places = |wanted: &[&[u8]], limit| {
                 let search = Search {
                     file: &file,
-                    size: 31, // the rest is outside of the searched size
+                    size: 31, // The rest of the file is excluded from the search.
                     finders: wanted.iter().map(Finder::new).collect(),
                     limit,
                     piece,

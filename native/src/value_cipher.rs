@@ -1,5 +1,5 @@
-//! Seals values with AES-GCM, in the format in which kube-apiserver stores them. The Python twin is
-//! `src/backstay/store/encryption/ciphers.py`, which also describes the bytes.
+//! Encrypts values with AES-GCM in the storage format used by kube-apiserver. The Python implementation in
+//! `src/backstay/store/encryption/ciphers.py` also documents the byte layout.
 
 use crate::key_value::KeyValue;
 use crate::protobuf::{int_field_length, varint_length, write_varint};
@@ -11,9 +11,9 @@ use std::sync::{Mutex, PoisonError};
 
 const DATA: u8 = 0x0a;
 
-/// Seals and opens values with one key.
+/// Encrypts and decrypts values with a single encryption key.
 pub struct ValueCipher {
-    /// The beginning of every value that this key has sealed.
+    /// The prefix of every value encrypted with this key.
     pub label: Vec<u8>,
     info: Vec<u8>,
     tail: Vec<u8>,
@@ -21,21 +21,21 @@ pub struct ValueCipher {
     nonces: Mutex<Nonces>,
 }
 
-/// A sealed value without its label and frame.
+/// The nonce, ciphertext and authentication tag of an encrypted value.
 struct Parts<'a> {
     nonce: &'a [u8; NONCE_LEN],
     text: &'a [u8],
     tag: &'a [u8; MAX_TAG_LEN],
 }
 
-/// Never repeats a nonce: eight random bytes, then a counter.
+/// A generator of unique nonces, each consisting of eight random bytes followed by a counter.
 struct Nonces {
     start: [u8; 8],
     next: Option<u32>,
 }
 
 impl ValueCipher {
-    /// None if `secret` does not have 16 or 32 bytes.
+    /// Creates a cipher. Returns `None` unless `secret` is 16 or 32 bytes long.
     pub fn new(label: &[u8], secret: &[u8], info: &[u8], tail: &[u8]) -> Option<Self> {
         let algorithm = match secret.len() {
             16 => &AES_128_GCM,
@@ -54,7 +54,7 @@ impl ValueCipher {
         })
     }
 
-    /// The value as it is stored. None if the system has no random bytes.
+    /// Encrypts a value into its stored form. Returns `None` if the system random number generator fails.
     pub fn seal(&self, key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
         let nonce = self
             .nonces
@@ -83,7 +83,8 @@ impl ValueCipher {
         Some(sealed)
     }
 
-    /// The plain value. None if it was changed, moved to another key, or sealed with another key.
+    /// Decrypts a stored value. Returns `None` if the value has been modified, moved to a different etcd key or
+    /// encrypted with a different encryption key.
     pub fn open(&self, key: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
         let parts = self.parts(sealed)?;
         let mut value = parts.text.to_vec();
@@ -91,18 +92,19 @@ impl ValueCipher {
         Some(value)
     }
 
-    /// Writes a record as `KeyValue::write_field` does, but with its plain value. None if this key does not open the value;
-    /// what was written is then of no use.
+    /// Like `KeyValue::write_field`, but writes the decrypted value. Returns `None` if decryption fails, in which case
+    /// the output must be discarded.
     pub fn write_opened(&self, mut item: KeyValue<'_>, to: &mut Vec<u8>, number: u8) -> Option<()> {
         let parts = self.parts(item.value)?;
-        // The ciphertext is as long as the plain value. So it is written in its place, and decrypted there.
+        // The ciphertext has the same length as the plaintext, so write it to the output and decrypt it in place.
         item.value = parts.text;
         item.write_field(to, number);
         let end = to.len() - int_field_length(item.lease);
         self.decrypt(item.key, &parts, &mut to[end - parts.text.len()..end])
     }
 
-    /// The parts of a value that begins with the label of this key. None if the value has another form.
+    /// Splits an encrypted value into its parts. Returns `None` if the value does not have this key's prefix or is
+    /// malformed.
     fn parts<'a>(&self, sealed: &'a [u8]) -> Option<Parts<'a>> {
         let mut body = sealed.strip_prefix(&self.label[..])?;
         if !self.tail.is_empty() {
@@ -118,7 +120,7 @@ impl ValueCipher {
         Some(Parts { nonce, text, tag })
     }
 
-    /// Decrypts `value`, which is a copy of the ciphertext in `parts`.
+    /// Decrypts `value` in place. It must contain a copy of the ciphertext in `parts`.
     fn decrypt(&self, key: &[u8], parts: &Parts<'_>, value: &mut [u8]) -> Option<()> {
         let nonce = Nonce::assume_unique_for_key(*parts.nonce);
         let (bound, tag) = (Aad::from(key), Tag::from(*parts.tag));

@@ -1,6 +1,7 @@
-"""backstay: an etcd-v3-compatible store, and disaster recovery for any etcd. backstay proves every restore.
+"""backstay provides verified backup and disaster recovery for etcd, and an embedded server that implements the etcd v3
+API.
 
-For programs: `from backstay import connect` (docs/guide/client.md) and `open_source` (docs/guide/library.md).
+To use backstay as a library, import `connect` (see docs/guide/client.md) or `open_source` (see docs/guide/library.md).
 """
 
 lazy from backstay import errors as errors

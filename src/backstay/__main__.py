@@ -1,7 +1,7 @@
-"""The entry point of the process: `backstay` and `python -m backstay` start here.
+"""Process entry point for `backstay` and `python -m backstay`.
 
-It does everything that must happen before other imports, and turns signals into exceptions, so that every `with` and
-`finally` cleans up. Then it passes the arguments to `cli.app.run`, which determines the exit status.
+This module performs the setup that must precede other imports, and converts signals into exceptions so that `with` and
+`finally` blocks can clean up. It then passes the arguments to `cli.app.run`, which determines the exit status.
 """
 
 import contextlib
@@ -19,50 +19,55 @@ lazy from backstay.durable.temporary import remove_own
 lazy from backstay.lab.isolation import fence
 
 _BEGIN_LABS = ("lab", "quiz", "demo")
-"""These commands can start a new lab from the shell of another lab. They run without the fence of the other lab, because it would
-refuse connections to the servers of the new lab."""
+"""Commands that can start a new lab from inside another lab's shell. They run without that lab's isolation, which would
+block connections to the new lab's servers.
+"""
 _CYCLES_AFTER = 50_000, 20, 20
-"""How many new objects trigger a search for reference cycles (700 by default), and how often older objects are included.
-Neither a list of a hundred thousand objects nor the calls of a server create cycles, and searching all these objects takes
-long."""
+"""Garbage collector thresholds: the number of allocations that triggers a collection, and how often older generations
+are included. They are higher than the defaults because large object lists and server calls do not create reference
+cycles, and scanning them is slow.
+"""
 _INTERRUPTED = 130
-"""The value of `ExitStatus.INTERRUPTED`, whose module is not loaded yet."""
+"""The value of `ExitStatus.INTERRUPTED`, duplicated here because its module has not been imported yet."""
 
 
 def kubectl_plugin() -> NoReturn:  # used by: pyproject.toml
-    """Run `kubectl backstay ...` as `backstay kube ...`; kubectl starts the program `kubectl-backstay` for this command."""
+    """Run `kubectl backstay ...` as `backstay kube ...`. This is the entry point of the `kubectl-backstay` plugin."""
     main(("kube",))
 
 
 def main(before: Sequence[str] = ()) -> NoReturn:
-    """Run the command line of this process, with `before` as first arguments, and exit with its status."""
+    """Run the CLI with `before` prepended to the process arguments, then exit with the command's status."""
     gc.set_threshold(*_CYCLES_AFTER)
-    # gRPC's fork handlers need a thread and can deadlock; it reads this variable when it is imported.
+    # Disable gRPC's fork handlers, which require a thread and can deadlock. gRPC reads this environment variable at
+    # import time.
     os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
-    # With SELinux, conda-forge's libffi needs a temporary file when ctypes is imported. A full disk must not prevent the start.
+    # Under SELinux, conda-forge's libffi creates a temporary file when ctypes is imported. Use /dev/shm so that a full
+    # disk does not prevent startup.
     os.environ.setdefault("LIBFFI_TMPDIR", "/dev/shm")
     for number in (signal.SIGTERM, signal.SIGHUP):
-        # A signal that the parent process ignores stays ignored: nohup works this way.
+        # Keep ignoring signals that the parent process ignored, because nohup relies on this.
         if signal.getsignal(number) is signal.SIG_DFL:
             signal.signal(number, raise_interruption)
     sys.unraisablehook = _repeat_interrupt
     if (directory := os.environ.get("BACKSTAY_LAB")) and " ".join(sys.argv[1:2]) not in _BEGIN_LABS:
         fence.enable(directory)
     try:
-        run = app.run  # imports the command line
-        gc.freeze()  # modules stay to the end; without these objects, a short command never has to search for cycles
+        run = app.run  # Triggers the lazy import of the CLI.
+        gc.freeze()  # Modules live until exit. Freezing them lets short commands finish without a garbage collection.
         _leave(run([*before, *sys.argv[1:]]))
-    except KeyboardInterrupt:  # during the imports, or after the command has ended
+    except KeyboardInterrupt:  # Interrupted during the imports or after the command finished.
         os._exit(_INTERRUPTED)
 
 
 def _leave(status: int) -> NoReturn:
-    """End the process immediately, because everything is closed and flushed.
+    """Exit immediately, skipping interpreter shutdown, since all resources have already been closed.
 
-    Otherwise the interpreter would spend a tenth of a short command's time on freeing memory, exit with another status if
-    Ctrl-C came during an import, and wait forever for an interrupted gRPC call.
+    A normal shutdown would spend a tenth of a short command's runtime freeing memory, change the exit status if Ctrl-C
+    arrived during an import, and hang on an interrupted gRPC call.
     """
-    if "backstay.durable.temporary" in sys.modules:  # most commands write no file, and need not load this module
+    # Most commands do not write files, so avoid importing this module for them.
+    if "backstay.durable.temporary" in sys.modules:
         remove_own()
     for stream in (sys.stdout, sys.stderr):
         with contextlib.suppress(OSError, ValueError):
@@ -71,10 +76,10 @@ def _leave(status: int) -> NoReturn:
 
 
 def _repeat_interrupt(ignored: sys.UnraisableHookArgs) -> None:
-    """Raise an ignored interrupt again, at the next call of a function.
+    """Re-raise a swallowed `KeyboardInterrupt` at the next function call.
 
-    Python ignores exceptions in destructors and in callbacks of weak references, and every import ends with such a callback.
-    A second signal would not help, because its handler would run inside this hook.
+    Python ignores exceptions in destructors and weakref callbacks, and a weakref callback runs at the end of every
+    import. Sending the signal again would not help because its handler would run inside this hook.
     """
     interrupt = ignored.exc_value
     if not isinstance(interrupt, KeyboardInterrupt):
@@ -83,7 +88,7 @@ def _repeat_interrupt(ignored: sys.UnraisableHookArgs) -> None:
 
     def raise_at_call(frame: FrameType, event: str, argument: object) -> None:
         if event in ("call", "c_call"):
-            raise interrupt  # Python then removes the profile function
+            raise interrupt  # Raising also makes Python uninstall the profile function.
 
     sys.setprofile(raise_at_call)
 

@@ -1,10 +1,11 @@
-"""The Kubernetes objects of a source for programs: `from backstay import open_source`.
+"""The Python API for reading Kubernetes objects from etcd data: `from backstay import open_source`.
 
     with open_source("backup.db") as backup:
         backup["/registry/pods/default/nginx"]["spec"]
 
-A `Backup` is a read-only mapping from a key's text to the object as the API server prints it. It reads objects on demand,
-keeps only their positions in memory, and works the same for a snapshot file, a data directory, a repository and a running etcd.
+A `Backup` is a read-only mapping from etcd keys to objects in the API server's JSON format. It reads objects on demand
+and keeps only their positions in memory. The interface is the same for a snapshot file, a data directory, a repository
+and a running etcd.
 """
 
 import os
@@ -39,19 +40,21 @@ _Path = str | Path
 
 
 class Version(NamedTuple):
-    """One stored revision of a key; `object` is None if this revision deleted it."""
+    """A stored revision of a key. `object` is None if the key was deleted in this revision."""
 
     revision: int
     object: JsonObject | None
 
 
 class Backup(Closing, Mapping[str, JsonObject]):
-    """The objects of a source at one revision, by key. Close it, or use it in a `with` block.
+    """A read-only mapping from etcd keys to Kubernetes objects at one revision. Call `close` or use it as a context
+    manager.
 
-    Otherwise it is closed when nothing refers to it any more; a running iteration keeps it open.
+    A backup that is not closed explicitly is closed when it is garbage collected. An active iterator keeps it open.
 
-    Values that are not objects are labelled: `{"$text": ...}` for text such as `compact_rev_key`, `{"$problem": ...}` for
-    values that cannot be decrypted or read. `select` also returns the encoding, size and revisions.
+    Values that are not Kubernetes objects are wrapped: `{"$text": ...}` for text such as `compact_rev_key`, and
+    `{"$problem": ...}` for values that cannot be decrypted or decoded. Use `select` to also get the encoding, size and
+    revisions.
     """
 
     def __init__(self, objects: Objects, close: Callable[[], None] | None = None) -> None:
@@ -61,17 +64,19 @@ class Backup(Closing, Mapping[str, JsonObject]):
 
     @property
     def revision(self) -> int:
-        """The etcd revision of these objects."""
+        """The etcd revision at which the objects are read."""
         return self._objects.revision
 
     @property
     def state(self) -> SavedState | None:
-        """The state that `open_source` has chosen in a repository, and what it omits. None for other sources."""
+        """The restore point that `open_source` selected in a repository, including any changes that it omits. None if
+        the source is not a repository.
+        """
         return state_of_opened(self._objects)
 
     @property
     def release(self) -> str:
-        """The Kubernetes release whose API format the objects have, such as `1.34`."""
+        """The Kubernetes release whose API format is used for the objects, such as `1.34`."""
         return str(self._objects.release)
 
     def __getitem__(self, key: str) -> JsonObject:
@@ -92,53 +97,57 @@ class Backup(Closing, Mapping[str, JsonObject]):
         return self._objects.source.count(_EVERYTHING, settings.at, sizes=False).keys
 
     def items(self) -> ItemsView[str, JsonObject]:
-        """Keys with their objects, read in one pass and decoded one by one."""
+        """Return a view of `(key, object)` pairs that reads the source in a single pass and decodes one object at a time."""
         return _Items(self)
 
     def values(self) -> ValuesView[JsonObject]:
-        """The objects in the order of their keys."""
+        """Return a view of the objects in key order."""
         return _Values(self)
 
     def find(self, text: str) -> JsonObject:
-        """The object for a key as people write it: `services/default/web` or `/registry/services/default/web`.
+        """Look up an object by its short or full key, such as `services/default/web` or
+        `/registry/services/default/web`.
 
-        Raises `ObjectNotFound` with the keys that were tried.
+        Raises `ObjectNotFound`, which lists the keys that were tried.
         """
         return _shown(self._objects.look_up(text))
 
     def select(
         self, resource: str | None = None, namespace: str | None = None, name: str | None = None
     ) -> Iterator[KubernetesObject]:
-        """The objects of a resource, sorted by key.
+        """Iterate over the matching objects in key order.
 
-        `resource` is a name that kubectl accepts: `pods`, `deploy`, `widgets.example.com`. Raises `ResourceUnknown`.
+        `resource` is any name that kubectl accepts, such as `pods`, `deploy` or `widgets.example.com`. Raises
+        `ResourceUnknown` if the name is not recognised.
         """
         return self._held(self._objects.objects(self._choice(resource, namespace, name)))
 
     def list(
         self, resource: str | None = None, namespace: str | None = None, name: str | None = None
     ) -> Iterator[Head]:
-        """Like `select`, but many times faster, because it returns only names, kinds, revisions and sizes."""
+        """Iterate over the names, kinds, revisions and sizes of the matching objects. This is much faster than `select`."""
         return self._held(self._objects.heads(self._choice(resource, namespace, name)))
 
     def at(self, revision: int) -> Backup:
-        """The same source at an older revision, as another `Backup`. Closing this backup closes both."""
+        """Return a new `Backup` that reads the same source at an older revision. Closing the original backup also
+        closes the new one.
+        """
         older = Backup(self._objects.at(Revision(revision)))
         older._close.detach()
         older._opened_by = self
         return older
 
     def history(self, key: str) -> Iterator[Version]:
-        """Every stored revision of a key, oldest first; empty for a key that never existed."""
+        """Yield every stored revision of a key, oldest first. The iterator is empty if the key never existed."""
         for past in self._objects.history(key_bytes(key)):
             yield Version(past.revision, _shown(past.object) if past.object is not None else None)
 
     def diff(self, newer: Backup) -> Iterator[ObjectChange]:
-        """The objects that differ between this backup and `newer`, with the changed fields, sorted by key."""
+        """Iterate in key order over the objects that differ between this backup and `newer`, including their changed fields."""
         return self._held(newer._held(changes(self._objects, newer._objects)))
 
     def close(self) -> None:
-        """Close the source. A second call does nothing."""
+        """Close the source. Further calls have no effect."""
         self._close()
 
     def __repr__(self) -> str:
@@ -151,7 +160,7 @@ class Backup(Closing, Mapping[str, JsonObject]):
         return self._held((key_text(obj.key), _shown(obj)) for obj in self._objects.objects())
 
     def _held[T](self, found: Iterator[T]) -> Iterator[T]:
-        """Yield from `found` while keeping this backup open: the caller may have no other reference to it."""
+        """Yield from `found` while keeping this backup open, because the caller may not hold another reference to it."""
         yield from found
 
 
@@ -187,18 +196,21 @@ def open_source(
     password: str = "",
     adopt_log: bool = False,
 ) -> Backup:
-    """The objects of a snapshot file, a data directory, a repository (a directory or an address), or `live`.
+    """Open a snapshot file, a data directory, a repository (a directory or URL) or `live` to read its Kubernetes
+    objects.
 
-    Without `at`, a repository is read at its newest saved state, including the change archive. If newer changes cannot be read,
-    the result is the newest readable state, a `UserWarning` is issued, and `Backup.state.omissions` has the reasons.
+    By default, a repository is read at its latest restore point, including the change archive. If the most recent
+    changes cannot be read, the latest readable restore point is used, a `UserWarning` is issued and
+    `Backup.state.omissions` lists the reasons.
 
-    `at` is a revision; for a repository it can also be `latest` (the latest backup), a tag or a time. `encryption_config` is the
-    API server's file for encryption at rest, with KMS keys in `kms_keys`. `identities` are files that decrypt a repository, whose
-    storage is accessed with the credentials in `environment`. `endpoints`, `cacert`, `cert`, `key`, `user` and `password` are for
-    `live`. With `adopt_log`, every entry in the log of a data directory is applied, even if the log does not show that the entry
-    was committed.
+    * `at` is a revision. For a repository, it can also be `latest` (the latest backup), a tag or a time.
+    * `encryption_config` is the API server's EncryptionConfiguration file, and `kms_keys` provides the KMS keys.
+    * `identities` are the private key files that decrypt a repository, and `environment` provides its storage
+      credentials.
+    * `endpoints`, `cacert`, `cert`, `key`, `user` and `password` apply to `live`.
+    * `adopt_log` applies every entry in a data directory's WAL, even if the WAL does not record it as committed.
 
-    Raises `SourceNotFound` and similar errors (`backstay.errors.BackstayError`, with `kind.code`).
+    Raises a `backstay.errors.BackstayError`, such as `SourceNotFound`, with the error code in `kind.code`.
     """
     now = SystemClock().now()
     require_zone(str(at), now, lambda time: f"at={time!r}")
@@ -231,7 +243,7 @@ def open_source(
 
 
 def _shown(obj: KubernetesObject) -> JsonObject:
-    """The object, or a labelled placeholder for a value that is not an object."""
+    """Return the object's JSON, or a `$problem` or `$text` placeholder if the value is not a readable Kubernetes object."""
     if obj.json is not None:
         return obj.json
     if obj.problem is not None:

@@ -1,13 +1,13 @@
-//! Writes a bucket as a new tree of full pages. The Python twin is `formats/bbolt/builder.py`: the same elements give the
-//! same bytes.
+//! Writes a bucket as a new B+ tree of fully packed pages. The Python implementation in `formats/bbolt/builder.py`
+//! produces identical output.
 
 use super::page::{BRANCH, ELEMENT, Element, HEADER, LEAF, LONGEST_KEY};
 use crate::checksum;
 
 const MOST_ELEMENTS: usize = 65534;
 
-/// The pages of one level of a tree, with the first key and the number of each. They are stored compactly: a large store has
-/// millions.
+/// The first key and page number of each page on one level of the tree. The layout is compact because a large database
+/// has millions of pages.
 #[derive(Default)]
 struct Level {
     keys: Vec<u8>,
@@ -18,25 +18,25 @@ struct Level {
 impl Level {
     fn push(&mut self, key: &[u8], page: u64) {
         self.keys.extend_from_slice(key);
-        self.sizes.push(key.len() as u16); // at most LONGEST_KEY
+        self.sizes.push(key.len() as u16); // The length is at most `LONGEST_KEY`, so it fits in a `u16`.
         self.pages.push(page);
     }
 }
 
-/// The branch pages above the pages of `level`. Some of them are already written.
+/// The partially written branch pages above the pages in `level`.
 struct Branches {
     level: Level,
-    /// For each branch, the index of the child after its last child. The list is in reverse order:
-    /// the next branch to write is its last element.
+    /// The exclusive end index of each remaining branch's children. The list is reversed so that the next branch to
+    /// write is the last element.
     ends: Vec<usize>,
-    /// The first child of the next branch, and the start of that child's key.
+    /// The index of the next branch's first child, and the offset of that child's key.
     done: (usize, usize),
     above: Level,
 }
 
 impl Branches {
-    /// Packs the pages of `level` into branches. Each branch needs at least two children: with only one, bbolt panics at a
-    /// later deletion.
+    /// Packs the pages of `level` into branches. Each branch gets at least two children, because bbolt panics on a
+    /// later deletion if a branch has only one.
     fn over(level: Level, page_size: usize) -> Self {
         let mut ends = Vec::new();
         let (mut size, mut begun) = (HEADER, 0);
@@ -69,27 +69,27 @@ impl Branches {
     }
 }
 
-/// Writes the trees of buckets, one after the other.
+/// Writes the B+ trees of buckets sequentially.
 pub struct TreeWriter {
     page_size: usize,
     next_page: u64,
-    /// Finished pages that the caller has not taken yet.
+    /// Completed pages that the caller has not consumed yet.
     written: Vec<u8>,
-    /// The unfinished leaf: the sizes of its keys and values, and their bytes.
+    /// The key and value sizes of the elements in the current leaf. Their bytes are in `data`.
     sizes: Vec<(u32, u32)>,
     data: Vec<u8>,
     flags: u32,
     previous: Vec<u8>,
     leaves: Level,
     branches: Option<Branches>,
-    /// CRC-32C of all elements except buckets, which etcd calls the hash.
+    /// The CRC-32C of all elements other than buckets, which etcd reports as the hash.
     pub hash: u32,
-    /// The number of added elements except buckets.
+    /// The number of elements added, excluding buckets.
     pub count: u64,
 }
 
 impl TreeWriter {
-    /// A writer whose first page has the number `next_page`.
+    /// Creates a writer that numbers its pages starting at `next_page`.
     pub fn new(page_size: usize, next_page: u64) -> Self {
         Self {
             page_size,
@@ -106,23 +106,23 @@ impl TreeWriter {
         }
     }
 
-    /// The number of the next page.
+    /// Returns the number of the next page to be written.
     pub fn next_page(&self) -> u64 {
         self.next_page
     }
 
-    /// All finished pages since the last `forget`.
+    /// Returns the pages completed since the last call to `forget`.
     pub fn written(&self) -> &[u8] {
         &self.written
     }
 
-    /// Discards the finished pages, after the caller has taken them.
+    /// Discards the completed pages once the caller has consumed them.
     pub fn forget(&mut self) {
         self.written.clear();
     }
 
-    /// Begins the next tree with leaves that are already written, and continues at `next_page`. `leaves` has the first key and
-    /// the page number of each.
+    /// Starts the next tree with existing leaves and continues writing at `next_page`. `leaves` contains the first key
+    /// and page number of each leaf.
     pub fn go_on_from<'a>(
         &mut self,
         leaves: impl Iterator<Item = (&'a [u8], u64)>,
@@ -132,8 +132,7 @@ impl TreeWriter {
         self.next_page = next_page;
     }
 
-    /// Adds an element. Returns false and adds nothing if its key is too long, or not greater than
-    /// the previous key.
+    /// Adds an element. Returns false without adding it if the key is too long or is not greater than the previous key.
     #[must_use]
     pub fn add(&mut self, key: &[u8], value: &[u8], flags: u32) -> bool {
         if key <= &self.previous[..] || key.len() > LONGEST_KEY {
@@ -152,7 +151,7 @@ impl TreeWriter {
         self.previous.extend_from_slice(key);
         let alone = HEADER + ELEMENT + key.len() + value.len();
         if self.sizes.is_empty() && alone + ELEMENT >= self.page_size {
-            self.write_single(key, value, flags); // no other element fits into the page
+            self.write_single(key, value, flags); // No other element can fit on this page.
             return true;
         }
         self.flags = flags;
@@ -162,7 +161,8 @@ impl TreeWriter {
         true
     }
 
-    /// Adds the `elements` of a leaf of `file`. Returns false and adds none if their keys are not ascending.
+    /// Adds the `elements` of a leaf in `file`. Returns false without adding any of them if their keys are not in
+    /// ascending order.
     #[must_use]
     pub fn add_all(&mut self, file: &[u8], elements: &[Element]) -> bool {
         let keys = || elements.iter().map(|each| &file[each.key..each.value]);
@@ -175,10 +175,10 @@ impl TreeWriter {
                 .all(|each| self.add(&file[each.key..each.value], &file[each.value..each.end], 0))
     }
 
-    /// Writes the rest of the tree: its last leaf, and the branches above all leaves.
+    /// Writes the last leaf and the branch pages of the tree, and returns the root page number.
     ///
-    /// Returns the number of the root page. Returns None as soon as `written` has about `budget`
-    /// bytes: take them, and call this again.
+    /// Returns None once about `budget` bytes have accumulated in `written`. The caller must then consume those pages
+    /// and call this method again.
     pub fn finish(&mut self, budget: usize) -> Option<u64> {
         let mut branches = self.branches.take().unwrap_or_else(|| {
             if !self.sizes.is_empty() || self.leaves.pages.is_empty() {
@@ -225,7 +225,7 @@ impl TreeWriter {
         self.data.clear();
     }
 
-    /// Writes a leaf with one element, which is the usual case for large values: its bytes are copied only once.
+    /// Writes a leaf with a single element, copying its bytes only once. This is the common case for large values.
     fn write_single(&mut self, key: &[u8], value: &[u8], flags: u32) {
         let page = self.begin_page(LEAF, 1, ELEMENT + key.len() + value.len());
         for field in [flags, ELEMENT as u32, key.len() as u32, value.len() as u32] {
@@ -241,7 +241,7 @@ impl TreeWriter {
         }
     }
 
-    /// Writes the branch that ends before the child `end`.
+    /// Writes the next branch page, which contains the children up to but not including `end`.
     fn write_branch(&mut self, branches: &mut Branches, end: usize) {
         let (level, (first, key)) = (&branches.level, branches.done);
         let (sizes, pages) = (&level.sizes[first..end], &level.pages[first..end]);
@@ -263,7 +263,7 @@ impl TreeWriter {
         branches.done = (end, key + size);
     }
 
-    /// Writes the header of a page whose table and data have `size` bytes; returns its number.
+    /// Writes the header of a page whose element table and data total `size` bytes, and returns the page number.
     fn begin_page(&mut self, kind: u16, count: usize, size: usize) -> u64 {
         let page = self.next_page;
         let pages = (HEADER + size).div_ceil(self.page_size);
@@ -290,7 +290,7 @@ mod tests {
 
     #[test]
     fn no_branch_has_a_single_child() {
-        // Keys of 400 bytes: nine leaves with one element each fit into a branch of 4096 bytes.
+        // With 400-byte keys, a 4096-byte branch holds nine single-element leaves.
         for count in 1..60_u32 {
             let mut writer = TreeWriter::new(4096, 2);
             for number in 0..count {
@@ -333,6 +333,6 @@ mod tests {
         assert!(!writer.add(b"b", b"", 0));
         assert!(!writer.add(&[b'c'; 32769], b"", 0));
         writer.finish(usize::MAX);
-        assert!(writer.add(b"a", b"", 0)); // this key begins another tree
+        assert!(writer.add(b"a", b"", 0)); // This key starts a new tree, so it may sort before the previous key.
     }
 }

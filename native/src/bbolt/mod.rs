@@ -1,11 +1,13 @@
-//! Reads and writes the pages of etcd's database file (bbolt). The Python twin is `src/backstay/formats/bbolt/`.
+//! Reads and writes the pages of etcd's bbolt database file. The Python implementation is in
+//! `src/backstay/formats/bbolt/`.
 //!
-//! This code handles only sound files. It reports anything else as `Unusual`, and the twin then finds out what is wrong.
+//! This module only handles valid files. Anything else is reported as `Unusual`, and the Python implementation then
+//! diagnoses the problem.
 
 pub mod builder;
 pub mod page;
 pub mod tree;
 
-/// Something that a sound file does not contain, or that is too rare to be handled here.
+/// An error for data that is invalid, or too uncommon for the native code to handle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Unusual;

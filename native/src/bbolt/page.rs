@@ -1,45 +1,45 @@
-//! Leaves and branches as bbolt writes them: elements without gaps between them, keys in order.
+//! Parses leaf and branch pages in the layout that bbolt writes, with contiguous elements and sorted keys.
 
 use super::Unusual;
 
 /// The size of a page header in bytes.
 pub const HEADER: usize = 16;
-/// The size of an element in a page's table, in bytes.
+/// The size of an entry in a page's element table, in bytes.
 pub const ELEMENT: usize = 16;
-/// The longest key that bbolt allows.
+/// The maximum key length that bbolt allows, in bytes.
 pub const LONGEST_KEY: usize = 32768;
-/// The kind of page that has keys and the numbers of other pages.
+/// The page type of a branch page, which contains keys and child page numbers.
 pub const BRANCH: u16 = 1;
-/// The kind of page that has keys and values.
+/// The page type of a leaf page, which contains keys and values.
 pub const LEAF: u16 = 2;
 
-/// The position of a leaf's element in the file.
+/// The location of a leaf element in the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Element {
-    /// The first byte of its key.
+    /// The file offset of the key.
     pub key: usize,
-    /// The first byte of its value, where the key ends.
+    /// The file offset of the value, which immediately follows the key.
     pub value: usize,
-    /// The position after its last byte.
+    /// The file offset just past the end of the value.
     pub end: usize,
 }
 
-/// The header of a page, and the position of its bytes.
+/// A parsed page header and the page's location in the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Page {
-    /// Its kind: `LEAF` or `BRANCH`.
+    /// The page type, either `LEAF` or `BRANCH`.
     pub kind: u16,
-    /// How many elements it has.
+    /// The number of elements on the page.
     pub count: usize,
-    /// Its first byte in the file.
+    /// The file offset at which the page starts.
     pub start: usize,
-    /// The position after its last byte.
+    /// The file offset just past the end of the page.
     pub end: usize,
-    /// The number of the next page in the file. A large page takes up several numbers.
+    /// The number of the following page in the file. A page with overflow occupies several page numbers.
     pub next: usize,
 }
 
-/// The header of page `number`; all page numbers are below `limit`.
+/// Reads and validates the header of page `number`. Valid page numbers are less than `limit`.
 pub fn read_header(
     file: &[u8],
     number: u64,
@@ -71,7 +71,7 @@ pub fn read_header(
     })
 }
 
-/// Puts the elements of the leaf `page` into `found`; all of them must have these `flags`.
+/// Reads the elements of the leaf `page` into `found`. Fails unless every element has the given `flags`.
 pub fn read_leaf(
     file: &[u8],
     page: &Page,
@@ -105,10 +105,10 @@ pub fn read_leaf(
     Ok(())
 }
 
-/// A part of the file: its start and its end.
+/// A byte range in the file, as start and end offsets.
 pub type Piece = (usize, usize);
 
-/// The children of the branch `page` in order: the position of each key, and the number of the page.
+/// Returns the key location and page number of each child of the branch `page`, in order.
 pub fn read_branch(file: &[u8], page: &Page) -> Result<Vec<(Piece, u64)>, Unusual> {
     let table_start = page.start + HEADER;
     let table_end = table_start + page.count * ELEMENT;

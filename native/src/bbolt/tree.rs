@@ -1,23 +1,24 @@
-//! Walks through one bucket: its leaves in the order of their keys, each page once.
+//! Traverses the leaves of a bucket in key order, visiting each page once.
 
 use super::Unusual;
 use super::page::{self, Element, LEAF, LONGEST_KEY, Piece};
 
-/// The largest depth of a tree: bbolt cannot create deeper ones.
+/// The maximum depth of a tree. bbolt cannot create deeper trees.
 const DEEPEST: usize = 32;
 
-/// The pages of a file, and which of them are in use.
+/// Tracks which pages of a file are in use.
 pub struct Pages {
-    /// Bytes of one page.
+    /// The page size in bytes.
     pub page_size: usize,
-    /// One byte per page: 1 if it is in use.
+    /// One byte per page, set to 1 if the page is in use.
     pub in_use: Vec<u8>,
     /// The number of pages in use.
     pub reachable: usize,
 }
 
 impl Pages {
-    /// For a file of `size` bytes whose page numbers are below `high_water`. The first two pages are in use.
+    /// Creates the page map for a file of `size` bytes whose page numbers are below `high_water`. The two meta pages
+    /// are marked as in use.
     pub fn new(size: usize, page_size: usize, high_water: u64) -> Self {
         let limit = usize::try_from(high_water)
             .unwrap_or(usize::MAX)
@@ -48,21 +49,21 @@ impl Pages {
 struct Step {
     page: u64,
     depth: usize,
-    /// Every key below the page must be this key or greater.
+    /// The inclusive lower bound for the keys in this page's subtree.
     lower: Piece,
-    /// Every key below the page must be less than this key. None for the last page.
+    /// The exclusive upper bound for the keys in this page's subtree, or None for the rightmost page.
     upper: Option<Piece>,
 }
 
-/// A walk through one tree of pages.
+/// An in-progress traversal of a B+ tree.
 #[derive(Default)]
 pub struct Tree {
-    /// The pages to visit; the next one is last.
+    /// The stack of pages that remain to be visited.
     steps: Vec<Step>,
 }
 
 impl Tree {
-    /// The tree below the page `root`.
+    /// Starts a traversal of the tree rooted at page `root`.
     pub fn new(root: u64) -> Self {
         Self {
             steps: vec![Step {
@@ -74,7 +75,7 @@ impl Tree {
         }
     }
 
-    /// Puts the elements of the next leaf into `found`; returns false if there is none.
+    /// Reads the elements of the next leaf into `found`. Returns false if there are no more leaves.
     pub fn next_leaf(
         &mut self,
         file: &[u8],
@@ -128,7 +129,7 @@ impl Tree {
     }
 }
 
-/// Checks that the keys have allowed sizes, are strictly ascending, and are at least `lower` and below `upper`.
+/// Checks that the keys have valid lengths, are strictly ascending, and are at least `lower` and less than `upper`.
 pub fn in_order(
     file: &[u8],
     elements: &[Element],

@@ -1,32 +1,33 @@
-//! Two digests in two lanes of a vector, for the Xeons that have AVX-512 but no SHA instructions. Both digests hash the same
-//! blocks, so they share the message schedule. The names are those of FIPS 180-4, section 6.2.2.
+//! Computes two SHA-256 digests in two vector lanes, for Xeon CPUs that have AVX-512 but no SHA extensions. Both
+//! digests process the same blocks, so they share the message schedule. Names follow FIPS 180-4, section 6.2.2.
 //!
-//! Rust has intrinsics for AVX-512 only since 1.89, so the two instructions that are needed are written in assembly.
+//! The two required AVX-512 instructions are written in inline assembly because their intrinsics were not available
+//! before Rust 1.89.
 
 use std::arch::x86_64::*;
 use std::arch::{asm, is_x86_feature_detected};
 
 use super::kernel::{BLOCK, CONSTANTS, Compress, State};
 
-/// The number of blocks whose schedules are computed side by side.
+/// The number of blocks whose message schedules are computed in parallel.
 const GROUP: usize = 8;
-// The truth tables of three functions of three bits.
+// Truth tables for the three ternary logic functions that SHA-256 uses.
 const PARITY: u8 = 0x96;
 const CHOICE: u8 = 0xCA;
 const MAJORITY: u8 = 0xE8;
 
-/// None if this processor lacks the instructions.
+/// Returns the AVX-512 compression function, or None if the CPU does not support the required instructions.
 pub fn detect() -> Option<Compress> {
     let are_there = is_x86_feature_detected!("avx2")
         && is_x86_feature_detected!("avx512f")
         && is_x86_feature_detected!("avx512vl");
-    // SAFETY: the processor has the instructions.
+    // SAFETY: the function is only returned if the CPU supports the required instructions.
     are_there.then_some(|states, blocks| unsafe { compress(states, blocks) })
 }
 
 #[target_feature(enable = "avx2")]
 unsafe fn compress(states: &mut [State; 2], blocks: &[u8]) {
-    // SAFETY: the caller has checked that the processor has the instructions. None of them accesses memory.
+    // SAFETY: the caller has checked that the CPU supports these instructions, and none of them accesses memory.
     unsafe {
         let mut hash = [_mm_setzero_si128(); 8];
         for (at, word) in hash.iter_mut().enumerate() {
@@ -54,7 +55,8 @@ unsafe fn compress(states: &mut [State; 2], blocks: &[u8]) {
     }
 }
 
-/// Sets `words[t][n]` to the sum of the constant and the word of round `t`, for the block `n` of `group`.
+/// Computes the message schedule, setting `words[t][n]` to the round constant plus the schedule word of round `t` for
+/// block `n` of `group`.
 #[inline(always)]
 fn schedule(group: &[u8], words: &mut [[u32; GROUP]; 64]) {
     for (n, block) in group.as_chunks::<BLOCK>().0.iter().enumerate() {
@@ -78,7 +80,7 @@ fn schedule(group: &[u8], words: &mut [[u32; GROUP]; 64]) {
 
 #[inline(always)]
 unsafe fn round([a, b, c, d, e, f, g, h]: [__m128i; 8], word: __m128i) -> [__m128i; 8] {
-    // SAFETY: as in `compress`.
+    // SAFETY: the caller of `compress` has checked CPU support, and these instructions do not access memory.
     unsafe {
         let sum0 = logic::<PARITY>(rotated::<2>(a), rotated::<13>(a), rotated::<22>(a));
         let sum1 = logic::<PARITY>(rotated::<6>(e), rotated::<11>(e), rotated::<25>(e));
@@ -98,11 +100,11 @@ unsafe fn round([a, b, c, d, e, f, g, h]: [__m128i; 8], word: __m128i) -> [__m12
     }
 }
 
-/// Each lane of `words`, rotated to the right.
+/// Rotates each lane of `words` right by `BITS` bits.
 #[inline(always)]
 unsafe fn rotated<const BITS: u8>(words: __m128i) -> __m128i {
     let result;
-    // SAFETY: as in `compress`.
+    // SAFETY: the caller of `compress` has checked CPU support, and this instruction does not access memory.
     unsafe {
         asm!(
             "vprord {}, {}, {}",
@@ -113,10 +115,10 @@ unsafe fn rotated<const BITS: u8>(words: __m128i) -> __m128i {
     result
 }
 
-/// The function with this truth table, bit by bit.
+/// Applies the ternary logic function with the truth table `TABLE` to each bit.
 #[inline(always)]
 unsafe fn logic<const TABLE: u8>(mut x: __m128i, y: __m128i, z: __m128i) -> __m128i {
-    // SAFETY: as in `compress`.
+    // SAFETY: the caller of `compress` has checked CPU support, and this instruction does not access memory.
     unsafe {
         asm!(
             "vpternlogd {}, {}, {}, {}",

@@ -1,7 +1,7 @@
-//! What a kernel does, and the constants of SHA-256 (FIPS 180-4).
+//! The interface of the compression functions, and the SHA-256 constants from FIPS 180-4.
 
 pub type State = [u32; 8];
-/// Adds the same whole blocks to both states.
+/// A compression function that updates both hash states with the same complete blocks.
 pub type Compress = fn(&mut [State; 2], &[u8]);
 
 pub const BLOCK: usize = 64;

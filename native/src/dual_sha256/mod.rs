@@ -1,8 +1,9 @@
-//! Computes two SHA-256 digests in one pass: of a file, and of the same pages with the first ones moved to the end. The Python
-//! twin is in `snapshot/canonical.py`.
+//! Computes two SHA-256 digests in one pass: one of a file, and one of the same file with its first pages moved to the
+//! end. The Python implementation is in `snapshot/canonical.py`.
 //!
-//! A restore needs both: it writes the first digest at the end of the file, and compares the second with the digest in the
-//! backup. With SHA instructions or AVX-512, two digests take hardly longer than one. Otherwise, each gets a core of its own.
+//! A restore needs both. It appends the first digest to the file and compares the second with the digest stored in the
+//! backup. With SHA extensions or AVX-512, two digests take barely longer than one. Otherwise, each digest is computed
+//! on its own thread.
 
 #[cfg(target_arch = "x86_64")]
 mod avx512;
@@ -16,7 +17,7 @@ use ring::digest::{Context, SHA256};
 
 use kernel::{BEGIN, BLOCK, Compress, State};
 
-/// The kernels that this processor can run, the fastest first.
+/// Returns the compression functions that this CPU supports, fastest first.
 fn kernels() -> impl Iterator<Item = Compress> {
     #[cfg(target_arch = "x86_64")]
     let detected = [sha_ni::detect(), avx512::detect()];
@@ -25,21 +26,21 @@ fn kernels() -> impl Iterator<Item = Compress> {
     detected.into_iter().flatten()
 }
 
-/// The two digests of a file. `new` takes the file's first pages, and `update` the other ones.
+/// Computes both digests of a file. Pass the file's first pages to `new` and the remaining pages to `update`.
 pub struct TwoDigests {
     first: Vec<u8>,
     size: u64,
     hashers: Hashers,
 }
 
-/// Computes the digest that begins with the first pages, and the one that ends with them.
+/// The hash states for the two digests: one with the first pages at the start, and one with them at the end.
 enum Hashers {
     Together(Compress, [State; 2]),
     Contexts(Box<[Context; 2]>),
 }
 
 impl TwoDigests {
-    /// For a file that begins with the pages `first`. All sizes must be multiples of 64 bytes.
+    /// Creates a hasher for a file that starts with the pages `first`. All input lengths must be multiples of 64 bytes.
     pub fn new(first: Vec<u8>) -> Self {
         Self::with_kernel(first, kernels().next())
     }
@@ -61,7 +62,7 @@ impl TwoDigests {
         }
     }
 
-    /// Adds the next pages.
+    /// Hashes the next pages of the file.
     pub fn update(&mut self, pages: &[u8]) {
         assert!(pages.len().is_multiple_of(BLOCK));
         self.size += pages.len() as u64;
@@ -71,7 +72,7 @@ impl TwoDigests {
         }
     }
 
-    /// The SHA-256 of the file, and of its pages with the first ones moved to the end.
+    /// Returns the SHA-256 of the file, and the SHA-256 of the file with its first pages moved to the end.
     pub fn finish(self) -> [[u8; 32]; 2] {
         match self.hashers {
             Hashers::Together(compress, [whole, turned]) => {
@@ -94,14 +95,14 @@ impl TwoDigests {
     }
 }
 
-/// One `state` after further `blocks`.
+/// Returns the result of updating a single hash `state` with `blocks`.
 fn continued(compress: Compress, state: State, blocks: &[u8]) -> State {
     let mut states = [state; 2];
     compress(&mut states, blocks);
     states[0]
 }
 
-/// Adds `pages` to both digests, on two threads if the system gives us a second one.
+/// Updates both digests with `pages`, in parallel if a second thread can be spawned.
 fn update_both([whole, turned]: &mut [Context; 2], pages: &[u8]) {
     let is_done = thread::scope(|scope| {
         let second = thread::Builder::new().spawn_scoped(scope, || turned.update(pages));

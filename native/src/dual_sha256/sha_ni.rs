@@ -1,27 +1,28 @@
-//! Two digests with the SHA instructions. Each round waits for the previous one, and the processor works on the other digest
-//! meanwhile.
+//! Computes two SHA-256 digests using the x86 SHA extensions. Each round depends on the previous one, so the two
+//! digests are interleaved to hide the latency.
 
 use std::arch::is_x86_feature_detected;
 use std::arch::x86_64::*;
 
 use super::kernel::{BLOCK, CONSTANTS, Compress, State};
 
-/// None if this processor lacks the instructions.
+/// Returns the SHA-NI compression function, or None if the CPU does not support the required instructions.
 pub fn detect() -> Option<Compress> {
     let are_there = is_x86_feature_detected!("sha")
         && is_x86_feature_detected!("sse4.1")
         && is_x86_feature_detected!("ssse3");
-    // SAFETY: the processor has the instructions.
+    // SAFETY: the function is only returned if the CPU supports the required instructions.
     are_there.then_some(|states, blocks| unsafe { rounds(states, blocks) })
 }
 
 #[target_feature(enable = "sha,sse4.1,ssse3")]
 unsafe fn rounds<const N: usize>(states: &mut [State; N], blocks: &[u8]) {
-    // SAFETY: every pointer refers to 16 valid bytes: half a state, a quarter of a block, four constants.
+    // SAFETY: every pointer refers to 16 valid bytes, which are half of a state, a quarter of a block or four
+    // constants.
     unsafe {
         let big_endian = _mm_set_epi64x(0x0c0d_0e0f_0809_0a0b, 0x0405_0607_0001_0203);
         let zero = _mm_setzero_si128();
-        // The instructions need a, b, e, f in one register, and c, d, g, h in the other.
+        // The SHA instructions expect a, b, e and f in one register, and c, d, g and h in the other.
         let (mut abef, mut cdgh) = ([zero; N], [zero; N]);
         for lane in 0..N {
             let state = states[lane].as_ptr();
@@ -47,7 +48,7 @@ unsafe fn rounds<const N: usize>(states: &mut [State; N], blocks: &[u8]) {
                 for lane in 0..N {
                     abef[lane] = _mm_sha256rnds2_epu32(abef[lane], cdgh[lane], other_two);
                 }
-                // Four words that are needed four steps later.
+                // Compute the four message schedule words that are needed four iterations later.
                 let between = _mm_alignr_epi8(last, third, 4);
                 let sum = _mm_add_epi32(_mm_sha256msg1_epu32(word, next), between);
                 words = [next, third, last, _mm_sha256msg2_epu32(sum, last)];

@@ -1,5 +1,5 @@
-//! Tests with damaged files. Every database, run or object must be read to its end and never beyond it, or be left to the
-//! Python twin.
+//! Fuzz tests with corrupt input. Each database, backup data file or Kubernetes value must either be read to the end
+//! without going out of bounds, or be deferred to the Python implementation.
 
 use super::{Chance, repeat};
 use crate::bbolt::builder::TreeWriter;
@@ -12,7 +12,7 @@ use crate::records::survey::Survey;
 
 const PAGE: usize = 1024;
 
-/// A value as etcd writes it: key, create revision, mod revision, version, value, lease.
+/// Encodes a key-value record as etcd does, with the key, create revision, mod revision, version, value and lease.
 pub(super) fn value(key: &[u8], numbers: [u8; 3], size: usize, lease: u8) -> (Vec<u8>, Vec<u8>) {
     let head = [&[0x0A, key.len() as u8], key].concat();
     let mut rest = vec![0x10, numbers[0], 0x18, numbers[1], 0x20, numbers[2]];
@@ -26,7 +26,7 @@ pub(super) fn value(key: &[u8], numbers: [u8; 3], size: usize, lease: u8) -> (Ve
     (head, rest)
 }
 
-/// A database with a few dozen records, and the page of its root bucket.
+/// Builds a database with a few dozen records and returns it with the page number of its root bucket.
 fn database(chance: &mut Chance) -> (Vec<u8>, u64) {
     let mut writer = TreeWriter::new(PAGE, 2);
     let mut lives = [(0, 0); 8];

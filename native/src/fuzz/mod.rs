@@ -1,4 +1,4 @@
-//! Tests with random input, and their tools. `make test` runs each test briefly, `make fuzz` runs each for FUZZ_SECONDS.
+//! Fuzz tests and their helpers. `make test` runs each test briefly, and `make fuzz` runs each for `FUZZ_SECONDS`.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
@@ -11,11 +11,11 @@ use std::time::{Duration, Instant};
 mod files;
 mod points;
 
-/// Random numbers. The same seed gives the same numbers.
+/// A deterministic, seeded pseudorandom number generator.
 pub struct Chance(pub u64);
 
 impl Chance {
-    /// The next number.
+    /// Returns the next pseudorandom number.
     pub fn next(&mut self) -> u64 {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
@@ -23,17 +23,17 @@ impl Chance {
         self.0.wrapping_mul(0x2545_f491_4f6c_dd1d) >> 11
     }
 
-    /// A number below `limit`.
+    /// Returns a random number less than `limit`.
     pub fn below(&mut self, limit: usize) -> usize {
         self.next() as usize % limit.max(1)
     }
 
-    /// True once in `number` calls on average.
+    /// Returns true with a probability of 1 in `number`.
     pub fn is_one_in(&mut self, number: usize) -> bool {
         self.below(number) == 0
     }
 
-    /// At most `longest` random bytes.
+    /// Returns up to `longest` random bytes.
     pub fn bytes(&mut self, longest: usize) -> Vec<u8> {
         (0..self.below(longest + 1))
             .map(|_| self.next() as u8)
@@ -41,40 +41,41 @@ impl Chance {
     }
 }
 
-/// The processor time of this thread.
+/// Returns the CPU time used by the current thread.
 pub fn processor_time() -> Duration {
     let mut time = libc::timespec {
         tv_sec: 0,
         tv_nsec: 0,
     };
-    // SAFETY: the pointer is to a timespec of this function.
+    // SAFETY: the pointer refers to a valid local `timespec`.
     unsafe { libc::clock_gettime(libc::CLOCK_THREAD_CPUTIME_ID, &raw mut time) };
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
 
-/// Counts the memory of each thread, for `allocated_bytes`.
+/// An allocator that tracks the memory allocated by each thread, for `allocated_bytes`.
 struct Counting;
 
 thread_local! {
     static ALLOCATED: Cell<usize> = const { Cell::new(0) };
 }
 
-/// How many bytes this thread has allocated and not freed. Memory that another thread frees still counts.
+/// Returns the number of bytes that this thread has allocated and not freed. Memory freed by another thread is not
+/// subtracted.
 pub fn allocated_bytes() -> usize {
     ALLOCATED.get()
 }
 
-// SAFETY: the system's allocator does the work.
+// SAFETY: all allocation and deallocation is delegated to the system allocator.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         let _ = ALLOCATED.try_with(|bytes| bytes.set(bytes.get().wrapping_add(layout.size())));
-        // SAFETY: as for this function.
+        // SAFETY: the caller upholds the contract of `GlobalAlloc::alloc`.
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn dealloc(&self, place: *mut u8, layout: Layout) {
         let _ = ALLOCATED.try_with(|bytes| bytes.set(bytes.get().wrapping_sub(layout.size())));
-        // SAFETY: as for this function.
+        // SAFETY: the caller upholds the contract of `GlobalAlloc::dealloc`.
         unsafe { System.dealloc(place, layout) }
     }
 }
@@ -82,7 +83,7 @@ unsafe impl GlobalAlloc for Counting {
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
-/// A temporary file without a name.
+/// Creates an unlinked temporary file.
 pub fn nameless_file() -> File {
     static MADE: AtomicU64 = AtomicU64::new(0);
     let number = MADE.fetch_add(1, Ordering::Relaxed);
@@ -93,9 +94,9 @@ pub fn nameless_file() -> File {
     file.unwrap()
 }
 
-/// Runs `one` with one seed after the other, `count` times or for FUZZ_SECONDS; returns the number of runs.
+/// Runs `one` with successive seeds, either `count` times or for `FUZZ_SECONDS`, and returns the number of runs.
 ///
-/// A failure prints its seed, which FUZZ_SEED repeats.
+/// A failure prints its seed. Set `FUZZ_SEED` to that value to reproduce it.
 pub fn repeat(count: u64, one: impl Fn(u64)) -> u64 {
     let read = |name: &str| {
         env::var(name)

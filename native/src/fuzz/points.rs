@@ -1,5 +1,6 @@
-//! Tests that merge the runs of a point. However the records are divided into runs, the result must follow the rules of
-//! `docs/formats/repository.md`. Damaged runs must be read to their end, or be left to the Python twin.
+//! Fuzz tests for merging the data files of a backup. The result must follow the rules in `docs/formats/repository.md`,
+//! regardless of how the records are distributed across the files. Corrupt files must either be read to the end or be
+//! rejected so that the Python implementation can handle them.
 
 use std::collections::{BTreeMap, HashSet, VecDeque};
 
@@ -12,9 +13,10 @@ use crate::records::merge::{Merger, Rules};
 use crate::records::rows::{Row, RowWriter};
 use crate::records::sort_entry::Order;
 
-/// Records by key and revision. A value has two parts; a tombstone has only the first one, which is its key.
+/// Test records indexed by key and revision. Each value is stored in two parts. A tombstone has only the first part,
+/// which contains its key.
 type Records = BTreeMap<(Vec<u8>, u64), (Vec<u8>, Vec<u8>)>;
-/// The frames of a run, and the number of records in each.
+/// The frames of a backup data file, each with its record count.
 type Run = VecDeque<(Vec<u8>, usize)>;
 
 const LAST: usize = 60;
@@ -56,8 +58,8 @@ fn write(records: &Records, chance: &mut Chance) -> Run {
     run
 }
 
-/// The `records` that the rules keep. This follows the definition of the rules, not the code of
-/// `Merger`, so that it finds mistakes there.
+/// Returns the subset of `records` that the merge rules retain. This reference implementation is written from the
+/// specification, independently of `Merger`, so that it can detect bugs in `Merger`.
 fn kept(records: &Records, rules: &Rules) -> Records {
     let newest_compacted: BTreeMap<_, _> = records
         .keys()
@@ -105,7 +107,7 @@ fn runs_are_merged_by_the_rules() {
         wanted.retain(|main| *main <= rules.until);
         wanted.sort_unstable();
 
-        // Each record is in at least one run.
+        // Distribute the records so that each one appears in at least one data file.
         let mut parts = vec![Records::new(); 1 + chance.below(4)];
         for (place, record) in &records {
             let (one, other) = (chance.below(parts.len()), chance.below(parts.len()));

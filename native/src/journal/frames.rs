@@ -1,11 +1,11 @@
-//! The frames of etcd's log. `src/backstay/formats/wal/layout.py` specifies the bytes.
+//! Encodes etcd WAL frames. The byte layout is specified in `src/backstay/formats/wal/layout.py`.
 
 use crate::checksum;
 
 const ALIGNMENT: usize = 8;
 const PAD_FLAG: u64 = 0x80;
 
-/// The kind of data in a record.
+/// The type of a WAL record.
 #[derive(Clone, Copy)]
 enum Record {
     Metadata = 1,
@@ -15,53 +15,53 @@ enum Record {
     Snapshot = 5,
 }
 
-/// The kind of data in an entry.
+/// The type of a Raft entry.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Kind {
-    /// A request.
+    /// A normal entry, which contains a request.
     Normal = 0,
-    /// A change of the raft configuration.
+    /// A Raft configuration change.
     ConfChange = 1,
 }
 
-/// Raft's hard state.
+/// The Raft hard state.
 #[derive(Clone, Copy)]
 pub struct State {
-    /// The term of every entry that is written from now on.
+    /// The current term, which is assigned to new entries.
     pub term: u64,
-    /// The member that this one voted for.
+    /// The ID of the member that the local member voted for.
     pub vote: u64,
-    /// The last entry that is known to be committed.
+    /// The index of the last entry known to be committed.
     pub commit: u64,
 }
 
-/// Writes frames one after the other, and keeps the running checksum of the whole log.
+/// A WAL frame encoder that maintains the rolling checksum across all frames.
 pub struct Encoder {
     checksum: u32,
 }
 
 impl Encoder {
-    /// Continues a log whose last checksum is `checksum`.
+    /// Creates an encoder that continues a WAL whose last checksum is `checksum`.
     pub fn new(checksum: u32) -> Self {
         Self { checksum }
     }
 
-    /// Writes the checksum record, with which every segment begins.
+    /// Writes the checksum record that starts every WAL segment.
     pub fn checksum(&mut self, out: &mut Vec<u8>) {
         self.frame(out, Record::Checksum, &[], &[]);
     }
 
-    /// Writes the record with the IDs of the member and the cluster, which `metadata` has in encoded form.
+    /// Writes a metadata record. `metadata` contains the encoded member and cluster IDs.
     pub fn metadata(&mut self, out: &mut Vec<u8>, metadata: &[u8]) {
         self.frame(out, Record::Metadata, metadata, &[]);
     }
 
-    /// Writes the record about a raft snapshot, which `snapshot` has in encoded form.
+    /// Writes a Raft snapshot record. `snapshot` must already be encoded.
     pub fn snapshot(&mut self, out: &mut Vec<u8>, snapshot: &[u8]) {
         self.frame(out, Record::Snapshot, snapshot, &[]);
     }
 
-    /// Writes one entry.
+    /// Writes a Raft entry record.
     pub fn entry(&mut self, out: &mut Vec<u8>, kind: Kind, term: u64, index: u64, data: &[u8]) {
         let mut head = Fields::new();
         head.int(1, kind as u64);
@@ -73,7 +73,7 @@ impl Encoder {
         self.frame(out, Record::Entry, head.bytes(), data);
     }
 
-    /// Writes a record with a new hard state.
+    /// Writes a Raft hard state record.
     pub fn state(&mut self, out: &mut Vec<u8>, state: State) {
         let mut fields = Fields::new();
         fields.int(1, state.term);
@@ -82,7 +82,7 @@ impl Encoder {
         self.frame(out, Record::State, fields.bytes(), &[]);
     }
 
-    /// Writes a frame with the data `first` followed by `second`.
+    /// Writes a frame whose payload is the concatenation of `first` and `second`.
     fn frame(&mut self, out: &mut Vec<u8>, record: Record, first: &[u8], second: &[u8]) {
         self.checksum = checksum::extend(checksum::extend(self.checksum, first), second);
         let data_length = first.len() + second.len();
@@ -104,7 +104,7 @@ impl Encoder {
     }
 }
 
-/// A few protobuf fields without heap memory: at most four tags and four varints.
+/// A stack-allocated buffer for encoding up to four protobuf tags and four varints.
 struct Fields {
     bytes: [u8; 44],
     length: usize,
@@ -123,7 +123,7 @@ impl Fields {
         self.varint(value);
     }
 
-    /// Adds the tag and the length of a field with `length` bytes.
+    /// Appends the tag and length prefix of a length-delimited field of `length` bytes.
     fn length(&mut self, number: u8, length: usize) {
         self.push(number << 3 | 2);
         self.varint(length as u64);

@@ -1,11 +1,13 @@
-//! Group commit: everything that is submitted during one sync forms the next group, with one write and one sync.
+//! Group commit for the WAL. All entries submitted during one sync form the next group, which is persisted with a
+//! single write and a single sync.
 //!
 //! ```text
-//! ... entry n, entry n+1, ..., state {term, vote, commit: the last of them}        one group
+//! ... entry n, entry n+1, ..., state {term, vote, commit: index of last entry}     one group
 //! ```
 //!
-//! Entries are framed when they are submitted, into a buffer that the journal's thread then takes as a whole. After the group
-//! that exceeds the size of its segment, the next segment begins, with the running checksum, the metadata and the state.
+//! Entries are encoded into a buffer on submission, and the journal thread then takes the whole buffer. When a group
+//! exceeds the segment size, a new segment is started after that group, beginning with the rolling checksum, the
+//! metadata and the hard state.
 
 use std::io;
 use std::mem;
@@ -18,38 +20,38 @@ use super::frames::{Encoder, Kind, State};
 use super::timings::Timings;
 use super::watermark::Watermark;
 
-/// If the buffer has grown beyond this size, its memory is freed.
+/// The maximum buffer capacity retained between group commits, in bytes. Any excess is freed.
 const KEPT_BUFFER: usize = 4 << 20;
 
-/// The files of the log. Only the journal's thread uses them.
+/// The WAL segment files, which are accessed only by the journal thread.
 pub trait Segments: Send + 'static {
-    /// Writes to the current segment.
+    /// Writes `data` to the current segment at `offset`.
     fn write(&mut self, data: &[u8], offset: u64) -> io::Result<()>;
     /// Waits until the written data is on stable storage.
     fn sync(&mut self) -> io::Result<()>;
-    /// Starts to create the next segment.
+    /// Starts creating the next segment ahead of time.
     fn prepare(&mut self) -> io::Result<()>;
-    /// Continues in a new segment that begins with `head`; the old one ends after `used` bytes.
+    /// Ends the current segment after `used` bytes and switches to a new segment that starts with `head`.
     fn cut(&mut self, head: &[u8], first_index: u64, used: u64) -> io::Result<()>;
 }
 
-/// The position from which a log continues.
+/// The position and state from which writing to a WAL resumes.
 pub struct Start {
-    /// The end of the data in the current segment.
+    /// The offset of the end of the data in the current segment.
     pub offset: u64,
-    /// The running checksum there.
+    /// The rolling checksum at `offset`.
     pub checksum: u32,
-    /// The IDs of the member and the cluster, in encoded form.
+    /// The encoded member and cluster IDs.
     pub metadata: Vec<u8>,
-    /// The hard state before the first group.
+    /// The Raft hard state before the first group commit.
     pub state: State,
     /// The index of the last entry.
     pub last_index: u64,
-    /// When a segment reaches this size, the next one begins.
+    /// The segment size in bytes at which a new segment is started.
     pub segment_size: u64,
 }
 
-/// Submitted entries that the journal's thread has not taken yet.
+/// Submitted entries that are waiting to be written by the journal thread.
 struct Pending {
     encoder: Encoder,
     frames: Vec<u8>,
@@ -58,7 +60,8 @@ struct Pending {
     submission: u64,
     begins_segment: bool,
     closing: bool,
-    /// The journal's thread waits for `arrived`. A notification costs a system call, even if nobody waits.
+    /// Whether the journal thread is waiting on `arrived`. It is tracked because notifying a condition variable costs a
+    /// system call even if no thread is waiting.
     is_awaited: bool,
 }
 
@@ -69,14 +72,14 @@ struct Shared {
     arrived: Condvar,
 }
 
-/// A log that a thread of its own writes.
+/// A WAL writer that runs on a dedicated thread.
 pub struct Writer {
     shared: Arc<Shared>,
     thread: Mutex<Option<JoinHandle<()>>>,
 }
 
 impl Writer {
-    /// Starts the thread. `bounds` are those of the histograms.
+    /// Starts the journal thread. `bounds` contains the bucket boundaries of the latency histograms.
     pub fn start(segments: impl Segments, start: Start, bounds: Vec<f64>) -> io::Result<Self> {
         let shared = Arc::new(Shared {
             watermark: Arc::default(),
@@ -112,22 +115,23 @@ impl Writer {
         })
     }
 
-    /// The journal's progress.
+    /// Returns the durability watermark.
     pub fn watermark(&self) -> &Arc<Watermark> {
         &self.shared.watermark
     }
 
-    /// How long the log has waited for the disk.
+    /// Returns the WAL write and sync latency measurements.
     pub fn timings(&self) -> &Timings {
         &self.shared.timings
     }
 
-    /// The index of the newest submitted entry.
+    /// Returns the index of the most recently submitted entry.
     pub fn last_index(&self) -> u64 {
         self.shared.pending().last_index
     }
 
-    /// Appends entries; returns the index of the last one, and the number that the gate reaches when they are durable.
+    /// Appends entries to the WAL. Returns the index of the last entry and the sequence number that the durability
+    /// watermark will reach once the entries are durable.
     pub fn submit<'a>(&self, entries: impl Iterator<Item = (Kind, &'a [u8])>) -> (u64, u64) {
         self.add(|pending| {
             for (kind, data) in entries {
@@ -143,17 +147,17 @@ impl Writer {
         })
     }
 
-    /// Appends the record about a raft snapshot, in encoded form.
+    /// Appends a Raft snapshot record. `snapshot` must already be encoded.
     pub fn note_snapshot(&self, snapshot: &[u8]) {
         self.add(|pending| pending.encoder.snapshot(&mut pending.frames, snapshot));
     }
 
-    /// Begins a new segment after everything that was submitted, even if the current one is not full.
+    /// Starts a new segment after the entries submitted so far, even if the current segment is not full.
     pub fn begin_segment(&self) {
         self.add(|pending| pending.begins_segment = true);
     }
 
-    /// Writes all submitted entries and ends the thread.
+    /// Flushes all submitted entries and stops the journal thread.
     pub fn close(&self) {
         self.shared.pending().closing = true;
         self.shared.arrived.notify_one();
@@ -163,7 +167,7 @@ impl Writer {
             .unwrap_or_else(PoisonError::into_inner)
             .take();
         if let Some(thread) = thread {
-            let _ = thread.join(); // the thread catches its own panics
+            let _ = thread.join(); // The result can be ignored because the thread catches its own panics.
         }
     }
 
@@ -173,7 +177,7 @@ impl Writer {
         pending.submission = self.shared.watermark.submit();
         let added = (pending.last_index, pending.submission);
         let is_awaited = mem::take(&mut pending.is_awaited);
-        drop(pending); // first, or the woken thread would have to wait for the lock
+        drop(pending); // Release the lock before notifying so that the woken thread does not block on it.
         if is_awaited {
             self.shared.arrived.notify_one();
         }
@@ -237,7 +241,8 @@ impl Shared {
 }
 
 impl Pending {
-    /// Moves everything into the empty `group`, followed by the state if it has changed.
+    /// Moves the pending frames into `group`, which must be empty, and appends a hard state record if the commit index
+    /// has changed.
     fn take(&mut self, group: &mut Vec<u8>) {
         if self.last_index != self.state.commit {
             self.state.commit = self.last_index;
@@ -261,7 +266,7 @@ mod tests {
     use super::{Segments, Start, Writer};
     use crate::journal::frames::{Kind, State};
 
-    /// Stores what was written; fails when it has `room` bytes.
+    /// In-memory WAL storage for tests. Writes fail once the total size exceeds `room` bytes.
     struct Memory {
         written: Arc<Mutex<Vec<u8>>>,
         room: usize,
@@ -351,6 +356,6 @@ mod tests {
         let (_, submission) = log.submit([(Kind::Normal, &[1; 200][..])].into_iter());
         assert!(log.watermark().wait(submission));
         log.close();
-        assert_eq!(written.lock().unwrap()[8..10], [8, 4]); // a checksum record
+        assert_eq!(written.lock().unwrap()[8..10], [8, 4]); // The new segment starts with a checksum record.
     }
 }

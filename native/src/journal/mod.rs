@@ -1,10 +1,10 @@
-//! The journal: it makes writes durable, and reports when they are.
+//! The journal, which persists writes to the WAL and reports when they are durable.
 //!
 //! ```text
-//! submit --frames--> [buffer] --> journal's thread: one write, one fdatasync --> gate: durable up to here
+//! submit --frames--> [buffer] --> journal thread: one write, one fdatasync --> durability watermark
 //! ```
 //!
-//! The Python twin is `src/backstay/store/durable/wal_writer.py`, which writes the same bytes.
+//! The Python implementation in `src/backstay/store/durable/wal_writer.py` produces identical bytes.
 
 pub mod frames;
 pub mod group_commit;

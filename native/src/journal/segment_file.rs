@@ -1,34 +1,36 @@
-//! The segment in use on a local disk, with zeros written ahead of the log's end.
+//! Writes the active WAL segment on a local disk, zero-filling the blocks ahead of the write position.
 //!
-//! A segment is allocated at its full size, but file systems mark such blocks as unwritten. The first write to a block changes
-//! this mark, so its sync also has to commit the file system's journal, and takes up to twice as long. With zeros ahead, one sync
-//! pays this price for many blocks. Readers see no difference, because an unwritten block reads as zeros too.
+//! Segments are preallocated at full size, but file systems mark preallocated blocks as unwritten. The first write to a
+//! block clears that flag, so the following sync must also commit the file system's journal and takes up to twice as
+//! long. Writing zeros ahead amortises this cost over many blocks. Readers are unaffected because unwritten blocks also
+//! read as zeros.
 
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-/// How many zeros are written at once. More would delay the sync that includes them noticeably.
+/// The number of zero bytes written ahead at a time. A larger value would noticeably delay the sync that flushes them.
 const AHEAD: usize = 256 << 10;
-/// A group of this size gets no zeros after it: writing its blocks twice would cost more than the commit.
+/// The write size at or above which zero-filling is skipped, because writing the blocks twice would cost more than the
+/// file system journal commit that it avoids.
 const LARGE_GROUP: usize = AHEAD / 4;
 
 static ZEROS: [u8; AHEAD] = [0; AHEAD];
 
-/// A segment that is written from its start to its end.
+/// A WAL segment file that is written sequentially.
 pub struct SegmentFile {
     file: File,
-    /// The allocated size. Zeros never make the file longer.
+    /// The allocated file size. Zero-filling never extends the file beyond this size.
     size: u64,
-    /// The end of the zeros that were written last.
+    /// The offset up to which the file has been zero-filled.
     zeroed: u64,
-    /// Whether `sync` waits for the disk. If not, zeros have no use.
+    /// Whether `sync` flushes to disk. If it does not, zero-filling is unnecessary and is skipped.
     waits: bool,
 }
 
 impl SegmentFile {
-    /// Opens a segment that has only zeros after the log's end.
+    /// Opens a segment file. The file must contain only zeros after the end of the WAL data.
     pub fn open(path: &Path, waits: bool) -> io::Result<Self> {
         let file = File::options().write(true).open(path)?;
         let size = file.metadata()?.len();
@@ -40,7 +42,7 @@ impl SegmentFile {
         })
     }
 
-    /// Writes `group` at `offset`, which must be the log's end.
+    /// Writes `group` at `offset`, which must be the current end of the WAL data.
     pub fn write(&mut self, group: &[u8], offset: u64) -> io::Result<()> {
         self.file.write_all_at(group, offset)?;
         let end = offset + group.len() as u64;

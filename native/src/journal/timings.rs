@@ -1,37 +1,38 @@
-//! How long the log has waited for the disk.
+//! Latency measurements for WAL writes and syncs.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-/// A histogram. Each bucket counts the values up to its bound and above the previous bound. The
-/// last bucket counts the values above all bounds.
+/// A non-cumulative histogram. Each bucket counts the values greater than the previous bound and up to its own bound.
+/// The last bucket counts the values that exceed all bounds.
 #[derive(Clone)]
 pub struct Histogram {
-    /// The count in each bucket.
+    /// The number of observations in each bucket.
     pub counts: Vec<u64>,
     /// The sum of all values, in seconds.
     pub total: f64,
 }
 
-/// All measurements so far.
+/// The accumulated WAL write metrics.
 #[derive(Clone)]
 pub struct Totals {
-    /// The number of bytes written, including the heads of segments.
+    /// The number of bytes written, including segment headers.
     pub written: u64,
-    /// The duration of each group's write.
+    /// The write latency of each group commit.
     pub writes: Histogram,
-    /// The duration of each group's sync.
+    /// The sync latency of each group commit.
     pub syncs: Histogram,
 }
 
-/// The measurements of the journal's thread. Any thread may read them.
+/// Metrics recorded by the journal thread, which can be read from any thread.
 pub struct Timings {
     bounds: Vec<f64>,
     totals: Mutex<Totals>,
 }
 
 impl Timings {
-    /// No measurements yet. `bounds` are the upper bounds of the histograms' buckets in seconds, ascending.
+    /// Creates an empty set of metrics. `bounds` contains the upper bounds of the histogram buckets in seconds, in
+    /// ascending order.
     pub fn new(bounds: Vec<f64>) -> Self {
         let empty = Histogram {
             counts: vec![0; bounds.len() + 1],
@@ -47,7 +48,7 @@ impl Timings {
         }
     }
 
-    /// All measurements so far.
+    /// Returns a snapshot of the metrics recorded so far.
     pub fn totals(&self) -> Totals {
         self.totals
             .lock()
@@ -55,7 +56,7 @@ impl Timings {
             .clone()
     }
 
-    /// Adds the measurements of one group, which is what the journal writes and syncs at once.
+    /// Records the size, write latency and sync latency of one group commit.
     pub fn wrote(&self, bytes: usize, write: Duration, sync: Duration) {
         let mut totals = self.totals.lock().unwrap_or_else(PoisonError::into_inner);
         totals.written += bytes as u64;

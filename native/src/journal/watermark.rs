@@ -1,12 +1,13 @@
-//! The journal's progress. The journal shares nothing else with the code that answers clients.
+//! The durability watermark, which tracks how many submitted writes have reached stable storage. It is the only state
+//! shared between the journal and the code that responds to clients.
 //!
-//! An answer may be sent once every write that it could depend on is durable. So the sender of an
-//! answer first calls `submitted`, and sends the answer when `durable` has reached that number.
-//! `follow` reports when to check again. None of this needs Python.
+//! A response may be sent only after every write that it could depend on is durable. The sender therefore calls
+//! `submitted` first and sends the response once `durable` has reached that number. A callback registered with `follow`
+//! signals when to check again. Python is not involved in any of these steps.
 //!
 //! ```text
-//! let needed = gate.submitted();
-//! if gate.durable() >= needed { send } else { hold, and look again when a follower is called }
+//! let needed = watermark.submitted();
+//! if watermark.durable() >= needed { send } else { wait for the callback, then check again }
 //! ```
 
 use std::io;
@@ -15,7 +16,8 @@ use std::sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 
 type Follower = Box<dyn Fn() + Send + Sync>;
 
-/// Counts submissions from 1 on, and how many are durable. After a failure of the journal, `durable` never changes again.
+/// The durability watermark. It numbers submissions starting at 1 and tracks the highest number that is durable. If the
+/// journal fails, `durable` stops advancing permanently.
 #[derive(Default)]
 pub struct Watermark {
     submitted: AtomicU64,
@@ -28,33 +30,34 @@ pub struct Watermark {
 #[derive(Default)]
 struct Listeners {
     followers: Vec<Follower>,
-    /// How many threads are in `Watermark::wait`. A notification costs a system call, even if nobody waits.
+    /// The number of threads blocked in `wait`. It is tracked because notifying a condition variable costs a system
+    /// call even if no thread is waiting.
     waiting: usize,
 }
 
 impl Watermark {
-    /// The number of the newest submission.
+    /// Returns the sequence number of the latest submission.
     pub fn submitted(&self) -> u64 {
         self.submitted.load(Ordering::Acquire)
     }
 
-    /// The number up to which everything is durable.
+    /// Returns the sequence number up to which all submissions are durable.
     pub fn durable(&self) -> u64 {
         self.durable.load(Ordering::Acquire)
     }
 
-    /// Why nothing more will become durable; None while the journal works.
+    /// Returns the error that stopped the journal, or `None` if the journal has not failed.
     pub fn failure(&self) -> Option<&io::Error> {
         self.failure.get()
     }
 
-    /// Calls `follower` on the journal's thread after every change of `durable`, and after a failure. The follower must
-    /// neither block nor call `follow`.
+    /// Registers a callback that runs on the journal thread whenever `durable` changes or the journal fails. The
+    /// callback must not block or call `follow`.
     pub fn follow(&self, follower: impl Fn() + Send + Sync + 'static) {
         self.listeners().followers.push(Box::new(follower));
     }
 
-    /// Waits until everything up to `submission` is durable; returns false if that will never happen.
+    /// Blocks until all submissions up to `submission` are durable. Returns `false` if the journal fails first.
     pub fn wait(&self, submission: u64) -> bool {
         let mut listeners = self.listeners();
         listeners.waiting += 1;
@@ -68,18 +71,18 @@ impl Watermark {
         self.durable() >= submission
     }
 
-    /// The journal calls this for each submission, and gets its number.
+    /// Allocates and returns the sequence number for a new submission. Called by the journal.
     pub fn submit(&self) -> u64 {
         self.submitted.fetch_add(1, Ordering::AcqRel) + 1
     }
 
-    /// The journal calls this when everything up to `submission` is durable.
+    /// Marks all submissions up to `submission` as durable and notifies the listeners. Called by the journal.
     pub fn reach(&self, submission: u64) {
         self.durable.fetch_max(submission, Ordering::AcqRel);
         self.tell();
     }
 
-    /// The journal calls this when nothing more will become durable. Only the first reason is kept.
+    /// Records that the journal has failed and notifies the listeners. Only the first error is kept.
     pub fn fail(&self, why: io::Error) {
         let _ = self.failure.set(why);
         self.tell();
@@ -98,7 +101,8 @@ impl Watermark {
     fn listeners(&self) -> MutexGuard<'_, Listeners> {
         self.listeners
             .lock()
-            .unwrap_or_else(PoisonError::into_inner) // a panic cannot leave the list incomplete
+            // Lock poisoning can be ignored because a panic cannot leave the list inconsistent.
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 

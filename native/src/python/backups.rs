@@ -1,4 +1,4 @@
-//! Python bindings for sorting the rows of a new base.
+//! Python bindings for sorting the key-value records of a new full backup.
 
 use pyo3::buffer::PyBuffer;
 use pyo3::prelude::*;
@@ -14,12 +14,12 @@ use crate::records::rows::{Row, RowWriter};
 use crate::records::sort_entry::Order;
 use crate::records::sorted::Sorted;
 
-/// A flag of a record in the sorter: instead of its value, only the value's position in the file is stored.
+/// A sorter flag indicating that the record stores the file location of its value instead of the value itself.
 const PLACED: u8 = 2;
-/// The size of such a position in bytes.
+/// The size in bytes of a stored value location (a start offset and an end offset).
 const PLACE: usize = 2 * size_of::<u64>();
 
-/// Sorts the records of a base by key.
+/// Sorts the key-value records of a full backup by key.
 #[pyclass]
 pub struct RecordRows {
     are_placed: bool,
@@ -40,8 +40,10 @@ impl From<Unusual> for Problem {
 
 #[pymethods]
 impl RecordRows {
-    /// `spill` is the descriptor of a temporary file, encrypted with `key`. With `are_placed`, values are not copied but read
-    /// again when they are needed: in random order, so the file should be in the kernel's cache.
+    /// Creates a sorter that spills to the temporary file descriptor `spill`, encrypting the spilled data with `key`.
+    ///
+    /// If `are_placed` is set, values are not copied but are read from the database file again when needed. These reads
+    /// are in random order, so the file should be in the page cache.
     #[new]
     fn new(spill: i32, key: [u8; 32], limit: usize, are_placed: bool) -> PyResult<Self> {
         Ok(Self {
@@ -51,11 +53,12 @@ impl RecordRows {
         })
     }
 
-    /// Adds records of the leaf `pages`, up to the first unusual page. `kinds` has a number for each record, from index `first`
-    /// on: 0 leaves the record out, 1 adds it here, and 2 adds it to `others`. Returns how many pages were read, and the next
-    /// index in `kinds`.
+    /// Adds the records from the leaf `pages`, stopping at the first page with an unexpected format. Starting at index
+    /// `first`, `kinds` has one entry per record: 0 skips the record, 1 adds it to this sorter and 2 adds it to
+    /// `others`.
     ///
-    /// Returns None if a record is unusual. Raises `OSError`.
+    /// Returns the number of pages read and the next index into `kinds`, or `None` if a record has an unexpected
+    /// format. Raises `OSError` on I/O errors.
     #[allow(clippy::too_many_arguments)]
     fn add_leaves(
         &mut self,
@@ -93,7 +96,7 @@ impl RecordRows {
         }
     }
 
-    /// Adds one record; returns False if it is unusual. Raises `OSError`.
+    /// Adds one record. Returns `False` if the record has an unexpected format, and raises `OSError` on I/O errors.
     fn add(&mut self, key: &[u8], value: &[u8]) -> PyResult<bool> {
         match self.put(key, value, None) {
             Ok(()) => Ok(true),
@@ -102,16 +105,16 @@ impl RecordRows {
         }
     }
 
-    /// The number of records.
+    /// The number of records added to the sorter.
     #[getter]
     fn count(&self) -> u64 {
         self.sorter.as_ref().map_or(0, |sorter| sorter.count)
     }
 
-    /// The next frame of about `size` bytes: its content, number of records, lowest and highest revision, and first key.
-    /// `data` is the file with the leaves.
+    /// Returns the next frame of approximately `size` bytes as a tuple of its content, record count, lowest revision,
+    /// highest revision and first key. `data` is the database file that contains the leaf pages.
     ///
-    /// After the first call, no records can be added. Raises `OSError`.
+    /// Records cannot be added after the first call. Raises `OSError` on I/O errors.
     fn next_frame<'py>(
         &mut self,
         py: Python<'py>,
@@ -174,7 +177,7 @@ impl RecordRows {
         self.put(key, value, self.are_placed.then_some(element.end))
     }
 
-    /// Adds a record. `end` is where its value ends in the file; None if the value must be copied.
+    /// Adds a record. `end` is the file offset at which its value ends, or `None` if the value must be copied.
     fn put(&mut self, key: &[u8], value: &[u8], end: Option<usize>) -> Result<(), Problem> {
         let sorter = self.sorter.as_mut().ok_or(Problem::Unusual)?;
         let revision = record::read_revision(key)?;
@@ -220,7 +223,7 @@ fn place_of(start: usize, end: usize) -> [u8; PLACE] {
     place
 }
 
-/// The bytes at a position; None if the file was truncated.
+/// Returns the bytes at a stored file location, or `None` if the file has been truncated.
 fn placed<'a>(file: &'a [u8], place: &[u8]) -> Option<&'a [u8]> {
     let (start, end) = place.split_first_chunk::<8>()?;
     let end = end.first_chunk::<8>()?;

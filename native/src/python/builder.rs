@@ -9,7 +9,7 @@ use super::points::SortedRecords;
 use crate::bbolt::builder::TreeWriter;
 use crate::bbolt::page::{self, LEAF};
 
-/// Writes trees of buckets; `take` returns the written pages.
+/// Writes the B+ trees of bbolt buckets. Call `take` to retrieve the written pages.
 #[pyclass]
 pub struct PageWriter {
     writer: TreeWriter,
@@ -24,8 +24,8 @@ impl PageWriter {
         }
     }
 
-    /// Begins the next tree with leaves that are already written, and continues at `next_page`. `leaves` has the first key and
-    /// the page number of each.
+    /// Starts the next tree from leaf pages that have already been written, and continues allocating at `next_page`.
+    /// `leaves` contains the first key and page number of each leaf.
     fn go_on_from(&mut self, leaves: Vec<(Bound<'_, PyBytes>, u64)>, next_page: u64) {
         self.writer.go_on_from(
             leaves.iter().map(|(key, page)| (key.as_bytes(), *page)),
@@ -33,8 +33,8 @@ impl PageWriter {
         );
     }
 
-    /// Adds (key, value) pairs until there are about `budget` bytes to take. Returns True if no pairs are left, and False if
-    /// there may be more. If a key cannot be added, returns that key.
+    /// Adds (key, value) pairs until approximately `budget` bytes of pages are buffered. Returns `True` if the iterator
+    /// is exhausted, `False` if more pairs may remain, or the offending key if a key cannot be added.
     fn add<'py>(
         &mut self,
         py: Python<'py>,
@@ -58,8 +58,8 @@ impl PageWriter {
         Ok(true.into_pyobject(py)?.to_owned().into_any())
     }
 
-    /// Adds the elements of leaf `pages` of another database, up to the first unusual page or `budget` bytes. Returns how many
-    /// pages were added.
+    /// Copies the elements from the leaf `pages` of another database, stopping at the first page with an unexpected
+    /// format or once `budget` bytes are buffered. Returns the number of pages added.
     fn add_leaves(
         &mut self,
         py: Python<'_>,
@@ -86,8 +86,8 @@ impl PageWriter {
         })
     }
 
-    /// Adds records until there are about `budget` bytes to take. Returns True if no records are left, and False if there may
-    /// be more. If a key cannot be added, returns that key.
+    /// Adds records until approximately `budget` bytes of pages are buffered. Returns `True` if no records remain,
+    /// `False` if more may remain, or the offending key if a key cannot be added.
     fn add_sorted<'py>(
         &mut self,
         py: Python<'py>,
@@ -114,13 +114,13 @@ impl PageWriter {
         }
     }
 
-    /// Ends the tree, and returns the number of its root page. Returns None as soon as about
-    /// `budget` bytes are written: then call `take`, and `finish` again.
+    /// Finishes the tree and returns its root page number. Returns `None` once approximately `budget` bytes are
+    /// buffered, in which case the caller must call `take` and then `finish` again.
     fn finish(&mut self, budget: usize) -> Option<u64> {
         self.writer.finish(budget)
     }
 
-    /// All pages since the last call. Raises `MemoryError`.
+    /// Returns the pages written since the last call. Raises `MemoryError` if allocation fails.
     fn take<'py>(&mut self, py: Python<'py>) -> PyResult<Bound<'py, PyBytes>> {
         let pages = copied(py, self.writer.written())?;
         self.writer.forget();
@@ -132,7 +132,7 @@ impl PageWriter {
         self.writer.next_page()
     }
 
-    /// The number of added elements except buckets. Callers set it if they write some elements themselves.
+    /// The number of elements added, excluding buckets. Callers that write elements themselves must update this count.
     #[getter]
     fn item_count(&self) -> u64 {
         self.writer.count
@@ -143,7 +143,8 @@ impl PageWriter {
         self.writer.count = count;
     }
 
-    /// The CRC-32C that etcd calls the hash. Callers set it if they write some elements themselves.
+    /// The running CRC-32C that etcd reports as the snapshot hash. Callers that write elements themselves must update
+    /// it.
     #[getter]
     fn hash(&self) -> u32 {
         self.writer.hash

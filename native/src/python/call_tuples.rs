@@ -1,20 +1,20 @@
-//! Converts calls to the tuples that `server/calls/contract.py` defines.
+//! Converts incoming gRPC calls to the tuples defined in `server/calls/contract.py`.
 
 use crate::wire::{Event, Incoming, Request, Stream};
 use bytes::Bytes;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyTuple};
 
-/// The members of Python's `Op`: one for each method, and one for each of the four events of streams.
+/// The members of the Python `Op` enum, one for each gRPC method and one for each of the four stream events.
 pub struct Operations {
-    /// The members for methods, in the order of the table of methods.
+    /// The `Op` members for the gRPC methods, in method table order.
     pub methods: Vec<Py<PyAny>>,
-    /// OPEN, MESSAGE, HALF_CLOSE, CANCEL.
+    /// The `Op` members for the stream events `OPEN`, `MESSAGE`, `HALF_CLOSE` and `CANCEL`.
     pub events: [Py<PyAny>; 4],
 }
 
 impl Operations {
-    /// The tuple of a call or an event.
+    /// Converts an incoming call or stream event to a Python tuple.
     pub fn tuple<'py>(
         &self,
         py: Python<'py>,
@@ -99,7 +99,7 @@ impl Operations {
             .into_pyobject(py)
     }
 
-    /// The member for an event.
+    /// Returns the `Op` member for a stream event.
     pub fn event(&self, event: Event) -> &Py<PyAny> {
         &self.events[event as usize]
     }

@@ -1,4 +1,5 @@
-//! Calls Python when something is durable, on a thread of its own, so that the journal's thread never waits for Python's lock.
+//! Runs Python callbacks when writes become durable. The callbacks run on a dedicated thread so that the journal thread
+//! never waits for the GIL.
 
 use std::io;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -10,17 +11,17 @@ use pyo3::sync::PyOnceLock;
 
 use crate::journal::watermark::Watermark;
 
-/// A submission, and the function to call when it is durable or has failed.
+/// A submission's sequence number and the callback to invoke when the submission becomes durable or fails.
 type Waiting = (u64, Py<PyAny>);
 
-/// The callbacks of one journal, called in the order of their submissions.
+/// The durability callbacks of a journal, which are invoked in submission order.
 pub struct Callbacks {
     sender: Mutex<Option<Sender<Waiting>>>,
     thread: Mutex<Option<JoinHandle<()>>>,
 }
 
 impl Callbacks {
-    /// Starts to watch `watermark`.
+    /// Starts the thread that monitors the durability watermark and invokes the callbacks.
     pub fn start(watermark: Arc<Watermark>, failure: Arc<Failure>) -> io::Result<Self> {
         let (sender, waiting) = channel();
         let thread = thread::Builder::new()
@@ -32,14 +33,16 @@ impl Callbacks {
         })
     }
 
-    /// Calls `done` with None when `submission` is durable, or with the reason why it never will be.
+    /// Registers `done` to be called with `None` when `submission` is durable, or with the error if the journal fails
+    /// first.
     pub fn add(&self, submission: u64, done: Py<PyAny>) {
         if let Some(sender) = &*lock(&self.sender) {
-            let _ = sender.send((submission, done)); // fails only if the thread has ended
+            let _ = sender.send((submission, done)); // Sending fails only if the callback thread has exited.
         }
     }
 
-    /// Waits until every callback was called. Call it after the journal has ended, without holding Python's lock.
+    /// Waits until all callbacks have been invoked. Must be called after the journal has stopped, with the GIL
+    /// released.
     pub fn close(&self) {
         drop(lock(&self.sender).take());
         if let Some(thread) = lock(&self.thread).take() {
@@ -48,14 +51,14 @@ impl Callbacks {
     }
 }
 
-/// The reason why a journal has failed, converted once by Python's `explain`.
+/// A journal failure, converted to an exception by the Python `explain` function and then cached.
 pub struct Failure {
     explain: Py<PyAny>,
     exception: PyOnceLock<Py<PyAny>>,
 }
 
 impl Failure {
-    /// No failure yet.
+    /// Creates an empty cache that will use `explain` to convert a failure.
     pub fn new(explain: Py<PyAny>) -> Self {
         Self {
             explain,
@@ -63,7 +66,7 @@ impl Failure {
         }
     }
 
-    /// The result of `explain` for the failure of `watermark`; None if it has not failed.
+    /// Returns the journal's failure as converted by `explain`, or `None` if the journal has not failed.
     pub fn of(&self, py: Python<'_>, watermark: &Watermark) -> PyResult<Option<Py<PyAny>>> {
         let Some(problem) = watermark.failure() else {
             return Ok(None);
@@ -75,7 +78,7 @@ impl Failure {
     }
 }
 
-/// The exception that Python raised, or an equivalent one.
+/// Converts an I/O error to a Python exception, returning the original exception if the error was raised in Python.
 fn exception(py: Python<'_>, problem: &io::Error) -> PyErr {
     if let Some(raised) = problem
         .get_ref()
@@ -89,12 +92,13 @@ fn exception(py: Python<'_>, problem: &io::Error) -> PyErr {
     }
 }
 
-/// Calls all waiting functions in order, until the sender is closed.
+/// Invokes each queued callback in order once its submission is durable or has failed, until the channel is closed.
 fn tell(watermark: &Watermark, failure: &Failure, waiting: &Receiver<Waiting>) {
     let mut next = waiting.recv().ok();
     while let Some((submission, _)) = &next {
         watermark.wait(*submission);
-        // None: Python is shutting down, and nobody waits for the callbacks any more.
+        // `try_attach` returns `None` if the interpreter is shutting down, in which case the callbacks are no longer
+        // needed.
         let notified = Python::try_attach(|py| -> PyResult<()> {
             while let Some((submission, done)) = next.take() {
                 let is_durable = watermark.durable() >= submission;

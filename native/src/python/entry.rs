@@ -4,7 +4,7 @@ use crate::log_entry;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
-/// The log entry of a put without a lease or options.
+/// Encodes the WAL entry for a put request that has no lease or options.
 #[pyfunction]
 pub fn encode_put<'py>(
     py: Python<'py>,
@@ -15,7 +15,7 @@ pub fn encode_put<'py>(
     PyBytes::new(py, &log_entry::put(key, value, number))
 }
 
-/// The log entry of a request whose protobuf message is `body`. `tag` is the tag of the field for this kind of request.
+/// Encodes the WAL entry for the protobuf request `body`. `tag` is the protobuf tag of the field for this request type.
 #[pyfunction]
 pub fn encode_entry<'py>(
     py: Python<'py>,

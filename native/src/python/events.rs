@@ -1,5 +1,5 @@
-//! Encodes the events of a watch for a client. The Python twin is `src/backstay/server/handler/watch_messages.py`, which also
-//! describes the format.
+//! Encodes watch events for clients. The Python implementation in `src/backstay/server/handler/watch_messages.py` also
+//! documents the format.
 
 use super::replies::read_pair;
 use crate::protobuf::{varint_length, write_varint};
@@ -11,8 +11,8 @@ const DELETION: &[u8] = b"\x08\x01";
 const SHOWN: u8 = 2;
 const BEFORE: u8 = 3;
 
-/// Encodes events one after the other. Each event is a tuple: whether it is a deletion, the record to show, and the previous
-/// record or None.
+/// Encodes a sequence of watch events. Each event is a tuple of a deletion flag, the key-value record to report and the
+/// previous record (or `None`).
 #[pyfunction]
 pub fn encode_events<'py>(
     py: Python<'py>,

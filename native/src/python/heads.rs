@@ -7,9 +7,10 @@ use pyo3::types::{PyBytes, PyList};
 use super::buffers::{bytes_of, copied};
 use crate::leaf_heads::{self, Head};
 
-/// (packed revision, key, lease) of the records in the leaf `pages` of `file`, and how many of these pages were read.
+/// Returns a (packed revision, key, lease) tuple for each record in the leaf `pages` of `file`, along with the number
+/// of pages read.
 ///
-/// Leases are 0 without `with_leases`. Reading ends before the first page that is unusual.
+/// Leases are reported as 0 unless `with_leases` is set. Reading stops at the first page with an unexpected format.
 #[pyfunction]
 pub fn read_leaf_heads<'py>(
     py: Python<'py>,
@@ -32,7 +33,8 @@ pub fn read_leaf_heads<'py>(
     Ok((found, read))
 }
 
-/// Like `read_leaf_heads`, but gives (packed revision, element) of each record. Reading also ends after `budget` bytes.
+/// Like `read_leaf_heads`, but returns a (packed revision, element) tuple for each record and also stops after `budget`
+/// bytes.
 #[pyfunction]
 pub fn read_leaf_elements<'py>(
     py: Python<'py>,
@@ -56,7 +58,7 @@ pub fn read_leaf_elements<'py>(
     Ok((found, read))
 }
 
-/// The records of each of `pages`, up to the first unusual page.
+/// Yields the records of each page in `pages`, stopping at the first page with an unexpected format.
 fn leaves<'a>(
     file: &'a [u8],
     page_size: usize,

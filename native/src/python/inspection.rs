@@ -1,5 +1,5 @@
-//! Python bindings for `inspection`. Every method returns None or False if a file is unusual: then the Python twin has to read
-//! it.
+//! Python bindings for `inspection`. If a file has an unexpected format, the methods return `None` or `False`, and the
+//! caller must fall back to the Python implementation.
 
 use pyo3::buffer::PyBuffer;
 use pyo3::prelude::*;
@@ -22,7 +22,8 @@ type Classified<'py> = (
     String,
 );
 
-/// A pass over a database. Each call gets the database again, because no reference to it is kept between calls.
+/// An incremental scan of a database file. The file is passed to each call because no reference to it is kept between
+/// calls.
 #[pyclass]
 pub struct StorePass {
     inspection: Inspection,
@@ -30,10 +31,10 @@ pub struct StorePass {
 
 #[pymethods]
 impl StorePass {
-    /// Begins with a file whose root bucket is at page `root`. Its records were compacted at `compact`; records newer than
-    /// `until` are left out. `is_hashed` requests the `hash`.
+    /// Starts scanning a file whose root bucket is at page `root` and whose compact revision is `compact`. Records
+    /// newer than revision `until` are skipped. If `is_hashed` is set, `hash` is computed as well.
     #[staticmethod]
-    #[allow(clippy::too_many_arguments)] // a list of numbers with a single caller
+    #[allow(clippy::too_many_arguments)] // The arguments are mostly plain numbers, and there is only one caller.
     fn begin(
         py: Python<'_>,
         data: PyBuffer<u8>,
@@ -52,13 +53,14 @@ impl StorePass {
         .map(|inspection| Self { inspection })
     }
 
-    /// Reads about `budget` further bytes; returns how many it read, 0 at the end.
+    /// Reads approximately `budget` more bytes of the database. Returns the number of bytes read, or 0 when the pass is
+    /// complete.
     fn read(&mut self, py: Python<'_>, data: PyBuffer<u8>, budget: usize) -> Option<usize> {
         let file = bytes_of(&data);
         py.detach(|| self.inspection.read(file, budget).ok())
     }
 
-    /// Adds records that are only in the log. `spans` are their positions in `page`.
+    /// Adds key-value records that exist only in the WAL. `spans` gives their offsets in `page`.
     fn add(&mut self, data: PyBuffer<u8>, page: PyBuffer<u8>, spans: Vec<Span>) -> bool {
         let (file, page) = (bytes_of(&data), bytes_of(&page));
         spans.into_iter().all(|(_, key, value, end)| {
@@ -69,8 +71,8 @@ impl StorePass {
         })
     }
 
-    /// Adds records that a store has in memory, from `rows[start]` on, until they have at least `enough` bytes. Returns the
-    /// index of the next row. A row is (packed revision, `KeyValue`).
+    /// Adds the embedded server's in-memory records, starting at `rows[start]`, until at least `enough` bytes have been
+    /// added. Each row is a (packed revision, `KeyValue`) tuple. Returns the index of the next row.
     fn add_rows(
         &mut self,
         data: PyBuffer<u8>,
@@ -94,8 +96,8 @@ impl StorePass {
         Ok(Some(next))
     }
 
-    /// Begins a second pass, which computes HashKV at revision `at`. With `classifies`, it also collects the data for
-    /// `classification`.
+    /// Starts a second pass that computes HashKV at revision `at`. If `classifies` is set, the pass also collects the
+    /// data returned by `classification`.
     fn begin_hash(
         &mut self,
         py: Python<'_>,
@@ -111,14 +113,14 @@ impl StorePass {
             .is_ok()
     }
 
-    /// Hashes about `budget` further bytes; returns how many it read, 0 at the end.
+    /// Hashes approximately `budget` more bytes. Returns the number of bytes read, or 0 when the pass is complete.
     fn read_hash(&mut self, py: Python<'_>, data: PyBuffer<u8>, budget: usize) -> Option<usize> {
         let file = bytes_of(&data);
         py.detach(|| self.inspection.read_hash(file, budget).ok())
     }
 
-    /// The data about the records that a backup needs; it can be taken only once. These are the
-    /// fields of `Classification`: `flags`, `numbers`, `keeps_tombstones`, `state`, `everything`.
+    /// Returns the per-record information needed to take a backup, as a tuple of the `Classification` fields `flags`,
+    /// `numbers`, `keeps_tombstones`, `state` and `everything`. Subsequent calls return `None`.
     fn classification<'py>(&mut self, py: Python<'py>) -> PyResult<Option<Classified<'py>>> {
         let Some(found) = self.inspection.take_classification() else {
             return Ok(None);
@@ -128,7 +130,7 @@ impl StorePass {
             copied(py, &found.flags)?,
             numbers
                 .map(|each| copied(py, &each))
-                .collect::<PyResult<_>>()?, // each is freed after it was copied, because they are large
+                .collect::<PyResult<_>>()?, // The arrays are large, so each one is freed as soon as it has been copied.
             found.keeps_tombstones,
             found.state.text(),
             found.everything.text(),
@@ -140,7 +142,7 @@ impl StorePass {
         self.inspection.hash
     }
 
-    /// The number of bytes that elements take up in leaf pages.
+    /// The total size of the elements in leaf pages, in bytes.
     #[getter]
     fn size(&self) -> usize {
         self.inspection.size
@@ -151,7 +153,7 @@ impl StorePass {
         self.inspection.hash_kv()
     }
 
-    /// The name and the number of elements of each bucket.
+    /// The name and element count of each bucket.
     #[getter]
     fn buckets<'py>(&self, py: Python<'py>) -> Vec<(Bound<'py, PyBytes>, usize)> {
         self.inspection
@@ -161,14 +163,15 @@ impl StorePass {
             .collect()
     }
 
-    /// One byte per page, 1 if it is in use; and the number of pages in use. Read it before a second pass.
+    /// The page usage map (one byte per page, 1 if the page is in use) and the number of pages in use. Read this before
+    /// starting the second pass, which resets it.
     #[getter]
     fn pages<'py>(&self, py: Python<'py>) -> (Bound<'py, PyBytes>, usize) {
         let pages = &self.inspection.pages;
         (PyBytes::new(py, &pages.in_use), pages.reachable)
     }
 
-    /// The number of records, tombstones and live keys, the newest revision, and whether the empty key is live.
+    /// The counts of records, tombstones and live keys, the latest revision, and whether the empty key exists.
     #[getter]
     fn totals(&self) -> (u64, u64, u64, i64, bool) {
         let survey = &self.inspection.survey;
@@ -181,7 +184,7 @@ impl StorePass {
         )
     }
 
-    /// The leases that have keys.
+    /// The IDs of the leases that have keys attached.
     #[getter]
     fn leases(&self) -> Vec<i64> {
         self.inspection.survey.leases().collect()

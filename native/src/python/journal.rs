@@ -13,11 +13,11 @@ use crate::journal::group_commit::{Start, Writer};
 use crate::journal::timings::Histogram;
 use crate::journal::watermark;
 
-/// The count of each bucket, and the sum in seconds.
+/// A histogram as a tuple of the per-bucket counts and the sum in seconds.
 type Buckets = (Vec<u64>, f64);
 
-/// The journal's progress. Pass it to the Rust code that answers clients. A test can replace the
-/// journal, and then sets the progress itself.
+/// The durability watermark, which is passed to the Rust code that responds to clients. Tests that mock the journal can
+/// advance it manually.
 #[pyclass(frozen, module = "backstay._native")]
 #[derive(Default)]
 pub struct Watermark(pub Arc<watermark::Watermark>);
@@ -29,35 +29,35 @@ impl Watermark {
         Self::default()
     }
 
-    /// The number of the newest submission.
+    /// The sequence number of the latest submission.
     #[getter]
     fn submitted(&self) -> u64 {
         self.0.submitted()
     }
 
-    /// The number up to which everything is durable.
+    /// The sequence number up to which all submissions are durable.
     #[getter]
     fn durable(&self) -> u64 {
         self.0.durable()
     }
 
-    /// For a replacement of the journal: returns the number of a new submission.
+    /// Allocates and returns the sequence number for a new submission. Intended for mock journals.
     fn submit(&self) -> u64 {
         self.0.submit()
     }
 
-    /// For a replacement of the journal: everything up to `submission` is durable.
+    /// Marks all submissions up to `submission` as durable. Intended for mock journals.
     fn reach(&self, submission: u64) {
         self.0.reach(submission);
     }
 
-    /// For a replacement of the journal: nothing more will become durable.
+    /// Marks the journal as failed. Intended for mock journals.
     fn fail(&self, why: String) {
         self.0.fail(io::Error::other(why));
     }
 }
 
-/// Writes the log. `NativeLogWriter` in Python has the types and documents each method.
+/// The WAL writer. See the Python class `NativeLogWriter` for type annotations and method documentation.
 #[pyclass(frozen, module = "backstay._native")]
 pub struct LogWriter {
     writer: Writer,
@@ -69,7 +69,7 @@ pub struct LogWriter {
 impl LogWriter {
     #[new]
     #[pyo3(signature = (segments, explain, bounds, *, offset, checksum, metadata, term, vote, commit, last_index, segment_size))]
-    #[allow(clippy::too_many_arguments)] // a list of numbers with a single caller
+    #[allow(clippy::too_many_arguments)] // The arguments are mostly plain numbers, and there is only one caller.
     fn new(
         segments: Bound<'_, PyAny>,
         explain: Py<PyAny>,
@@ -121,7 +121,8 @@ impl LogWriter {
         self.writer.last_index()
     }
 
-    /// The number of bytes written, and (counts, seconds) of the writes and of the syncs.
+    /// The number of bytes written, followed by the write and sync latency histograms as (counts, total seconds)
+    /// tuples.
     #[getter]
     fn timings(&self) -> (u64, Buckets, Buckets) {
         let totals = self.writer.timings().totals();
@@ -136,7 +137,7 @@ impl LogWriter {
         done: Option<Py<PyAny>>,
     ) -> PyResult<u64> {
         self.check_failure(py)?;
-        // The only kind of entry that is not a request is marked by its Python type, a subclass of bytes.
+        // Configuration changes are passed as a subclass of `bytes`, which distinguishes them from normal requests.
         let kind = |data: &Bound<'_, PyBytes>| {
             if data.is_exact_instance_of::<PyBytes>() {
                 Kind::Normal

@@ -11,19 +11,20 @@ use pyo3::buffer::PyBuffer;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict, PyInt};
 
-/// The `create_revision` and `version` of the records of one file. It never changes.
+/// An immutable table of the `create_revision` and `version` of each record in a database file.
 #[pyclass(frozen, module = "backstay._native")]
 pub struct KeyVersions(key_versions::KeyVersions);
 
 #[pymethods]
 impl KeyVersions {
-    /// The table of a file without records.
+    /// Creates an empty table.
     #[new]
     fn new() -> Self {
         Self(key_versions::KeyVersions::default())
     }
 
-    /// This table with the further leaves `pages` of `file`; None if one is unusual. Other threads run meanwhile.
+    /// Returns a copy of this table extended with the leaf `pages` of `file`, or `None` if a page has an unexpected
+    /// format. Releases the GIL while reading.
     fn extended(
         &self,
         py: Python<'_>,
@@ -36,8 +37,8 @@ impl KeyVersions {
             .map(Self)
     }
 
-    /// Encodes the puts of `keys` at the revisions `packed` as rows without values and leases. `newer` has records by packed
-    /// revision; the others must be in the file.
+    /// Encodes the puts of `keys` at the revisions `packed` as range response rows without values or leases. Records
+    /// are looked up by packed revision in `newer` first, and must otherwise exist in the database file.
     fn encode<'py>(
         &self,
         keys: Vec<Bound<'py, PyBytes>>,

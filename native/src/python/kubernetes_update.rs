@@ -4,8 +4,8 @@ use crate::kubernetes_update;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
-/// The key, the mod revision and the value in Kubernetes' update transaction, and whether it reads the key if the revision does
-/// not match. None for any other body.
+/// Parses a Kubernetes update transaction and returns its key, mod revision and value, and whether it reads the key on
+/// a revision mismatch. Returns `None` for any other request body.
 #[pyfunction]
 pub fn recognise_update<'py>(
     py: Python<'py>,

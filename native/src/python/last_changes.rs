@@ -9,10 +9,10 @@ use super::buffers::copied;
 use crate::records::last_changes;
 use crate::records::rows::RowWriter;
 
-/// The frames of a run, and the deleted keys; see `LastChanges::finish`.
+/// The frames of a backup data file and the list of deleted keys, as returned by `LastChanges::finish`.
 type Finished<'py> = (Bound<'py, PyList>, Bound<'py, PyList>);
 
-/// Finds the last change of each key in the batches of an archive.
+/// Finds the most recent change to each key in a series of archive batches.
 #[pyclass]
 pub struct LastChanges {
     changes: Option<last_changes::LastChanges>,
@@ -20,7 +20,7 @@ pub struct LastChanges {
 
 #[pymethods]
 impl LastChanges {
-    /// Gives up beyond about `limit` bytes.
+    /// Creates a collector that gives up if it needs more than approximately `limit` bytes.
     #[new]
     fn new(limit: usize) -> Self {
         Self {
@@ -28,8 +28,9 @@ impl LastChanges {
         }
     }
 
-    /// Takes all frames of a run with the revisions after `after` up to `end`, each with its number of records. Returns false
-    /// if the Python twin has to read the runs: something is unusual, or the limit is reached.
+    /// Adds the frames of one data file, each with its record count, for the revisions after `after` and up to `end`.
+    /// Returns `false` if the data has an unexpected format or the size limit is reached, in which case the caller must
+    /// fall back to the Python implementation.
     fn add_run(
         &mut self,
         py: Python<'_>,
@@ -55,8 +56,9 @@ impl LastChanges {
         is_added
     }
 
-    /// The last changes in the order of keys, as frames of about `size` bytes in the form of `Rows.next_frame`. Then each key
-    /// that was deleted, with the revision of its last deletion. Raises `MemoryError`.
+    /// Returns two lists. The first contains the most recent changes in key order, as frames of approximately `size`
+    /// bytes in the format of `Rows.next_frame`. The second contains each deleted key with the revision of its last
+    /// deletion. Raises `MemoryError` if allocation fails.
     fn finish<'py>(&mut self, py: Python<'py>, size: usize) -> PyResult<Finished<'py>> {
         let all = self.changes.take().into_iter();
         let mut changes: Vec<_> = all

@@ -5,11 +5,12 @@ use crate::record_leaves::{Leaves, Record};
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyList, PyTuple};
 
-/// Encodes the records from `rows[start]` on, until their leaves have `enough` bytes. Returns the leaves, the first revision
-/// and the page number of each, and the index of the next record. A row is (packed revision, `KeyValue`). Only the leaf with
-/// the last of all records may be incomplete.
+/// Encodes records into leaf pages, starting at `rows[start]`, until the pages total `enough` bytes. Each row is a
+/// (packed revision, `KeyValue`) tuple. Only the page that contains the final row may be partially filled.
+///
+/// Returns the pages, the first revision and page number of each page, and the index of the next row.
 #[pyfunction]
-#[allow(clippy::type_complexity)] // documented above
+#[allow(clippy::type_complexity)] // The return type is described in the doc comment.
 pub fn encode_record_leaves<'py>(
     py: Python<'py>,
     rows: &Bound<'py, PyList>,
@@ -18,7 +19,7 @@ pub fn encode_record_leaves<'py>(
     page_size: usize,
     enough: usize,
 ) -> PyResult<(Bound<'py, PyBytes>, Vec<(Bound<'py, PyBytes>, u64)>, usize)> {
-    // No leaf has that many records, because each takes more than 32 bytes.
+    // This many records cannot fit in one leaf page, because each takes more than 32 bytes.
     let end = rows.len().min(start + page_size / 16);
     let chosen = (start..end)
         .map(|place| read_row(&rows.get_item(place)?))
@@ -45,7 +46,7 @@ pub fn encode_record_leaves<'py>(
     Ok((PyBytes::new(py, &leaves.pages), places.collect(), next))
 }
 
-/// The packed revision and the `KeyValue` of a row.
+/// Splits a row into its packed revision and `KeyValue` tuple.
 pub fn read_row<'py>(row: &Bound<'py, PyAny>) -> PyResult<(u128, Bound<'py, PyTuple>)> {
     let row = row.cast::<PyTuple>()?;
     let item = row.get_item(1)?.cast_into::<PyTuple>()?;

@@ -1,24 +1,24 @@
-//! The Python interface of `mmap_guard`.
+//! Python bindings for `mmap_guard`.
 
 use pyo3::buffer::PyBuffer;
 use pyo3::prelude::*;
 
 use crate::mmap_guard::Registration;
 
-/// The registration of a mapped file: a page that cannot be read is replaced by zeros, and the process continues.
+/// A guard for a memory-mapped file that replaces unreadable pages with zeros instead of letting the process crash.
 #[pyclass(frozen)]
 pub struct MappedPages(std::sync::Mutex<Option<Registration>>);
 
 #[pymethods]
 impl MappedPages {
-    /// Registers the memory that `data` maps. Raises `OSError`.
+    /// Registers the memory mapped by `data`. Raises `OSError` if registration fails.
     #[new]
     fn new(data: PyBuffer<u8>) -> PyResult<Self> {
         let registration = Registration::new(data.buf_ptr() as usize, data.len_bytes())?;
         Ok(Self(Some(registration).into()))
     }
 
-    /// Whether a page could not be read.
+    /// Whether any page was unreadable and has been replaced with zeros.
     #[getter]
     fn lacks_pages(&self) -> bool {
         let registration = self
@@ -28,7 +28,7 @@ impl MappedPages {
         registration.as_ref().is_some_and(Registration::lacks_pages)
     }
 
-    /// Ends the registration. Call it before the file is unmapped.
+    /// Unregisters the mapping. Must be called before the file is unmapped.
     fn release(&self) {
         *self
             .0

@@ -1,4 +1,5 @@
-//! The extension `backstay._native`: the Python bindings. `src/backstay/_native.pyi` has their types.
+//! Python bindings that make up the `backstay._native` extension module. The type stubs are in
+//! `src/backstay/_native.pyi`.
 
 use pyo3::prelude::*;
 
@@ -34,8 +35,8 @@ mod tls;
 mod value_cipher;
 mod wire;
 
-/// The parts of backstay that run without Python's lock. Use them through `backstay.runtime.native`, which checks whether the
-/// extension is available.
+/// Native code for the parts of backstay that run without the GIL. Access it through `backstay.runtime.native`, which
+/// checks whether the extension is available.
 #[pymodule]
 mod _native {
     #[pymodule_export]

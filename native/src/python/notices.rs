@@ -1,4 +1,5 @@
-//! Events and questions for Python other than calls, as tuples whose first element is their kind.
+//! Converts the gRPC server's notifications and queries (everything except calls) to Python tuples whose first element
+//! identifies the type.
 
 use super::call_tuples::Operations;
 use crate::wire::Notice;
@@ -6,7 +7,8 @@ use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyTuple};
 use std::os::fd::IntoRawFd;
 
-/// The tuple of a notice. If it contains a socket, the receiver must close that.
+/// Converts a notification to a Python tuple. If the tuple contains a socket, the receiver is responsible for closing
+/// it.
 pub fn tuple<'py>(
     py: Python<'py>,
     operations: &Operations,

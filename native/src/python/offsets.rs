@@ -1,4 +1,4 @@
-//! Python bindings for positions in a file: of the newest record of every key, and of given bytes.
+//! Python bindings for finding file offsets, both of the latest record of each key and of given byte strings.
 
 use std::collections::HashMap;
 
@@ -16,20 +16,20 @@ use crate::records::newest::{Newest, Place, Walk};
 use crate::records::record;
 use crate::search;
 
-/// The newest record of every key in a file. Each call gets the file again, because a mapped file cannot be closed while a
-/// reference to it is kept.
+/// An index of the latest record of each key in a database file. The file is passed to each call because a mapped file
+/// cannot be closed while a reference to it exists.
 ///
-/// Python gets the place of a record as one number: offset << 32 | length.
+/// Record locations are returned to Python as a single integer, `offset << 32 | length`.
 #[pyclass]
 #[derive(Default)]
 pub struct NewestRecords {
     newest: Newest,
     walk: Option<Walk>,
-    /// All places sorted by key. None until they are first requested.
+    /// The record locations sorted by key, computed on first use.
     order: Option<Vec<Place>>,
 }
 
-/// The number of bytes at the beginning of a value that are checked, as in `sources/prefilter.py`.
+/// The number of leading bytes of a value that are passed to the filter, matching `sources/prefilter.py`.
 const HEAD: usize = 256;
 
 fn number(place: Place) -> u128 {
@@ -47,15 +47,15 @@ impl NewestRecords {
         self.newest.len()
     }
 
-    /// Begins to read the bucket whose root page is `root`.
+    /// Starts reading the bucket whose root page is `root`.
     fn begin(&mut self, data: PyBuffer<u8>, page_size: usize, high_water: u64, root: u64) {
         let pages = Pages::new(bytes_of(&data).len(), page_size, high_water);
         let tree = Tree::new(root);
         self.walk = Some(Walk { tree, pages });
     }
 
-    /// Reads about `budget` further bytes, and takes the records up to revision `at` whose keys begin with `prefix`. Returns
-    /// how many it read, 0 at the end; None if something is unusual.
+    /// Reads approximately `budget` more bytes and indexes the records up to revision `at` whose keys start with
+    /// `prefix`. Returns the number of bytes read, 0 when finished, or `None` if the data has an unexpected format.
     fn read(
         &mut self,
         py: Python<'_>,
@@ -78,7 +78,7 @@ impl NewestRecords {
         self.newest.get(bytes_of(&data), key).map(number)
     }
 
-    /// `count` keys with their places, sorted by key, from index `first` on.
+    /// Returns up to `count` keys with their record locations, in key order, starting at index `first`.
     fn in_order<'py>(
         &mut self,
         py: Python<'py>,
@@ -92,8 +92,8 @@ impl NewestRecords {
             .collect()
     }
 
-    /// The same keys as `in_order`, each with the fields of its record: create and mod revision, version, lease, and the size
-    /// of the value. If a record has an unusual form, only its place is returned.
+    /// Returns the same keys as `in_order`, each with its create revision, mod revision, version, lease and value size.
+    /// If a record has an unexpected format, its location is returned instead of these fields.
     fn entries<'py>(
         &mut self,
         py: Python<'py>,
@@ -123,10 +123,11 @@ impl NewestRecords {
         .collect()
     }
 
-    /// Selects the keys whose record contains one of the positions `hits`, and those whose value `lets_through` accepts. `hits`
-    /// are in order. `lets_through` gets the first bytes of a value.
+    /// Selects the keys whose record contains one of the sorted file offsets in `hits`, or whose value is accepted by
+    /// the `lets_through` predicate.
     ///
-    /// `lets_through` is called once for each type of Kubernetes object, and for every value without a type.
+    /// The predicate receives the first bytes of a value. It is called once per Kubernetes object type, and once for
+    /// each value that has no type header.
     fn sifted(
         &mut self,
         py: Python<'_>,
@@ -169,7 +170,7 @@ impl NewestRecords {
         })
     }
 
-    /// The keys whose records differ from the records in `other` by any byte, sorted.
+    /// Returns the sorted keys whose records are not byte-for-byte identical in `other`.
     fn differing<'py>(
         &self,
         py: Python<'py>,
@@ -200,14 +201,15 @@ impl NewestRecords {
     }
 }
 
-/// The user's value in a record; None if the record has an unusual form.
+/// Extracts the user value from a stored record, or returns `None` if the record has an unexpected format.
 fn value_of(record: &[u8]) -> Option<&[u8]> {
     let (_, rest) = record::split_key(record).ok()?;
     let (_, rest) = record::read_numbers(rest).ok()?;
     record::value(rest).ok()
 }
 
-/// The first `limit` positions of any of `wanted` in the first `size` bytes of the file of `descriptor`. Raises `OSError`.
+/// Searches the first `size` bytes of the file `descriptor` for any of the `wanted` byte strings and returns the first
+/// `limit` offsets. Raises `OSError` on I/O errors.
 #[pyfunction]
 pub fn find_all(
     py: Python<'_>,

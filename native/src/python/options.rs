@@ -1,4 +1,4 @@
-//! Reads the kinds of methods and the limits from Python, by name.
+//! Parses the gRPC method types and server limits passed from Python.
 
 use crate::wire::{Kind, Options};
 use pyo3::exceptions::PyValueError;
@@ -6,7 +6,7 @@ use pyo3::prelude::*;
 use pyo3::types::PyDict;
 use std::time::Duration;
 
-/// The kind of a method.
+/// Parses the name of a gRPC method type.
 pub fn read_kind(name: &str) -> PyResult<Kind> {
     Ok(match name {
         "range" => Kind::Range,
@@ -23,7 +23,7 @@ pub fn read_kind(name: &str) -> PyResult<Kind> {
     })
 }
 
-/// The options; all of them are required.
+/// Reads the server options from a Python dict. All options are required.
 pub fn read_options(given: &Bound<'_, PyDict>) -> PyResult<Options> {
     let item = |name: &str| {
         given

@@ -1,5 +1,5 @@
-//! Python bindings for `records::merge`: it takes a point's runs, and returns the point's records
-//! sorted by revision.
+//! Python bindings for `records::merge`, which merges the data files of a backup and returns its key-value records in
+//! revision order.
 
 use bytes::Bytes;
 use pyo3::exceptions::PyRuntimeError;
@@ -16,7 +16,7 @@ use crate::records::record::{self, Numbers};
 use crate::records::sort_entry::{Facts, Order};
 use crate::records::sorted::Sorted;
 
-/// Merges the runs of a point.
+/// Merges the data files of a backup.
 #[pyclass]
 pub struct PointMerger {
     merger: Option<Merger>,
@@ -25,8 +25,8 @@ pub struct PointMerger {
 
 #[pymethods]
 impl PointMerger {
-    /// Merges `runs` runs; see `Rules` for the other arguments. `spill` is the descriptor of a temporary file, encrypted with
-    /// `key`.
+    /// Creates a merger for `runs` data files. `spill` is the descriptor of a temporary file whose contents are
+    /// encrypted with `key`. See `Rules` for the remaining arguments.
     #[new]
     #[pyo3(signature = (runs, spill, key, limit, *, compact, tombstones_at, vanished, until, digests_tombstones))]
     #[allow(clippy::too_many_arguments)]
@@ -56,8 +56,8 @@ impl PointMerger {
         })
     }
 
-    /// Merges until it needs the next frame of a run. Returns the index of that run, or None if everything is done or
-    /// `is_unusual`. Raises `OSError`.
+    /// Merges until another frame is needed, and returns the index of the data file that must supply it. Returns `None`
+    /// when merging is complete or `is_unusual` has been set. Raises `OSError` on I/O errors.
     fn merge(&mut self, py: Python<'_>) -> PyResult<Option<usize>> {
         match py.detach(|| {
             self.merger
@@ -73,7 +73,7 @@ impl PointMerger {
         }
     }
 
-    /// Passes the requested frame, and its number of records; None after the last frame of the run.
+    /// Supplies the requested frame and its record count. Pass `None` if the data file has no more frames.
     #[pyo3(signature = (content, items=0))]
     fn give(&mut self, content: Option<PyBackedBytes>, items: usize) {
         let frame = content.map(|content| (Bytes::from_owner(content), items));
@@ -81,21 +81,23 @@ impl PointMerger {
         self.is_unusual |= !matches!(given, Some(Ok(())));
     }
 
-    /// From now on, the point `is_unusual` unless its first `chain` runs alone have its state.
+    /// Enables a check that the first `chain` data files alone contain the backup's current keys and values. If the
+    /// check fails, `is_unusual` is set.
     fn check_state(&mut self, chain: usize) {
         if let Some(merger) = &mut self.merger {
             merger.check_state(chain);
         }
     }
 
-    /// From now on, collects the records of the point for `take_records` and `take_fields`.
+    /// Starts collecting the merged records for `take_records` and `take_fields`.
     fn start_stream(&mut self) {
         if let Some(merger) = &mut self.merger {
             merger.stream = Some(Vec::new());
         }
     }
 
-    /// (key, main, sub, tombstone, value) of the records since the last call. Raises `MemoryError`.
+    /// Returns the records merged since the last call as (key, main, sub, tombstone, value) tuples. Raises
+    /// `MemoryError` if allocation fails.
     fn take_records<'py>(&mut self, py: Python<'py>) -> PyResult<Bound<'py, PyList>> {
         let found = PyList::empty(py);
         for each in self.take_stream() {
@@ -105,8 +107,8 @@ impl PointMerger {
         Ok(found)
     }
 
-    /// Like `take_records`, but gives `RecordFields` of `repository/records.py`, and only of records that have a key. The list
-    /// ends before a record with unusual fields, and then `is_unusual` is true.
+    /// Like `take_records`, but returns `RecordFields` tuples (see `repository/records.py`) and skips records without a
+    /// key. If a record has unexpected fields, the list ends before that record and `is_unusual` is set.
     fn take_fields<'py>(&mut self, py: Python<'py>) -> PyResult<Bound<'py, PyList>> {
         let found = PyList::empty(py);
         for each in self.take_stream() {
@@ -133,13 +135,13 @@ impl PointMerger {
         Ok(found)
     }
 
-    /// Whether the Python twin has to read this point, because something in it is unusual.
+    /// Whether the backup contains unexpected data and must be read by the Python implementation instead.
     #[getter]
     fn is_unusual(&self) -> bool {
         self.is_unusual
     }
 
-    /// The digest of the records, as text.
+    /// The digest of the merged records as a string.
     #[getter]
     fn digest(&self) -> String {
         self.merger
@@ -147,7 +149,7 @@ impl PointMerger {
             .map_or_else(String::new, |merger| merger.sum.text())
     }
 
-    /// The digest of the state, as text; only after `check_state`.
+    /// The digest of the backup's current keys and values as a string. Valid only if `check_state` was called.
     #[getter]
     fn state_digest(&self) -> String {
         self.merger
@@ -155,7 +157,7 @@ impl PointMerger {
             .map_or_else(String::new, |merger| merger.state_sum.text())
     }
 
-    /// The leases that have keys, and 0 if some keys have none.
+    /// The IDs of the leases that have keys attached, including 0 if any key has no lease.
     #[getter]
     fn leases(&self) -> Vec<i64> {
         self.merger
@@ -163,7 +165,7 @@ impl PointMerger {
             .map_or_else(Vec::new, |merger| merger.leases.iter().copied().collect())
     }
 
-    /// The number of revisions above the compact one that have a record; only if `until` is 0.
+    /// The number of revisions after the compact revision that have a record. Valid only if `until` is 0.
     #[getter]
     fn revisions(&self) -> usize {
         self.merger
@@ -171,7 +173,7 @@ impl PointMerger {
             .map_or(0, |merger| merger.revisions.len())
     }
 
-    /// The records, for a store that was compacted at `compact`. Afterwards the merger is empty.
+    /// Returns the sorted records for a database with compact revision `compact`. This consumes the merger.
     fn records(&mut self, py: Python<'_>, compact: i64) -> PyResult<SortedRecords> {
         let merger = self
             .merger
@@ -200,12 +202,12 @@ impl PointMerger {
     }
 }
 
-/// The elements of bucket `key` in order, which can be read once, and data collected while reading.
+/// A single-use iterator over the elements of the `key` bucket, in order, that collects statistics as it is read.
 #[pyclass]
 pub struct SortedRecords {
     sorted: Sorted,
     count: u64,
-    /// The number of keys that exist at the last revision.
+    /// The number of keys that exist at the latest revision.
     #[pyo3(get)]
     keys: u64,
     counts_all: bool,
@@ -216,7 +218,7 @@ pub struct SortedRecords {
 }
 
 impl SortedRecords {
-    /// Passes the next element to `take`; returns false if there is none.
+    /// Passes the next element to `take`. Returns `false` if no elements remain.
     pub fn next(&mut self, take: &mut impl FnMut(&[u8], &[u8])) -> std::io::Result<bool> {
         let Self {
             sorted,
@@ -261,19 +263,19 @@ impl SortedRecords {
         Ok(found)
     }
 
-    /// The number of records.
+    /// The total number of records.
     #[getter]
     fn count(&self) -> u64 {
         self.count
     }
 
-    /// The HashKV of the records that were read so far.
+    /// The HashKV of the records read so far.
     #[getter]
     fn hash_kv(&self) -> u32 {
         self.checksum
     }
 
-    /// The number of different main revisions above the compact revision, in the records that were read so far.
+    /// The number of distinct main revisions after the compact revision among the records read so far.
     #[getter]
     fn recent(&self) -> u64 {
         self.recent

@@ -14,7 +14,7 @@ use pyo3::types::{PyBytes, PyDict, PyInt};
 
 type Fields<'py> = (Bound<'py, PyBytes>, i64, i64, i64, Bound<'py, PyBytes>, i64);
 
-/// A whole file, and the first revision of each leaf.
+/// A database file together with an index of the first revision in each leaf page.
 struct Leaves {
     file: PyBuffer<u8>,
     page_size: usize,
@@ -41,7 +41,7 @@ impl Leaves {
     fn find(&self, main: u64, sub: u64) -> Option<KeyValue<'_>> {
         let starts = content_of(&self.starts);
         let end = starts.partition_point(|start| *start <= main);
-        // A transaction may begin in one leaf and continue in others.
+        // A transaction can span several leaf pages.
         let begun = starts[..end]
             .iter()
             .rev()
@@ -69,8 +69,9 @@ fn fields<'py>(py: Python<'py>, item: KeyValue<'_>) -> Fields<'py> {
     )
 }
 
-/// The fields of the put at a revision. `file` is the whole file, `pages` are the numbers of its leaves, and `starts` is the
-/// first revision of each leaf. None if the Python twin has to search.
+/// Returns the fields of the put at the given revision, or `None` if the caller must fall back to the Python
+/// implementation. `file` is the whole database file, `pages` lists its leaf page numbers and `starts` lists the first
+/// revision of each leaf.
 #[pyfunction]
 pub fn find_record<'py>(
     py: Python<'py>,
@@ -85,7 +86,7 @@ pub fn find_record<'py>(
     Ok(leaves.find(main, sub).map(|item| fields(py, item)))
 }
 
-/// Like `find_record`, for many packed revisions.
+/// Like `find_record`, but looks up a list of packed revisions.
 #[pyfunction]
 pub fn find_records<'py>(
     py: Python<'py>,
@@ -102,7 +103,7 @@ pub fn find_records<'py>(
     Ok(found.collect())
 }
 
-/// Like `find_records`, but gives the size of each encoded record.
+/// Like `find_records`, but returns the encoded size of each record.
 #[pyfunction]
 pub fn record_sizes(
     file: &Bound<'_, PyAny>,
@@ -116,12 +117,14 @@ pub fn record_sizes(
     Ok(packed.into_iter().map(size).collect())
 }
 
-/// A file, its page size, and the leaves with their first revisions.
+/// A database file, its page size, and the first revision and page number of each leaf.
 type LentLeaves<'py> = (Bound<'py, PyAny>, usize, PyBuffer<u64>, PyBuffer<u64>);
 
-/// Encodes the puts at the revisions `packed` as rows of a range response. `newer` has records by packed revision; the others
-/// are read from the file in `leaves`. With `keys_only`, the rows have no values and no leases. `ciphers` open the values that
-/// are sealed. None if the Python twin has to search.
+/// Encodes the puts at the revisions `packed` as the rows of a range response. Records are looked up by packed revision
+/// in `newer` first, and then in the database file in `leaves`. If `keys_only` is set, values and leases are omitted.
+/// Encrypted values are decrypted with `ciphers`.
+///
+/// Returns `None` if the caller must fall back to the Python implementation.
 #[pyfunction]
 pub fn encode_found<'py>(
     py: Python<'py>,

@@ -1,4 +1,5 @@
-//! Encodes the replies to a list of calls while Python's lock is held, because Python may free them afterwards.
+//! Encodes the replies to a batch of gRPC calls. Encoding happens while the GIL is held because Python may free the
+//! replies afterwards.
 
 use crate::key_value::KeyValue;
 use crate::wire::{Answer, Header, Rows, Status, framed, prefix, range_response};
@@ -8,11 +9,12 @@ use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::{PyBytes, PyInt, PyList, PyTuple};
 
-/// A smaller message is joined, so that it has as few DATA frames as any other message.
+/// Messages smaller than this size are concatenated into one buffer so that they do not use more HTTP/2 DATA frames
+/// than necessary.
 const JOINED_BYTES: usize = 1 << 20;
 
-/// A message with its gRPC prefix, without a copy of large `parts`. Python frees each part after it was sent. An error if gRPC
-/// cannot express the length.
+/// Prepends the gRPC length prefix to a message without copying large `parts`. Each part is freed after it has been
+/// sent. Returns an error if the message is too long for the prefix.
 pub fn framed_parts(parts: Vec<PyBackedBytes>) -> Result<Vec<Bytes>, Status> {
     let length: usize = parts.iter().map(|part| part.len()).sum();
     if u32::try_from(length).is_err() {
@@ -28,8 +30,8 @@ pub fn framed_parts(parts: Vec<PyBackedBytes>) -> Result<Vec<Bytes>, Status> {
     Ok(framed)
 }
 
-/// Reads a reply: a revision (for a Put), the parts of a range response, a protobuf message, or an error. None if the answer
-/// comes later.
+/// Converts a Python reply, which is a revision (for a Put), the parts of a range response, an encoded protobuf message
+/// or an error. Returns `None` if the response is deferred.
 pub fn read_reply(header: &Header, reply: &Bound<'_, PyAny>) -> PyResult<Option<Answer>> {
     if let Ok(message) = reply.cast::<PyBytes>() {
         return Ok(Some(Answer::Message(framed(message.as_bytes()))));
@@ -69,7 +71,7 @@ pub fn read_reply(header: &Header, reply: &Bound<'_, PyAny>) -> PyResult<Option<
     }
 }
 
-/// A status code and its text.
+/// Converts a (code, message) tuple to a gRPC status.
 pub fn read_status(parts: &Bound<'_, PyTuple>) -> PyResult<Status> {
     let (code, text): (u16, String) = parts.extract()?;
     Ok(Status {
@@ -78,7 +80,7 @@ pub fn read_status(parts: &Bound<'_, PyTuple>) -> PyResult<Status> {
     })
 }
 
-/// Reads a record, which the store keeps as a tuple.
+/// Converts a key-value record from the tuple form used by the embedded server.
 pub fn read_pair<'a>(row: &'a Bound<'_, PyTuple>) -> PyResult<KeyValue<'a>> {
     Ok(KeyValue {
         key: row.get_borrowed_item(0)?.extract()?,

@@ -1,4 +1,5 @@
-//! The files of the log, which `src/backstay/store/durable/wal_segments.py` opens, prepares and replaces.
+//! Access to the WAL segment files, which are opened, preallocated and rotated by
+//! `src/backstay/store/durable/wal_segments.py`.
 
 use std::io;
 use std::path::PathBuf;
@@ -9,14 +10,14 @@ use pyo3::types::PyBytes;
 use crate::journal::group_commit::Segments;
 use crate::journal::segment_file::SegmentFile;
 
-/// The segments on a local disk. This code writes and syncs them without Python's lock.
+/// WAL segments on a local disk, which are written and synced without holding the GIL.
 pub struct LocalSegments {
     file: SegmentFile,
     python: PythonSegments,
 }
 
 impl LocalSegments {
-    /// Opens the current segment of Python's `segments`.
+    /// Opens the current segment of the Python `segments` object.
     pub fn open(segments: &Bound<'_, PyAny>) -> PyResult<Self> {
         let path: PathBuf = segments.getattr("path")?.extract()?;
         let waits = segments.getattr("waits")?.extract()?;
@@ -49,8 +50,8 @@ impl Segments for LocalSegments {
     }
 }
 
-/// Calls Python's object for the segments. If a test replaces the disk, that object does everything; otherwise it only prepares
-/// and begins segments.
+/// An adapter that delegates to the Python segments object. When a test simulates the disk, it handles all I/O.
+/// Otherwise, it is used only to preallocate and rotate segments.
 pub struct PythonSegments(pub Py<PyAny>);
 
 impl Segments for PythonSegments {

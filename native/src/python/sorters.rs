@@ -1,4 +1,4 @@
-//! Sorters of records with temporary files that Python has opened.
+//! Creates record sorters that spill to temporary files opened by Python.
 
 use std::io::{Error, ErrorKind};
 
@@ -9,7 +9,7 @@ use super::descriptors;
 use crate::records::external_sort::Sorter;
 use crate::records::sort_entry::Order;
 
-/// A sorter that uses the file of `descriptor`, which stays open for Python.
+/// Creates a sorter that spills to a duplicate of `descriptor`, leaving the original open for Python.
 pub fn sorter(order: Order, descriptor: i32, key: [u8; 32], limit: usize) -> PyResult<Sorter> {
     Ok(Sorter::new(
         order,
@@ -19,7 +19,7 @@ pub fn sorter(order: Order, descriptor: i32, key: [u8; 32], limit: usize) -> PyR
     )?)
 }
 
-/// The error of a sorter for Python: `OSError`, or `MemoryError`.
+/// Converts a sorter error to a Python `OSError` or `MemoryError`.
 pub fn problem(problem: Error) -> PyErr {
     match problem.kind() {
         ErrorKind::OutOfMemory => PyMemoryError::new_err(()),

@@ -1,4 +1,5 @@
-//! The state of the store's thread: the list of calls that it is working on, and its outputs until the next `flush`.
+//! The state of the database thread, which consists of the batch of calls being processed and the output buffered until
+//! the next `flush`.
 
 use super::call_tuples::Operations;
 use super::replies::read_reply;
@@ -10,24 +11,24 @@ use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::{PyBytes, PyList};
 use std::sync::Arc;
 
-/// A call from the current list.
+/// A call in the batch that is currently being processed.
 struct TakenCall {
     number: Option<u64>,
     waiting: Waiting,
 }
 
-/// The state of the store's thread. No other thread uses it.
+/// State that is accessed only by the database thread.
 #[derive(Default)]
 pub struct StoreThread {
     taken: Vec<Option<TakenCall>>,
-    /// The last message from Python, and the same message with its gRPC prefix.
+    /// A cache of the last message received from Python and its gRPC-framed form.
     last_message: Option<(Py<PyBytes>, Bytes)>,
-    /// The outputs so far.
+    /// The output buffered since the last flush.
     pub outputs: Vec<Output>,
 }
 
 impl StoreThread {
-    /// Makes `incoming` the current list, and returns it as tuples.
+    /// Makes `incoming` the current batch of calls and returns it as a list of Python tuples.
     pub fn take<'py>(
         &mut self,
         py: Python<'py>,
@@ -59,7 +60,7 @@ impl StoreThread {
         PyList::new(py, calls)
     }
 
-    /// Adds the replies to the current list of calls.
+    /// Buffers the replies to the current batch of calls.
     pub fn reply(&mut self, header: &Header, replies: &Bound<'_, PyList>) -> PyResult<()> {
         if self.taken.len() != replies.len() {
             return Err(PyValueError::new_err(
@@ -81,13 +82,13 @@ impl StoreThread {
                 }
             }
         }
-        // The calls that Python answers later come first. The handler may have answered one of them
-        // already, while it was still working on the list.
+        // Register deferred calls first, because the handler may already have responded to one of them while it was
+        // processing the batch.
         self.outputs.splice(..0, later);
         Ok(())
     }
 
-    /// Adds a message to a stream; returns how many bytes are now waiting on it.
+    /// Queues a message on a stream and returns the number of bytes now queued on that stream.
     pub fn send(&mut self, stream: Arc<Stream>, body: &Bound<'_, PyBytes>) -> usize {
         let message = self.message(body);
         let waiting = stream.will_send(message.len());
@@ -95,8 +96,8 @@ impl StoreThread {
         waiting
     }
 
-    /// Adds the same messages to each stream: `start`, one of `middles`, and `end`. Returns the largest number of bytes that
-    /// now wait on one of the streams.
+    /// Queues the same messages on each stream. Each message consists of `start`, one element of `middles` and `end`.
+    /// Returns the largest number of bytes now queued on any of the streams.
     pub fn send_all<'a>(
         &mut self,
         streams: impl Iterator<Item = &'a Arc<Stream>>,
@@ -117,14 +118,15 @@ impl StoreThread {
         let mut most = 0;
         for stream in streams {
             most = most.max(stream.will_send(messages.len()));
-            let copy = messages.clone(); // copies only the reference
+            let copy = messages.clone(); // Cloning `Bytes` does not copy the data.
             self.outputs
                 .push(Output::Messages(stream.clone(), copy, middles.len()));
         }
         most
     }
 
-    /// `body` with its gRPC prefix. Python passes a message for many watchers as the same object, which is copied only once.
+    /// Returns `body` with its gRPC length prefix. The result is cached so that a message sent to many watchers as the
+    /// same Python object is copied only once.
     fn message(&mut self, body: &Bound<'_, PyBytes>) -> Bytes {
         match &self.last_message {
             Some((known, message)) if known.as_ptr() == body.as_ptr() => message.clone(),
@@ -136,7 +138,7 @@ impl StoreThread {
         }
     }
 
-    /// Takes all outputs so far.
+    /// Removes and returns all buffered output.
     pub fn take_outputs(&mut self) -> Vec<Output> {
         self.last_message = None;
         std::mem::take(&mut self.outputs)

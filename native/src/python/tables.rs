@@ -1,14 +1,14 @@
-//! Looks up many keys at once in the store's tables, which are Python dictionaries.
+//! Batched key lookups in the embedded server's tables, which are Python dictionaries.
 //!
-//! A long answer spends nearly all its time waiting for memory that is not in any cache. So the processor is told to prefetch
-//! the data before it is read.
+//! Building a large response is dominated by CPU cache misses, so these functions prefetch the data before reading it.
 
 use pyo3::ffi;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict, PyInt, PyList, PyTuple};
 
-/// The newest packed revision of each of `keys`, below `bound` if there is one. Keys that have none are left out. A history is
-/// one revision or a sorted list of revisions.
+/// Returns the latest packed revision of each key in `keys`, considering only revisions below `bound` if it is given.
+/// Keys without such a revision are omitted. Each value in `histories` is either a single revision or a sorted list of
+/// revisions.
 #[pyfunction]
 pub fn newest_of<'py>(
     keys: Vec<Bound<'py, PyBytes>>,
@@ -21,7 +21,7 @@ pub fn newest_of<'py>(
         .collect()
 }
 
-/// Those of `keys` whose newest record below `bound` is a put.
+/// Filters `keys` to the keys whose latest record below `bound` is a put.
 #[pyfunction]
 pub fn live_keys<'py>(
     keys: Vec<Bound<'py, PyBytes>>,
@@ -34,7 +34,7 @@ pub fn live_keys<'py>(
         let Some(history) = history else { continue };
         if let Some(packed) = newest_below(history, Some(bound))? {
             let packed = packed.cast_into::<PyInt>()?;
-            // SAFETY: `packed` is a number, so the call cannot fail.
+            // SAFETY: `packed` is a Python `int`, so the conversion cannot fail.
             if unsafe { ffi::PyLong_AsUnsignedLongMask(packed.as_ptr()) } & 1 == 0 {
                 live.push(key);
             }
@@ -51,7 +51,7 @@ fn newest_below<'py>(
     let Ok(revisions) = history.cast::<PyList>() else {
         return Ok(is_below(&history)?.then_some(history));
     };
-    // A binary search that tries the last revision first, because most reads are recent.
+    // Use a binary search, but try the last revision first because most reads are for recent revisions.
     let (mut low, mut high, mut newest) = (0, revisions.len(), None);
     let mut middle = high.saturating_sub(1);
     while low < high {
@@ -66,8 +66,8 @@ fn newest_below<'py>(
     Ok(newest)
 }
 
-/// Loads the newest records of `keys` into the processor's caches, and changes nothing. Reading one record waits for memory
-/// several times in a row; here the waits of all keys overlap.
+/// Prefetches the latest records of `keys` into the CPU cache without modifying them. Reading one record causes several
+/// consecutive cache misses, and prefetching lets the misses for different keys overlap.
 #[pyfunction]
 pub fn prefetch_records<'py>(
     keys: Vec<Bound<'py, PyBytes>>,
@@ -79,12 +79,13 @@ pub fn prefetch_records<'py>(
     records(&packed.collect::<PyResult<Vec<_>>>()?, table).map(drop)
 }
 
-/// The record in `table` for each packed revision, or None.
+/// Looks up each packed revision in `table`, returning `None` for missing records.
 pub fn records<'py>(
     packed: &[Bound<'py, PyInt>],
     table: &Bound<'py, PyDict>,
 ) -> PyResult<Vec<Option<Bound<'py, PyTuple>>>> {
-    // How many cache lines to load of each field: the key, three numbers, the value, and the lease.
+    // The number of cache lines to prefetch for each field: the key, create revision, mod revision, version, value and
+    // lease.
     const LINES: [usize; 6] = [2, 1, 1, 1, 4, 1];
     let found = look_up(table, packed)?.into_iter();
     let records = found.map(|record| Ok(record.map(Bound::cast_into::<PyTuple>).transpose()?));
@@ -97,7 +98,7 @@ pub fn records<'py>(
     Ok(records)
 }
 
-/// The values in `table` for each of `keys`, which are bytes or numbers.
+/// Looks up each of `keys` in `table`. The keys must be `bytes` or `int` objects.
 fn look_up<'py, Key>(
     table: &Bound<'py, PyDict>,
     keys: &[Bound<'py, Key>],
@@ -105,7 +106,7 @@ fn look_up<'py, Key>(
     let py = table.py();
     let mut found = Vec::with_capacity(keys.len());
     for key in keys {
-        // SAFETY: both objects exist, and Python's lock is held.
+        // SAFETY: Both objects are alive and the GIL is held.
         let each = unsafe { ffi::PyDict_GetItemWithError(table.as_ptr(), key.as_ptr()) };
         if each.is_null() && PyErr::occurred(py) {
             return Err(PyErr::fetch(py));
@@ -113,17 +114,18 @@ fn look_up<'py, Key>(
         prefetch(each, 2);
         found.push(each);
     }
-    // SAFETY: the table still holds the objects, because comparing bytes or numbers runs no code that could change it.
+    // SAFETY: The dictionary still owns these objects, because comparing `bytes` or `int` keys does not run any code
+    // that could modify it.
     let own = |each| unsafe { Bound::from_borrowed_ptr_or_opt(py, each) };
     Ok(found.into_iter().map(own).collect())
 }
 
-/// Makes the processor prefetch the first cache lines at `place` in the background.
+/// Prefetches `lines` cache lines starting at address `place`.
 fn prefetch(place: *const ffi::PyObject, lines: usize) {
     #[cfg(target_arch = "x86_64")]
     for line in 0..lines {
         use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
-        // SAFETY: a prefetch hint accesses no data, so any address is allowed.
+        // SAFETY: A prefetch hint does not dereference the pointer, so any address is valid.
         unsafe { _mm_prefetch::<_MM_HINT_T0>(place.cast::<i8>().wrapping_add(64 * line)) }
     }
     #[cfg(not(target_arch = "x86_64"))]

@@ -1,10 +1,10 @@
-//! Python bindings for a listener's TLS.
+//! Python bindings for the TLS configuration of a listener.
 
 use crate::wire::{TlsConfig, TlsMaterial};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 
-/// The TLS configuration of a listener. Raises `ValueError` if it is not supported.
+/// The TLS configuration of a listener. The constructor raises `ValueError` if the configuration is not supported.
 #[pyclass(frozen, name = "TlsConfig", module = "backstay._native")]
 pub struct PyTlsConfig(pub TlsConfig);
 

@@ -7,7 +7,8 @@ use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyTuple};
 
-/// Seals and opens values with one key. `ValueCipher` in Python documents the methods.
+/// Encrypts and decrypts values with a single encryption key. See the Python class `ValueCipher` for method
+/// documentation.
 #[pyclass(frozen, module = "backstay._native")]
 pub struct ValueCipher(pub value_cipher::ValueCipher);
 
@@ -49,7 +50,8 @@ impl ValueCipher {
         Ok(PyBytes::new(py, &value))
     }
 
-    /// A record (`KeyValue`) with its plain value, encoded as a row of a range response. None if this key does not open the value.
+    /// Decrypts the value of a `KeyValue` record and encodes the record as a range response row. Returns `None` if the
+    /// value cannot be decrypted with this key.
     fn encode_opened<'py>(
         &self,
         py: Python<'py>,

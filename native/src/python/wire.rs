@@ -1,5 +1,5 @@
-//! Python bindings for the wire, which gives Python lists of calls and takes lists of replies. The Python code is in
-//! `server/native/`.
+//! Python bindings for the native gRPC server, which passes batches of calls to Python and receives batches of replies.
+//! The Python side is in `server/native/`.
 
 use super::call_tuples::Operations;
 use super::journal::Watermark;
@@ -21,7 +21,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// The server's sockets.
+/// The native gRPC server, which owns the listening sockets and client connections.
 #[pyclass(frozen, module = "backstay._native")]
 pub struct Wire {
     shared: Arc<Shared>,
@@ -32,8 +32,12 @@ pub struct Wire {
 
 #[pymethods]
 impl Wire {
-    /// `methods` are (path, member of `Op`, kind); `events` are the members for OPEN, MESSAGE, HALF_CLOSE and CANCEL;
-    /// `identity` is the cluster id, the member id and the term; `options` has the fields of `Options` by name.
+    /// Creates the server.
+    ///
+    /// * `methods`: a (path, `Op` member, kind) tuple for each gRPC method.
+    /// * `events`: the `Op` members for `OPEN`, `MESSAGE`, `HALF_CLOSE` and `CANCEL`.
+    /// * `identity`: the cluster ID, member ID and Raft term.
+    /// * `options`: the fields of `Options` by name.
     #[new]
     fn new(
         py: Python<'_>,
@@ -80,7 +84,7 @@ impl Wire {
         })
     }
 
-    /// Adds a bound socket, on which the server listens after `start`. From now on, the wire owns the descriptor.
+    /// Adds a bound socket on which the server will listen after `start`. The server takes ownership of the descriptor.
     #[pyo3(signature = (descriptor, is_unix, serves_grpc, serves_http, tls=None))]
     fn listen(
         &self,
@@ -90,7 +94,7 @@ impl Wire {
         serves_http: bool,
         tls: Option<&PyTlsConfig>,
     ) {
-        // SAFETY: the caller passes ownership of an open descriptor that no other code closes.
+        // SAFETY: The caller transfers ownership of an open descriptor that no other code will close.
         let socket = unsafe { OwnedFd::from_raw_fd(descriptor) };
         let mut server = lock(&self.server);
         let listening = ListenerServices {
@@ -106,62 +110,64 @@ impl Wire {
         );
     }
 
-    /// Uses `tls` for all later handshakes of the listener with the index `place`.
+    /// Replaces the TLS configuration of the listener at index `place` for all future handshakes.
     fn renew(&self, place: usize, tls: &PyTlsConfig) {
         lock(&self.server).renew(place, tls.0.clone());
     }
 
-    /// Starts to serve.
+    /// Starts serving requests.
     fn start(&self) -> PyResult<()> {
-        // The thread keeps one thread state of Python. A new one for each call that it answers would cost more than the call.
+        // Keep one Python thread state for the lifetime of the thread, because creating one per call would cost more
+        // than handling the call.
         let started = lock(&self.server).start(|work| {
             Python::try_attach(|py| py.detach(work));
         });
         started.map_err(PyOSError::new_err)
     }
 
-    /// Accepts no new connections and no new calls.
+    /// Stops accepting new connections and calls.
     fn refuse_new(&self) {
         lock(&self.server).refuse_new();
     }
 
-    /// Stops everything. Waiting clients get the error that the server has stopped.
+    /// Shuts down the server. Clients with pending calls receive a "server stopped" error.
     fn finish(&self, py: Python<'_>) {
         let thread = lock(&self.server).finish();
         py.detach(|| thread.map(JoinHandle::join));
     }
 
-    /// A descriptor that is readable when there are calls to take.
+    /// A file descriptor that becomes readable when calls are pending.
     #[getter]
     fn calls_descriptor(&self) -> RawFd {
         self.shared.inbox.wakeup.descriptor()
     }
 
-    /// A descriptor that is readable when there are notices to take.
+    /// A file descriptor that becomes readable when notifications are pending.
     #[getter]
     fn notices_descriptor(&self) -> RawFd {
         self.shared.notices.wakeup.descriptor()
     }
 
-    /// The number of calls that are in progress.
+    /// The number of in-flight calls.
     #[getter]
     fn under_way(&self) -> usize {
         self.shared.inbox.in_flight()
     }
 
-    // --- lists ---
+    // --- Batches of calls ---
 
-    /// Makes `calls_descriptor` unreadable. Call it before taking calls.
+    /// Resets the readiness of `calls_descriptor`. Must be called before taking calls.
     fn clear_calls_descriptor(&self) {
         self.shared.inbox.wakeup.clear();
     }
 
-    /// Returns when a call has arrived, or after `seconds`.
+    /// Blocks until a call arrives or `seconds` have elapsed.
     fn wait(&self, py: Python<'_>, seconds: f64) {
         py.detach(|| self.shared.inbox.wait(Duration::from_secs_f64(seconds)));
     }
 
-    /// Until `reclaim`, the wire's thread calls `answer` whenever a few short calls wait, as long as it returns True.
+    /// Allows the network thread to invoke `answer` directly whenever a few short calls are pending. This continues
+    /// until `reclaim` is called or `answer` stops returning `True`.
     fn lend(&self, answer: Py<PyAny>) {
         self.shared.inbox.lend(Box::new(move || {
             let call = |py: Python<'_>| answer.call0(py).and_then(|again| again.extract(py));
@@ -169,32 +175,34 @@ impl Wire {
         }));
     }
 
-    /// Returns when the wire's thread runs no Python, and will not until `lend`.
+    /// Stops the network thread from running Python code until the next `lend`, and waits for any running callback to
+    /// finish.
     fn reclaim(&self, py: Python<'_>) {
         py.detach(|| self.shared.inbox.reclaim());
     }
 
-    /// The next list of at most `limit` calls. After an empty list, `calls_descriptor` signals the next one.
+    /// Returns the next batch of at most `limit` calls. After an empty batch, `calls_descriptor` becomes readable when
+    /// more calls arrive.
     fn take<'py>(&self, py: Python<'py>, limit: usize) -> PyResult<Bound<'py, PyList>> {
         let inbox = &self.shared.inbox;
         loop {
             let incoming = inbox.take(limit);
             let is_last = incoming.is_empty();
             let calls = lock(&self.store_thread).take(py, inbox, &self.operations, incoming)?;
-            // Otherwise all events were for streams that have ended. An empty list must not be returned then, because the
-            // descriptor would not signal again.
+            // If all events were for closed streams, try again instead of returning an empty batch, because the
+            // descriptor would not become readable again.
             if is_last || !calls.is_empty() {
                 return Ok(calls);
             }
         }
     }
 
-    /// Adds the replies to the list of calls that was taken last.
+    /// Buffers the replies to the most recently taken batch of calls.
     fn reply(&self, replies: &Bound<'_, PyList>) -> PyResult<()> {
         lock(&self.store_thread).reply(&self.shared.header, replies)
     }
 
-    /// Sends all output once everything up to `submission` is durable.
+    /// Sends all buffered output once the writes up to `submission` are durable.
     fn flush(&self, submission: u64) {
         let outputs = lock(&self.store_thread).take_outputs();
         if !outputs.is_empty() {
@@ -202,9 +210,9 @@ impl Wire {
         }
     }
 
-    // --- output of the handler ---
+    // --- Handler output ---
 
-    /// Answers a call whose reply was None.
+    /// Responds to a call that was deferred by returning `None` as its reply.
     fn answer(&self, number: u64, reply: &Bound<'_, PyAny>) -> PyResult<()> {
         let answer = read_reply(&self.shared.header, reply)?;
         let answer = answer.ok_or_else(|| PyValueError::new_err("the answer must not be None"))?;
@@ -212,13 +220,13 @@ impl Wire {
         Ok(())
     }
 
-    /// Like `answer`, for a large message.
+    /// Like `answer`, but takes a large message in several parts.
     fn answer_in_parts(&self, number: u64, parts: Vec<PyBackedBytes>) {
         let answer = framed_parts(parts).map_or_else(Answer::Refusal, Answer::Parts);
         self.add_output(Output::AnswerLater(number, answer));
     }
 
-    /// Like `send`, for a large message.
+    /// Like `send`, but takes a large message in several parts.
     fn send_in_parts(&self, stream: u64, parts: Vec<PyBackedBytes>) -> usize {
         let Some(stream) = self.stream(stream) else {
             return 0;
@@ -231,12 +239,12 @@ impl Wire {
             }
             Err(status) => {
                 self.add_output(Output::Abort(stream, status));
-                usize::MAX // no later message may take its place
+                usize::MAX // Report the stream as full so that later messages are not sent in place of this one.
             }
         }
     }
 
-    /// Adds a message to a stream; returns how many bytes are now waiting on it.
+    /// Queues a message on a stream and returns the number of bytes now queued on that stream.
     fn send(&self, stream: u64, body: &Bound<'_, PyBytes>) -> usize {
         let Some(stream) = self.stream(stream) else {
             return 0;
@@ -244,9 +252,9 @@ impl Wire {
         lock(&self.store_thread).send(stream, body)
     }
 
-    /// Adds the same messages to several streams: one for each of `middles`, with `start` before it and `end` after it. Returns
-    /// the largest number of bytes that now wait on one of the streams.
-    #[allow(clippy::needless_pass_by_value)] // this converts the lists only once
+    /// Queues the same messages on several streams. Each message consists of `start`, one element of `middles` and
+    /// `end`. Returns the largest number of bytes now queued on any of the streams.
+    #[allow(clippy::needless_pass_by_value)] // Taking the lists by value means that they are converted only once.
     fn send_all(
         &self,
         streams: Vec<u64>,
@@ -260,17 +268,17 @@ impl Wire {
         lock(&self.store_thread).send_all(open, start, &middles, end)
     }
 
-    /// Requests a notice when everything up to the next `flush` is durable.
+    /// Requests a notification when all writes up to the next `flush` are durable.
     fn tell_when_durable(&self) {
         self.add_output(Output::Durable);
     }
 
-    /// The number of bytes waiting on a stream; 0 for unknown streams.
+    /// Returns the number of bytes queued on a stream, or 0 if the stream is unknown.
     fn waiting(&self, stream: u64) -> usize {
         self.stream(stream).map_or(0, |stream| stream.waiting())
     }
 
-    /// Ends a stream after the messages that were already sent on it.
+    /// Closes a stream with the given status after its queued messages have been sent.
     fn end(&self, stream: u64, code: u16, text: String) {
         if let Some(stream) = self.stream(stream) {
             stream.set_done();
@@ -284,7 +292,8 @@ impl Wire {
         }
     }
 
-    /// From now on, notices request the stream's messages one by one. Returns False if the stream does not exist.
+    /// Switches a stream to pull mode, in which its messages are requested one at a time through notifications. Returns
+    /// `False` if the stream does not exist.
     fn produce(&self, stream: u64) -> bool {
         let Some(stream) = produce(&self.shared, stream) else {
             return false;
@@ -293,7 +302,8 @@ impl Wire {
         true
     }
 
-    /// Passes the next requested messages; with a status, they are the last ones. Any thread may call this.
+    /// Supplies the next requested messages for a stream in pull mode, and closes the stream if `status` is given. Can
+    /// be called from any thread.
     fn pass_on(&self, stream: u64, bodies: Vec<PyBackedBytes>, status: Option<(u16, String)>) {
         let Some(stream) = lock(&self.shared.streams).get(&stream).cloned() else {
             return;
@@ -314,7 +324,8 @@ impl Wire {
         self.shared.outbox.send(0, outputs);
     }
 
-    /// Ends every open stream: the store gets a cancel event, and the client an error that the server has stopped.
+    /// Closes all open streams. For each stream, the handler receives a cancel event and the client receives a "server
+    /// stopped" error.
     fn end_streams(&self) {
         let streams: Vec<_> = lock(&self.shared.streams).values().cloned().collect();
         for stream in streams.into_iter().filter(|stream| !stream.is_done()) {
@@ -325,16 +336,17 @@ impl Wire {
         }
     }
 
-    // --- connections ---
+    // --- Connections ---
 
-    /// The client of a connection: address, common name, other names; None if it has closed.
+    /// Returns the client's address, certificate common name and alternative names, or `None` if the connection is
+    /// closed.
     fn peer(&self, conn: u64) -> Option<(String, Option<String>, Vec<String>)> {
         let conn = lock(&self.shared.connections).get(&conn).cloned()?;
         let names = conn.names.get().cloned().unwrap_or_default();
         Some((conn.address.clone(), names.common, names.alternative))
     }
 
-    /// Answers a notice about a connection: whether it may continue, and the client's identity.
+    /// Accepts or rejects a connection in response to a notification, and records the client's identity.
     #[pyo3(signature = (conn, may_go_on, common=None, alternative=Vec::new()))]
     fn decide(&self, conn: u64, may_go_on: bool, common: Option<String>, alternative: Vec<String>) {
         if let Some(conn) = lock(&self.shared.connections).get(&conn).cloned() {
@@ -348,7 +360,7 @@ impl Wire {
         }
     }
 
-    /// All waiting notices.
+    /// Removes and returns all pending notifications.
     fn notices<'py>(&self, py: Python<'py>) -> PyResult<Vec<Bound<'py, PyTuple>>> {
         self.shared
             .notices
@@ -358,10 +370,11 @@ impl Wire {
             .collect()
     }
 
-    // --- counts ---
+    // --- Metrics ---
 
-    /// The counts since the last call, for methods that were called: (op, started, received, sent, ended by status, histogram
-    /// of durations, their sum, histogram of waits for the journal, their sum).
+    /// Returns and resets the metrics of each gRPC method that has had traffic. Each tuple contains the `Op` member,
+    /// the calls started, the messages received and sent, the calls completed by status code, and the histogram and sum
+    /// of both the handling time and the time spent waiting for the journal.
     fn take_counts<'py>(&self, py: Python<'py>) -> PyResult<Vec<Bound<'py, PyTuple>>> {
         let mut taken = Vec::new();
         for (each, op) in self
@@ -391,12 +404,12 @@ impl Wire {
         Ok(taken)
     }
 
-    /// The number of bytes received from clients and sent to them since the last call.
+    /// Returns the number of bytes received from and sent to clients since this method was last called.
     fn take_bytes(&self) -> (u64, u64) {
         self.shared.traffic.take_bytes()
     }
 
-    /// The number of calls since the last time, by kind and version of the client: (whether they are streams, version, number).
+    /// Returns and resets the call counts by call type and client version, as (is stream, version, count) tuples.
     fn take_versions(&self) -> Vec<(bool, String, u64)> {
         let versions = self.shared.traffic.take_versions().into_iter();
         versions
@@ -412,7 +425,7 @@ impl Wire {
         lock(&self.store_thread).outputs.push(output);
     }
 
-    /// A stream that the store has not ended.
+    /// Returns the stream with the given number, unless the handler has already closed it.
     fn stream(&self, number: u64) -> Option<Arc<Stream>> {
         lock(&self.shared.streams)
             .get(&number)

@@ -1,43 +1,48 @@
-//! Collects what a backup needs to know about every record: whether it is kept, and its digest.
+//! Collects the per-record information needed to take a backup, namely whether each record is retained and its digest.
 //!
-//! `survey` has determined the flags of each record; this module hashes the records while they are read for HashKV anyway. The
-//! Python twin is `repository/points/source.py`.
+//! The flags are determined by `survey`. This module hashes the records during the HashKV pass, which has to read them
+//! anyway. The Python implementation is in `repository/points/source.py`.
 
 use super::digests::{self, DigestSum};
 use super::record;
 use crate::bbolt::Unusual;
 
-/// A flag: no later record has the same key.
+/// Flag indicating that the record is the latest one for its key.
 pub const NEWEST: u8 = 1;
-/// A flag: the record is not a tombstone.
+/// Flag indicating that the record is a put rather than a tombstone.
 pub const PUT: u8 = 2;
-/// A flag: an unfinished compaction is about to remove the record.
+/// Flag indicating that an unfinished compaction will remove the record.
 pub const DOOMED: u8 = 4;
 
-/// The data about all records so far.
+/// The flags and digests of the records processed so far.
 pub struct Classification {
     compact: i64,
     position: usize,
     /// The flags of each record.
     pub flags: Vec<u8>,
-    /// Four 64-bit numbers for each record, in native byte order: its main revision; its sub revision times 2, plus 1 for a
-    /// tombstone; the first bits of its digest; and those of its key's digest.
+    /// Four arrays with one native-endian 64-bit integer per record:
+    ///
+    /// * the main revision
+    /// * the sub-revision times 2, plus 1 for a tombstone
+    /// * the first 64 bits of the record's digest
+    /// * the first 64 bits of the key's digest
     pub numbers: [Vec<u8>; 4],
     /// Whether there is a tombstone at the compact revision.
     pub keeps_tombstones: bool,
-    /// The digest of the newest records of all keys that exist at the end.
+    /// The combined digest of the latest record of each key that exists at the final revision.
     pub state: DigestSum,
-    /// The digest of all records that are kept.
+    /// The combined digest of all retained records.
     pub everything: DigestSum,
 }
 
 impl Classification {
-    /// For a store that was compacted at `compact`, and whose records have these `flags`.
+    /// Creates a classification for a database with compact revision `compact` and the given per-record `flags`.
     pub fn new(compact: i64, flags: Vec<u8>) -> Result<Self, Unusual> {
         let mut numbers: [Vec<u8>; 4] = Default::default();
         for each in &mut numbers {
             let size = flags.len() * size_of::<u64>();
-            each.try_reserve_exact(size).or(Err(Unusual))?; // if there is too little memory, the Python twin reports that
+            // If allocation fails, fall back to the Python implementation, which reports the error.
+            each.try_reserve_exact(size).or(Err(Unusual))?;
         }
         Ok(Self {
             compact,

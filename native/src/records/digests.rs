@@ -1,9 +1,10 @@
-//! Computes the SHA-256 digests of records, and the digest of a set of records, which is the sum of their digests. The Python
-//! twin is `repository/records.py`.
+//! Computes the SHA-256 digests of key-value records. The digest of a set of records is the sum of their digests. The
+//! Python implementation is in `repository/records.py`.
 
 use ring::digest::{Context, SHA256};
 
-/// SHA-256 of a record's element in bucket `key`: its revision, then `value` in parts.
+/// Returns the SHA-256 of a record as stored in the `key` bucket, which is its encoded revision followed by the parts
+/// of `value`.
 pub fn of_record(main: u64, sub: u64, is_tombstone: bool, value: &[&[u8]]) -> [u8; 32] {
     let mut digest = Context::new(&SHA256);
     let (revision, size) = revision_key(main, sub, is_tombstone);
@@ -12,7 +13,7 @@ pub fn of_record(main: u64, sub: u64, is_tombstone: bool, value: &[&[u8]]) -> [u
     bytes(digest)
 }
 
-/// SHA-256 of `data`.
+/// Returns the SHA-256 of `data`.
 pub fn of(data: &[u8]) -> [u8; 32] {
     let mut digest = Context::new(&SHA256);
     digest.update(data);
@@ -24,7 +25,7 @@ fn bytes(digest: Context) -> [u8; 32] {
     std::array::from_fn(|place| found.as_ref()[place])
 }
 
-/// The key of a record in bucket `key`, and how many of the bytes are used.
+/// Encodes a revision as a key in the `key` bucket. Returns the buffer and the number of bytes used.
 pub fn revision_key(main: u64, sub: u64, is_tombstone: bool) -> ([u8; 18], usize) {
     let mut key = [b't'; 18];
     key[..8].copy_from_slice(&main.to_be_bytes());
@@ -33,12 +34,12 @@ pub fn revision_key(main: u64, sub: u64, is_tombstone: bool) -> ([u8; 18], usize
     (key, 17 + usize::from(is_tombstone))
 }
 
-/// A sum of digests modulo 2^256, which does not depend on their order.
+/// An order-independent sum of digests, modulo 2^256.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DigestSum([u64; 4]);
 
 impl DigestSum {
-    /// Adds the digest of one record.
+    /// Adds a record's digest to the sum.
     pub fn add(&mut self, digest: &[u8; 32]) {
         let mut carry = false;
         for (place, limb) in self.0.iter_mut().enumerate() {
@@ -50,7 +51,7 @@ impl DigestSum {
         }
     }
 
-    /// The sum as 64 hex digits.
+    /// Formats the sum as 64 hexadecimal digits.
     pub fn text(&self) -> String {
         self.0
             .iter()

@@ -1,5 +1,5 @@
-//! Sorts more records than fit into memory: sorted parts are written to a temporary file (`spill`), and merged when they are
-//! read (`sorted`). The Python twin is `repository/external_sort.py`.
+//! An external merge sort for records that do not fit in memory. Sorted chunks are written to a temporary file (see
+//! `spill`) and merged on reading (see `sorted`). The Python implementation is in `repository/external_sort.py`.
 
 use std::fs::File;
 use std::io::{Error, ErrorKind, Result};
@@ -11,7 +11,7 @@ use super::spill::{Frame, Spill};
 
 const FRAME: usize = 256 << 10;
 
-/// Accepts records in any order; `finish` returns them sorted.
+/// An external sorter that accepts records in any order and returns them sorted from `finish`.
 pub struct Sorter {
     order: Order,
     spill: Spill,
@@ -19,12 +19,13 @@ pub struct Sorter {
     values: Vec<u8>,
     held: Vec<(usize, Facts)>,
     parts: Vec<Vec<Frame>>,
-    /// The number of records.
+    /// The number of records added.
     pub count: u64,
 }
 
 impl Sorter {
-    /// Keeps about `limit` bytes in memory; the rest goes into `file`, encrypted with `key`.
+    /// Creates a sorter that keeps approximately `limit` bytes in memory and spills the rest to `file`, encrypted with
+    /// `key`.
     pub fn new(order: Order, file: File, key: &[u8; 32], limit: usize) -> Result<Self> {
         Ok(Self {
             order,
@@ -37,7 +38,7 @@ impl Sorter {
         })
     }
 
-    /// Adds one record. For a tombstone, this also sets the lowest bit of `flags`.
+    /// Adds a record with the given `flags`. The lowest flag bit is set automatically for tombstones.
     pub fn add(&mut self, row: &Row<'_>, flags: u8) -> Result<()> {
         if self.values.len() + self.held.len() * size_of::<(usize, Facts)>() >= self.limit {
             self.write_part()?;
@@ -65,13 +66,13 @@ impl Sorter {
         Ok(())
     }
 
-    /// The record that was added last.
+    /// Returns the most recently added record.
     pub fn last(&mut self) -> Option<(&mut Facts, &[u8])> {
         let (at, facts) = self.held.last_mut()?;
         Some((facts, &self.values[*at..]))
     }
 
-    /// Removes the record that was added last.
+    /// Removes the most recently added record.
     pub fn drop_last(&mut self) {
         if let Some((at, _)) = self.held.pop() {
             self.values.truncate(at);
@@ -113,7 +114,7 @@ impl Sorter {
         Ok(())
     }
 
-    /// All records in order.
+    /// Consumes the sorter and returns its records in sorted order.
     pub fn finish(mut self) -> Result<Sorted> {
         if self.parts.is_empty() {
             self.sort();

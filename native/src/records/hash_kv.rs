@@ -1,4 +1,5 @@
-//! HashKV: CRC-32C of "key" and of every record that counts. The Python twin is `formats/hashkv.py`, which defines the rule.
+//! Computes etcd's HashKV, the CRC-32C of the bucket name `key` followed by each included record. The Python
+//! implementation in `formats/hashkv.py` defines which records are included.
 
 use super::Source;
 use super::record;
@@ -6,20 +7,20 @@ use crate::bbolt::Unusual;
 use crate::bbolt::page::Element;
 use crate::checksum;
 
-/// The hash of the records that were added.
+/// An incremental HashKV computation.
 pub struct HashKv {
     at: i64,
     compact: i64,
-    /// For each compacted record, whether it counts.
+    /// Whether each record at or below the compact revision is included in the hash.
     counting: Vec<u8>,
-    /// Whether a tombstone at the compact revision itself is left out, as etcd does from 3.4.34, 3.5.16 and 3.6.0 on.
+    /// Whether to exclude a tombstone at exactly the compact revision, as etcd does since 3.4.34, 3.5.16 and 3.6.0.
     skips_tombstone: bool,
     position: usize,
     checksum: u32,
 }
 
 impl HashKv {
-    /// For the revision `at` of a store that was compacted at `compact`.
+    /// Starts computing HashKV at revision `at` for a database with compact revision `compact`.
     pub fn new(at: i64, compact: i64, counting: Vec<u8>, skips_tombstone: bool) -> Self {
         Self {
             at,
@@ -31,7 +32,7 @@ impl HashKv {
         }
     }
 
-    /// Adds the next records, which follow each other in the file; `sum` is the checksum of all of them, if it is known.
+    /// Adds the next records, which must be contiguous in the file. `sum` is their combined checksum, if already known.
     pub fn feed(
         &mut self,
         source: Source<'_>,
@@ -74,7 +75,7 @@ impl HashKv {
         self.checksum = checksum::extend(self.checksum, source.piece(start, end));
     }
 
-    /// The hash of all records so far.
+    /// Returns the hash of the records added so far.
     pub fn result(&self) -> u32 {
         self.checksum
     }

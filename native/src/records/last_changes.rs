@@ -1,6 +1,7 @@
-//! The last change of each key in the batches of an archive. A day has millions of records, but few keys.
+//! Finds the most recent change to each key in a series of archive batches. A day of changes can contain millions of
+//! records but relatively few distinct keys.
 //!
-//! The Python twin is the merge of all batches in `repository/points/merge.py`, which compares every record with its neighbours.
+//! The Python implementation in `repository/points/merge.py` instead merges all batches and compares adjacent records.
 
 use std::collections::HashMap;
 use std::collections::hash_map::IntoIter;
@@ -10,21 +11,21 @@ use bytes::Bytes;
 use super::rows::{Row, RowReader, RowWriter, key_head};
 use crate::bbolt::Unusual;
 
-/// The memory of an entry without its key and value.
+/// The memory overhead of an entry in bytes, excluding its key and value.
 const ENTRY_BYTES: usize = 128;
 
-/// The last record of a key.
+/// The most recent record of a key.
 #[derive(Default)]
 pub struct LastChange {
     main: u64,
     sub: u64,
     is_tombstone: bool,
     rest: Vec<u8>,
-    /// The last revision that has deleted the key; 0 if none has.
+    /// The revision at which the key was last deleted, or 0 if it has not been deleted.
     pub deleted_at: u64,
 }
 
-/// Collects the last change of each key.
+/// Collects the most recent change to each key.
 pub struct LastChanges {
     room: usize,
     run: RowReader,
@@ -32,7 +33,7 @@ pub struct LastChanges {
 }
 
 impl LastChanges {
-    /// Gives up beyond about `limit` bytes.
+    /// Creates a collector that gives up if it needs more than approximately `limit` bytes.
     pub fn new(limit: usize) -> Self {
         Self {
             room: limit,
@@ -41,12 +42,13 @@ impl LastChanges {
         }
     }
 
-    /// The next frame belongs to another run. With the newest run first, few values are copied.
+    /// Starts a new data file. Processing the newest file first minimises the number of values that are copied.
     pub fn begin_run(&mut self) {
         self.run = RowReader::default();
     }
 
-    /// Takes the next frame of the run. Its records must be newer than the revision `after`, and not newer than `end`.
+    /// Adds the next frame of the current data file. Its records must have revisions greater than `after` and no
+    /// greater than `end`.
     pub fn add(
         &mut self,
         content: Bytes,
@@ -58,7 +60,8 @@ impl LastChanges {
         run.begin(content, items);
         while run.advance()? {
             let row = run.row();
-            // Runs with separate revisions cannot contradict each other. etcd writes no value without its key.
+            // Require disjoint revision ranges so that the data files cannot conflict. Also reject values without a
+            // key, which etcd does not write.
             if row.main <= after || row.main > end || row.head.is_empty() {
                 return Err(Unusual);
             }
@@ -92,14 +95,14 @@ impl LastChanges {
         Ok(())
     }
 
-    /// All keys with their last changes, in any order.
+    /// Returns each key with its most recent change, in arbitrary order.
     pub fn into_changes(self) -> IntoIter<Box<[u8]>, LastChange> {
         self.changes.into_iter()
     }
 }
 
 impl LastChange {
-    /// Adds the record to a frame.
+    /// Appends the record to `frame`.
     pub fn write(&self, key: &[u8], frame: &mut RowWriter) {
         let mut head = Vec::new();
         key_head(&mut head, key);

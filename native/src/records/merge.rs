@@ -1,7 +1,8 @@
-//! Turns a point's runs into its records: merges the rows, applies the compaction, and computes the digest.
+//! Reconstructs the records of a backup from its data files by merging the rows, applying compaction and computing the
+//! digest.
 //!
-//! The Python twins are in `repository/points/merge.py`, `repository/points/reader.py` and `backups/restore/rebuild.py`, which
-//! also explain the rules.
+//! The Python implementations in `repository/points/merge.py`, `repository/points/reader.py` and
+//! `backups/restore/rebuild.py` also explain the rules.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashSet};
@@ -14,30 +15,30 @@ use super::record;
 use super::rows::{Row, RowReader};
 use crate::bbolt::Unusual;
 
-/// A flag of a record in the sorter: a newer record of the same key follows.
+/// A sorter flag indicating that the record is superseded by a newer record for the same key.
 pub const REPLACED: u8 = 2;
 
-/// The rules that decide which records are kept.
+/// The rules that determine which records are retained in a merge.
 pub struct Rules {
-    /// Up to this revision, only the newest record of each key is kept.
+    /// The compact revision. At or below this revision, only the latest record of each key is retained.
     pub compact: u64,
-    /// The revision at which an old tombstone is kept.
+    /// The revision whose tombstones are retained despite compaction, if any.
     pub tombstones_at: Option<u64>,
-    /// The main and sub revisions of puts that were missing in the source although no record explains it.
+    /// The main and sub-revisions of puts that disappeared from the source database without a corresponding record.
     pub vanished: HashSet<(u64, u64)>,
-    /// Records newer than this revision are included in the digest, but not in the result. With 0,
-    /// the result has no records, and `revisions` is filled.
+    /// The highest revision to include in the result. Newer records still contribute to the digest. If 0, the result is
+    /// empty and `revisions` is populated instead.
     pub until: u64,
-    /// Whether the digest includes tombstones; None if no digest was requested.
+    /// Whether the digest includes tombstones, or `None` if no digest is needed.
     pub digests_tombstones: Option<bool>,
 }
 
-/// A problem: something that the Python twin has to read, or an error of the temporary file.
+/// An error that stops a merge.
 #[derive(Debug)]
 pub enum Problem {
-    /// See `Unusual`.
+    /// The data has an unexpected format and must be read by the Python implementation.
     Unusual,
-    /// An error of the disk.
+    /// An I/O error on the temporary file.
     File(std::io::Error),
 }
 
@@ -53,36 +54,37 @@ impl From<std::io::Error> for Problem {
     }
 }
 
-/// A record with its own copy of its bytes.
+/// A key-value record that owns its data.
 pub struct Copied {
     /// The user key.
     pub key: Vec<u8>,
-    /// The revision of its transaction.
+    /// The main revision, which identifies the transaction.
     pub main: u64,
-    /// Its number within the transaction.
+    /// The sub-revision, which orders changes within the transaction.
     pub sub: u64,
-    /// Whether it deletes its key.
+    /// Whether the record deletes its key.
     pub is_tombstone: bool,
-    /// The value of its element in bucket `key`.
+    /// The encoded value as stored in the `key` bucket.
     pub value: Vec<u8>,
 }
 
-/// The sort key of a run's next row: its key, its revision, and the index of the run.
+/// The sort key of a data file's next row, consisting of the key, main revision, sub-revision and file index.
 type Place = (Vec<u8>, u64, u64, usize);
 
-/// Checks that the runs of the chain alone have the same live records as all runs together.
+/// Checks that the chain of state files (the full backup and its increments) contains the same live records as all of
+/// the backup's data files combined.
 #[derive(Default)]
 struct StateCheck {
-    /// The number of runs in the chain, which come first.
+    /// The number of data files in the state chain. These files precede the others.
     chain: usize,
-    /// Whether the last record in the sorter is from the chain.
+    /// Whether the last record in the sorter came from the state chain.
     is_from_chain: bool,
-    /// Whether the current key exists, according to the chain alone.
+    /// Whether the current key exists according to the state chain alone.
     is_live_in_chain: bool,
 }
 
 impl StateCheck {
-    /// Takes the next record of a key; returns whether it is the key's live record.
+    /// Processes the next record of a key and returns whether it is the key's live record.
     fn see(&mut self, row: &Row<'_>, is_newest: bool, rules: &Rules) -> Result<bool, Unusual> {
         let has_vanished = rules.vanished.contains(&(row.main, row.sub));
         if self.is_from_chain {
@@ -101,35 +103,35 @@ impl StateCheck {
     }
 }
 
-/// Merges runs into a sorter.
+/// Merges backup data files and feeds the resulting records to a sorter.
 pub struct Merger {
     runs: Vec<RowReader>,
     places: BinaryHeap<Reverse<Place>>,
-    /// The runs that need their next frame before the merging can continue.
+    /// The indices of the data files that must supply another frame before merging can continue.
     waiting: Vec<usize>,
     rules: Rules,
-    /// Whether `settle` must still decide if the last record in the sorter is kept.
+    /// Whether `settle` has yet to decide if the last record in the sorter is retained.
     is_pending: bool,
-    /// The records of the point so far.
+    /// The records merged so far.
     pub sorter: Sorter,
-    /// Their digest.
+    /// The combined digest of the merged records.
     pub sum: DigestSum,
-    /// The digest of the live records; only after `check_state`.
+    /// The combined digest of the live records. Valid only if `check_state` was called.
     pub state_sum: DigestSum,
     state_check: Option<StateCheck>,
-    /// The number of keys that exist.
+    /// The number of live keys.
     pub live: u64,
-    /// The leases of these keys.
+    /// The lease IDs of the live keys.
     pub leases: HashSet<i64>,
-    /// The revisions above the compact revision that have a record. Only filled if no record is kept; otherwise they can be
-    /// counted from the records.
+    /// The revisions after the compact revision that have a record. Populated only when the merge retains no records,
+    /// because the revisions can otherwise be counted from the result.
     pub revisions: HashSet<u64>,
-    /// If there is a list, each record of the point is added to it, in the order of keys.
+    /// If set, receives a copy of each record of the backup in key order.
     pub stream: Option<Vec<Copied>>,
 }
 
 impl Merger {
-    /// Merges `runs` runs.
+    /// Creates a merger for `runs` data files.
     pub fn new(runs: usize, rules: Rules, sorter: Sorter) -> Self {
         Self {
             runs: (0..runs).map(|_| RowReader::default()).collect(),
@@ -148,7 +150,8 @@ impl Merger {
         }
     }
 
-    /// From now on, a point is unusual unless its first `chain` runs alone have its state.
+    /// Enables a check that the first `chain` data files alone contain all of the backup's live records. If the check
+    /// fails, merging returns `Problem::Unusual`.
     pub fn check_state(&mut self, chain: usize) {
         self.state_check = Some(StateCheck {
             chain,
@@ -156,7 +159,7 @@ impl Merger {
         });
     }
 
-    /// Adds the next frame of the requested run; None after its last frame.
+    /// Supplies the next frame of the requested data file, or `None` if the file has no more frames.
     pub fn give(&mut self, frame: Option<(Bytes, usize)>) -> Result<(), Unusual> {
         let number = self.waiting.pop().ok_or(Unusual)?;
         if let Some((content, items)) = frame {
@@ -166,7 +169,8 @@ impl Merger {
         Ok(())
     }
 
-    /// Merges until it needs the next frame of a run. Returns the index of that run, or None if everything is done.
+    /// Merges until another frame is needed, and returns the index of the data file that must supply it. Returns `None`
+    /// when merging is complete.
     pub fn merge(&mut self) -> Result<Option<usize>, Problem> {
         while self.waiting.is_empty() {
             let Some(Reverse((key, _, _, number))) = self.places.pop() else {
@@ -197,12 +201,13 @@ impl Merger {
 
     fn add(&mut self, row: &Row<'_>, run: usize) -> Result<(), Problem> {
         if row.head.is_empty() && !row.key.is_empty() {
-            return Err(Problem::Unusual); // etcd writes no such value
+            return Err(Problem::Unusual); // etcd does not write values that omit their key.
         }
         if let Some((facts, value)) = self.sorter.last().filter(|_| self.is_pending) {
             let last = facts.row(value);
             if (last.main, last.sub) == (row.main, row.sub) && last.key == row.key {
-                // Two runs may contain the same record; the Python twin reports contradicting ones.
+                // Identical duplicates across data files are allowed. Conflicting duplicates are left to the Python
+                // implementation to report.
                 let is_same = last.is_tombstone == row.is_tombstone
                     && last.head == row.head
                     && last.rest == row.rest;
@@ -221,7 +226,7 @@ impl Merger {
         Ok(self.sorter.add(row, 0)?)
     }
 
-    /// Decides whether the previous record is kept, now that the `next` row is known.
+    /// Decides whether to retain the previous record now that the `next` row is known.
     fn settle(&mut self, next: Option<&Row<'_>>) -> Result<(), Problem> {
         let is_pending = std::mem::take(&mut self.is_pending);
         let Some((facts, value)) = self.sorter.last().filter(|_| is_pending) else {

@@ -1,4 +1,4 @@
-//! The records in bucket `key`: parsing one, surveying all of them, and hashing them.
+//! Parsing, statistics and hashing for the key-value records in etcd's `key` bucket.
 
 pub mod classification;
 pub mod digests;
@@ -14,18 +14,18 @@ pub mod sorted;
 pub mod spill;
 pub mod survey;
 
-/// The bytes that contain the records: a file, followed by the records that are only in the log. Positions continue from one
-/// to the other.
+/// The bytes that contain the key-value records: a database file followed by the records that exist only in the WAL.
+/// Offsets treat the two parts as one contiguous buffer.
 #[derive(Clone, Copy)]
 pub struct Source<'a> {
-    /// The database.
+    /// The contents of the database file.
     pub file: &'a [u8],
-    /// The keys and values of the additional records.
+    /// The keys and values of the records that exist only in the WAL.
     pub tail: &'a [u8],
 }
 
 impl<'a> Source<'a> {
-    /// All bytes from `start` on, up to the end of the file or the tail.
+    /// Returns the bytes from offset `start` to the end of the part (`file` or `tail`) that contains it.
     pub fn from(&self, start: usize) -> &'a [u8] {
         let (part, start) = match start.checked_sub(self.file.len()) {
             None => (self.file, start),
@@ -34,7 +34,7 @@ impl<'a> Source<'a> {
         part.get(start..).unwrap_or_default()
     }
 
-    /// The bytes from `start` to `end`; empty if they do not exist.
+    /// Returns the bytes from `start` to `end`, or an empty slice if the range is out of bounds.
     pub fn piece(&self, start: usize, end: usize) -> &'a [u8] {
         end.checked_sub(start)
             .and_then(|size| self.from(start).get(..size))

@@ -1,7 +1,8 @@
-//! Finds the newest record of every key, and stores its place in the file. The Python twin is `sources/offset_tables.py`.
+//! Indexes the file location of the latest record of each key. The Python implementation is in
+//! `sources/offset_tables.py`.
 //!
-//! Keys are not copied but read from the file when they are needed, so each takes only 16 bytes. As Python objects, the
-//! millions of keys of a large store would take more memory than everything else.
+//! Keys are read from the file on demand instead of being copied, so each entry takes only 16 bytes. Storing the
+//! millions of keys of a large database as Python objects would dominate memory usage.
 
 use std::hash::{BuildHasher, RandomState};
 use std::ptr;
@@ -14,40 +15,40 @@ use super::survey::spread;
 use crate::bbolt::Unusual;
 use crate::bbolt::tree::{Pages, Tree};
 
-/// The position of a record's value in its file.
+/// The location of a record's value in the database file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Place {
-    /// Its first byte.
+    /// The offset of the first byte.
     pub at: u64,
-    /// Its size in bytes.
+    /// The size of the value in bytes.
     pub size: u32,
-    /// Some bits of the hash of its key.
+    /// The low 32 bits of the key's hash.
     tag: u32,
 }
 
 impl Place {
-    /// The bytes at this place; empty if the file is shorter.
+    /// Returns the bytes at this location, or an empty slice if the file is too short.
     pub fn bytes(self, file: &[u8]) -> &[u8] {
         let start = self.at as usize;
         file.get(start..start + self.size as usize)
             .unwrap_or_default()
     }
 
-    /// The key at the beginning of these bytes.
+    /// Returns the user key of the record at this location.
     pub fn key(self, file: &[u8]) -> &[u8] {
         record::split_key(self.bytes(file)).map_or(b"", |(key, _)| key)
     }
 }
 
-/// The walk through the bucket with the records of a file.
+/// The state of a traversal of the `key` bucket.
 pub struct Walk {
-    /// The next pages.
+    /// The pages that remain to be visited.
     pub tree: Tree,
-    /// The pages that were visited.
+    /// The pages visited so far.
     pub pages: Pages,
 }
 
-/// The newest records of one file. Each call gets the file again.
+/// An index of the latest record of each key in a database file. The file must be passed to each call.
 #[derive(Default)]
 pub struct Newest {
     places: HashTable<Place>,
@@ -55,18 +56,18 @@ pub struct Newest {
 }
 
 impl Newest {
-    /// The number of keys.
+    /// Returns the number of keys.
     pub fn len(&self) -> usize {
         self.places.len()
     }
 
-    /// Whether there are no keys.
+    /// Returns `true` if the index contains no keys.
     pub fn is_empty(&self) -> bool {
         self.places.is_empty()
     }
 
-    /// Reads about `budget` further bytes, and adds the records up to revision `at` whose keys begin with `prefix`. Returns how
-    /// many bytes it read; 0 at the end.
+    /// Reads approximately `budget` more bytes and indexes the records up to revision `at` whose keys start with
+    /// `prefix`. Returns the number of bytes read, or 0 when finished.
     pub fn read(
         &mut self,
         file: &[u8],
@@ -89,7 +90,7 @@ impl Newest {
                 }
                 let value = &file[element.value..element.end];
                 if value.is_empty() && !revision.is_tombstone {
-                    continue; // a restore with a revision bump leaves a record without a key
+                    continue; // A restore with a revision bump leaves a record that has no key.
                 }
                 let (key, _) = record::split_key(value)?;
                 if revision.main == 0 || !key.starts_with(prefix) {
@@ -98,7 +99,7 @@ impl Newest {
                 if revision.is_tombstone {
                     self.remove(file, key);
                 } else {
-                    let size = value.len() as u32; // no value in a leaf is longer
+                    let size = value.len() as u32; // The length of a bbolt leaf value always fits in 32 bits.
                     self.put(file, key, element.value as u64, size);
                 }
             }
@@ -113,7 +114,7 @@ impl Newest {
         Ok(done)
     }
 
-    /// Records the place of the newest record of `key`.
+    /// Stores the location of the latest record of `key`.
     pub fn put(&mut self, file: &[u8], key: &[u8], at: u64, size: u32) {
         let tag = self.tag(key);
         let place = Place { at, size, tag };
@@ -129,7 +130,7 @@ impl Newest {
         }
     }
 
-    /// Removes `key`, because it was deleted.
+    /// Removes a deleted key from the index.
     pub fn remove(&mut self, file: &[u8], key: &[u8]) {
         let tag = self.tag(key);
         let found = self
@@ -140,7 +141,7 @@ impl Newest {
         }
     }
 
-    /// The place of the newest record of `key`.
+    /// Returns the location of the latest record of `key`.
     pub fn get(&self, file: &[u8], key: &[u8]) -> Option<Place> {
         let tag = self.tag(key);
         let is_same = |each: &Place| each.tag == tag && each.key(file) == key;
@@ -151,17 +152,17 @@ impl Newest {
         self.hasher.hash_one(key) as u32
     }
 
-    /// All places in the order of the file, which is the fastest order for reading.
+    /// Returns all record locations in file order, which is the fastest order to read them in.
     fn in_file_order(&self) -> Vec<Place> {
         let mut places: Vec<Place> = self.places.iter().copied().collect();
         places.sort_unstable_by_key(|place| place.at);
         places
     }
 
-    /// All places, sorted by key.
+    /// Returns all record locations sorted by key.
     pub fn in_order(&self, file: &[u8]) -> Vec<Place> {
         let mut places = self.in_file_order();
-        // The keys are copied side by side, because comparing them there is faster than in the file.
+        // Copy the keys into a contiguous buffer, where comparing them is faster than in the file.
         let mut keys = Vec::new();
         let mut order = Vec::with_capacity(places.len());
         for (number, place) in places.iter().enumerate() {
@@ -178,7 +179,7 @@ impl Newest {
         places
     }
 
-    /// The keys that have a different record in `others`, or exist on one side only, sorted.
+    /// Returns the sorted keys whose record differs in `others` or that exist in only one of the two indexes.
     pub fn differing<'a>(
         &self,
         file: &'a [u8],
@@ -210,7 +211,7 @@ impl Newest {
 mod tests {
     use super::*;
 
-    /// The values of records one after the other, and the place of each.
+    /// Builds a test file of concatenated record values and returns it with the location of each value.
     fn file(values: &[&str]) -> (Vec<u8>, Vec<(u64, u32)>) {
         let (mut file, mut places) = (Vec::new(), Vec::new());
         for value in values {

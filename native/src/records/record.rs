@@ -1,22 +1,23 @@
-//! Parses one record: its revision, and its value in the usual form of etcd. The Python twin is `formats/mvcc.py`.
+//! Parses the revision and value of a key-value record in etcd's standard encoding. The Python implementation is in
+//! `formats/mvcc.py`.
 
 use crate::bbolt::Unusual;
 
 const REVISION: usize = 17;
 const TOMBSTONE: usize = 18;
 
-/// The key of a record.
+/// The revision of a record, which is its key in the `key` bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Revision {
-    /// The revision of the transaction.
+    /// The main revision, which identifies the transaction.
     pub main: i64,
-    /// Its number within the transaction.
+    /// The sub-revision, which orders changes within the transaction.
     pub sub: i64,
-    /// Whether it deletes its key.
+    /// Whether the record deletes its key.
     pub is_tombstone: bool,
 }
 
-/// The revision in the 17 or 18 bytes of a record's key.
+/// Parses a revision from a record's 17- or 18-byte bucket key.
 pub fn read_revision(key: &[u8]) -> Result<Revision, Unusual> {
     let is_tombstone = match (key.len(), key.last()) {
         (REVISION, _) => false,
@@ -37,7 +38,7 @@ pub fn read_revision(key: &[u8]) -> Result<Revision, Unusual> {
     })
 }
 
-/// The user key at the beginning of a record's value, and the bytes after it.
+/// Splits a record's encoded value into the user key and the remaining bytes.
 pub fn split_key(value: &[u8]) -> Result<(&[u8], &[u8]), Unusual> {
     let (size, rest) = number(tagged(value, 0x0A)?)?;
     match rest.split_at_checked(usize::try_from(size).or(Err(Unusual))?) {
@@ -46,18 +47,19 @@ pub fn split_key(value: &[u8]) -> Result<(&[u8], &[u8]), Unusual> {
     }
 }
 
-/// The numbers that every put has.
+/// The revision and version fields that are present in every put record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Numbers {
-    /// The revision that created its key.
+    /// The revision at which the key was created.
     pub create: i64,
-    /// Its own revision.
+    /// The revision of this put.
     pub modified: i64,
-    /// The number of puts of its key since the key was created.
+    /// The number of puts to the key since it was created.
     pub version: i64,
 }
 
-/// The numbers after the key of a put, and the bytes after them.
+/// Parses the create revision, mod revision and version that follow the key of a put record, and returns them with the
+/// remaining bytes.
 pub fn read_numbers(rest: &[u8]) -> Result<(Numbers, &[u8]), Unusual> {
     let (create, rest) = revision(tagged(rest, 0x10)?)?;
     let (modified, rest) = revision(tagged(rest, 0x18)?)?;
@@ -72,14 +74,15 @@ pub fn read_numbers(rest: &[u8]) -> Result<(Numbers, &[u8]), Unusual> {
     ))
 }
 
-/// The fields of a put other than its key and value: numbers, lease, and the size of the value.
+/// Returns the revisions, version, lease ID and value size of a put record.
 pub fn read_head(record: &[u8]) -> Result<(Numbers, i64, u64), Unusual> {
     let (_, rest) = split_key(record)?;
     let (numbers, rest) = read_numbers(rest)?;
     Ok((numbers, read_lease(rest)?, value_size(rest)?))
 }
 
-/// The lease in the bytes after the numbers of a put; 0 if there is none.
+/// Parses the lease ID from the bytes that follow the version field of a put record. Returns 0 if the record has no
+/// lease.
 pub fn read_lease(rest: &[u8]) -> Result<i64, Unusual> {
     let rest = skip_value(rest)?;
     if rest.is_empty() {
@@ -91,7 +94,7 @@ pub fn read_lease(rest: &[u8]) -> Result<i64, Unusual> {
     }
 }
 
-/// The user's value, which follows the numbers.
+/// Returns the user value from the bytes that follow the version field.
 pub fn value(rest: &[u8]) -> Result<&[u8], Unusual> {
     let Ok(value) = tagged(rest, 0x2A) else {
         return Ok(b"");
@@ -102,7 +105,7 @@ pub fn value(rest: &[u8]) -> Result<&[u8], Unusual> {
         .ok_or(Unusual)
 }
 
-/// The size of the user's value, for a put that `read_lease` has already checked.
+/// Returns the size of the user value. The record must already have been validated by `read_lease`.
 pub fn value_size(rest: &[u8]) -> Result<u64, Unusual> {
     match tagged(rest, 0x2A) {
         Ok(value) => Ok(number(value)?.0),
@@ -110,12 +113,12 @@ pub fn value_size(rest: &[u8]) -> Result<u64, Unusual> {
     }
 }
 
-/// The lease of a put that is known to have one. Other data may follow the put.
+/// Returns the lease ID of a put record that is known to have a lease. Trailing data after the record is ignored.
 pub fn read_known_lease(rest: &[u8]) -> Result<i64, Unusual> {
     Ok(lease_number(skip_value(rest)?)?.0)
 }
 
-/// The bytes after the user's value; an empty value is omitted in the record.
+/// Skips the user value and returns the remaining bytes. An empty value is omitted from the encoding.
 fn skip_value(rest: &[u8]) -> Result<&[u8], Unusual> {
     let Ok(value) = tagged(rest, 0x2A) else {
         return Ok(rest);
@@ -149,7 +152,7 @@ fn revision(data: &[u8]) -> Result<(i64, &[u8]), Unusual> {
     }
 }
 
-/// A number in its shortest form, and the bytes after it.
+/// Parses a minimally encoded varint and returns it with the remaining bytes.
 fn number(data: &[u8]) -> Result<(u64, &[u8]), Unusual> {
     let mut number = 0;
     for (place, &byte) in data.iter().take(10).enumerate() {
@@ -186,7 +189,7 @@ mod tests {
         assert_eq!((value(rest), value(b"")), (Ok(&b"1"[..]), Ok(&b""[..])));
         assert_eq!(value(b"\x2a\x05abc"), Err(Unusual));
         assert_eq!(read_lease(b"\x30\x87\x01"), Ok(135));
-        assert_eq!(read_lease(b"\x30\x87\x00"), Err(Unusual)); // a number with an unnecessary byte
+        assert_eq!(read_lease(b"\x30\x87\x00"), Err(Unusual)); // The varint is not minimally encoded.
         assert_eq!(read_lease(b"\x2a\x05abc"), Err(Unusual));
         assert_eq!(split_key(b"\x0a\x00"), Err(Unusual));
         assert_eq!(read_numbers(b"\x10\x02\x18\x02\x20"), Err(Unusual));

@@ -1,4 +1,5 @@
-//! The rows in a run's frames: records sorted by key, in a compact form. The Python twin is `repository/run/rows.py`.
+//! The compact row encoding used in the frames of a backup data file, where records are sorted by key. The Python
+//! implementation is in `repository/run/rows.py`.
 
 use bytes::Bytes;
 
@@ -12,35 +13,36 @@ const KEY_ALONE: u8 = 16;
 const WHOLE: u8 = 32;
 const KNOWN: u8 = 63;
 
-/// The tag of the user key in a record's value.
+/// The protobuf tag of the user key in a record's encoded value.
 const KEY_TAG: u8 = 0x0A;
 
-/// A record. Its value is `head`, which is the key with its tag and length, followed by `rest`. If a value does not begin with
-/// the key, `head` is empty.
+/// A key-value record. Its encoded value is `head` (the key with its protobuf tag and length) followed by `rest`. If
+/// the value does not start with the key, `head` is empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Row<'a> {
     /// The user key.
     pub key: &'a [u8],
-    /// The revision of its transaction.
+    /// The main revision, which identifies the transaction.
     pub main: u64,
-    /// Its number within the transaction.
+    /// The sub-revision, which orders changes within the transaction.
     pub sub: u64,
-    /// Whether it deletes its key.
+    /// Whether the record deletes its key.
     pub is_tombstone: bool,
-    /// The first bytes of its value.
+    /// The leading part of the encoded value, which contains the key field.
     pub head: &'a [u8],
-    /// All other bytes.
+    /// The remainder of the encoded value after `head`.
     pub rest: &'a [u8],
 }
 
-/// Reads the rows of one run, frame by frame.
+/// Reads the rows of a backup data file one frame at a time.
 #[derive(Default)]
 pub struct RowReader {
     content: Bytes,
     at: usize,
-    /// The number of rows that are still expected in the frame.
+    /// The number of rows remaining in the current frame.
     items: usize,
-    /// The last row of the previous frame, until the first row of this frame has been compared with it.
+    /// The key and revision of the previous frame's last row, kept to check that the first row of the current frame
+    /// sorts after it.
     last: Option<(Vec<u8>, u64, u64)>,
     flags: u8,
     main: u64,
@@ -51,14 +53,14 @@ pub struct RowReader {
 }
 
 impl RowReader {
-    /// Begins the next frame, with `items` rows. The previous frame must have been read completely.
+    /// Starts reading the next frame, which contains `items` rows. The previous frame must have been read completely.
     pub fn begin(&mut self, content: Bytes, items: usize) {
         (self.content, self.at, self.items) = (content, 0, items);
         self.last = Some((std::mem::take(&mut self.key), self.main, self.sub));
         self.set_head();
     }
 
-    /// Goes to the next row; returns false at the end of the frame.
+    /// Advances to the next row. Returns `false` at the end of the frame.
     pub fn advance(&mut self) -> Result<bool, Unusual> {
         if self.at == self.content.len() {
             return if self.items == 0 {
@@ -95,7 +97,7 @@ impl RowReader {
         }
         let rest = self.content.get(self.rest.0..self.rest.1).ok_or(Unusual)?;
         self.main = main.or_else(|| implied_main(rest)).ok_or(Unusual)?;
-        // A run has each record once, and the records of a key in the order of their revisions.
+        // Records in a data file must be unique, and the records of each key must be in revision order.
         let is_next = match self.last.take() {
             Some((key, main, sub)) => (&self.key, self.main, self.sub) > (&key, main, sub),
             None => self.flags & SAME_KEY == 0 || (self.main, self.sub) > before,
@@ -109,7 +111,7 @@ impl RowReader {
         let added = self.content.get(self.at..end).ok_or(Unusual)?;
         let replaced = self.key.get(shared..).ok_or(Unusual)?;
         if replaced >= added && !self.key.is_empty() {
-            return Err(Unusual); // the keys must be ascending
+            return Err(Unusual); // Keys must be in ascending order.
         }
         self.key.truncate(shared);
         self.key.extend_from_slice(added);
@@ -122,7 +124,7 @@ impl RowReader {
         key_head(&mut self.head, &self.key);
     }
 
-    /// The current row. Call this after `advance`.
+    /// Returns the current row. Must be called after `advance`.
     pub fn row(&self) -> Row<'_> {
         Row {
             key: &self.key,
@@ -152,7 +154,7 @@ impl RowReader {
     }
 }
 
-/// Sets `head` to the first bytes of the values of `key`.
+/// Sets `head` to the encoded key field (tag, length and `key`) with which a record's value starts.
 pub fn key_head(head: &mut Vec<u8>, key: &[u8]) {
     head.clear();
     head.push(KEY_TAG);
@@ -160,21 +162,21 @@ pub fn key_head(head: &mut Vec<u8>, key: &[u8]) {
     head.extend_from_slice(key);
 }
 
-/// Writes rows into the content of one frame.
+/// Encodes rows into a single frame.
 #[derive(Default)]
 pub struct RowWriter {
     content: Vec<u8>,
     key: Vec<u8>,
-    /// The number of rows.
+    /// The number of rows in the frame.
     pub items: usize,
-    /// The lowest and the highest main revision.
+    /// The lowest and highest main revision in the frame.
     pub mains: (u64, u64),
-    /// The first key.
+    /// The first key in the frame.
     pub first: Vec<u8>,
 }
 
 impl RowWriter {
-    /// Adds a record, which must follow the last one in the order of keys and revisions.
+    /// Appends a record. Records must be added in key and revision order.
     pub fn add(&mut self, row: &Row<'_>) {
         let mut flags = if row.is_tombstone { TOMBSTONE } else { 0 };
         if row.head.is_empty() {
@@ -188,7 +190,7 @@ impl RowWriter {
         if row.sub != 0 {
             flags |= SUB;
         }
-        // For the first row, the previous key is empty, so an empty key counts as the same.
+        // The previous key starts out empty, so a first row with an empty key is also encoded as `SAME_KEY`.
         if row.key == self.key {
             flags |= SAME_KEY;
         }
@@ -223,13 +225,13 @@ impl RowWriter {
         self.mains = (self.mains.0.min(row.main), self.mains.1.max(row.main));
     }
 
-    /// The content of the frame.
+    /// Returns the encoded frame.
     pub fn content(&self) -> &[u8] {
         &self.content
     }
 }
 
-/// The mod revision at the beginning of a value without its key.
+/// Extracts the mod revision from an encoded value whose key field has been removed.
 fn implied_main(rest: &[u8]) -> Option<u64> {
     let (&0x10, rest) = rest.split_first()? else {
         return None;
@@ -259,7 +261,8 @@ fn put_number(into: &mut Vec<u8>, mut number: u64) {
 mod tests {
     use super::*;
 
-    const RUN: &[u8] = b"\x00\x00\x01a\x09\x10\x02\x18\x02\x20\x01\x2a\x011\x1d\x05"; // docs/formats/repository.md
+    // The example from `docs/formats/repository.md`.
+    const RUN: &[u8] = b"\x00\x00\x01a\x09\x10\x02\x18\x02\x20\x01\x2a\x011\x1d\x05";
 
     #[test]
     fn what_was_written_is_read() {

@@ -1,43 +1,43 @@
-//! The fields by which records are sorted, and their form in the temporary file.
+//! The record metadata used for sorting, and its encoding in the spill file.
 
 use super::rows::Row;
 
-/// The sort order.
+/// The order in which records are sorted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// By key, then by revision, as in runs.
+    /// Sort by key and then by revision, as in backup data files.
     Key,
-    /// By revision, as in bucket `key`.
+    /// Sort by revision, as in etcd's `key` bucket.
     Revision,
 }
 
-/// The fields of a record except its value.
+/// The metadata of a key-value record, excluding its value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Facts {
-    /// The revision of its transaction.
+    /// The main revision, which identifies the transaction.
     pub main: u64,
-    /// Its number within the transaction.
+    /// The sub-revision, which orders changes within the transaction.
     pub sub: u64,
-    /// Flags of the caller; the lowest bit means that the record is a tombstone.
+    /// Caller-defined flags. The lowest bit marks a tombstone.
     pub flags: u8,
-    /// How many bytes of the value are its key with tag and length.
+    /// The size in bytes of the key field at the start of the encoded value, including its tag and length.
     pub(super) head: u32,
-    /// How many of these bytes are the key itself.
+    /// The length of the key in bytes.
     pub(super) key: u32,
-    /// The size of the value.
+    /// The size of the encoded value in bytes.
     pub size: u32,
 }
 
-/// The size of these fields in a frame.
+/// The size of an encoded `Facts` struct in bytes.
 pub const FACTS: usize = 8 + 8 + 1 + 4 + 4 + 4;
 
 impl Facts {
-    /// The key at the beginning of `value`.
+    /// Returns the user key from the start of the encoded `value`.
     pub fn key(self, value: &[u8]) -> &[u8] {
         &value[(self.head - self.key) as usize..self.head as usize]
     }
 
-    /// The record with these fields and this value.
+    /// Builds a `Row` from this metadata and the encoded `value`.
     pub fn row(self, value: &[u8]) -> Row<'_> {
         let (head, rest) = value.split_at(self.head as usize);
         Row {
@@ -59,7 +59,7 @@ impl Facts {
         }
     }
 
-    /// Reads the fields that `write` wrote.
+    /// Decodes metadata that was encoded by `write`.
     pub fn read(from: &[u8]) -> Self {
         let long = |at: usize| u64::from_le_bytes(std::array::from_fn(|place| from[at + place]));
         let short = |at: usize| u32::from_le_bytes(std::array::from_fn(|place| from[at + place]));

@@ -1,4 +1,4 @@
-//! Returns sorted records one after the other: from memory, or merged from the sorted parts in the temporary file.
+//! Iterates over sorted records, either from memory or by merging the sorted chunks in the spill file.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -8,21 +8,21 @@ use std::io::Result;
 use super::sort_entry::{FACTS, Facts, Order};
 use super::spill::{Frame, Spill};
 
-/// Sorted records.
+/// A source of records in sorted order.
 pub enum Sorted {
-    /// All records fit into memory; the next one is the last in the list.
+    /// All records fit in memory. They are stored in reverse order so that the next one can be popped from the end.
     Held {
-        /// Their values.
+        /// The concatenated record values.
         values: Vec<u8>,
-        /// The remaining records: the position of the value, and the other fields.
+        /// The value offset and metadata of each remaining record.
         left: Vec<(usize, Facts)>,
     },
-    /// The records come from the temporary file.
+    /// The records are merged from the spill file.
     Merged(Box<Merged>),
 }
 
 impl Sorted {
-    /// Passes the next record to `take`; returns false if there is none.
+    /// Passes the next record to `take`. Returns `false` if no records remain.
     pub fn next(&mut self, take: &mut impl FnMut(Facts, &[u8])) -> Result<bool> {
         match self {
             Self::Held { values, left } => {
@@ -37,19 +37,19 @@ impl Sorted {
     }
 }
 
-/// A sorted part, with one frame in memory.
+/// A sorted chunk of the spill file, with one frame loaded in memory.
 struct Part {
-    /// The frames that were not read yet; the next one is last.
+    /// The unread frames in reverse order.
     frames: Vec<Frame>,
     content: Vec<u8>,
     at: usize,
 }
 
-/// The sort key of a part's next record: its key (empty if records are sorted by revision), its
-/// revision, and the index of the part.
+/// The sort key of a chunk's next record, consisting of the key (empty when sorting by revision), main revision,
+/// sub-revision and chunk index.
 type Place = (Vec<u8>, u64, u64, usize);
 
-/// Merges sorted parts.
+/// A k-way merge of the sorted chunks in the spill file.
 pub struct Merged {
     order: Order,
     spill: Spill,
@@ -58,7 +58,7 @@ pub struct Merged {
 }
 
 impl Merged {
-    /// Begins to merge `parts`. Each part has its frames in order.
+    /// Starts merging the sorted chunks in `parts`, each of which lists its frames in order.
     pub fn new(order: Order, spill: Spill, parts: Vec<Vec<Frame>>) -> Result<Self> {
         let mut merged = Self {
             order,
@@ -100,7 +100,8 @@ impl Merged {
     }
 }
 
-/// The sort key of the next record of `part`; None at the end of the part. The memory of `key` is reused.
+/// Returns the sort key of the next record in `part`, or `None` if the chunk is exhausted. Reuses the allocation of
+/// `key`.
 fn place(
     order: Order,
     spill: &Spill,

@@ -1,9 +1,9 @@
-//! The temporary file of a sorter: its frames are encrypted with a key that is never stored.
+//! The temporary spill file of the external sorter. Frames are encrypted with an ephemeral key so that the values of
+//! Secrets are never written to disk in plaintext.
 //!
-//! So values of Secrets never reach a disk in plain text. After a frame was read, its space in the
-//! file and in the kernel's cache is freed for later frames. Most frames of a small file never
-//! reach the disk. The frames of a large file reach the disk in any case, so they are written and
-//! read without the cache, which takes half the processor time.
+//! Once a frame has been read, its disk space and page cache are released for later frames. Most frames of a small file
+//! are therefore never flushed to disk. The frames of a large file reach the disk regardless, so they use direct I/O,
+//! which halves the CPU time.
 
 use std::fs::File;
 use std::io::{Error, ErrorKind, Result};
@@ -15,17 +15,18 @@ use std::os::unix::fs::OpenOptionsExt;
 
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 
-/// The part of the file that may be in the kernel's cache; it is small in tests, so that they exceed it.
+/// The number of bytes at the start of the file that go through the page cache. The limit is small in tests so that
+/// they also exercise direct I/O.
 const CACHED: u64 = if cfg!(test) { 512 << 10 } else { 2 << 30 };
-/// The block size of disks: frames begin at a multiple of it, in the file and in memory.
+/// The disk block size, to which frames are aligned both in the file and in memory.
 const BLOCK: usize = 4096;
 
-/// The temporary file, which only this process can read.
+/// An encrypted temporary file that only this process can read.
 pub struct Spill {
     file: File,
-    /// The same file opened without the kernel's cache, if the file system supports that.
+    /// A second handle to the file, opened for direct I/O if the file system supports it.
     direct: Option<File>,
-    /// An aligned copy of the frame that is being written.
+    /// A block-aligned copy of the frame being written.
     block: Vec<u8>,
     cipher: LessSafeKey,
     size: u64,
@@ -33,7 +34,7 @@ pub struct Spill {
 }
 
 impl Spill {
-    /// Uses the empty `file`, encrypted with `key`.
+    /// Creates a spill file backed by the empty `file` and encrypted with `key`.
     pub fn new(file: File, key: &[u8; 32]) -> Result<Self> {
         let key = UnboundKey::new(&AES_256_GCM, key)
             .map_err(|_| Error::other("cannot use the key for a temporary file"))?;
@@ -53,7 +54,7 @@ impl Spill {
         Nonce::assume_unique_for_key(nonce)
     }
 
-    /// Writes a frame, which is empty afterwards; returns its place.
+    /// Encrypts and writes `frame`, then clears it. Returns the location of the frame in the file.
     pub fn write(&mut self, frame: &mut Vec<u8>) -> Result<Frame> {
         let number = self.frames;
         let sealed = self
@@ -86,8 +87,8 @@ impl Spill {
         self.file.write_all_at(frame, self.size)
     }
 
-    /// Reads a frame into `into`, replacing its content; returns the position where it begins. The frame can be read only
-    /// once.
+    /// Reads and decrypts a frame, replacing the contents of `into`, and returns the offset in `into` at which the data
+    /// starts. Each frame can be read only once.
     pub fn take(&self, frame: Frame, into: &mut Vec<u8>) -> Result<usize> {
         into.resize(frame.room() + BLOCK, 0);
         let start = into.as_ptr().align_offset(BLOCK);
@@ -110,7 +111,7 @@ impl Spill {
     }
 }
 
-/// Opens the same file again, so that reading and writing leave no copy in the kernel's cache.
+/// Reopens the file with `O_DIRECT` so that reads and writes bypass the page cache.
 #[cfg(target_os = "linux")]
 fn past_the_cache(file: &File) -> Option<File> {
     let mut how = File::options();
@@ -123,19 +124,19 @@ fn past_the_cache(_: &File) -> Option<File> {
     None
 }
 
-/// Frees the space of a frame, if the file system supports that.
+/// Releases the disk space of a frame by punching a hole, if the file system supports it.
 #[cfg(target_os = "linux")]
 fn free(file: &File, frame: Frame) {
     let how = libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_KEEP_SIZE;
     let (start, size) = (frame.offset as libc::off64_t, frame.room() as libc::off64_t);
-    // SAFETY: the descriptor is open, and the call uses no memory of this process.
+    // SAFETY: The descriptor is open, and the call does not access this process's memory.
     unsafe { libc::fallocate64(file.as_raw_fd(), how, start, size) };
 }
 
 #[cfg(not(target_os = "linux"))]
 fn free(_: &File, _: Frame) {}
 
-/// The place of a frame.
+/// The location of a frame in the spill file.
 #[derive(Clone, Copy)]
 pub struct Frame {
     number: u64,
@@ -144,7 +145,7 @@ pub struct Frame {
 }
 
 impl Frame {
-    /// The space that it takes in the file.
+    /// Returns the size of the frame on disk, rounded up to whole blocks.
     fn room(&self) -> usize {
         self.size.next_multiple_of(BLOCK)
     }

@@ -1,7 +1,8 @@
-//! One pass over all records: counts them, and checks whether each one follows from the record before it. The Python twin is
-//! `formats/record_scan.py`.
+//! Counts all key-value records in a single pass and checks that each record is consistent with the preceding ones. The
+//! Python implementation is in `formats/record_scan.py`.
 //!
-//! For each user key it stores only the place of its newest record in 16 bytes, so that millions of keys take little memory.
+//! Only a 16-byte entry that locates the latest record is stored for each key, which keeps memory usage low even with
+//! millions of keys.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
@@ -15,23 +16,23 @@ use super::record::{self, Revision};
 use crate::bbolt::Unusual;
 use crate::bbolt::page::Element;
 
-/// The flags of a put that is the newest record of its key.
+/// The flags of a live record, which is a put that is the latest record of its key.
 const LIVE: u8 = NEWEST | PUT;
 
-/// The newest record of a key.
+/// An index entry for the latest record of a key.
 #[derive(Clone, Copy)]
 struct NewestRecord {
-    /// The position of its value, times 8, plus flags.
+    /// The offset of the record's value shifted left by three bits, with flags in the low bits.
     place: u64,
-    /// Some bits of the hash of its key.
+    /// The high 32 bits of the key's hash.
     tag: u32,
-    /// Its index among all records.
+    /// The index of the record among all records.
     position: u32,
 }
 
 const IS_PUT: u64 = 1;
 const IS_LEASED: u64 = 2;
-/// The record of a revision bump: a put with an empty key and an empty value.
+/// Flag for the record written by a revision bump, which is a put with an empty key and value.
 const IS_EMPTY: u64 = 4;
 const BITS: u32 = 3;
 
@@ -53,28 +54,29 @@ impl NewestRecord {
     }
 }
 
-/// The results for all records so far.
+/// Statistics and consistency-check state for the key-value records read so far.
 pub struct Survey {
     compact: i64,
     until: i64,
     previous: (i64, i64),
     newest: HashTable<NewestRecord>,
     hasher: RandomState,
-    /// The flags of each record for a backup.
+    /// The per-record flags used when taking a backup.
     pub flags: Vec<u8>,
     leases: HashMap<i64, u64>,
     /// The number of records.
     pub records: u64,
     /// The number of tombstones.
     pub tombstones: u64,
-    /// The number of user keys that exist.
+    /// The number of live user keys.
     pub live: u64,
-    /// Whether the empty key is among them: the record with which a restore raises the revision.
+    /// Whether the live keys include the empty key, which a restore writes to bump the revision.
     pub has_empty_key: bool,
 }
 
 impl Survey {
-    /// For records that were compacted at `compact` (-1: never), without those newer than `until`.
+    /// Creates a scan for a database with compact revision `compact` (-1 if it has never been compacted). Records newer
+    /// than revision `until` are ignored.
     pub fn new(compact: i64, until: i64) -> Self {
         Self {
             compact,
@@ -91,7 +93,7 @@ impl Survey {
         }
     }
 
-    /// Adds the next record.
+    /// Validates and counts the next record.
     pub fn feed(&mut self, source: Source<'_>, element: &Element) -> Result<(), Unusual> {
         let revision = record::read_revision(source.piece(element.key, element.value))?;
         if revision.main > self.until {
@@ -132,8 +134,7 @@ impl Survey {
         Ok(())
     }
 
-    /// Checks that no revision is missing above the compact revision: no main revision, and no sub
-    /// revision of a main revision.
+    /// Checks that there are no gaps in the main revisions or sub-revisions after the compact revision.
     fn follows(&self, revision: &Revision) -> Result<(), Unusual> {
         let (floor, (main, sub)) = (self.compact.max(1), self.previous);
         let is_next = if revision.main <= floor {
@@ -146,8 +147,8 @@ impl Survey {
         if is_next { Ok(()) } else { Err(Unusual) }
     }
 
-    /// Makes this the newest record of `key`, if it follows from the previous record of that key.
-    /// `numbers` is set for an ordinary put.
+    /// Checks the record against the previous record of `key` and stores it as the latest one. `numbers` is set for
+    /// ordinary puts.
     fn remember(
         &mut self,
         source: Source<'_>,
@@ -164,7 +165,7 @@ impl Survey {
             position: u32::try_from(self.flags.len()).or(Err(Unusual))?,
         };
         let is_it = |other: &NewestRecord| other.tag == tag && other.key(source) == key;
-        // If there is too little memory, the Python twin reports that.
+        // If allocation fails, fall back to the Python implementation, which reports the error.
         let room = self.newest.try_reserve(1, |life| spread(life.tag));
         room.or(Err(Unusual))?;
         self.flags.try_reserve(1).or(Err(Unusual))?;
@@ -179,7 +180,7 @@ impl Survey {
             continues(source, self.compact, revision.main, numbers, before)?;
         } else if revision.is_tombstone && !before.map_or(is_compacted, |before| before.is(IS_PUT))
         {
-            return Err(Unusual); // it deletes a key that did not exist
+            return Err(Unusual); // The tombstone deletes a key that does not exist.
         }
         found.insert(life);
         self.live += place & IS_PUT;
@@ -219,35 +220,37 @@ impl Survey {
         Ok(())
     }
 
-    /// The main revision of the last record; 0 if there is none.
+    /// Returns the main revision of the last record, or 0 if there are no records.
     pub fn last_revision(&self) -> i64 {
         self.previous.0
     }
 
-    /// The leases that have keys.
+    /// Returns the IDs of the leases that have keys attached.
     pub fn leases(&self) -> impl Iterator<Item = i64> {
         self.leases.keys().copied()
     }
 
-    /// For HashKV: 1 for each compacted record that counts. If no key exists, every record that the compaction keeps counts.
+    /// Returns one byte per record, which is 1 if HashKV includes the record when it is at or below the compact
+    /// revision. If there are no live keys, every put that survives compaction is included.
     pub fn counting(&self) -> Vec<u8> {
         let left = u8::from(self.live == 0);
         let counts = |flags: &u8| match *flags {
             LIVE => 1,
-            PUT => left, // only a record newer than the compaction has replaced it
+            PUT => left, // The put was superseded only after the compact revision.
             _ => 0,
         };
         self.flags.iter().map(counts).collect()
     }
 
-    /// Frees the memory for the keys. No records may follow.
+    /// Frees the key index. No more records may be added afterwards.
     pub fn end(&mut self) {
         self.newest = HashTable::new();
     }
 }
 
-/// Checks that a put continues the put before it, begins again after a deletion, or is the first one that a compaction has
-/// left. The Python twin tells a version gap from damage.
+/// Checks that a put is consistent with the history of its key: it must continue the previous put, recreate the key
+/// after a deletion, or be the oldest put left after compaction. Distinguishing a version gap from corruption is left
+/// to the Python implementation.
 fn continues(
     source: Source<'_>,
     compact: i64,
@@ -274,7 +277,7 @@ fn continues(
     if is_right { Ok(()) } else { Err(Unusual) }
 }
 
-/// Expands the stored 32 bits of a hash to a full hash.
+/// Expands a stored 32-bit hash to the 64-bit hash that the table requires.
 pub(super) fn spread(tag: u32) -> u64 {
     u64::from(tag).wrapping_mul(0x9E37_79B9_7F4A_7C15)
 }

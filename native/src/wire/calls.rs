@@ -1,4 +1,4 @@
-//! Calls with one request and one answer, from their headers to their answer.
+//! Types that represent a unary gRPC call, from its request headers to its response.
 
 use super::connection::Connection;
 use super::methods::Method;
@@ -8,32 +8,33 @@ use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// What the headers of a call contain.
+/// The information parsed from the request headers of a call.
 #[derive(Debug)]
 pub struct CallStart {
-    /// The called method.
+    /// The gRPC method being called.
     pub method: Method,
     /// The client's auth token.
     pub token: Option<Bytes>,
-    /// When the headers arrived.
+    /// The time at which the request headers arrived.
     pub started: Instant,
-    /// When the client stops waiting, from `grpc-timeout`.
+    /// The client's deadline, derived from the `grpc-timeout` header.
     pub deadline: Option<Instant>,
 }
 
-/// A complete request.
+/// A fully received request.
 #[derive(Debug)]
 pub enum Request {
-    /// A Range, which Python gets as a tuple.
+    /// A Range request, which is passed to Python as a tuple.
     Range(Range),
-    /// A Put, which Python gets as a tuple.
+    /// A Put request, which is passed to Python as a tuple.
     Put(Put),
-    /// The protobuf message of any other call, with a number by which Python can answer it later.
+    /// The encoded protobuf request of any other method, with a call ID that Python can use to respond later.
     Raw(Bytes, u64),
 }
 
 impl Request {
-    /// The number by which Python can answer it later. None for a Range or a Put, which are always answered at once.
+    /// Returns the call ID that Python can use to respond later. Returns `None` for Range and Put requests, which are
+    /// never deferred.
     pub fn number(&self) -> Option<u64> {
         if let Request::Raw(_, number) = self {
             Some(*number)
@@ -43,40 +44,40 @@ impl Request {
     }
 }
 
-/// The answer to a call.
+/// The response to a unary call.
 #[derive(Clone, Debug)]
 pub enum Answer {
-    /// A Put succeeded at this revision.
+    /// A successful Put and the revision that it created.
     Put(i64),
-    /// A message with its gRPC prefix.
+    /// An encoded message, including its gRPC length prefix.
     Message(Bytes),
-    /// A message in parts, the first of which has the gRPC prefix.
+    /// An encoded message split into parts, the first of which contains the gRPC length prefix.
     Parts(Vec<Bytes>),
-    /// An error.
+    /// An error status.
     Refusal(Status),
 }
 
-/// A call that waits for its answer.
+/// A call that is waiting for its response.
 #[derive(Debug)]
 pub struct Waiting {
     /// The client's connection.
     pub conn: Arc<Connection>,
-    /// The stream's identifier in HTTP/2.
+    /// The HTTP/2 stream ID.
     pub stream_id: u32,
-    /// The called method.
+    /// The gRPC method being called.
     pub method: Method,
-    /// When the headers arrived.
+    /// The time at which the request headers arrived.
     pub started: Instant,
-    /// When the client stops waiting.
+    /// The client's deadline, if it set one.
     pub deadline: Option<Instant>,
-    /// The size of the request.
+    /// The size of the request in bytes.
     pub size: usize,
-    /// Whether it counts as one of the connection's calls that the store has not handled yet.
+    /// Whether this call still counts towards the connection's number of unhandled calls.
     pub is_unhandled: bool,
 }
 
 impl Waiting {
-    /// A call whose request is complete.
+    /// Creates a pending call for a fully received request.
     pub fn new(conn: Arc<Connection>, stream_id: u32, call: &CallStart, size: usize) -> Self {
         Self {
             conn,
@@ -89,7 +90,7 @@ impl Waiting {
         }
     }
 
-    /// The index of its method in Python's table.
+    /// Returns the index of the call's method in the Python method table.
     pub fn place(&self) -> usize {
         self.method.place
     }

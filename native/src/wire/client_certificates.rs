@@ -1,10 +1,11 @@
-//! Verifies the certificates of clients: an authority must have signed them, or they are the authority's own.
+//! Verifies TLS client certificates, which must either be signed by a trusted CA or be a trusted CA certificate.
 //!
-//! webpki refuses a client that shows an authority's certificate. OpenSSL and Go accept it, and small installations often use
-//! one certificate for everything. Python checks the dates of every certificate (`Notice::Certificate`).
+//! webpki rejects clients that present a CA certificate, but OpenSSL and Go accept them, and small installations often
+//! use a single certificate for everything. The validity period of every certificate is checked in Python (see
+//! `Notice::Certificate`).
 //!
-//! ring cannot verify signatures of all keys that Go accepts, such as P-521 and RSA with 1,024 bits. The handshake continues
-//! with such a client, but its connection stays closed until Python has verified the signature with OpenSSL.
+//! ring does not support all key types that Go accepts, such as P-521 and 1,024-bit RSA. For those clients, the
+//! handshake completes, but the connection is not served until Python has verified the signature with OpenSSL.
 
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -14,23 +15,24 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use tokio_rustls::rustls;
 
-/// A signature that ring could not verify. With it the client proves that it has the certificate's key.
+/// A handshake signature that ring could not verify. The client uses this signature to demonstrate possession of the
+/// certificate's private key.
 #[derive(Clone, Debug)]
 pub struct UnverifiedSignature {
-    /// The number of the signature scheme in TLS.
+    /// The TLS `SignatureScheme` code.
     pub scheme: u16,
-    /// The signed bytes.
+    /// The message that was signed.
     pub message: Vec<u8>,
-    /// The signature.
+    /// The signature bytes.
     pub signature: Vec<u8>,
 }
 
 tokio::task_local! {
-    /// The unverified signature in the handshake of the current task.
+    /// The unverified signature from the current task's TLS handshake, if any.
     static UNVERIFIED: RefCell<Option<UnverifiedSignature>>;
 }
 
-/// Performs a handshake. If this returns a signature, verify the signature before you serve the client.
+/// Runs a TLS handshake. If an unverified signature is returned, the caller must verify it before serving the client.
 pub async fn with_unverified<F: Future>(handshake: F) -> (F::Output, Option<UnverifiedSignature>) {
     let work = async {
         let made = handshake.await;
@@ -39,7 +41,8 @@ pub async fn with_unverified<F: Future>(handshake: F) -> (F::Output, Option<Unve
     UNVERIFIED.scope(RefCell::default(), work).await
 }
 
-/// Keeps a signature for Python if ring refuses it. Outside of `with_unverified`, returns ring's error.
+/// If ring rejected the signature, stores it for verification in Python and lets the handshake continue. Outside
+/// `with_unverified`, returns ring's error instead.
 fn or_keep(
     verified: Result<HandshakeSignatureValid, Error>,
     message: &[u8],
@@ -59,12 +62,12 @@ fn or_keep(
     }
 }
 
-/// Verifies the client certificates for one listener.
+/// The client certificate verifier for a listener.
 #[derive(Debug)]
 pub struct ClientCertificates {
-    /// Verifies certificates that an authority has signed.
+    /// The verifier for CA-signed certificates.
     pub signed: Arc<dyn ClientCertVerifier>,
-    /// The authorities themselves.
+    /// The trusted CA certificates, which clients may also present directly.
     pub authorities: Vec<CertificateDer<'static>>,
 }
 
@@ -118,7 +121,7 @@ impl ClientCertVerifier for ClientCertificates {
                 | SignatureScheme::RSA_PKCS1_SHA512
         );
         if is_old {
-            return verified; // TLS 1.3 does not allow these schemes
+            return verified; // TLS 1.3 does not allow PKCS#1 v1.5 handshake signatures.
         }
         or_keep(verified, message, signed)
     }

@@ -1,4 +1,5 @@
-//! Messages that clients compress with gzip, as etcd accepts them since 3.5. gRPC lets the server answer uncompressed.
+//! Decompresses gzip-encoded request messages, which etcd has accepted since 3.5. Responses are sent uncompressed, as
+//! gRPC permits.
 
 use super::status::Unreadable;
 use bytes::Bytes;
@@ -8,7 +9,7 @@ use std::io::Read;
 /// The only supported `grpc-encoding`.
 pub const GZIP: &[u8] = b"gzip";
 
-/// Decompresses a message. Fails if the result has more than `limit` bytes.
+/// Decompresses a message. Fails if the result exceeds `limit` bytes.
 pub fn decompress(mut compressed: &[u8], limit: usize) -> Result<Bytes, Unreadable> {
     let mut found = Vec::new();
     let read = GzDecoder::new(&mut compressed)

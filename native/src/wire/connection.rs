@@ -1,18 +1,19 @@
-//! What the calls of a connection share: who the client is, and how many of its messages wait for Python.
+//! Per-connection state shared by all calls, including the client's identity and the number of its messages waiting to
+//! be handled in Python.
 
 use super::lock::lock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, OnceLock};
 use tokio::sync::{Notify, oneshot};
 
-/// The services of a listener.
+/// The services that a listener provides.
 #[derive(Clone, Copy, Debug)]
 pub struct ListenerServices {
-    /// Its index in the server's list of listeners.
+    /// The index of the listener in the server's list of listeners.
     pub place: usize,
-    /// Whether it serves gRPC.
+    /// Whether the listener serves gRPC.
     pub serves_grpc: bool,
-    /// Whether it serves HTTP: health, metrics, perhaps the JSON gateway.
+    /// Whether the listener serves the HTTP endpoints (health, metrics and, if enabled, the JSON gateway).
     pub serves_http: bool,
 }
 
@@ -21,20 +22,20 @@ pub struct ListenerServices {
 pub struct Names {
     /// The subject's common name.
     pub common: Option<String>,
-    /// Hosts and addresses.
+    /// The subject alternative names (host names and IP addresses).
     pub alternative: Vec<String>,
 }
 
-/// An open connection.
+/// An open client connection.
 #[derive(Debug)]
 pub struct Connection {
-    /// Its number.
+    /// The connection ID.
     pub number: u64,
-    /// The client's address, for logs.
+    /// The client's address, used in log messages.
     pub address: String,
-    /// The listener that accepted it.
+    /// The listener that accepted the connection.
     pub listening: ListenerServices,
-    /// The names of the client, if it showed a certificate.
+    /// The names from the client's certificate, if it presented one.
     pub names: OnceLock<Names>,
     unhandled_events: AtomicUsize,
     decision: Mutex<Option<oneshot::Sender<bool>>>,
@@ -42,7 +43,7 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// A new connection.
+    /// Creates the state for a newly accepted connection.
     pub fn new(number: u64, address: String, listening: ListenerServices) -> Self {
         Self {
             number,
@@ -55,30 +56,30 @@ impl Connection {
         }
     }
 
-    /// Counts an event of one of its streams that Python has not handled yet.
+    /// Increments the number of stream events waiting to be handled in Python.
     pub(super) fn add_event(&self) {
         self.unhandled_events.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Stops counting an event, because Python has handled it.
+    /// Decrements the number of pending stream events after Python has handled one.
     pub(super) fn remove_event(&self) {
         self.unhandled_events.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// How many events Python has not handled yet.
+    /// Returns the number of stream events that Python has not yet handled.
     pub(super) fn unhandled_events(&self) -> usize {
         self.unhandled_events.load(Ordering::Relaxed)
     }
 
-    /// Returns a future that resolves when Python calls `decide`. Call this before you send the notice that asks for the
-    /// decision.
+    /// Returns a future that resolves when Python calls `decide`. Must be called before sending the notification that
+    /// requests the decision.
     pub fn decision(&self) -> oneshot::Receiver<bool> {
         let (sender, receiver) = oneshot::channel();
         *lock(&self.decision) = Some(sender);
         receiver
     }
 
-    /// Passes on Python's decision whether the client may continue.
+    /// Delivers Python's decision to accept or reject the client.
     pub fn decide(&self, may_continue: bool) {
         if let Some(sender) = lock(&self.decision).take() {
             let _ = sender.send(may_continue);
@@ -90,7 +91,7 @@ impl Connection {
         self.closing.notify_one();
     }
 
-    /// Waits until somebody calls `close`.
+    /// Waits until `close` is called.
     pub async fn closed(&self) {
         self.closing.notified().await;
     }

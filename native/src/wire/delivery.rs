@@ -1,4 +1,4 @@
-//! Takes the store's answers and messages from the outbox and passes them to the clients' sessions, on the wire's thread.
+//! Delivers responses and stream messages from the outbox to the clients' HTTP/2 sessions. Runs on the network thread.
 
 use super::calls::{Answer, Waiting};
 use super::grpc_frames::PREFIX;
@@ -17,8 +17,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::task::AbortHandle;
 
-/// Passes on every batch that need not wait for the journal any longer, until the server has stopped. It also answers
-/// the calls that `inbox` leaves to this thread.
+/// Delivers each batch of output once the writes that it depends on are durable, until the server stops. Also handles
+/// the calls that `inbox` delegates to the network thread.
 pub async fn run(shared: &Arc<Shared>, sessions: &Sessions) {
     let delivery = Delivery { shared, sessions };
     let mut held = VecDeque::new();
@@ -37,7 +37,7 @@ pub async fn run(shared: &Arc<Shared>, sessions: &Sessions) {
     }
 }
 
-/// Passes the server's answers to the sessions.
+/// Routes the server's responses to the HTTP/2 sessions.
 pub(super) struct Delivery<'a> {
     pub shared: &'a Arc<Shared>,
     pub sessions: &'a Sessions,
@@ -52,7 +52,7 @@ impl Delivery<'_> {
         }
     }
 
-    /// Passes on one output, which has waited for the journal for the time `held`.
+    /// Delivers one output item. `held` is the time that it spent waiting for the journal.
     pub fn pass_on(&self, output: Output, now: Instant, held: Duration) {
         let shared = self.shared;
         match output {
@@ -68,7 +68,7 @@ impl Delivery<'_> {
                 self.defer(number, waiting);
             }
             Output::AnswerLater(number, answer) => {
-                // Python may answer a call whose client has cancelled it.
+                // The client may have cancelled the call before Python responded.
                 if let Some(waiting) = shared.deferred.take(number) {
                     self.answer(waiting, answer, now);
                 }
@@ -112,14 +112,14 @@ impl Delivery<'_> {
         });
     }
 
-    /// Calls `change` with a client's session. None if the client is no longer connected.
+    /// Calls `change` with the session of connection `conn`. Returns `None` if the client has disconnected.
     fn with_session<T>(&self, conn: u64, change: impl FnOnce(&mut Session) -> T) -> Option<T> {
         let session = self.sessions.get(conn)?;
         let mut session = lock(&session);
         Some(change(&mut session))
     }
 
-    /// Sends the answer to a call, and counts it.
+    /// Sends the response to a call and updates the metrics.
     fn answer(&self, waiting: Waiting, answer: Answer, now: Instant) {
         let (shared, stream) = (self.shared, waiting.stream_id);
         let (status, size) = match &answer {
@@ -160,7 +160,8 @@ impl Delivery<'_> {
         }
     }
 
-    /// Keeps a call that Python answers later. Python gets an event if the client cancels it, or its deadline is over.
+    /// Registers a call whose response is deferred. Python is notified if the client cancels the call or its deadline
+    /// expires.
     fn defer(&self, number: u64, mut waiting: Waiting) {
         waiting.is_unhandled = false;
         let has_client = self.with_session(waiting.conn.number, |session| {

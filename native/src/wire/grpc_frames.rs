@@ -1,20 +1,20 @@
-//! gRPC's length-prefixed messages: one byte for compression, four bytes for the length, then the message.
+//! gRPC message framing. Each message is prefixed with a one-byte compression flag and a four-byte length.
 
 use super::compression::decompress;
 use super::status::Unreadable;
 use bytes::{Buf, Bytes, BytesMut};
 
-/// The length of the prefix.
+/// The size of the gRPC message prefix in bytes.
 pub const PREFIX: usize = 5;
 
-/// The prefix of an uncompressed message.
+/// Returns the gRPC prefix for an uncompressed message of `length` bytes.
 pub fn prefix(length: usize) -> [u8; PREFIX] {
-    // The server sends no message of 4 GiB: values and pieces of snapshots are far smaller.
+    // The length always fits in practice because values and snapshot chunks are far smaller than 4 GiB.
     let [a, b, c, d] = u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes();
     [0, a, b, c, d]
 }
 
-/// A message with its prefix.
+/// Returns `body` with the gRPC length prefix prepended.
 pub fn framed(body: &[u8]) -> Bytes {
     let mut whole = Vec::with_capacity(PREFIX + body.len());
     whole.extend_from_slice(&prefix(body.len()));
@@ -22,7 +22,8 @@ pub fn framed(body: &[u8]) -> Bytes {
     whole.into()
 }
 
-/// Puts messages together from pieces. It allocates no more than has arrived, whatever length a prefix announces.
+/// Reassembles gRPC messages from chunks of data. Memory is allocated for the data actually received, regardless of the
+/// length declared in the prefix.
 #[derive(Debug)]
 pub struct Deframer {
     limit: usize,
@@ -31,7 +32,7 @@ pub struct Deframer {
 }
 
 impl Deframer {
-    /// For messages of at most `limit` bytes.
+    /// Creates a deframer that accepts messages of up to `limit` bytes.
     pub fn new(limit: usize) -> Self {
         Self {
             limit,
@@ -40,27 +41,27 @@ impl Deframer {
         }
     }
 
-    /// Also accepts compressed messages if the client's headers name gzip.
+    /// Enables compressed messages if the client's headers specify gzip encoding.
     pub fn with_gzip(self, has_gzip: bool) -> Self {
         Self { has_gzip, ..self }
     }
 
-    /// Adds a piece.
+    /// Appends received data to the buffer.
     pub fn push(&mut self, data: &[u8]) {
         self.parts.extend_from_slice(data);
     }
 
-    /// The size of the data that `next_message` has not returned.
+    /// Returns the number of buffered bytes that `next_message` has not yet consumed.
     pub fn len(&self) -> usize {
         self.parts.len()
     }
 
-    /// Whether `next_message` has returned all data.
+    /// Returns `true` if no data is buffered.
     pub fn is_empty(&self) -> bool {
         self.parts.is_empty()
     }
 
-    /// The length of the next message. None if its prefix is incomplete.
+    /// Returns the declared length of the next message, or `None` if its prefix is incomplete.
     pub fn peek_length(&self) -> Result<Option<usize>, Unreadable> {
         let Some(head) = self.parts.first_chunk::<PREFIX>() else {
             return Ok(None);
@@ -75,7 +76,7 @@ impl Deframer {
         Ok(Some(length))
     }
 
-    /// The next message. None if it is incomplete.
+    /// Removes and returns the next message, or returns `None` if it is incomplete.
     pub fn next_message(&mut self) -> Result<Option<Bytes>, Unreadable> {
         let Some(length) = self.peek_length()? else {
             return Ok(None);
@@ -92,7 +93,8 @@ impl Deframer {
         Ok(Some(message))
     }
 
-    /// The message of a call that takes only one. Call this after the end of the request.
+    /// Returns the single request message of a call, failing if there is not exactly one. Must be called after the
+    /// client has finished sending.
     pub fn whole(&mut self) -> Result<Bytes, Unreadable> {
         let message = self.next_message()?.ok_or(Unreadable::Incomplete)?;
         if self.is_empty() {
@@ -103,7 +105,7 @@ impl Deframer {
     }
 }
 
-/// Whether `data` is exactly one uncompressed message of at most `limit` bytes.
+/// Checks whether `data` is exactly one uncompressed message of at most `limit` bytes.
 pub fn is_one_message(data: &[u8], limit: usize) -> bool {
     let head = data.first_chunk::<PREFIX>();
     head.is_some_and(|head| {
@@ -111,7 +113,7 @@ pub fn is_one_message(data: &[u8], limit: usize) -> bool {
     })
 }
 
-/// The size of the first message in `data`, prefix included.
+/// Returns the size of the first message in `data`, including its prefix.
 pub fn first_size(data: &[u8]) -> usize {
     data.first_chunk()
         .map_or(data.len(), |head| PREFIX + length(head))

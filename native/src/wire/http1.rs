@@ -1,4 +1,4 @@
-//! Connections of HTTP/1.1. Python serves them: it gets one end of a pair of sockets, and the wire copies the bytes.
+//! Proxies HTTP/1.1 connections to the Python HTTP service through a Unix socket pair.
 
 use super::connection::Connection;
 use super::notices::Notice;
@@ -10,10 +10,10 @@ use tokio::io::{AsyncWriteExt, copy, split};
 use tokio::net::UnixStream;
 use tokio::time::timeout;
 
-/// How long a client may take to read the end of a closed connection.
+/// How long to wait for a client to read the remaining data when its connection is being closed.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// Copies bytes until Python or the client closes the connection.
+/// Proxies data in both directions until Python or the client closes the connection.
 pub async fn serve(shared: &Shared, conn: &Connection, socket: Socket) {
     let Ok(mut near) = connect(shared, conn.listening.place, conn.number) else {
         return;
@@ -23,7 +23,8 @@ pub async fn serve(shared: &Shared, conn: &Connection, socket: Socket) {
     let requests = async {
         let _ = copy(&mut from_client, &mut to_python).await;
         let _ = to_python.shutdown().await;
-        std::future::pending::<()>().await; // the client may still wait for answers
+        // Keep the connection open because the client may still be waiting for responses.
+        std::future::pending::<()>().await;
     };
     let answers = async {
         let _ = copy(&mut from_python, &mut to_client).await;
@@ -36,7 +37,7 @@ pub async fn serve(shared: &Shared, conn: &Connection, socket: Socket) {
     shared.notices.tell(Notice::Http1Closed(conn.number));
 }
 
-/// A socket to Python's HTTP service, for a connection that `Shared::connections` has under this number.
+/// Opens a socket to the Python HTTP service on behalf of the connection with ID `conn` in `Shared::connections`.
 pub fn connect(shared: &Shared, listener: usize, conn: u64) -> io::Result<UnixStream> {
     let (near, far) = std::os::unix::net::UnixStream::pair()?;
     near.set_nonblocking(true)?;

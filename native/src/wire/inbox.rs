@@ -1,7 +1,8 @@
-//! Calls on their way to the store. Python takes everything that arrived since the last time as one list.
+//! The queue of calls waiting for the database thread. Python takes all pending calls as one batch.
 //!
-//! Waking a thread takes longer than a get or a put. So the store's thread lends the store while it waits, and the wire's thread
-//! answers a few short calls itself. `reclaim` returns only when it has done so: one thread at a time uses the store.
+//! Waking a thread takes longer than a get or put, so while the database thread is idle, it lends the database to the
+//! network thread, which handles a few short calls directly. `reclaim` waits for those calls to finish, so only one
+//! thread uses the database at a time.
 
 use super::calls::{Request, Waiting};
 use super::connection::Connection;
@@ -14,49 +15,51 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
-/// With more calls in progress, it is faster if the two threads work at the same time.
+/// The maximum number of in-flight calls for which the network thread handles calls directly. Above this number, it is
+/// faster for both threads to work in parallel.
 const FEW_CALLS: usize = 16;
 
-/// An event of a stream.
+/// An event on a gRPC stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// The client opened it.
+    /// The client opened the stream.
     Open,
     /// The client sent a message.
     Message,
-    /// The client will send no further message.
+    /// The client has finished sending messages.
     HalfClose,
-    /// The client or the server cancelled it.
+    /// The client or the server cancelled the stream.
     Cancel,
 }
 
-/// One element of the list that Python takes.
+/// A call or event in a batch passed to Python.
 #[derive(Debug)]
 pub enum Incoming {
-    /// A call with one answer.
+    /// A unary call.
     Call {
         /// The client's auth token.
         token: Option<Bytes>,
-        /// The request.
+        /// The request message.
         request: Request,
-        /// Where the answer goes.
+        /// The information needed to deliver the response.
         waiting: Waiting,
     },
-    /// The client cancelled a call that Python wants to answer later.
+    /// The client cancelled a call that Python had deferred.
     Left {
         /// The client's connection.
         conn: Arc<Connection>,
-        /// The index of its method in Python's table.
+        /// The index of the call's method in the Python method table.
         method: usize,
-        /// The call's number.
+        /// The call ID.
         number: u64,
     },
-    /// An event of a stream, with the message if it has one.
+    /// A stream event and its message, which is empty if the event has none.
     Stream(Event, Arc<Stream>, Bytes),
 }
 
 impl Incoming {
-    /// Whether it is a call that reads or writes one key. A longer call would hold up the wire's answers to pings.
+    /// Returns `true` for a call that reads or writes a single key. Handling longer calls on the network thread would
+    /// delay its responses to PINGs.
     fn is_short(&self) -> bool {
         match self {
             Self::Call { request, .. } => match request {
@@ -69,39 +72,41 @@ impl Incoming {
     }
 }
 
-/// Takes the waiting calls and answers them, in the place of the store's thread. Returns whether it can do so again.
+/// A callback that handles the pending calls in place of the database thread. It returns whether it may be called
+/// again.
 pub type AnswerCalls = Box<dyn Fn() -> bool + Send>;
 
-/// Which thread may use the store.
+/// The thread that is currently allowed to use the database.
 #[derive(Default)]
 enum Loan {
-    /// Only the store's own.
+    /// Only the database thread may use the database.
     #[default]
     Reclaimed,
-    /// The wire's, through this function.
+    /// The network thread may use the database through this callback.
     Lent(AnswerCalls),
-    /// The wire's, which runs the function now.
+    /// The network thread is running the callback.
     InUse,
-    /// The same, but the store's thread waits for the end.
+    /// The network thread is running the callback, and the database thread is waiting for it to finish.
     Due,
 }
 
 #[derive(Default)]
 struct Queue {
     calls: Vec<Incoming>,
-    /// Python found the queue empty and waits.
+    /// Whether Python found the queue empty and is waiting to be woken.
     is_awaited: bool,
-    /// Python waits in `wait`, so the condition variable wakes it, not the descriptor.
+    /// Whether Python is blocked in `wait` and must be woken through the condition variable rather than the file
+    /// descriptor.
     is_in_wait: bool,
     loan: Loan,
 }
 
-/// The queue, and the size of everything that the store has not answered.
+/// The queue of incoming calls, with counters for the number and size of outstanding requests.
 pub struct Inbox {
     queue: Mutex<Queue>,
     arrived: Condvar,
     returned: Condvar,
-    /// Set when something arrives after Python has found the queue empty.
+    /// The event that is signalled when a call arrives after Python has found the queue empty.
     pub wakeup: Wakeup,
     calls: AtomicUsize,
     bytes: AtomicUsize,
@@ -110,7 +115,8 @@ pub struct Inbox {
 }
 
 impl Inbox {
-    /// An empty queue. It is full if `calls` calls are waiting, or requests with `bytes` bytes.
+    /// Creates an empty queue that is considered full once it has `calls` outstanding calls or `bytes` bytes of
+    /// requests.
     pub fn new(calls: usize, bytes: usize) -> io::Result<Self> {
         Ok(Self {
             queue: Mutex::new(Queue {
@@ -127,14 +133,16 @@ impl Inbox {
         })
     }
 
-    /// Adds elements to the next list. The caller then calls `wake_python`, once at the end of its turn.
+    /// Moves the items in `fresh` to the queue. The caller must call `wake_python` once after it has finished adding
+    /// items.
     pub fn append(&self, fresh: &mut Vec<Incoming>) {
         if !fresh.is_empty() {
             lock(&self.queue).calls.append(fresh);
         }
     }
 
-    /// Updates the size of all incomplete requests: those of one connection had `before` bytes and now have `now`.
+    /// Updates the total size of incomplete requests after one connection's share has changed from `before` to `now`
+    /// bytes.
     pub fn count_incomplete(&self, before: usize, now: usize) {
         if before != now {
             self.incomplete
@@ -142,19 +150,19 @@ impl Inbox {
         }
     }
 
-    /// How many more bytes incomplete requests may have, of all connections together.
+    /// Returns the remaining memory budget for incomplete requests across all connections, in bytes.
     pub fn room(&self) -> usize {
         self.limits
             .1
             .saturating_sub(self.incomplete.load(Ordering::Relaxed))
     }
 
-    /// Lets the wire's thread answer short calls, until `reclaim`.
+    /// Allows the network thread to handle short calls until `reclaim` is called.
     pub fn lend(&self, answer: AnswerCalls) {
         lock(&self.queue).loan = Loan::Lent(answer);
     }
 
-    /// Returns when the wire's thread no longer uses the store.
+    /// Revokes the network thread's access to the database and waits until it has stopped using it.
     pub fn reclaim(&self) {
         let mut queue = lock(&self.queue);
         if let Loan::InUse = std::mem::take(&mut queue.loan) {
@@ -164,7 +172,7 @@ impl Inbox {
         }
     }
 
-    /// Whether `answer_here` would answer the waiting calls.
+    /// Returns `true` if `answer_here` would handle the pending calls.
     pub fn can_answer_here(&self) -> bool {
         self.is_for_wire(&lock(&self.queue))
     }
@@ -177,7 +185,8 @@ impl Inbox {
             && queue.calls.iter().all(Incoming::is_short)
     }
 
-    /// Answers the waiting calls on this thread, if they are few and short, and the store is lent. The caller must hold no lock.
+    /// Handles the pending calls on the current thread if the database has been lent and there are only a few short
+    /// calls. The caller must not hold any locks.
     pub fn answer_here(&self) {
         let mut queue = lock(&self.queue);
         if !self.is_for_wire(&queue) {
@@ -197,13 +206,13 @@ impl Inbox {
         }
     }
 
-    /// Wakes Python if it waits and something has arrived.
+    /// Wakes Python if it is waiting and the queue is not empty.
     pub fn wake_python(&self) {
         let mut queue = lock(&self.queue);
         if queue.is_awaited && !queue.calls.is_empty() {
             queue.is_awaited = false;
             let is_in_wait = queue.is_in_wait;
-            drop(queue); // first, or the woken thread would have to wait for the lock
+            drop(queue); // Release the lock before notifying so that the woken thread does not block on it.
             if is_in_wait {
                 self.arrived.notify_one();
             } else {
@@ -212,7 +221,8 @@ impl Inbox {
         }
     }
 
-    /// The next list, of at most `limit` elements. If the list is empty, `wakeup` is set as soon as something arrives.
+    /// Removes and returns up to `limit` items. If the queue is empty, `wakeup` will be signalled when the next item
+    /// arrives.
     pub fn take(&self, limit: usize) -> Vec<Incoming> {
         let mut queue = lock(&self.queue);
         queue.is_awaited = queue.calls.is_empty();
@@ -223,7 +233,8 @@ impl Inbox {
         std::mem::replace(&mut queue.calls, rest)
     }
 
-    /// Returns when something has arrived, or after `timeout`. This wakes a thread faster than the descriptor does.
+    /// Blocks until an item arrives or `timeout` expires. This has lower wake-up latency than polling the file
+    /// descriptor.
     pub fn wait(&self, timeout: Duration) {
         let mut queue = lock(&self.queue);
         queue.is_awaited = queue.calls.is_empty();
@@ -234,30 +245,31 @@ impl Inbox {
         waited.unwrap_or_else(PoisonError::into_inner).0.is_in_wait = false;
     }
 
-    /// Counts a request or a message of `size` bytes that waits for the store.
+    /// Adds a request or stream message of `size` bytes to the in-flight totals.
     pub fn add(&self, size: usize) {
         self.calls.fetch_add(1, Ordering::Relaxed);
         self.bytes.fetch_add(size, Ordering::Relaxed);
     }
 
-    /// Stops counting a request or a message, because the store has answered or handled it.
+    /// Removes a handled request or stream message from the in-flight totals.
     pub fn remove(&self, size: usize) {
         self.calls.fetch_sub(1, Ordering::Relaxed);
         self.bytes.fetch_sub(size, Ordering::Relaxed);
     }
 
-    /// How many requests and messages wait for the store.
+    /// Returns the number of in-flight requests and stream messages.
     pub fn in_flight(&self) -> usize {
         self.calls.load(Ordering::Relaxed)
     }
 
-    /// How many bytes the waiting and the incomplete requests have.
+    /// Returns the total size of the in-flight and incomplete requests in bytes.
     #[cfg(test)]
     pub fn kept_bytes(&self) -> usize {
         self.bytes.load(Ordering::Relaxed) + self.incomplete.load(Ordering::Relaxed)
     }
 
-    /// Whether a limit is reached: calls are refused then, and messages of streams are not read.
+    /// Returns `true` if the call or byte limit has been reached, in which case new calls are rejected and streams are
+    /// not read.
     pub fn is_full(&self) -> bool {
         self.in_flight() >= self.limits.0 || self.bytes.load(Ordering::Relaxed) >= self.limits.1
     }

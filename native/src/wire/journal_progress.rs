@@ -1,19 +1,20 @@
-//! Lets the wire's thread wait for the journal: an answer is sent when the journal has written the changes that it depends on.
+//! Lets the network thread wait for the journal, so that a response is sent only after the changes it depends on are
+//! durable.
 //!
-//! The journal's thread wakes the wire's thread directly, so no Python runs between a sync and the answers.
+//! The journal thread wakes the network thread directly, so no Python code runs between a sync and the responses.
 
 use crate::journal::watermark::Watermark;
 use std::sync::Arc;
 use tokio::sync::Notify;
 
-/// The journal's gate, with a way to wait for its next change.
+/// An async wrapper for waiting on changes to the durability watermark.
 pub struct JournalProgress {
     watermark: Arc<Watermark>,
     notify: Arc<Notify>,
 }
 
 impl JournalProgress {
-    /// Follows `watermark`.
+    /// Subscribes to changes of the durability watermark.
     pub fn new(watermark: Arc<Watermark>) -> Self {
         let notify = Arc::new(Notify::new());
         let followers = notify.clone();
@@ -21,22 +22,23 @@ impl JournalProgress {
         Self { watermark, notify }
     }
 
-    /// Whether the journal has written everything up to `submission`.
+    /// Returns `true` if all writes up to `submission` are durable and the journal has not failed.
     pub fn has_written(&self, submission: u64) -> bool {
         submission <= self.watermark.durable() && self.watermark.failure().is_none()
     }
 
-    /// Whether the journal has failed. Waiting answers are then never sent.
+    /// Returns `true` if the journal has failed, in which case responses that are waiting for it are never sent.
     pub fn has_failed(&self) -> bool {
         self.watermark.failure().is_some()
     }
 
-    /// Makes `changed` return.
+    /// Wakes the task that is waiting in `changed`.
     pub fn wake(&self) {
         self.notify.notify_one();
     }
 
-    /// Returns after the journal has written or failed, or after `wake`; at once if that happened since the last call.
+    /// Waits until the journal makes progress or fails, or until `wake` is called. Returns immediately if that has
+    /// already happened since the last call.
     pub async fn changed(&self) {
         self.notify.notified().await;
     }

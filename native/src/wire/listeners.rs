@@ -1,4 +1,4 @@
-//! The addresses that a server listens on.
+//! The server's listening sockets and their configuration.
 
 use super::connection::ListenerServices;
 use super::lock::lock;
@@ -9,17 +9,17 @@ use std::os::fd::OwnedFd;
 use std::sync::Mutex;
 use tokio::net::{TcpListener, UnixListener};
 
-/// The settings of a listener: its services and its TLS configuration.
+/// The services and TLS configuration of a listener.
 #[derive(Debug)]
 pub struct Endpoint {
-    /// Its services.
+    /// The services that the listener provides.
     pub listening: ListenerServices,
     tls: Mutex<Option<TlsConfig>>,
     has_tls: bool,
 }
 
 impl Endpoint {
-    /// Without `tls` the listener speaks plain text.
+    /// Creates the listener configuration. If `tls` is `None`, connections are unencrypted.
     pub fn new(listening: ListenerServices, tls: Option<TlsConfig>) -> Self {
         Self {
             listening,
@@ -28,17 +28,17 @@ impl Endpoint {
         }
     }
 
-    /// Whether it speaks TLS.
+    /// Returns `true` if the listener uses TLS.
     pub fn has_tls(&self) -> bool {
         self.has_tls
     }
 
-    /// The configuration for the next handshake.
+    /// Returns the TLS configuration to use for the next handshake.
     pub fn tls(&self) -> Option<TlsConfig> {
         lock(&self.tls).clone()
     }
 
-    /// Uses another configuration from the next handshake on.
+    /// Replaces the TLS configuration for subsequent handshakes.
     pub fn renew(&self, tls: TlsConfig) {
         *lock(&self.tls) = Some(tls);
     }
@@ -47,14 +47,14 @@ impl Endpoint {
 /// A listening socket.
 #[derive(Debug)]
 pub enum Listener {
-    /// Over TCP.
+    /// A TCP listener.
     Tcp(TcpListener),
-    /// On a unix socket.
+    /// A Unix domain socket listener.
     Unix(UnixListener),
 }
 
 impl Listener {
-    /// Listens on a socket that is bound.
+    /// Creates a listener from a bound socket.
     pub fn new(socket: OwnedFd, is_unix: bool) -> io::Result<Self> {
         if is_unix {
             let socket = std::os::unix::net::UnixListener::from(socket);
@@ -66,17 +66,20 @@ impl Listener {
         TcpListener::from_std(socket).map(Listener::Tcp)
     }
 
-    /// The next connection, with the client's address.
+    /// Accepts the next connection and returns it with the client's address.
     pub async fn accept(&self) -> io::Result<(Plain, String)> {
         match self {
             Listener::Tcp(listener) => {
                 let (socket, address) = listener.accept().await?;
-                let _ = socket.set_nodelay(true); // otherwise the second part of an answer waits for the client's ACK
+                // Disable Nagle's algorithm, which would delay the second part of a response until the client's ACK
+                // arrives.
+                let _ = socket.set_nodelay(true);
                 Ok((Plain::Tcp(socket), address.to_string()))
             }
             Listener::Unix(listener) => {
                 let (socket, _) = listener.accept().await?;
-                Ok((Plain::Unix(socket), "@".into())) // it has no address; etcd logs the same
+                // Unix socket clients have no address, so use the same placeholder that etcd logs.
+                Ok((Plain::Unix(socket), "@".into()))
             }
         }
     }

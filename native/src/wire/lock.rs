@@ -1,9 +1,9 @@
-//! How this crate locks a mutex.
+//! A helper for locking mutexes that ignores poisoning.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Locks a mutex, even if another thread has panicked while it held the lock. Every change under a lock is a single step, so
-/// the content is still consistent.
+/// Locks a mutex even if it is poisoned. This is safe because every update under a lock is a single step, so a panic
+/// cannot leave the data inconsistent.
 pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,27 +1,27 @@
-//! The methods that clients can call, by path. The table comes from Python (`server/calls/methods.py`).
+//! The table of gRPC methods, indexed by path. It is supplied by Python (`server/calls/methods.py`).
 
 use super::status::Status;
 use std::collections::{HashMap, HashSet};
 
-/// How a method is called.
+/// The call type of a gRPC method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// A Range: one request and one answer. The request reaches Python as a tuple.
+    /// A unary Range call, whose request is passed to Python as a tuple.
     Range,
-    /// A Put: one request and one answer. The request reaches Python as a tuple.
+    /// A unary Put call, whose request is passed to Python as a tuple.
     Put,
-    /// One request and one answer.
+    /// Any other unary call.
     Unary,
-    /// One request and many answers.
+    /// A server-streaming call.
     ServerStream,
-    /// Many requests and many answers.
+    /// A bidirectional streaming call.
     BidiStream,
-    /// Many requests and many answers, like `BidiStream`. Python answers without the store.
+    /// A bidirectional streaming call for server reflection, which Python handles without accessing the database.
     Reflection,
 }
 
 impl Kind {
-    /// Whether a call has many answers.
+    /// Returns `true` if the method streams its responses.
     pub fn streams(self) -> bool {
         matches!(
             self,
@@ -30,28 +30,28 @@ impl Kind {
     }
 }
 
-/// A method.
+/// A gRPC method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Method {
-    /// Its index in Python's table.
+    /// The index of the method in the Python method table.
     pub place: usize,
-    /// How it is called.
+    /// The call type of the method.
     pub kind: Kind,
 }
 
-/// All methods.
+/// The gRPC methods that the server provides.
 #[derive(Debug, Default)]
 pub struct Methods {
     by_path: HashMap<Vec<u8>, Method>,
     services: HashSet<String>,
     count: usize,
     longest_path: usize,
-    /// Range and Put, which `find` compares before it looks into the table.
+    /// The Range and Put methods, which `find` checks first to avoid a hash lookup.
     hot: Vec<(String, Method)>,
 }
 
 impl Methods {
-    /// From a table of paths. Several paths may have the same method.
+    /// Builds the table from (path, method) pairs. Several paths may map to the same method.
     pub fn new(table: impl IntoIterator<Item = (String, Method)>) -> Self {
         let mut methods = Methods::default();
         for (path, method) in table {
@@ -68,21 +68,22 @@ impl Methods {
         methods
     }
 
-    /// The number of places in the table.
+    /// Returns the number of method indices in the table.
     pub fn count(&self) -> usize {
         self.count
     }
 
-    /// The method of a path.
+    /// Looks up the method for a request path.
     pub fn find(&self, path: &[u8]) -> Option<Method> {
         let hot = self.hot.iter().find(|(known, _)| known.as_bytes() == path);
         hot.map(|(_, method)| *method).or_else(|| {
-            let may_exist = path.len() <= self.longest_path; // so that no long path is hashed
+            let may_exist = path.len() <= self.longest_path; // Avoid hashing paths that are too long to match.
             may_exist.then(|| self.by_path.get(path).copied())?
         })
     }
 
-    /// The error for an unknown path, in the words of Go's gRPC. It names at most `longest` bytes of the path.
+    /// Returns the error status for an unknown path, using the same wording as gRPC-Go. At most `longest` bytes of the
+    /// path are included.
     pub fn unknown(&self, path: &[u8], longest: usize) -> Status {
         let path = &*String::from_utf8_lossy(&path[..path.len().min(longest)]);
         let text = match path.strip_prefix('/').unwrap_or(path).rsplit_once('/') {

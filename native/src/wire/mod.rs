@@ -1,26 +1,26 @@
-//! The server's sockets: TLS, HTTP/2 and gRPC on a thread of their own, which takes Python's lock only for a few short
-//! calls (see `inbox`).
+//! The native network layer of the embedded server. It handles TLS, HTTP/2 and gRPC on a dedicated network thread,
+//! which acquires the GIL only for a few short calls (see `inbox`).
 //!
 //! ```text
-//! client --> new_connection --> http2 --> inbox ----------> the store's thread (Python)
+//! client --> new_connection --> http2 --> inbox ----------> database thread (Python)
 //!               \--> http1, served by Python               |
 //! client <--------- http2 <-- delivery <-- outbox <--------/
-//!                                          (held until the journal has written)
+//!                                          (held until the writes are durable)
 //! ```
 //!
-//! Imports go one way. Each line below uses only the lines above it:
+//! The modules are layered, and each line depends only on the lines above it:
 //!
 //! ```text
 //! lock, wakeup, number_hasher, options, status, grpc_frames, compression, methods, requests, responses, socket, tls
-//! connection, calls, streams          one client, its calls and its streams
-//! inbox, outbox, notices, deferred    calls, answers and messages between the threads
-//! shared, stream_events               the state of the server that both threads use
-//! http1, http2                        the protocols
+//! connection, calls, streams          per-client state
+//! inbox, outbox, notices, deferred    queues between the threads
+//! shared, stream_events               server state shared by both threads
+//! http1, http2                        protocols
 //! delivery, listeners, new_connection, server
 //! ```
 //!
-//! `backstay/server/calls/contract.py` defines the interface to Python. The transport over grpcio does the same in Python, and the
-//! same tests run on both.
+//! `backstay/server/calls/contract.py` defines the interface to Python. The grpcio transport implements the same
+//! interface in Python, and both run the same tests.
 
 mod calls;
 mod client_certificates;

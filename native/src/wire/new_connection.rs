@@ -1,4 +1,5 @@
-//! A new connection: the TLS handshake if the listener uses TLS, then the first bytes, which tell HTTP/2 from HTTP/1.1.
+//! Sets up a new connection by performing the TLS handshake, if enabled, and detecting from the first bytes whether the
+//! client uses HTTP/2 or HTTP/1.1.
 
 use super::client_certificates::with_unverified;
 use super::connection::Connection;
@@ -18,11 +19,11 @@ use tokio::time::timeout;
 use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::rustls::server::Acceptor;
 
-/// How many bytes tell HTTP/2 from HTTP/1.1.
+/// The number of bytes needed to distinguish HTTP/2 from HTTP/1.1.
 const FIRST_BYTES: usize = 3;
-/// The beginning of HTTP/2's preface.
+/// The first bytes of the HTTP/2 connection preface.
 const PREFACE: &[u8] = b"PRI";
-/// The beginnings of HTTP/1.1's methods.
+/// The first three bytes of each HTTP/1.1 method name.
 const METHODS: [&[u8]; 9] = [
     b"GET", b"HEA", b"POS", b"PUT", b"DEL", b"OPT", b"PAT", b"TRA", b"CON",
 ];
@@ -41,7 +42,8 @@ pub async fn serve(
         endpoint.listening,
     ));
     lock(&shared.connections).insert(conn.number, conn.clone());
-    // The state of a TLS handshake takes kilobytes. Without the box, the task would keep that room until the connection ends.
+    // Box the future because the TLS handshake state takes several kilobytes, which the task would otherwise hold until
+    // the connection closes.
     let known = Box::pin(async {
         first_bytes(&shared, enter(&shared, &endpoint, &conn, plain).await?).await
     });
@@ -59,7 +61,8 @@ pub async fn serve(
     lock(&shared.connections).remove(&conn.number);
 }
 
-/// The socket after the handshake; None if the client was refused.
+/// Performs the TLS handshake, if enabled, and returns the socket. Returns `None` if the handshake fails or the client
+/// is rejected.
 async fn enter(
     shared: &Arc<Shared>,
     endpoint: &Endpoint,
@@ -109,8 +112,8 @@ async fn enter(
     Some(Socket::tls(stream))
 }
 
-/// The socket, and whether the client speaks HTTP/2. None if the first bytes come too late, or are not the beginning of a
-/// request.
+/// Detects the protocol and returns the socket with a flag that is `true` for HTTP/2. Returns `None` if the first bytes
+/// time out or do not look like an HTTP request.
 async fn first_bytes(shared: &Shared, mut socket: Socket) -> Option<(Socket, bool)> {
     if socket.alpn() == Some(HTTP2) {
         return Some((socket, true));

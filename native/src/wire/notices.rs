@@ -1,4 +1,5 @@
-//! Messages to Python that are not calls: questions about new clients, connections of HTTP/1.1, and the progress of streams.
+//! Notifications sent to Python outside the call queue, such as requests to approve new clients, HTTP/1.1 connections
+//! and stream progress.
 
 use super::client_certificates::UnverifiedSignature;
 use super::inbox::Event;
@@ -11,84 +12,85 @@ use std::os::fd::OwnedFd;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// One message.
+/// A notification from the network thread to Python.
 #[derive(Debug)]
 pub enum Notice {
-    /// A TLS handshake begins. Python renews the listener's certificates if the files have changed, then calls `decide`.
+    /// A TLS handshake is starting. Python reloads the listener's certificates if the files have changed, then calls
+    /// `decide`.
     Handshake {
-        /// The connection.
+        /// The connection ID.
         conn: u64,
-        /// The listener's index in the list of listeners.
+        /// The index of the listener that accepted the connection.
         listener: usize,
     },
-    /// A client showed a valid certificate. Python checks names and revocation, then calls `decide`.
+    /// A client presented a valid certificate. Python checks its names and revocation status, then calls `decide`.
     Certificate {
-        /// The connection.
+        /// The connection ID.
         conn: u64,
-        /// The listener's index in the list of listeners.
+        /// The index of the listener that accepted the connection.
         listener: usize,
-        /// The client's certificate.
+        /// The client's DER-encoded certificate.
         certificate: Vec<u8>,
-        /// The client's signature, if Python must verify it.
+        /// The client's handshake signature, if Python must verify it.
         unverified: Option<UnverifiedSignature>,
     },
     /// A TLS handshake failed.
     Refused {
         /// The client's address.
         address: String,
-        /// The error.
+        /// The reason the handshake failed.
         why: String,
     },
-    /// Python serves HTTP/1.1 on this socket; the wire copies the bytes between it and the client.
+    /// Python must serve HTTP/1.1 on this socket, which the network thread proxies to the client.
     Http1 {
-        /// The connection.
+        /// The connection ID.
         conn: u64,
-        /// The listener's index in the list of listeners.
+        /// The index of the listener that accepted the connection.
         listener: usize,
-        /// Python's end of a pair of sockets.
+        /// Python's end of the socket pair.
         socket: OwnedFd,
     },
     /// The server refused a connection because too many files are open.
     TooManyFiles,
-    /// A connection of HTTP/1.1 is closed.
+    /// The HTTP/1.1 connection with this ID was closed.
     Http1Closed(u64),
-    /// An event of a stream that Python answers without the store.
+    /// An event on a server reflection stream, which Python handles without accessing the database.
     Reflection(Event, Arc<Stream>, Bytes),
-    /// The journal has written everything up to a `flush` that asked for this notice.
+    /// All writes up to the `flush` that requested this notification are durable.
     Durable,
     /// The journal has failed.
     JournalFailed,
-    /// The client has read most of the messages that Python made for a stream. Python must make the next ones.
+    /// The client has read most of the messages queued on this stream, so Python should produce more.
     Room(u64),
-    /// A stream is closed, so Python need not make further messages for it.
+    /// The stream was closed, so Python can stop producing messages for it.
     Abandoned(u64),
     /// A call took longer than `Options::slow`.
     Slow {
-        /// The index of its method in Python's table.
+        /// The index of the call's method in the Python method table.
         method: usize,
-        /// The time from the headers to the answer.
+        /// The time from receiving the request headers to sending the response.
         took: Duration,
-        /// The size of the request.
+        /// The request size in bytes.
         asked: usize,
-        /// The size of the answer.
+        /// The response size in bytes.
         answered: usize,
     },
-    /// The `:authority` of a call, if it differs from the connection's last one.
+    /// The `:authority` of a call, reported when it differs from the previous call on the connection.
     Authority(Bytes),
-    /// The wire's thread has panicked.
+    /// The network thread has panicked.
     Ended(String),
 }
 
-/// The notices that Python has not taken yet.
+/// The queue of notifications waiting for Python.
 #[derive(Debug)]
 pub struct Notices {
     waiting: Mutex<Vec<Notice>>,
-    /// Wakes Python for every notice.
+    /// The event that wakes Python when a notification is queued.
     pub wakeup: Wakeup,
 }
 
 impl Notices {
-    /// An empty list.
+    /// Creates an empty queue.
     pub fn new() -> io::Result<Self> {
         Ok(Self {
             waiting: Mutex::default(),
@@ -96,13 +98,13 @@ impl Notices {
         })
     }
 
-    /// Adds a notice and wakes Python.
+    /// Queues a notification and wakes Python.
     pub fn tell(&self, notice: Notice) {
         lock(&self.waiting).push(notice);
         self.wakeup.set();
     }
 
-    /// All notices since the last call.
+    /// Removes and returns all queued notifications.
     pub fn take(&self) -> Vec<Notice> {
         self.wakeup.clear();
         std::mem::take(&mut *lock(&self.waiting))

@@ -1,13 +1,13 @@
-//! A hasher for tables whose keys are numbers that count up: streams of a connection, connections of a server.
+//! A fast hasher for maps keyed by increasing integers, such as stream and connection IDs.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
-/// A hash table whose keys are numbers that count up.
+/// A hash map keyed by increasing integer IDs.
 pub type NumberMap<K, V> = HashMap<K, V, BuildHasherDefault<NumberHasher>>;
 
-/// Multiplies the number, because the table also uses the upper bits. Clients cannot choose keys that collide: streams must
-/// count up, and their number is limited.
+/// A multiplicative hasher. The multiplication is needed because the hash table also uses the high bits. Collision
+/// attacks are not a concern because stream IDs must increase and the number of open streams is limited.
 #[derive(Debug, Default)]
 pub struct NumberHasher(u64);
 

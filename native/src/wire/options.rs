@@ -1,44 +1,44 @@
-//! Limits and times of a server.
+//! Server limits and timeouts.
 
 use std::time::Duration;
 
-/// The options of a server. Python passes them by name (`python/options.rs`).
+/// The server options, which Python passes by name (see `python/options.rs`).
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The highest file descriptor that a client's socket may have. The store needs the descriptors above it.
+    /// The highest file descriptor allowed for a client socket. Higher descriptors are reserved for the database.
     pub highest_file: i32,
-    /// The largest message that a client may send.
+    /// The maximum size of a client message in bytes.
     pub message_bytes: usize,
-    /// The largest `limit` of a Range that Python gets as a tuple.
+    /// The maximum `limit` for which a Range request is passed to Python as a tuple.
     pub longest_range: i64,
-    /// How many streams a connection may have open (`SETTINGS_MAX_CONCURRENT_STREAMS`).
+    /// The maximum number of open streams per connection (`SETTINGS_MAX_CONCURRENT_STREAMS`).
     pub streams: u32,
-    /// The largest header list of a request (`SETTINGS_MAX_HEADER_LIST_SIZE`).
+    /// The maximum size of a request's header list (`SETTINGS_MAX_HEADER_LIST_SIZE`).
     pub header_bytes: u32,
-    /// How many calls may wait for the store and the journal before further calls are refused.
+    /// The maximum number of calls waiting for the database or the journal. Further calls are rejected.
     pub waiting_calls: usize,
-    /// How many bytes the waiting calls may have before further calls are refused.
+    /// The maximum total size of waiting calls in bytes. Further calls are rejected.
     pub waiting_bytes: usize,
-    /// If more bytes than this wait for a client, the server reads no further messages of the stream.
+    /// The maximum number of unsent bytes on a stream before the server stops reading messages from that stream.
     pub unread_bytes: usize,
-    /// If the answers that a client has not read have more bytes than this, its next calls wait.
+    /// The maximum total size of a client's unread responses, in bytes, before its new calls are postponed.
     pub undelivered_bytes: usize,
-    /// How long a TLS handshake or the HTTP/2 preface may take.
+    /// The timeout for the TLS handshake and for the HTTP/2 preface.
     pub handshake: Duration,
-    /// How long a new client may send nothing.
+    /// The timeout for receiving the first byte from a new client.
     pub first_byte_timeout: Duration,
-    /// The server sends a PING if it receives nothing from a client for so long. None means never.
+    /// The idle time after which the server sends a keepalive PING to a client, or `None` to disable keepalives.
     pub keepalive: Option<Duration>,
-    /// How long the client may take to answer that PING.
+    /// The timeout for the client's response to a keepalive PING.
     pub keepalive_answer: Duration,
-    /// The shortest time that a client must leave between two PINGs. None allows any.
+    /// The minimum interval between client PINGs, or `None` for no limit.
     pub keepalive_least: Option<Duration>,
-    /// Calls that take longer are logged.
+    /// The duration above which a call is logged as slow.
     pub slow: Duration,
-    /// Whether Python logs the `:authority` of calls.
+    /// Whether to report the `:authority` of calls to Python for logging.
     pub tells_authority: bool,
-    /// The first number for connections, calls and streams. Python uses the numbers below it.
+    /// The first ID to assign to connections, calls and streams. Lower IDs are reserved for Python.
     pub first_number: u64,
-    /// The upper bounds of the histogram of durations; empty if there is none.
+    /// The upper bounds of the buckets of the call duration histogram, or empty if the histogram is disabled.
     pub handling_bounds: Vec<Duration>,
 }

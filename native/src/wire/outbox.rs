@@ -1,4 +1,5 @@
-//! The answers and messages that the store's thread passes to the wire's thread. `delivery` sends them.
+//! The queue of responses and stream messages passed from the database thread to the network thread, where `delivery`
+//! sends them.
 
 use super::calls::{Answer, Waiting};
 use super::journal_progress::JournalProgress;
@@ -10,52 +11,52 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-/// One answer, message or change of a stream.
+/// A response, stream message or stream state change waiting to be delivered.
 #[derive(Debug)]
 pub enum Output {
-    /// The answer to a call.
+    /// The response to a call.
     Answer(Waiting, Answer),
-    /// Python will answer the call later, by this number.
+    /// Python has deferred the call and will respond later using this call ID.
     Later(u64, Waiting),
-    /// The answer to a call that was reported as `Later`.
+    /// The response to a call that was deferred with `Later`.
     AnswerLater(u64, Answer),
-    /// The deadline of a call that was reported as `Later` is over.
+    /// The deadline of a call that was deferred with `Later` has expired.
     Expired(u64),
-    /// A message on a stream.
+    /// A message to send on a stream.
     Message(Arc<Stream>, Bytes),
-    /// Several messages on a stream, one after the other, and their number.
+    /// Several concatenated messages to send on a stream, and their count.
     Messages(Arc<Stream>, Bytes, usize),
-    /// One message on a stream, in parts.
+    /// A message to send on a stream, split into parts.
     Parts(Arc<Stream>, Vec<Bytes>),
-    /// The end of a stream, after its messages.
+    /// Closes a stream after its queued messages have been sent.
     End(Arc<Stream>, Status),
-    /// The end of a stream now, without the messages that were not sent.
+    /// Closes a stream immediately, discarding unsent messages.
     Abort(Arc<Stream>, Status),
-    /// Python wants to make the next messages of a stream when its client has read the last ones.
+    /// Requests a notification when the client has read the stream's queued messages, so that Python can produce more.
     Produce(Arc<Stream>),
-    /// Python wants a notice when the journal has written everything before this.
+    /// Requests a notification when all preceding writes are durable.
     Durable,
 }
 
-/// The outputs of Python between two calls of `flush`.
+/// The output that Python produced between two calls to `flush`.
 #[derive(Debug)]
 pub struct Batch {
-    /// The submission to the journal that the outputs depend on; 0 is none.
+    /// The journal submission that must be durable before the batch is sent, or 0 if there is none.
     after: u64,
-    /// When Python called `flush`.
+    /// The time at which Python called `flush`.
     pub since: Instant,
-    /// Its content.
+    /// The output items in the batch.
     pub outputs: Vec<Output>,
 }
 
-/// The batches that the wire's thread has not taken yet.
+/// The queue of output batches waiting for the network thread.
 pub struct Outbox {
     journal: JournalProgress,
     batches: Mutex<Vec<Batch>>,
 }
 
 impl Outbox {
-    /// An empty outbox, which waits for `journal`.
+    /// Creates an empty outbox that holds batches until `journal` reports them as durable.
     pub fn new(journal: JournalProgress) -> Self {
         Self {
             journal,
@@ -63,13 +64,13 @@ impl Outbox {
         }
     }
 
-    /// Makes `changed` return.
+    /// Wakes the task that is waiting in `changed`.
     pub fn wake(&self) {
         self.journal.wake();
     }
 
-    /// Sends `outputs` once the journal has written everything up to the submission `after`; 0 means immediately. Other values
-    /// of `after` must not decrease from one call to the next.
+    /// Sends `outputs` once all writes up to submission `after` are durable, or immediately if `after` is 0. Non-zero
+    /// values of `after` must not decrease between calls.
     pub fn send(&self, after: u64, outputs: Vec<Output>) {
         lock(&self.batches).push(Batch {
             after,
@@ -77,21 +78,22 @@ impl Outbox {
             outputs,
         });
         if self.journal.has_written(after) {
-            self.journal.wake(); // otherwise the journal does this when it has written
+            self.journal.wake(); // If the writes are not durable yet, the journal wakes the network thread later.
         }
     }
 
-    /// Returns when something may have changed.
+    /// Waits until a batch may be ready to send or the journal has failed. Spurious wake-ups are possible.
     pub async fn changed(&self) {
         self.journal.changed().await;
     }
 
-    /// Whether the journal has failed.
+    /// Returns `true` if the journal has failed.
     pub fn has_failed(&self) -> bool {
         self.journal.has_failed()
     }
 
-    /// The batches that may be sent now, in their order. Those that wait for the journal stay in `held`.
+    /// Returns the batches that are ready to send, in order. Batches that are still waiting for the journal remain in
+    /// `held`.
     pub fn released(&self, held: &mut VecDeque<Batch>) -> Vec<Batch> {
         let mut released = Vec::new();
         for batch in std::mem::take(&mut *lock(&self.batches)) {

@@ -1,7 +1,7 @@
-//! Decodes the two most frequent requests, Range and Put, so that Python gets them as tuples.
+//! Decodes Range and Put, the two most common requests, so that they can be passed to Python as tuples.
 //!
-//! Requests with fields that the tuple does not have reach Python as protobuf, like all others. The twin is
-//! `server/calls/range_put_codec.py`.
+//! Requests that use fields not included in the tuple are passed as protobuf, like all other requests. The Python
+//! implementation is in `server/calls/range_put_codec.py`.
 
 use crate::protobuf::{Fields, Malformed, Value};
 use bytes::Bytes;
@@ -20,35 +20,36 @@ const PREV_KV: u32 = 1;
 const IGNORE_VALUE: u32 = 2;
 const IGNORE_LEASE: u32 = 4;
 
-/// A Range that has no bounds for revisions and gets a short answer.
+/// A Range request that has no revision filters and produces a short response.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Range {
-    /// The key, or the first one.
+    /// The key to read, or the first key of the range.
     pub key: Bytes,
-    /// The end of the range; empty for one key.
+    /// The end of the range, or empty for a single key.
     pub range_end: Bytes,
-    /// The largest number of keys; 0 is all.
+    /// The maximum number of keys to return, or 0 for no limit.
     pub limit: i64,
-    /// The revision to read; 0 is the newest.
+    /// The revision to read at, or 0 for the latest.
     pub revision: i64,
-    /// The flags and orders, as in `server/calls/contract.py`.
+    /// The option flags and sort order, encoded as in `server/calls/contract.py`.
     pub bits: u32,
 }
 
-/// A Put.
+/// A decoded Put request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Put {
-    /// The key.
+    /// The key to write.
     pub key: Bytes,
-    /// Its new value.
+    /// The value to write.
     pub value: Bytes,
-    /// The key's lease; 0 is none.
+    /// The ID of the lease to attach, or 0 for none.
     pub lease: i64,
-    /// The flags and orders, as in `server/calls/contract.py`.
+    /// The option flags, encoded as in `server/calls/contract.py`.
     pub bits: u32,
 }
 
-/// Decodes a RangeRequest. None if it has other fields than a `Range`, or its answer may have more than `longest` keys.
+/// Decodes a `RangeRequest`. Returns `None` if the request uses options that `Range` cannot represent or if it could be
+/// expensive, for example by returning more than `longest` keys.
 pub fn read_range(body: &Bytes, longest: i64) -> Result<Option<Range>, Malformed> {
     let mut range = Range::default();
     let (mut order, mut target, mut has_bounds) = (0_i32, 0_i32, false);
@@ -71,7 +72,7 @@ pub fn read_range(body: &Bytes, longest: i64) -> Result<Option<Range>, Malformed
     let is_known = (0..SORT_ORDERS).contains(&order) && (0..SORT_TARGETS).contains(&target);
     let is_in_key_order = target == BY_KEY && order != DESCENDING;
     let is_page = is_in_key_order && (1..=longest).contains(&range.limit);
-    // At an older revision, the count alone may have to visit every key.
+    // At a past revision, even computing the count may require visiting every key.
     let is_short = range.range_end.is_empty()
         || (range.revision <= 0 && (is_page || range.bits & COUNT_ONLY != 0));
     if has_bounds || !is_known || !is_short {
@@ -81,7 +82,7 @@ pub fn read_range(body: &Bytes, longest: i64) -> Result<Option<Range>, Malformed
     Ok(Some(range))
 }
 
-/// Decodes a PutRequest.
+/// Decodes a `PutRequest`.
 pub fn read_put(body: &Bytes) -> Result<Put, Malformed> {
     let mut put = Put::default();
     let mut fields = Fields::of(body);

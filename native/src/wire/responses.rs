@@ -1,11 +1,11 @@
-//! The answers to Range and Put, with their gRPC prefix.
+//! Encodes Range and Put responses, including the gRPC length prefix.
 
 use super::grpc_frames::{PREFIX, prefix};
 use crate::key_value::KeyValue;
 use crate::protobuf::{int_field_length, varint_length, write_int_field, write_varint};
 use bytes::Bytes;
 
-/// The ResponseHeader of every answer. Only its revision changes while the server runs.
+/// The pre-encoded `ResponseHeader` included in every response. Only its revision changes while the server is running.
 #[derive(Clone, Debug)]
 pub struct Header {
     before: Vec<u8>,
@@ -13,7 +13,7 @@ pub struct Header {
 }
 
 impl Header {
-    /// The header of a member.
+    /// Creates the header for the given cluster ID, member ID and Raft term.
     pub fn new(cluster: u64, member: u64, term: u64) -> Self {
         let (mut before, mut after) = (Vec::new(), Vec::new());
         write_int_field(&mut before, 1, cluster as i64);
@@ -31,7 +31,7 @@ impl Header {
         1 + varint_length(inner as u64) + inner
     }
 
-    /// Writes the answer to a Put that did not ask for the previous value.
+    /// Writes the response to a Put that did not request the previous value.
     pub fn write_put(&self, to: &mut Vec<u8>, revision: i64) {
         to.extend_from_slice(&prefix(self.length(revision)));
         self.write(to, revision);
@@ -46,19 +46,19 @@ impl Header {
     }
 }
 
-/// The length of the answer that `Header::write_put` writes, prefix included.
+/// Returns the length of the response written by `Header::write_put`, including the gRPC prefix.
 pub fn put_length(header: &Header, revision: i64) -> usize {
     PREFIX + header.length(revision)
 }
 
-/// The number of the field `kvs` in a RangeResponse.
+/// The field number of `kvs` in `RangeResponse`.
 pub const ROW: u8 = 2;
 
-/// The keys and values that a Range found.
+/// The key-value pairs in a Range response.
 pub enum Rows<'a> {
-    /// As records of the store.
+    /// Key-value pairs that still need to be encoded.
     Items(&'a [KeyValue<'a>]),
-    /// Already encoded as fields of the answer.
+    /// Key-value pairs that are already encoded as response fields.
     Encoded(&'a [u8]),
 }
 
@@ -78,7 +78,7 @@ impl Rows<'_> {
     }
 }
 
-/// The answer to a Range.
+/// Encodes a Range response, including the gRPC prefix.
 pub fn range_response(
     header: &Header,
     revision: i64,

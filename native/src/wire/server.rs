@@ -1,4 +1,4 @@
-//! The wire's thread: it accepts clients, serves them, and sends the store's answers.
+//! The network thread, which accepts connections, serves clients and delivers responses.
 
 use super::connection::ListenerServices;
 use super::delivery;
@@ -20,12 +20,12 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-/// The pause after a failed `accept`, which most often means that too many files are open.
+/// The delay after a failed `accept`, which is usually caused by too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-/// How long the last connections may take to close.
+/// The time to wait for the remaining connections to close during shutdown.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// A server with its thread.
+/// The gRPC server and its network thread.
 pub struct Server {
     shared: Arc<Shared>,
     endpoints: Vec<Arc<Endpoint>>,
@@ -35,7 +35,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// A server without listeners.
+    /// Creates a server with no listeners.
     pub fn new(shared: Arc<Shared>) -> Self {
         Self {
             shared,
@@ -46,12 +46,12 @@ impl Server {
         }
     }
 
-    /// The number of listeners.
+    /// Returns the number of listeners.
     pub fn count(&self) -> usize {
         self.endpoints.len()
     }
 
-    /// Adds a listener for a socket that is bound. Call this before `start`.
+    /// Adds a listener for a bound socket. Must be called before `start`.
     pub fn add(
         &mut self,
         socket: OwnedFd,
@@ -63,14 +63,14 @@ impl Server {
         self.sockets.push((socket, is_unix));
     }
 
-    /// Uses `tls` for the listener with the index `place`, from the next handshake on.
+    /// Replaces the TLS configuration of the listener at index `place` for subsequent handshakes.
     pub fn renew(&self, place: usize, tls: TlsConfig) {
         if let Some(endpoint) = self.endpoints.get(place) {
             endpoint.renew(tls);
         }
     }
 
-    /// Starts the thread, which passes all its work to `run`.
+    /// Starts the network thread. The thread's main loop is passed to `run`, which must execute it.
     pub fn start(&mut self, run: fn(Box<dyn FnOnce() + Send>)) -> io::Result<()> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
@@ -98,13 +98,14 @@ impl Server {
         Ok(())
     }
 
-    /// Accepts no more connections and calls.
+    /// Stops accepting new connections and calls.
     pub fn refuse_new(&self) {
         self.shared.refuse_new();
         self.closing.send_replace(true);
     }
 
-    /// Refuses the calls that still wait, and closes all connections. Returns the thread, which then ends.
+    /// Starts shutting down, which rejects pending calls and closes all connections. Returns the handle of the network
+    /// thread so that the caller can join it.
     pub fn finish(&mut self) -> Option<JoinHandle<()>> {
         self.refuse_new();
         self.shared.finish();
@@ -142,8 +143,8 @@ async fn accept(
 ) {
     loop {
         match listener.accept().await {
-            // The socket is accepted and closed, so that the client fails at once. In the backlog it would wait until its own
-            // timeout.
+            // Accept and close the socket so that the client fails immediately instead of waiting in the backlog until
+            // it times out.
             Ok((plain, _)) if plain.as_raw_fd() > shared.options.highest_file => {
                 shared.notices.tell(Notice::TooManyFiles);
             }
@@ -159,7 +160,7 @@ async fn accept(
     }
 }
 
-/// Refuses all calls that wait, and closes all connections. Does not wait long for clients that do not read.
+/// Rejects all pending calls and closes all connections, waiting at most `LINGER` for slow clients.
 async fn close_all(shared: &Shared, sessions: &Sessions) {
     for session in sessions.all() {
         let mut session = lock(&session);

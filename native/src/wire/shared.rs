@@ -1,4 +1,4 @@
-//! The parts of a server that the wire's thread and the store's thread share.
+//! Server state shared between the network thread and the database thread.
 
 use super::connection::Connection;
 use super::deferred::Deferred;
@@ -19,25 +19,25 @@ use std::sync::{Arc, Mutex};
 
 /// The shared state of one server.
 pub struct Shared {
-    /// Limits and times.
+    /// The server's limits and timeouts.
     pub options: Options,
     /// The methods that clients can call.
     pub methods: Methods,
-    /// The header of every answer.
+    /// The header included in every response.
     pub header: Header,
-    /// Calls on their way to the store.
+    /// The queue of calls waiting for the database thread.
     pub inbox: Inbox,
-    /// Answers on their way to the clients.
+    /// The queue of responses waiting to be sent to clients.
     pub outbox: Outbox,
-    /// Messages to Python that are not calls.
+    /// The queue of notifications for Python.
     pub notices: Notices,
-    /// Counts for the metrics.
+    /// Traffic counters for the metrics.
     pub traffic: Traffic,
-    /// Calls that Python answers later.
+    /// Calls whose response has been deferred by Python.
     pub deferred: Deferred,
-    /// The open connections.
+    /// The open connections, indexed by ID.
     pub connections: Mutex<NumberMap<u64, Arc<Connection>>>,
-    /// The open streams.
+    /// The open streams, indexed by ID.
     pub streams: Mutex<NumberMap<u64, Arc<Stream>>>,
     numbers: AtomicU64,
     is_stopping: AtomicBool,
@@ -45,7 +45,7 @@ pub struct Shared {
 }
 
 impl Shared {
-    /// A server that does not listen yet.
+    /// Creates the shared state for a server that has not started listening yet.
     pub fn new(
         options: Options,
         methods: Methods,
@@ -69,29 +69,29 @@ impl Shared {
         })
     }
 
-    /// The next number for a connection, a call or a stream. Each number is used once.
+    /// Allocates a unique ID for a connection, call or stream.
     pub fn number(&self) -> u64 {
         self.numbers.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Makes the server refuse new calls.
+    /// Makes the server reject new calls.
     pub fn refuse_new(&self) {
         self.is_stopping.store(true, Ordering::SeqCst);
     }
 
-    /// Whether the server refuses new calls.
+    /// Returns `true` if the server is rejecting new calls.
     pub fn is_stopping(&self) -> bool {
         self.is_stopping.load(Ordering::Relaxed)
     }
 
-    /// Makes the server stop: it sends no further answers, refuses the calls that wait, and closes all connections.
+    /// Signals the server to stop sending responses, reject pending calls and close all connections.
     pub fn finish(&self) {
         self.refuse_new();
         self.is_over.store(true, Ordering::SeqCst);
         self.outbox.wake();
     }
 
-    /// Whether `finish` was called.
+    /// Returns `true` if `finish` has been called.
     pub fn is_over(&self) -> bool {
         self.is_over.load(Ordering::SeqCst)
     }

@@ -1,4 +1,5 @@
-//! A client's socket: TCP or unix, plain text or TLS. Its first bytes can be put back after they were read.
+//! A client socket over TCP or a Unix domain socket, with or without TLS. The first bytes read can be pushed back to be
+//! read again.
 
 use bytes::{Buf, Bytes};
 use std::io::{self, IoSlice};
@@ -9,12 +10,12 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::server::TlsStream;
 
-/// A socket without TLS.
+/// An unencrypted client socket.
 #[derive(Debug)]
 pub enum Plain {
-    /// Over TCP.
+    /// A TCP connection.
     Tcp(TcpStream),
-    /// Over a unix socket.
+    /// A Unix domain socket connection.
     Unix(UnixStream),
 }
 
@@ -27,7 +28,7 @@ impl AsRawFd for Plain {
     }
 }
 
-/// A socket of any kind.
+/// A client socket, with or without TLS.
 #[derive(Debug)]
 pub struct Socket {
     first: Bytes,
@@ -41,7 +42,7 @@ enum Kind {
 }
 
 impl Socket {
-    /// A socket without TLS.
+    /// Wraps an unencrypted socket.
     pub fn plain(plain: Plain) -> Self {
         Self {
             first: Bytes::new(),
@@ -49,7 +50,7 @@ impl Socket {
         }
     }
 
-    /// A socket with TLS, after the handshake.
+    /// Wraps a TLS stream whose handshake has completed.
     pub fn tls(stream: TlsStream<Plain>) -> Self {
         Self {
             first: Bytes::new(),
@@ -57,7 +58,7 @@ impl Socket {
         }
     }
 
-    /// The protocol that the handshake has selected by ALPN.
+    /// Returns the protocol negotiated through ALPN, if any.
     pub fn alpn(&self) -> Option<&[u8]> {
         match &self.kind {
             Kind::Plain(_) => None,
@@ -65,13 +66,13 @@ impl Socket {
         }
     }
 
-    /// Puts back what was read: the next read returns it.
+    /// Pushes back data that has already been read so that the next read returns it again.
     pub fn put_back(&mut self, first: Bytes) {
         self.first = first;
     }
 }
 
-/// Runs an expression with the inner socket.
+/// Evaluates an expression on the underlying socket, whatever its type.
 macro_rules! each {
     ($kind:expr, $socket:ident => $act:expr) => {
         match $kind {
@@ -169,7 +170,7 @@ impl AsyncWrite for Plain {
     }
 
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(())) // the kernel does not wait for a flush
+        Poll::Ready(Ok(())) // Plain sockets have no user-space buffer to flush.
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

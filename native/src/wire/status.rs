@@ -1,41 +1,42 @@
-//! How a call ends: gRPC's status code and a message.
+//! gRPC status codes and messages.
 
 use std::borrow::Cow;
 
-/// A status.
+/// The final status of a gRPC call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
-    /// gRPC's code.
+    /// The gRPC status code.
     pub code: u16,
-    /// The message. Some clients compare it with etcd's.
+    /// The status message. Some clients match it against etcd's error messages.
     pub text: Cow<'static, str>,
 }
 
 impl Status {
-    /// Success.
+    /// The call succeeded.
     pub const OK: Status = Status::fixed(0, "");
     /// The client cancelled the call.
     pub const CANCELLED: Status = Status::fixed(1, "");
     /// The client's deadline has passed.
     pub const DEADLINE_EXCEEDED: Status = Status::fixed(4, "context deadline exceeded");
-    /// Too many calls or bytes wait.
+    /// The limit on the number or total size of pending calls has been reached.
     pub const TOO_MANY_REQUESTS: Status = Status::fixed(2, "etcdserver: too many requests");
-    /// The server stops. Client libraries try the next endpoint.
+    /// The server is shutting down. Client libraries retry on the next endpoint.
     pub const SERVER_STOPPED: Status = Status::fixed(14, "etcdserver: server stopped");
-    /// The message is not protobuf. The text has a non-breaking space, as etcd's library writes it.
+    /// The request is not valid protobuf. The message contains a non-breaking space to match the protobuf library that
+    /// etcd uses.
     pub const UNDECODABLE: Status = Status::fixed(
         13,
         "grpc: error unmarshalling request: proto:\u{a0}cannot parse invalid wire-format data",
     );
-    /// The header list is longer than the announced limit.
+    /// The header list exceeds the advertised limit.
     pub const HEADERS_TOO_LONG: Status =
         Status::fixed(8, "grpc: received more metadata than the server allows");
-    /// A message is compressed, but the headers name no encoding.
+    /// A message is marked as compressed, but the headers do not specify an encoding.
     pub const COMPRESSED: Status = Status::fixed(
         13,
         "grpc: compressed flag set with identity or empty encoding",
     );
-    /// A compressed message is damaged.
+    /// A compressed message is corrupt.
     pub const DAMAGED: Status = Status::fixed(
         13,
         "grpc: failed to decompress the message: the gzip data is damaged",
@@ -45,14 +46,14 @@ impl Status {
         13,
         "grpc: the client ended its call without a complete message",
     );
-    /// A call that takes one message had several.
+    /// The client sent more than one message on a call that expects exactly one.
     pub const SEVERAL_MESSAGES: Status =
         Status::fixed(13, "grpc: more than one message in a call that takes one");
-    /// A request stopped growing before it was complete.
+    /// The client stopped sending data before the request was complete.
     pub const STALLED: Status =
         Status::fixed(4, "grpc: the client did not complete its request in time");
 
-    /// A status with a constant message.
+    /// Creates a status with a static message.
     pub const fn fixed(code: u16, text: &'static str) -> Self {
         Status {
             code,
@@ -60,7 +61,8 @@ impl Status {
         }
     }
 
-    /// The message is too large. The words are those of Go's gRPC, as in the functions below.
+    /// Returns the status for a message that exceeds the size limit. The wording matches gRPC-Go, as do the other
+    /// constructors below.
     pub fn too_large(length: usize, limit: usize) -> Self {
         let text = format!("grpc: received message larger than max ({length} vs. {limit})");
         Status {
@@ -69,7 +71,7 @@ impl Status {
         }
     }
 
-    /// The message is too large after decompression.
+    /// Returns the status for a message that exceeds the size limit after decompression.
     pub fn decompresses_too_large(limit: usize) -> Self {
         let text = format!("grpc: received message after decompression larger than max {limit}");
         Status {
@@ -78,7 +80,7 @@ impl Status {
         }
     }
 
-    /// The server does not have the method.
+    /// Returns an `UNIMPLEMENTED` status with the given message.
     pub fn unimplemented(text: String) -> Self {
         Status {
             code: 12,
@@ -86,8 +88,8 @@ impl Status {
         }
     }
 
-    /// The client compresses its messages in a way that etcd does not support. The text names at most `longest` bytes of
-    /// `encoding`.
+    /// Returns the status for a compression encoding that etcd does not support. At most `longest` bytes of `encoding`
+    /// are included in the message.
     pub fn unknown_encoding(encoding: &[u8], longest: usize) -> Self {
         let encoding = String::from_utf8_lossy(&encoding[..encoding.len().min(longest)]);
         Status::unimplemented(format!(
@@ -95,8 +97,7 @@ impl Status {
         ))
     }
 
-    /// The message, encoded for a header field: bytes that are not printable ASCII become `%XX`. It has about `limit` bytes at
-    /// most.
+    /// Percent-encodes the message for the `grpc-message` header, truncating it to approximately `limit` bytes.
     pub fn encoded(&self, limit: usize) -> Vec<u8> {
         const DIGITS: &[u8; 16] = b"0123456789ABCDEF";
         let mut encoded = Vec::with_capacity(self.text.len().min(limit));
@@ -115,25 +116,25 @@ impl Status {
     }
 }
 
-/// Why a message cannot be read.
+/// The reason a gRPC message could not be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unreadable {
-    /// It has this length, which is over the limit.
+    /// The message has the given length, which exceeds the limit.
     TooLarge(usize),
-    /// It is compressed, but the headers name no encoding.
+    /// The message is marked as compressed, but the headers do not specify an encoding.
     Compressed,
-    /// It cannot be decompressed.
+    /// The message could not be decompressed.
     Damaged,
-    /// It is over the limit after decompression.
+    /// The message exceeds the size limit after decompression.
     DecompressesTooLarge,
     /// The request ended before the message was complete.
     Incomplete,
-    /// A call that takes one message had several.
+    /// The client sent more than one message on a call that expects exactly one.
     Several,
 }
 
 impl Unreadable {
-    /// The status for the client. `limit` is the largest allowed message.
+    /// Converts the error to the status that is sent to the client. `limit` is the maximum message size.
     pub fn status(self, limit: usize) -> Status {
         match self {
             Unreadable::TooLarge(length) => Status::too_large(length, limit),

@@ -1,4 +1,4 @@
-//! How streams open, tell Python of their events, and close.
+//! Manages the lifecycle of gRPC streams: opening them, reporting their events to Python and closing them.
 
 use super::calls::CallStart;
 use super::connection::Connection;
@@ -13,7 +13,8 @@ use super::streams::Stream;
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// Opens a stream for a call, and starts the task that ends it at the client's deadline. Runs on the wire's thread.
+/// Opens a stream for a call and starts a timer that aborts it at the client's deadline. Must run on the network
+/// thread.
 pub fn open(
     shared: &Arc<Shared>,
     conn: &Arc<Connection>,
@@ -35,7 +36,8 @@ pub fn open(
     stream
 }
 
-/// The event as an element of the inbox's next list. None if the store has ended the stream, or does not serve it.
+/// Wraps a stream event for the inbox. Returns `None` if the request handler has already closed the stream, or if it is
+/// a reflection stream, whose events are sent as notifications instead.
 pub fn event(
     shared: &Shared,
     stream: &Arc<Stream>,
@@ -56,7 +58,8 @@ pub fn event(
     Some(Incoming::Stream(event, stream.clone(), message))
 }
 
-/// Cancels a stream. Returns the event for the store, or None if the stream was ended or cancelled before.
+/// Cancels a stream and returns the event for the request handler, or `None` if the stream was already closed or
+/// cancelled.
 pub fn cancel(shared: &Shared, stream: &Arc<Stream>) -> Option<Incoming> {
     if stream.is_done() || !stream.set_cancelled() {
         return None;
@@ -64,17 +67,18 @@ pub fn cancel(shared: &Shared, stream: &Arc<Stream>) -> Option<Incoming> {
     event(shared, stream, Event::Cancel, Bytes::new())
 }
 
-/// From now on, Python makes the stream's messages one by one, and the store gets no further events. None if the stream is
-/// closed or ended.
+/// Switches a stream to pull mode, in which Python produces messages on demand and the request handler receives no
+/// further events. Returns `None` if the stream is already closed.
 pub fn produce(shared: &Shared, number: u64) -> Option<Arc<Stream>> {
-    let streams = lock(&shared.streams); // `close` removes the stream first, and then looks at `is_produced`
+    // Holding the lock avoids a race with `close`, which removes the stream before checking `is_produced`.
+    let streams = lock(&shared.streams);
     let stream = streams.get(&number).filter(|stream| !stream.is_done())?;
     stream.set_done();
     stream.set_produced();
     Some(stream.clone())
 }
 
-/// Removes a stream after its last frame was written, or after its client has cancelled it.
+/// Removes a stream after its final frame has been written or the client has cancelled it.
 pub fn close(shared: &Shared, stream: &Stream, status: &Status) {
     if lock(&shared.streams).remove(&stream.number).is_none() {
         return;

@@ -1,6 +1,7 @@
-//! Calls that carry many messages: Watch, LeaseKeepAlive, Snapshot and similar ones.
+//! Streaming gRPC calls, such as Watch, LeaseKeepAlive and Snapshot.
 //!
-//! The store's thread and the wire's thread share a `Stream`. `stream_events` opens, cancels and closes it.
+//! Each `Stream` is shared between the database thread and the network thread. Streams are opened, cancelled and closed
+//! by `stream_events`.
 
 use super::connection::Connection;
 use super::methods::Method;
@@ -11,21 +12,21 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Instant;
 use tokio::task::AbortHandle;
 
-/// One call that carries many messages.
+/// The shared state of a streaming gRPC call.
 #[derive(Debug)]
 pub struct Stream {
-    /// Its number.
+    /// The server-wide ID of the stream.
     pub number: u64,
-    /// The called method.
+    /// The gRPC method being called.
     pub method: Method,
     /// The client's connection.
     pub conn: Arc<Connection>,
     /// The client's auth token.
     pub token: Option<Bytes>,
-    /// The stream's identifier in HTTP/2.
+    /// The HTTP/2 stream ID.
     pub(super) id: u32,
     pub(super) started: Instant,
-    /// The task that ends it at the client's deadline.
+    /// The timer task that aborts the stream at the client's deadline.
     pub(super) deadline: OnceLock<AbortHandle>,
     waiting: AtomicUsize,
     is_done: AtomicBool,
@@ -34,7 +35,7 @@ pub struct Stream {
 }
 
 impl Stream {
-    /// A new stream. `stream_events::open` makes it known to the other thread.
+    /// Creates a stream. It becomes visible to the database thread once `stream_events::open` has registered it.
     pub(super) fn new(
         number: u64,
         conn: Arc<Connection>,
@@ -56,47 +57,47 @@ impl Stream {
         }
     }
 
-    /// How many bytes of its messages have not been sent.
+    /// Returns the number of queued bytes that have not been sent yet.
     pub fn waiting(&self) -> usize {
         self.waiting.load(Ordering::Relaxed)
     }
 
-    /// Adds a message of the store; returns how many bytes wait now.
+    /// Records that a message of `size` bytes has been queued, and returns the total number of queued bytes.
     pub fn will_send(&self, size: usize) -> usize {
         self.waiting.fetch_add(size, Ordering::Relaxed) + size
     }
 
-    /// Records that `size` bytes of its messages were sent.
+    /// Records that `size` queued bytes have been sent.
     pub(super) fn has_sent(&self, size: usize) {
         self.waiting.fetch_sub(size, Ordering::Relaxed);
     }
 
-    /// Whether the store has ended it. The store gets no further events then.
+    /// Returns `true` if the request handler has finished with the stream and will receive no further events for it.
     pub fn is_done(&self) -> bool {
         self.is_done.load(Ordering::SeqCst)
     }
 
-    /// Records that the store has ended it.
+    /// Records that the request handler has finished with the stream.
     pub fn set_done(&self) {
         self.is_done.store(true, Ordering::SeqCst);
     }
 
-    /// Records that the client or the server has cancelled it. Returns true the first time.
+    /// Marks the stream as cancelled. Returns `true` if it was not already cancelled.
     pub(super) fn set_cancelled(&self) -> bool {
         !self.is_cancelled.swap(true, Ordering::SeqCst)
     }
 
-    /// Whether Python makes its messages one by one.
+    /// Returns `true` if the stream is in pull mode, in which Python produces messages on demand.
     pub(super) fn is_produced(&self) -> bool {
         self.is_produced.load(Ordering::SeqCst)
     }
 
-    /// From now on, Python makes its messages one by one.
+    /// Switches the stream to pull mode, in which Python produces messages on demand.
     pub(super) fn set_produced(&self) {
         self.is_produced.store(true, Ordering::SeqCst);
     }
 
-    /// Records that Python has handled one of its events.
+    /// Records that Python has handled one of the stream's events.
     pub fn event_handled(&self) {
         self.conn.remove_event();
     }

@@ -1,6 +1,7 @@
-//! The TLS configuration of a listener. Python reads the files, and checks names and revocation after the handshake.
+//! The TLS configuration of a listener. Python loads the certificate files and checks names and revocation after the
+//! handshake.
 //!
-//! If clients must show a certificate, sessions are not resumed, so that every connection is checked.
+//! Session resumption is disabled when client certificates are required, so that every connection is verified.
 
 use super::client_certificates::ClientCertificates;
 use rustls::crypto::{CryptoProvider, ring};
@@ -12,31 +13,32 @@ use rustls::{RootCertStore, ServerConfig, SupportedCipherSuite, SupportedProtoco
 use std::sync::Arc;
 use tokio_rustls::rustls;
 
-/// The protocols for ALPN, the preferred first, as in etcd: proxies for gRPC may offer both.
+/// The ALPN protocols in order of preference. The order matches etcd's, which matters because gRPC proxies may offer
+/// both.
 const PROTOCOLS: [&[u8]; 2] = [HTTP2, b"http/1.1"];
 
-/// The name of HTTP/2 in ALPN.
+/// The ALPN protocol ID of HTTP/2.
 pub(super) const HTTP2: &[u8] = b"h2";
 
-/// Why rustls cannot use a setting or a file. The transport over grpcio may support it.
+/// The reason rustls cannot use a setting or file. The grpcio transport may still support it.
 pub type TlsFailure = String;
 
-/// The settings and files of a listener.
+/// The TLS settings, certificates and private key of a listener.
 #[derive(Debug, Default)]
 pub struct TlsMaterial {
-    /// The server's certificate and the intermediate ones, in PEM.
+    /// The server certificate and its intermediate certificates, in PEM format.
     pub chain: Vec<u8>,
-    /// The server's key, in PEM.
+    /// The server's private key in PEM format.
     pub key: Vec<u8>,
-    /// The authorities of client certificates, in DER; None if clients need no certificate.
+    /// The DER-encoded CA certificates for verifying clients, or `None` if client certificates are not required.
     pub authorities: Option<Vec<Vec<u8>>>,
     /// Whether TLS 1.2 and TLS 1.3 are enabled.
     pub versions: (bool, bool),
-    /// The cipher suites of TLS 1.2, by their names in the RFCs; empty for all.
+    /// The IANA names of the enabled TLS 1.2 cipher suites. If empty, all supported suites are enabled.
     pub suites: Vec<String>,
 }
 
-/// A configuration for handshakes.
+/// The rustls server configuration used for handshakes.
 #[derive(Clone, Debug)]
 pub struct TlsConfig {
     with_alpn: Arc<ServerConfig>,
@@ -44,7 +46,7 @@ pub struct TlsConfig {
 }
 
 impl TlsConfig {
-    /// Creates the configuration.
+    /// Builds the configuration from the given certificates and settings.
     pub fn new(material: TlsMaterial) -> Result<Self, TlsFailure> {
         let provider = Arc::new(provider(&material.suites)?);
         let versions: Vec<&'static SupportedProtocolVersion> =
@@ -91,8 +93,8 @@ impl TlsConfig {
 }
 
 impl TlsConfig {
-    /// The configuration for a client that offers these protocols. If it offers none that the server supports, the server
-    /// selects none. rustls would refuse such a client, but it may still speak HTTP.
+    /// Returns the configuration for a client that offers the given ALPN protocols. If none of them is supported, ALPN
+    /// is disabled, because rustls would otherwise reject a client that may still speak HTTP.
     pub(super) fn for_client<'a>(
         &self,
         offered: Option<impl Iterator<Item = &'a [u8]>>,
@@ -132,7 +134,8 @@ fn provider(suites: &[String]) -> Result<CryptoProvider, TlsFailure> {
     Ok(provider)
 }
 
-/// Whether a cipher suite has this name. Two suites also have an older name, without the hash.
+/// Checks whether `name` identifies the cipher suite. The hash suffix is optional because two suites also have a legacy
+/// name without it.
 fn is_called(suite: &SupportedCipherSuite, name: &str) -> bool {
     let known = format!("{:?}", suite.suite());
     known == name || known.strip_suffix("_SHA256") == Some(name)

@@ -1,22 +1,23 @@
-//! Counts of calls and messages, by method. Python takes them when a client reads the metrics.
+//! Per-method counters for calls and messages. Python collects them when the metrics are scraped.
 
 use super::lock::lock;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// The number of gRPC's status codes.
+/// The number of gRPC status codes.
 pub const STATUSES: usize = 17;
-/// How many client versions are counted separately. Clients can send any.
+/// The maximum number of distinct client versions to track. The limit is needed because clients can send arbitrary
+/// version strings.
 const VERSIONS: usize = 50;
-/// Longer versions are cut.
+/// The length in bytes to which client version strings are truncated.
 const LONGEST_VERSION: usize = 32;
 
-/// The number of buckets for the time that answers waited for the journal: up to 1 ms, 2 ms, 4 ms, and so on, and one for the
-/// rest.
+/// The number of histogram buckets for the time that responses wait for the journal. The upper bounds are 1 ms, 2 ms, 4
+/// ms and so on, followed by an overflow bucket.
 pub const HELD: usize = 15;
 
-/// Counts since Python took them last.
+/// Traffic counters accumulated since Python last collected them.
 #[derive(Debug)]
 pub struct Traffic {
     methods: Box<[OfMethod]>,
@@ -44,25 +45,26 @@ struct Version {
     calls: u64,
 }
 
-/// The counts of one method.
+/// The collected counters of one gRPC method.
 #[derive(Debug)]
 pub struct Counted {
-    /// Calls that have started.
+    /// The number of calls started.
     pub started: u64,
-    /// Messages of clients.
+    /// The number of messages received from clients.
     pub received: u64,
-    /// Messages to clients.
+    /// The number of messages sent to clients.
     pub sent: u64,
-    /// Calls that ended, by status.
+    /// The number of completed calls, indexed by status code.
     pub ended: [u64; STATUSES],
-    /// How long calls took: a histogram, and the sum. The histogram is empty if it has no bounds.
+    /// The histogram and sum of call durations. The histogram is empty if no bucket bounds are configured.
     pub handling: (Vec<u64>, Duration),
-    /// How long answers waited for the journal: a histogram, and the sum.
+    /// The histogram and sum of the time that responses waited for the journal.
     pub held: ([u64; HELD], Duration),
 }
 
 impl Traffic {
-    /// `bounds` are the upper bounds of the histogram of durations; if there are none, there is no histogram.
+    /// Creates counters for `methods` methods. `bounds` contains the upper bounds of the call duration histogram, which
+    /// is disabled if `bounds` is empty.
     pub fn new(methods: usize, bounds: Vec<Duration>) -> Self {
         Self {
             methods: (0..methods).map(|_| OfMethod::default()).collect(),
@@ -73,7 +75,7 @@ impl Traffic {
         }
     }
 
-    /// Counts a call that has started. `version` is from the client's headers.
+    /// Records the start of a call. `version` is the client version from the request headers.
     pub fn started(&self, method: usize, streams: bool, version: Option<&[u8]>) {
         add(&self.methods[method].started, 1);
         let name = version.unwrap_or(b"unknown");
@@ -102,19 +104,19 @@ impl Traffic {
         }
     }
 
-    /// Counts a message that has arrived from a client.
+    /// Records a message received from a client.
     pub fn received(&self, method: usize, size: usize) {
         add(&self.methods[method].received, 1);
         add(&self.received_bytes, size as u64);
     }
 
-    /// Counts messages that were sent to a client. `size` is their total length.
+    /// Records messages sent to a client. `size` is their total length in bytes.
     pub fn sent(&self, method: usize, messages: usize, size: usize) {
         add(&self.methods[method].sent, messages as u64);
         add(&self.sent_bytes, size as u64);
     }
 
-    /// Counts a call that has ended.
+    /// Records the status and duration of a completed call.
     pub fn ended(&self, method: usize, status: u16, took: Duration) {
         let counts = &self.methods[method];
         add(&counts.ended[usize::from(status).min(STATUSES - 1)], 1);
@@ -126,7 +128,7 @@ impl Traffic {
         }
     }
 
-    /// Counts an answer that was sent after it had waited for the journal.
+    /// Records how long a response waited for the journal before it was sent.
     pub fn held(&self, method: usize, held: Duration) {
         let counts = &self.methods[method];
         let milliseconds = held.as_nanos().div_ceil(1_000_000).max(1) as u64;
@@ -135,7 +137,7 @@ impl Traffic {
         add(&counts.held_nanoseconds, held.as_nanos() as u64);
     }
 
-    /// The counts of every method since the last time.
+    /// Returns and resets the counters of every method.
     pub fn take_methods(&self) -> Vec<Counted> {
         let taken = self.methods.iter().map(|each| Counted {
             started: take(&each.started),
@@ -151,12 +153,12 @@ impl Traffic {
         taken.collect()
     }
 
-    /// The bytes of clients' messages, and of messages to clients, since the last time.
+    /// Returns and resets the number of message bytes received and sent.
     pub fn take_bytes(&self) -> (u64, u64) {
         (take(&self.received_bytes), take(&self.sent_bytes))
     }
 
-    /// The number of calls since the last time, for each version of clients, and separately for streams and other calls.
+    /// Returns and resets the call counts per client version, with streaming and unary calls counted separately.
     pub fn take_versions(&self) -> Vec<(bool, Vec<u8>, u64)> {
         let mut versions = lock(&self.versions);
         versions

@@ -1,10 +1,10 @@
-//! Wakes Python's event loop: a descriptor that becomes readable.
+//! Wakes Python's event loop by making a file descriptor readable.
 
 use std::io::{self, Read, Write};
 use std::os::fd::{AsRawFd, RawFd};
 use std::os::unix::net::UnixStream;
 
-/// Any thread may set it; the event loop waits for the descriptor.
+/// A self-pipe that any thread can signal to wake the event loop.
 #[derive(Debug)]
 pub struct Wakeup {
     near: UnixStream,
@@ -12,7 +12,7 @@ pub struct Wakeup {
 }
 
 impl Wakeup {
-    /// A wakeup that is not set.
+    /// Creates a wake-up pipe in the unsignalled state.
     pub fn new() -> io::Result<Self> {
         let (near, far) = UnixStream::pair()?;
         near.set_nonblocking(true)?;
@@ -20,17 +20,18 @@ impl Wakeup {
         Ok(Self { near, far })
     }
 
-    /// The descriptor.
+    /// Returns the file descriptor that the event loop should poll.
     pub fn descriptor(&self) -> RawFd {
         self.near.as_raw_fd()
     }
 
-    /// Makes the descriptor readable. Call this after adding to the queue.
+    /// Makes the descriptor readable. Call this after adding an item to the queue.
     pub fn set(&self) {
-        let _ = (&self.far).write(&[1]); // if the buffer is full, the descriptor is readable
+        // A failed write is harmless because a full buffer means that the descriptor is already readable.
+        let _ = (&self.far).write(&[1]);
     }
 
-    /// Makes the descriptor unreadable. Call this before reading the queue, so that no later addition is missed.
+    /// Resets the descriptor's readiness. Call this before reading the queue so that items added later are not missed.
     pub fn clear(&self) {
         let _ = (&self.near).read(&mut [0; 64]);
     }

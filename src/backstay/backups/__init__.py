@@ -1,17 +1,17 @@
-"""Makes, keeps, checks and restores backups.
+"""Create, retain, verify and restore backups.
 
-create/      creates a repository, and one backup in it
-plain/       backups as dated, ordinary files
-archive/     every change between two backups
-companions/  the certificates and configuration that a restore needs beside etcd's data
-assessment/  judges each backup: current, readable and complete
-folder/      verifies a folder of other tools' snapshot files, and chooses one of them
-restore/     restores, verifies and drills a backup
-retention/   decides which backups stay, and prunes the others
-room/        keeps the room on a disk that scheduled backups need
-all_copies/  one backup in all its places: lists, tags, holds and deletes it
-copy/        copies a repository to another storage
-repair/      repairs a damaged repository
-agent/       does all this on schedule, and reports on it: `backstay run`, `status` and `report`
-deploy/      the systemd units and Kubernetes objects that start the agent
+create/      initialises a repository and takes a backup
+plain/       stores backups as ordinary timestamped files
+archive/     archives every change between backups
+companions/  handles the certificates and configuration that a restore needs
+assessment/  checks whether each backup is current, readable and complete
+folder/      verifies a directory of third-party snapshots and selects one
+restore/     restores, verifies and test-restores a backup
+retention/   applies the retention policy and prunes expired backups
+room/        keeps enough disk space free for scheduled backups
+all_copies/  lists, tags, holds and deletes a backup across all destinations
+copy/        copies a repository to other storage
+repair/      repairs a corrupt repository
+agent/       schedules these tasks: `backstay run`, `status` and `report`
+deploy/      generates the systemd units and Kubernetes objects for the agent
 """

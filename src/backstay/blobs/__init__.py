@@ -1,7 +1,8 @@
-"""Objects by name, on disks and in clouds: an interface (`interface`), its drivers, and `wrappers/` with the same interface.
+"""Blob storage on local disks and in the cloud: a common interface (`interface`), its drivers, and wrappers that
+implement the same interface (`wrappers/`).
 
-`open_store` opens the store at a location. A client library is imported only when a location needs it, so a base installation
-does not need the client libraries. This package does not interpret the objects.
+`open_store` opens the blob store for a location. Client libraries are imported on demand, so a base installation does
+not need them. This package does not interpret the contents of the objects.
 """
 
 lazy from backstay.blobs.interface import BlobStore, file_content

@@ -1,15 +1,15 @@
-"""A blob store in a container of Azure Blob Storage, or of its emulator Azurite, through obstore (see `object_store`).
+"""A blob store driver for Azure Blob Storage and the Azurite emulator, built on obstore (see `object_store`).
 
-The credentials are searched in this order: a connection string; an account key; a shared access signature; a service principal's
-secret; the federated token of a pod (workload identity); and without any of these, the machine's managed identity. The
-variables are those of Azure's own command line and SDKs:
+Credentials are tried in this order: connection string, account key, shared access signature, service principal secret,
+the pod's federated token (workload identity), and finally the machine's managed identity. The environment variables are
+the same as for the Azure CLI and SDKs:
 
     AZURE_STORAGE_CONNECTION_STRING
-    AZURE_STORAGE_ACCOUNT (or AZURE_STORAGE_ACCOUNT_NAME, or ?account= of the location)
+    AZURE_STORAGE_ACCOUNT (or AZURE_STORAGE_ACCOUNT_NAME, or ?account= in the location)
     AZURE_STORAGE_KEY (or AZURE_STORAGE_ACCOUNT_KEY), AZURE_STORAGE_SAS_TOKEN
     AZURE_TENANT_ID, AZURE_CLIENT_ID, AZURE_CLIENT_SECRET, AZURE_FEDERATED_TOKEN_FILE, AZURE_AUTHORITY_HOST
 
-Azure deletes the parts of an interrupted upload after a week.
+Azure deletes the blocks of an interrupted upload after a week.
 """
 
 import binascii
@@ -27,7 +27,7 @@ from backstay.blobs.interface import Answer
 from backstay.blobs.object_store import PART_ATTEMPTS, ObjectBlobStore, client_options, retry_config
 from backstay.https.proxies import proxy_variables
 
-if TYPE_CHECKING:  # these names exist only in type stubs
+if TYPE_CHECKING:  # This type is defined only in obstore's type stubs.
     from obstore.store import AzureConfig
 
 AZURE = ServiceCodes(
@@ -72,12 +72,12 @@ AZURE = ServiceCodes(
 
 @dataclass(frozen=True, slots=True)
 class AzureOptions:
-    """The address of the container, and the credentials. `repr` shows no secret."""
+    """The location and credentials of an Azure container. Secrets are omitted from `repr`."""
 
     account: str
     container: str
     prefix: str = ""
-    endpoint: str = ""  # the address of the account in an emulator or a sovereign cloud; empty for the public Azure
+    endpoint: str = ""  # The account URL for an emulator or a sovereign cloud. Empty for the public Azure cloud.
     account_key: str = field(default="", repr=False)
     signature: str = field(default="", repr=False)  # a shared access signature, percent-encoded
     tenant: str = ""
@@ -86,12 +86,12 @@ class AzureOptions:
     token_file: str = ""
     authority_host: str = ""
     allow_http: bool = False
-    authority: bytes = field(default=b"", repr=False)  # PEM of a private certificate authority
+    authority: bytes = field(default=b"", repr=False)  # a private CA certificate in PEM format
     proxies: Mapping[str, str] = field(default_factory=dict, repr=False)
 
 
 class AzureBlobStore(ObjectBlobStore):
-    """Objects below a prefix of one container."""
+    """A blob store backed by the objects under a prefix in an Azure container."""
 
     def __init__(self, options: AzureOptions) -> None:
         at = f" at {options.endpoint}" if options.endpoint else f" in account {options.account}"
@@ -109,7 +109,9 @@ class AzureBlobStore(ObjectBlobStore):
 def azure_options(
     container: str, prefix: str, parameters: Mapping[str, str], environment: Mapping[str, str]
 ) -> AzureOptions:
-    """Read the options from a location and an environment. Raises `LocationInvalid`, and `StorageDenied` for unusable secrets."""
+    """Build the Azure options from a location and environment variables. Raise `LocationInvalid` if the location is
+    invalid, or `StorageDenied` if the credentials are unusable.
+    """
     connection = _connection(environment.get("AZURE_STORAGE_CONNECTION_STRING", ""))
     account = (
         parameters.get("account")
@@ -158,7 +160,7 @@ def azure_options(
 
 
 def _connection(text: str) -> dict[str, str]:
-    """The parts of a connection string, `Name=value;...`; values may hold `=`."""
+    """Parse a connection string of the form `Name=value;...`. Values may contain `=`."""
     parts = [part.partition("=") for part in text.strip().strip(";").split(";") if part.strip()]
     if any(not equals for _, equals, _ in parts):
         raise invalid("AZURE_STORAGE_CONNECTION_STRING is not in the format `Name=value;...`")
@@ -166,7 +168,7 @@ def _connection(text: str) -> dict[str, str]:
 
 
 def _container(options: AzureOptions, *, retries: int) -> AzureStore:
-    # Every option is set explicitly, because otherwise obstore reads variables of the process.
+    # Set every option explicitly, because obstore would otherwise read it from the process environment.
     config: AzureConfig = {
         "account_name": options.account,
         "use_emulator": False,

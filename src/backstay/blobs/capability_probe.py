@@ -1,7 +1,8 @@
-"""Tests the features of a real blob store, because servers of the same kind differ.
+"""Test which features a blob store actually supports, because servers that implement the same API behave differently.
 
-For example, three of five tested servers with the S3 API overwrote an existing object although the request forbade that. `init`,
-`doctor` and `snapshot rotate` call `probe`. It writes one small object under a new name and deletes it again.
+For example, three of the five S3-compatible servers tested overwrote an existing object despite a conditional write.
+`probe` writes one small object under a new name and then deletes it. It is called by `init`, `doctor` and
+`snapshot rotate`.
 """
 
 import os
@@ -30,20 +31,20 @@ from backstay.runtime.clock import Clock
 CLOCK_TOLERANCE_SECONDS = 60.0
 LOCK_SECONDS = 2
 REQUESTS_UNDER_LOCK = 10
-"""The lock of the test object lasts long enough for this number of requests, each with its own connection."""
+"""The number of requests, each on a new connection, that must be able to complete while the test object is locked."""
 NAME_PREFIX = "backstay-probe-"
 
 
 @dataclass(frozen=True, slots=True)
 class Probe:
-    """The measured features, and the findings."""
+    """The measured features of a blob store and any problems found."""
 
     features: Features
     findings: tuple[Finding, ...]
 
 
 def probe(store: BlobStore, clock: Clock, random_source: random.Random) -> Probe:
-    """Write, read, list and delete one object. Raises the error of the store if writing fails."""
+    """Probe the storage by writing, reading, listing and deleting a test object. Raise the storage error if the write fails."""
     name = f"{NAME_PREFIX}{random_source.getrandbits(64):016x}"
     first, second = b"first " + name.encode(), b"second " + name.encode()
     found: list[Finding] = []
@@ -85,14 +86,18 @@ def probe(store: BlobStore, clock: Clock, random_source: random.Random) -> Probe
 
 
 def require_writable(store: BlobStore) -> None:
-    """Write one object, and delete it if that is allowed. Raises the error of the store if writing fails."""
+    """Check that the storage is writable by writing a test object and deleting it if permitted. Raise the storage error
+    if the write fails.
+    """
     name = f"{NAME_PREFIX}{os.urandom(8).hex()}"
     store.put(name, name.encode())
     _attempt(lambda: store.delete(name))
 
 
 def lifecycle_findings(store: BlobStore) -> list[Finding]:
-    """The lifecycle rules that would damage a repository, and versions that never expire. Only reads."""
+    """Return findings for lifecycle rules that would corrupt a repository and for object versions that never expire.
+    The storage is not modified.
+    """
     lifecycle = lifecycle_of(store)
     findings = [STORE_EXPIRES_OBJECTS.at(store.location, rule) for rule in lifecycle.harmful_rules]
     if lifecycle.is_versioned and lifecycle.expires_versions is Answer.NO:
@@ -166,10 +171,11 @@ def _reads_ranges(store: BlobStore, name: str, found: list[Finding]) -> Answer:
 
 
 def _locks(store: BlobStore, name: str, clock: Clock, offset: float, slowest: float, found: list[Finding]) -> Answer:
-    """Whether the store refuses to delete a locked object. The store is tested only if its driver does not know the answer.
+    """Determine whether the storage refuses to delete a locked object. The test runs only if the driver does not
+    already know.
 
-    Returns after the lock has expired. The date of the lock follows the clock of the storage, which is `offset` seconds ahead of
-    ours, and leaves enough time for slow requests.
+    This function blocks until the test lock has expired. The expiry is based on the storage's clock, which is `offset`
+    seconds ahead of the local clock, and allows for slow requests.
     """
     known = store.features().locks
     if known is not Answer.UNKNOWN:
@@ -217,7 +223,7 @@ def _deletes(store: BlobStore, name: str, found: list[Finding]) -> tuple[Answer,
 
 
 def _whole(store: BlobStore, name: str) -> bytes:
-    """Read the object without a range, but not more than the probe has written."""
+    """Read the test object without a range request, stopping early if it is much larger than what the probe wrote."""
     content = b""
     with closing(store.get(name)) as chunks:
         for chunk in chunks:
@@ -232,7 +238,7 @@ def _answer(question: bool) -> Answer:
 
 
 def _attempt(call: Callable[[], None]) -> None:
-    """Clean up after a failure, and ignore further errors."""
+    """Run a cleanup step and ignore any `BackstayError`."""
     try:
         call()
     except errors.BackstayError:

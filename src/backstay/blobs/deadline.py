@@ -1,7 +1,8 @@
-"""Runs a blocking call of obstore with a deadline, and keeps the calling thread responsive to signals.
+"""Run blocking obstore calls with a timeout while keeping the calling thread responsive to signals.
 
-Python runs signal handlers only between bytecodes, so a request to a frozen server on the main thread would delay Ctrl-C and
-SIGTERM until the HTTP client gives up. That client has a single timeout, which must allow for the largest upload.
+Python runs signal handlers only between bytecode instructions, so a request to a hung server on the main thread would
+delay Ctrl-C and SIGTERM until the HTTP client times out. That client has a single timeout, which must be long enough
+for the largest upload.
 """
 
 import queue
@@ -10,17 +11,21 @@ from collections.abc import Callable, Iterable, Iterator
 
 
 class RequestTimeoutError(TimeoutError):
-    """The storage did not complete a request in time. The request itself ends with the timeout of the HTTP client."""
+    """Raised when a storage request does not complete in time. The request continues in the background until the HTTP
+    client times out.
+    """
 
 
 def within[Result](seconds: float | None, call: Callable[[], Result]) -> Result:
-    """Return the result of `call`, which runs on another thread. Raises its exception, or `RequestTimeoutError`."""
+    """Run `call` on another thread and return its result or re-raise its exception. Raise `RequestTimeoutError` if it
+    takes longer than `seconds`.
+    """
     outcomes: queue.SimpleQueue[tuple[Result] | BaseException] = queue.SimpleQueue()
 
     def run() -> None:
         try:
             outcomes.put((call(),))
-        except BaseException as problem:  # raised again on the calling thread
+        except BaseException as problem:  # re-raised on the calling thread
             outcomes.put(problem)
 
     threading.Thread(target=run, name="backstay-request", daemon=True).start()
@@ -34,7 +39,7 @@ def within[Result](seconds: float | None, call: Callable[[], Result]) -> Result:
 
 
 def each_within[Item](seconds: float, stream: Iterable[Item]) -> Iterator[Item]:
-    """Yield the items of `stream`, waiting at most `seconds` for each. Raises as `within` does."""
+    """Yield the items of `stream`, raising `RequestTimeoutError` if any item takes longer than `seconds` to arrive."""
     items = iter(stream)
     while (item := within(seconds, lambda: next(items, None))) is not None:
         yield item

@@ -1,6 +1,7 @@
-"""Parameters that several kinds of locations share: the endpoint, `yes` or `no` settings, and the file with CA certificates.
+"""Parse the location parameters that several storage backends share: the endpoint, boolean settings and the CA
+certificate file.
 
-Callers pass the environment variables as an argument.
+Environment variables are passed in by the caller.
 """
 
 from collections.abc import Mapping
@@ -15,9 +16,10 @@ _SWITCH = {"yes": True, "no": False, "true": True, "false": False}
 
 
 def is_plain_http(endpoint: str, parameters: Mapping[str, str]) -> bool:
-    """Whether the endpoint is plain http. This is allowed only for an endpoint on this host, or with `allow-http=yes`.
+    """Check whether the endpoint uses plain HTTP. Raise `LocationInvalid` if it does, unless it is a loopback address
+    or `allow-http=yes` is set.
 
-    An empty `endpoint` stands for the public endpoint of the cloud service, which uses https. Raises `LocationInvalid`.
+    An empty `endpoint` means the cloud service's public endpoint, which uses HTTPS.
     """
     insists = switch(parameters, "allow-http", default=False)
     if not endpoint:
@@ -40,12 +42,12 @@ def is_plain_http(endpoint: str, parameters: Mapping[str, str]) -> bool:
 
 
 def first_of(environment: Mapping[str, str], *names: str) -> str:
-    """The value of the first of these variables that is set; empty if none of them is set."""
+    """Return the value of the first of the named environment variables that is set, or an empty string if none is."""
     return next((environment[name] for name in names if environment.get(name)), "")
 
 
 def switch(parameters: Mapping[str, str], name: str, *, default: bool) -> bool:
-    """A parameter that is `yes` or `no`."""
+    """Parse a boolean location parameter such as `yes` or `no`."""
     if name not in parameters:
         return default
     if parameters[name] not in _SWITCH:
@@ -54,7 +56,9 @@ def switch(parameters: Mapping[str, str], name: str, *, default: bool) -> bool:
 
 
 def authority_of(parameters: Mapping[str, str], environment: Mapping[str, str], *variables: str) -> bytes:
-    """The PEM of the CAs from `ca=`, else from a variable. Empty means the CAs of the machine. Raises `StorageDenied`."""
+    """Return the PEM CA certificates from the file specified by `ca=` or an environment variable. An empty result means
+    that the system CAs are used. Raise `StorageDenied` if the file is unusable.
+    """
     path = parameters.get("ca") or first_of(environment, *variables)
     if not path:
         return b""
@@ -64,7 +68,7 @@ def authority_of(parameters: Mapping[str, str], environment: Mapping[str, str], 
     except OSError as problem:
         raise unreadable(what, path, problem) from problem
     try:
-        client_context(authority_pem=content or "empty")  # an empty text would select the CAs of the machine
+        client_context(authority_pem=content or "empty")  # An empty string would select the system CAs.
     except (OSError, ValueError) as problem:
         why = f"the file does not contain a readable PEM certificate (`-----BEGIN CERTIFICATE-----`); {PEM_RULE}"
         raise errors.StorageDenied(
@@ -77,12 +81,12 @@ def authority_of(parameters: Mapping[str, str], environment: Mapping[str, str], 
 
 
 def invalid(why: str, next_step: str = "") -> errors.BackstayError:
-    """The error for an invalid location. `parse_location` adds the location without its secrets."""
+    """Build the error for an invalid storage location. `parse_location` later adds the location with its secrets removed."""
     return errors.LocationInvalid("invalid storage location", why=why, next_step=next_step)
 
 
 def unreadable(what: str, path: str, problem: OSError) -> errors.BackstayError:
-    """The error for an unreadable file that a variable names."""
+    """Build the error for an unreadable file that is specified by an environment variable or location parameter."""
     return errors.StorageDenied(
         f"cannot read `{path}`, which is specified by {what}",
         where=path,

@@ -1,8 +1,8 @@
-"""Converts the refusal of an object store into a declared error: which layer refused, and what to change.
+"""Convert object storage failures into backstay errors that identify the layer that failed and how to fix it.
 
-obstore reports a failure as one text: its own first line, then the XML of the service, or the errors of the connection. The
-text also contains requests, so only the code, the message and the address are used. The layers in the order of a request: name,
-address, certificate, signature, permission, bucket, feature.
+obstore reports a failure as a single string: its own summary line, followed by the service's XML response or the
+connection errors. The string also contains the request, so only the error code, message and address are extracted. The
+layers, in request order, are DNS name, address, certificate, signature, permission, bucket and feature.
 """
 
 import html
@@ -16,10 +16,11 @@ from obstore.exceptions import AlreadyExistsError, PermissionDeniedError, Unauth
 
 from backstay import errors
 
-_ROLE_ADDRESSES = ("169.254.", "metadata.google.internal")  # they give a machine the credentials of its role
+# Instance metadata endpoints, which provide the credentials for the machine's role.
+_ROLE_ADDRESSES = ("169.254.", "metadata.google.internal")
 _CONFLICT = 409
 _NOT_IMPLEMENTED = 501
-_NO_KEY = "NoCredentials: "  # the exception of `https.aws_credentials`, as obstore repeats it
+_NO_KEY = "NoCredentials: "  # The exception from `https.aws_credentials`, as it appears in obstore's error text.
 _IN_BATCH = re.compile(r"delete request failed for key .*\(code: (\d{3})\)")
 _NOT_A_STORAGE = "ETag Header missing"
 _NAME_AN_AUTHORITY = "add the server's CA certificate (PEM) to the location with `ca=/path/of/ca.pem`"
@@ -27,34 +28,34 @@ _NAME_AN_AUTHORITY = "add the server's CA certificate (PEM) to the location with
 
 @dataclass(frozen=True, slots=True)
 class ServiceCodes:
-    """The words of one service, and the meaning of its error codes."""
+    """The terminology and error codes of one object storage service."""
 
-    container: str  # the word of the service for a bucket
+    container: str  # the service's term for a bucket
     container_absent: frozenset[str]
     blob_absent: frozenset[str]
     taken: frozenset[str]
     denied: frozenset[str]
     busy: frozenset[str]
     full: frozenset[str]
-    next_steps: Mapping[str, str] = field(default_factory=dict)  # the next step for a code, if known
-    archived: frozenset[str] = frozenset()  # the object must be brought back before it can be read
-    locked: frozenset[str] = frozenset()  # the object exists, and may be neither replaced nor deleted
-    credentials: str = ""  # the next step if no credentials were found
+    next_steps: Mapping[str, str] = field(default_factory=dict)  # The suggested fix for each error code that has one.
+    archived: frozenset[str] = frozenset()  # The object is archived and must be restored before it can be read.
+    locked: frozenset[str] = frozenset()  # The object exists and cannot be overwritten or deleted.
+    credentials: str = ""  # The suggested fix if no credentials were found.
 
 
 class Asked(NamedTuple):
-    """The operation that failed, the location, and the name of the blob, which is empty if a listing failed."""
+    """A description of the failed storage request. `name` is the blob name, which is empty for a listing."""
 
     what: str
     location: str
     container: str
     name: str
     writing: bool
-    has_authority: bool = False  # whether the user has given a file with CA certificates
+    has_authority: bool = False  # whether the user specified a CA certificate file
 
 
 def refusal(problem: Exception, service: ServiceCodes, asked: Asked) -> errors.BackstayError:
-    """The declared error for an exception of obstore."""
+    """Convert an obstore exception into the corresponding backstay error."""
     text = str(problem)
     code, status, where = code_of(text), _status(text), asked.location
     why, next_step = _reason(text), step_for(text) or service.next_steps.get(code, "")
@@ -64,7 +65,7 @@ def refusal(problem: Exception, service: ServiceCodes, asked: Asked) -> errors.B
         return errors.StorageAbsent(what, where=where, next_step=next_step)
     if code in service.taken or (code in service.locked and asked.writing):
         return taken
-    # Azure deletes in batches, and of an error in a batch only the status is left.
+    # Azure deletes blobs in batches, and only the HTTP status of an error within a batch is reported.
     in_batch = _IN_BATCH.search(text) is not None
     if code in service.locked or (in_batch and status in (_CONFLICT, 412)):
         return errors.BlobLocked(asked.what, where=where, why=why)
@@ -85,7 +86,8 @@ def refusal(problem: Exception, service: ServiceCodes, asked: Asked) -> errors.B
     if code in service.busy or status in (408, 429) or status >= 500:
         return errors.StorageBusy(asked.what, where=where, why=why)
     if isinstance(problem, AlreadyExistsError) and asked.writing:
-        # A failed precondition means that the name exists. Any other conflict means that another writer is active: try again.
+        # A failed precondition means that the object already exists. Any other conflict is caused by a concurrent
+        # writer and can be retried.
         return errors.StorageBusy(asked.what, where=where, why=why) if status == _CONFLICT else taken
     if isinstance(problem, FileNotFoundError) and (not code or code in service.blob_absent) and not asked.writing:
         return errors.BlobNotFound(f"the object `{asked.name}` does not exist", where=where)
@@ -95,7 +97,7 @@ def refusal(problem: Exception, service: ServiceCodes, asked: Asked) -> errors.B
 
 
 def _unanswered(text: str, service: ServiceCodes, asked: Asked, why: str) -> errors.BackstayError:
-    """The error for a request without an answer of the service."""
+    """Build the error for a request that did not get an HTTP error status from the service."""
     what, where = asked.what, asked.location
     if any(address in text for address in _ROLE_ADDRESSES):
         why = "no credentials were provided, and this machine does not have an assigned role that could supply them"
@@ -122,7 +124,7 @@ def _unanswered(text: str, service: ServiceCodes, asked: Asked, why: str) -> err
 
 
 def _unconnected(text: str, asked: Asked, why: str) -> errors.BackstayError:
-    """The error for a failed connection: name, address, or certificate."""
+    """Build the error for a connection that failed because of DNS, the network or the TLS certificate."""
     found = re.search(r"https?://[^\s,\"]+", text)
     host = urlsplit(found[0]).netloc if found else "the server"
     certificate = re.search(r"InvalidCertificate\(\s*(?:Other\(\s*OtherError\(\s*)?(\w+)", text)
@@ -161,7 +163,7 @@ _NAMES = (
     (".googleapis.com", "check this host's DNS configuration"),
     ("", "correct the endpoint in the location, or check this host's DNS configuration"),
 )
-"""The ends of server names, and what to correct if this host cannot resolve them."""
+"""Host name suffixes, each with the suggested fix if the name cannot be resolved."""
 _CERTIFICATES = {
     "UnknownIssuer": ("the server certificate is signed by an unknown CA", _NAME_AN_AUTHORITY),
     "CaUsedAsEndEntity": ("the server certificate is self-signed and is not trusted by this host", _NAME_AN_AUTHORITY),
@@ -178,7 +180,7 @@ _CERTIFICATES = {
         "set the endpoint to a host name that is listed in the certificate",
     ),
 }  # fmt: skip
-"""The words of rustls for a refused certificate, with the reason and the next step."""
+"""Maps each rustls certificate error to an explanation and a suggested fix."""
 _DESPITE_AUTHORITY = {
     "UnknownIssuer": (
         "the server certificate is not signed by any CA in the specified file",
@@ -196,7 +198,7 @@ _DESPITE_AUTHORITY = {
 
 
 def code_of(text: str) -> str:
-    """The code in the error answer of the service, or empty."""
+    """Return the error code from the service's XML response, or an empty string."""
     found = re.search(r"<Code>([A-Za-z0-9.]{1,64})</Code>", text)
     return found[1] if found else ""
 
@@ -207,7 +209,7 @@ def _status(text: str) -> int:
 
 
 def _reason(text: str) -> str:
-    """The message of the server, else the first line of obstore, which names the request."""
+    """Return the server's error message, or otherwise the first line of obstore's error, which describes the request."""
     code = code_of(text)
     message = re.search(r"<Message>([^<]{1,200})", text)
     if code:
@@ -220,15 +222,15 @@ def _reason(text: str) -> str:
 
 
 # --- the server's message ---
+# The code below derives a suggested fix from the server's error message, which is often more specific than the error
+# code.
 #
-# Finds the next step for a refusal in the message of the server, which often says more than its error code.
-#
-# Every service answers `AccessDenied` for a missing permission, for a `Deny` in a policy, for a bucket with its own KMS key, and
-# even for requests to the port of MinIO's web console. Only the message tells them apart.
+# For example, `AccessDenied` is returned for a missing permission, an explicit `Deny` in a policy, a bucket with its
+# own KMS key, and even a request to the port of MinIO's web console. Only the message distinguishes these cases.
 
 
 _DETAILS = "\n\nDebug source:"
-"""obstore repeats the whole request after this line."""
+"""The marker in obstore's error text after which the whole request is repeated."""
 
 _STEPS = tuple(
     (re.compile(pattern, re.IGNORECASE | re.DOTALL), step)
@@ -259,17 +261,19 @@ _STEPS = tuple(
     )
 )  # fmt: skip
 _FULL = re.compile(r"(?:storage cap|quota) exceeded", re.IGNORECASE)
-"""Backblaze also has daily caps for downloads and transactions. Nothing may be deleted because of them."""
+"""Matches messages about an exceeded storage quota. Backblaze's daily download and transaction caps must not match,
+because they are no reason to delete backups.
+"""
 
 
 def step_for(text: str) -> str:
-    """The next step for the answer in an error text of obstore; empty if the message is not known."""
+    """Return the suggested fix for the server message in an obstore error, or an empty string if the message is not recognised."""
     answer = _answer(text)
     return next((found.expand(step) for pattern, step in _STEPS if (found := pattern.search(answer))), "")
 
 
 def is_about_quota(text: str) -> bool:
-    """Whether the server refuses because a quota is used up. Some services send the code for a missing permission."""
+    """Check whether the server's message reports an exceeded quota. Some services report this with a permission error code."""
     return _FULL.search(_answer(text)) is not None
 
 

@@ -1,15 +1,14 @@
-"""A blob store in a bucket of Google Cloud Storage, through obstore (see `object_store`), which uses Google's XML interface.
+"""A blob store driver for Google Cloud Storage, built on obstore (see `object_store`), which uses the XML API.
 
-The credentials are searched in this order. The variables are those of Google's own tools:
+Credentials are tried in the following order, using the same environment variables as Google's tools:
 
-    CLOUDSDK_AUTH_ACCESS_TOKEN (or GOOGLE_OAUTH_ACCESS_TOKEN): a token, which is not renewed
-    GOOGLE_APPLICATION_CREDENTIALS: the key file of a service account, or a file from `gcloud auth application-default login`
-    if neither is set: the file that `gcloud auth application-default login` has written, else the service account of the
-    machine or pod
+* CLOUDSDK_AUTH_ACCESS_TOKEN or GOOGLE_OAUTH_ACCESS_TOKEN: an access token, which is not refreshed.
+* GOOGLE_APPLICATION_CREDENTIALS: a service account key or a file from `gcloud auth application-default login`.
+* The default file written by `gcloud auth application-default login`.
+* The service account of the machine or pod.
 
-If an object is written twice within a second, Google may refuse the second write, which raises `StorageBusy`.
-The parts of an interrupted upload may stay and cost money. A lifecycle rule of the bucket
-(AbortIncompleteMultipartUpload) deletes them.
+Google may reject a second write to the same object within one second, which raises `StorageBusy`. The parts of an
+interrupted upload may remain and incur charges unless the bucket has an AbortIncompleteMultipartUpload lifecycle rule.
 """
 
 from collections.abc import Mapping
@@ -27,7 +26,7 @@ from backstay.blobs.interface import Answer
 from backstay.blobs.object_store import PART_ATTEMPTS, ObjectBlobStore, client_options, retry_config
 from backstay.https.proxies import proxy_variables
 
-if TYPE_CHECKING:  # these names exist only in type stubs
+if TYPE_CHECKING:  # This type is defined only in obstore's type stubs.
     from obstore.store import GCSConfig
 
 GOOGLE = "https://storage.googleapis.com"
@@ -60,20 +59,22 @@ GCS = ServiceCodes(
 
 @dataclass(frozen=True, slots=True)
 class GcsOptions:
-    """The address of the bucket, and the credentials. `repr` shows no secret."""
+    """The location and credentials of a GCS bucket. Secrets are omitted from `repr`."""
 
     bucket: str
     prefix: str = ""
-    endpoint: str = ""  # empty: Google
+    endpoint: str = ""  # empty for Google's public endpoint
     token: str = field(default="", repr=False)
     credentials_file: str = ""
     allow_http: bool = False
-    authority: bytes = field(default=b"", repr=False)  # PEM of a private certificate authority
+    authority: bytes = field(default=b"", repr=False)  # a private CA certificate in PEM format
     proxies: Mapping[str, str] = field(default_factory=dict, repr=False)
 
 
 class GcsBlobStore(ObjectBlobStore):
-    """Objects below a prefix of one bucket. Raises `StorageDenied` for a credentials file that cannot be used."""
+    """A blob store backed by the objects under a prefix in a GCS bucket. The constructor raises `StorageDenied` if the
+    credentials file is unusable.
+    """
 
     def __init__(self, options: GcsOptions) -> None:
         at = f" at {options.endpoint}" if options.endpoint else ""
@@ -89,9 +90,9 @@ class GcsBlobStore(ObjectBlobStore):
 
 
 def gcs_options(bucket: str, prefix: str, parameters: Mapping[str, str], environment: Mapping[str, str]) -> GcsOptions:
-    """Read the options from a location and an environment.
+    """Build the GCS options from a location and environment variables.
 
-    Raises `LocationInvalid`, and `StorageDenied` for an unreadable file.
+    Raise `LocationInvalid` if the location is invalid, or `StorageDenied` if a credentials or CA file cannot be read.
     """
     endpoint = parameters.get("endpoint", "")
     allow_http = is_plain_http(endpoint, parameters)
@@ -116,7 +117,7 @@ def gcs_options(bucket: str, prefix: str, parameters: Mapping[str, str], environ
 
 
 def _bucket(options: GcsOptions, *, retries: int) -> GCSStore:
-    # Every option is set explicitly, because otherwise obstore reads variables of the process.
+    # Set every option explicitly, because obstore would otherwise read it from the process environment.
     config: GCSConfig = {"base_url": options.endpoint or GOOGLE, "skip_signature": False}
     if options.token:
         config["bearer_token"] = options.token
@@ -128,7 +129,7 @@ def _bucket(options: GcsOptions, *, retries: int) -> GCSStore:
     try:
         return GCSStore(options.bucket, config=config, client_options=client, retry_config=retry_config(retries))
     except BaseError as problem:
-        # The message does not repeat the text of obstore, which may contain secrets.
+        # Do not include obstore's error text, because it may contain secrets.
         why = (
             "the file is neither a service account key nor a credentials file created by `gcloud auth "
             "application-default login`"

@@ -1,4 +1,5 @@
-"""Hints for a location that does not work: the syntax of another program, a missing directory, or a missing driver.
+"""Suggest fixes for unusable storage locations, such as those with another tool's syntax, a missing directory or a
+missing driver.
 
     backup@nas:etcd               sftp://backup@nas/~/etcd
     sftp:backup@nas:/srv/etcd     sftp://backup@nas/srv/etcd
@@ -7,8 +8,8 @@
     b2:bucket:etcd                s3://bucket/etcd?endpoint=https://s3.REGION.backblazeb2.com
     arn:aws:s3:::bucket/etcd      s3://bucket/etcd
 
-Without the hint, backstay would take each text on the left for a local directory, and backups would never leave the host. This
-module is imported only after a failure, or for a location that looks like one of these.
+Without these checks, each location on the left would be treated as a local directory and backups would never leave the
+host. This module is imported only after a failure or for a location that resembles one of these.
 """
 
 import os
@@ -30,15 +31,17 @@ _AWS = "s3.amazonaws.com"
 _B2 = "https://s3.REGION.backblazeb2.com"
 _OF_NFS = re.compile(r"[A-Za-z0-9.-]+:/(?!/)")
 _OF_WINDOWS = re.compile(r"[A-Za-z]:[\\/]|\\\\")
-"""Paths such as `C:\\backups` or `\\\\nas\\share`."""
+r"""Matches Windows paths such as `C:\backups` or `\\nas\share`."""
 _UNSUPPORTED = (
     "rest", "rclone", "swift", "ftp", "webdav", "dav", "http", "https", "smb", "nfs", "dropbox", "onedrive", "drive",
 )  # fmt: skip
-"""Storages of other programs that backstay cannot write to."""
+"""The storage backends of other backup tools that backstay does not support."""
 _SHARES = ("smb", "cifs", "nfs", "afp")
 _MOUNT_SHARE = "mount the share on this host and specify the mounted directory, such as /mnt/nas/etcd"
 _RCLONE = "specify a local directory and copy it after each backup with `rclone copy DIR REMOTE:`"
-"""Not `rclone mount`: it uploads later, and reports no errors, so backstay would verify a backup that never left the host."""
+"""The advice for storage that is only reachable through rclone. `rclone mount` is not suggested because it uploads
+asynchronously and does not report errors, so backstay would verify a backup that never left the host.
+"""
 _BY_RCLONE = (
     "rclone", "swift", "ftp", "ftps", "webdav", "webdavs", "dav", "davs", "dropbox", "onedrive", "drive", "gdrive",
 )  # fmt: skip
@@ -54,24 +57,24 @@ _OF_CLOUDS = (
     (r"([a-z0-9]+)\.blob\.core\.windows\.net/(.+)", r"az://\2?account=\1"),
     (r"storage\.googleapis\.com/(.+)", r"gs://\1"),
 )
-"""Addresses of buckets in a browser, and their locations."""
+"""Patterns for cloud bucket URLs as shown in a browser, each with the equivalent backstay location."""
 _OF_PROVIDERS = re.compile(
     r"(?:(?P<bucket>[^/]+?)\.)?(?P<server>"
     r"s3\.(?P<region>[a-z0-9-]+)\.(?:backblazeb2\.com|wasabisys\.com|scw\.cloud|io\.cloud\.ovh\.[a-z]+)"
     r"|(?P<place>[a-z0-9-]+)\.(?:digitaloceanspaces|your-objectstorage|linodeobjects)\.com"
     r")(?:/(?P<path>.*))?"
 )
-"""The servers of other providers. Their web consoles show the bucket in front of the server."""
+"""Matches the host names of other S3-compatible providers, whose web consoles show the bucket name as a subdomain."""
 
 
 def refuse_arn(text: str) -> None:
-    """Raise `LocationInvalid` for the ARN of a bucket, as AWS' console shows it."""
+    """Raise `LocationInvalid` if `text` is a bucket ARN, as shown in the AWS console."""
     if found := _ARN.fullmatch(text):
         raise invalid("it is a bucket ARN", f"use `s3://{found[1]}`")
 
 
 def refuse_other_syntax(text: str, parse: Callable[[str], object]) -> None:
-    """Raise `LocationInvalid` for a location in the syntax of another program, unless a file has this name."""
+    """Raise `LocationInvalid` if the location uses another tool's syntax, unless a local file with that name exists."""
     if os.path.lexists(text):
         return
     if (kind := text.partition(":")[0]) in _UNSUPPORTED and kind != text:
@@ -92,7 +95,7 @@ def refuse_other_syntax(text: str, parse: Callable[[str], object]) -> None:
             f"use `{fragment('{} --at {}', place, backup)}`",
         )
     if meant := translated(text):
-        parse(meant)  # raises the error for a part that is missing
+        parse(meant)  # This raises a more specific error if part of the location is missing.
         raise invalid(
             "backstay would interpret it as a local directory",
             f"use `{meant}`; if you meant a local directory, prefix it with `./`"
@@ -107,7 +110,7 @@ def refuse_server_as_bucket(text: str) -> None:
 
 
 def unknown_scheme(text: str, scheme: str, known: Collection[str]) -> errors.BackstayError:
-    """The error for a location whose scheme is not one of `known`."""
+    """Build the error for a location whose URL scheme is not in `known`."""
     if scheme in _SHARES:
         return invalid(f"backstay does not support `{scheme}://` locations directly", _MOUNT_SHARE)
     meant = _with_own_scheme(text)
@@ -117,7 +120,7 @@ def unknown_scheme(text: str, scheme: str, known: Collection[str]) -> errors.Bac
 
 
 def unknown_parameter(name: str, scheme: str, known: Collection[str]) -> errors.BackstayError:
-    """The error for a parameter that is not one of `known`."""
+    """Build the error for a location parameter that is not in `known`."""
     if "ca" in known and re.search("verify|insecure", name, re.IGNORECASE):
         step = "backstay always verifies the server certificate; specify the certificate or its CA with `ca=/path/of/ca.pem`"
     else:
@@ -130,17 +133,20 @@ def unknown_parameter(name: str, scheme: str, known: Collection[str]) -> errors.
 
 
 def _instead_of(kind: str) -> str:
-    """The next step for a storage that backstay does not support; empty if there is none."""
+    """Return the suggested workaround for an unsupported storage type, or an empty string if there is none."""
     if kind in _SHARES:
         return _MOUNT_SHARE
     return _RCLONE if kind in _BY_RCLONE else ""
 
 
 def _with_own_scheme(text: str) -> str:
-    """The location for an address such as `ssh://nas/srv/etcd` or `https://minio:9000/bucket/etcd`; empty if there is none."""
+    """Convert a URL such as `ssh://nas/srv/etcd` or `https://minio:9000/bucket/etcd` to a backstay location. Return an
+    empty string if there is no equivalent.
+    """
     scheme, _, rest = text.partition("://")
     if scheme in ("http", "https", "s3"):
-        plain = rest.partition("?")[0]  # behind the `?` may be a signature, which no message may show
+        # The query string may contain a signature, which must not appear in error messages.
+        plain = rest.partition("?")[0]
         for pattern, location in _OF_CLOUDS:
             if found := re.fullmatch(pattern, plain):
                 return found.expand(location)
@@ -158,7 +164,7 @@ def _with_own_scheme(text: str) -> str:
 
 
 def translated(text: str) -> str:
-    """The location for `text` in the syntax of another program; empty for the path of a directory."""
+    """Convert a location in another tool's syntax to backstay's syntax. Return an empty string if `text` is a local path."""
     kind, colon, rest = text.partition(":")
     if not colon or "/" in kind:
         return ""
@@ -178,15 +184,16 @@ def _over_ssh(text: str) -> str:
     if found is None:
         return ""
     user, path = f"{found['user']}@" if found["user"] else "", found["path"]
-    if port := re.match(r"(\d{2,5})(?=/)", path):  # borg and curl write the port there
+    if port := re.match(r"(\d{2,5})(?=/)", path):  # borg and curl put the port number after the colon.
         return f"sftp://{user}{found['host']}:{port[1]}{path[port.end() :]}"
     if "@" in path:
-        return "sftp://USER@HOST/DIR"  # the part before the `@` may be a password, which no message may show
+        # The text before the `@` may be a password, which must not appear in error messages.
+        return "sftp://USER@HOST/DIR"
     return f"sftp://{user}{found['host']}/{path.lstrip('/') if path.startswith('/') else f'~/{path}'}"
 
 
 def _in_a_bucket(scheme: str, rest: str) -> str:
-    """The location for `bucket/prefix`, or for restic's `bucket:/prefix` or `HOST/bucket/prefix`."""
+    """Convert `bucket/prefix`, or restic's `bucket:/prefix` or `HOST/bucket/prefix`, to a backstay location."""
     server, is_url, path = rest.partition("://")
     if is_url:
         host, _, path = path.partition("/")
@@ -199,7 +206,7 @@ def _in_a_bucket(scheme: str, rest: str) -> str:
 
 
 def missing_directory(root: Path) -> errors.BackstayError:
-    """The error for the missing directory `root`."""
+    """Build the error for the missing directory `root`, with a hint about the likely cause."""
     location = str(root)
     here = "" if root.is_absolute() else f" in {Path.cwd()}"
     what, why, step = f"the directory `{root}` does not exist{here}", "", ""
@@ -220,7 +227,9 @@ def missing_directory(root: Path) -> errors.BackstayError:
 
 
 def missing_driver(scheme: str, requirement: str, problem: ImportError) -> errors.BackstayError:
-    """The error for a location that begins with `scheme`. `requirement` is the package on PyPI."""
+    """Build the error for a storage driver that is not installed. `requirement` is the name of the PyPI package that
+    `scheme` needs.
+    """
     return errors.StorageDriverMissing(
         f"{scheme}:// locations cannot be used on this host",
         why=f"the Python package `{problem.name}` is not installed",
@@ -229,9 +238,10 @@ def missing_driver(scheme: str, requirement: str, problem: ImportError) -> error
 
 
 def _install(requirement: str) -> Command:
-    """The command that adds a package to this installation.
+    """Return the command that installs a Python package into this backstay installation.
 
-    Debian refuses `pip install` outside of a virtual environment. The .deb, the .rpm and the archive have no pip of their own.
+    Debian does not allow `pip install` outside a virtual environment, and the .deb, .rpm and archive distributions do
+    not include pip.
     """
     prefix = Path(sys.prefix)
     if file_status.exists(prefix / "pipx_metadata.json"):

@@ -1,12 +1,13 @@
-"""The interface of every blob store: the promises of each method, and the values that the methods use.
+"""The `BlobStore` interface, the guarantees of its methods, and the types that they use.
 
-A blob store keeps objects by name, such as the files of a repository. Drivers (`local`, `s3`, `azure`,
-`gcs`, `sftp`) and wrappers (`retry`, `rate_limit`, `read_only`, `cache`) all have this interface, so callers combine them freely.
-`backstay.testing.check_blob_store` tests a driver against these promises; `capability_probe` tests a real store.
+A blob store holds named objects, such as the files of a repository. Drivers (`local`, `s3`, `azure`, `gcs`, `sftp`) and
+wrappers (`retry`, `rate_limit`, `read_only`, `cache`) all implement this interface and can be combined freely.
+`backstay.testing.check_blob_store` tests a driver against the guarantees, and `capability_probe` tests a real storage
+service.
 
-For every method: several threads may call it at once. It checks names with `check_name` first. It raises the declared errors
-`STORAGE_*` and `BLOB_*` of `backstay.errors`; if `retryable` is true, the same call may succeed later. A driver does not repeat
-a call that changes something; the wrapper `retry` does.
+All methods are thread-safe and validate names with `check_name`. They raise the `STORAGE_*` and `BLOB_*` errors
+declared in `backstay.errors`. If an error is `retryable`, the same call may succeed later. Drivers do not retry calls
+that modify data, which is left to the `retry` wrapper.
 """
 
 import re
@@ -20,7 +21,7 @@ from typing import NamedTuple, Protocol, runtime_checkable
 from backstay import errors
 
 CHUNK_BYTES = 1 << 20
-"""The usual size of a chunk in a stream."""
+"""The default size of a chunk in a stream."""
 
 LONGEST_NAME = 512
 LONGEST_PART = 200
@@ -29,16 +30,16 @@ _NAME = re.compile(rf"{_PART}(?:/{_PART})*")
 
 type Bytes = bytes | bytearray | memoryview
 type Content = Bytes | Iterator[bytes] | Callable[[], Iterator[bytes]]
-"""Content to store: bytes, a stream that can be read once, or a function that returns a new stream at every call.
+"""The content of a blob: bytes, a single-use stream, or a function that returns a new stream on each call.
 
-Only bytes and a function can be sent again after a failure. `put` does not catch an exception of the stream.
+Only bytes and functions can be resent after a failure. `put` does not catch exceptions raised by the stream.
 """
 
 type Chunks = Generator[bytes]
 
 
 class Blob(NamedTuple):
-    """One object: its name, its size in bytes, and the time at which it was written (UTC, by the clock of the store)."""
+    """The name of a stored object, its size in bytes, and its modification time in UTC according to the storage's clock."""
 
     name: str
     size: int
@@ -46,7 +47,7 @@ class Blob(NamedTuple):
 
 
 class Answer(Enum):
-    """Whether a store has a feature."""
+    """Whether a storage backend supports a feature."""
 
     YES = "yes"
     NO = "no"
@@ -55,196 +56,205 @@ class Answer(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Features:
-    """The features of one store. A driver declares the values that it knows; `capability_probe` measures most of them."""
+    """The capabilities of a blob store. Drivers declare the values that they know, and `capability_probe` can measure
+    most of them.
+    """
 
     create_refuses_existing: Answer = Answer.UNKNOWN
-    """Does `put(create_only=True)` really refuse a name that is taken, also when two writers race?"""
+    """Whether `put(create_only=True)` reliably rejects an existing name, even when two writers race."""
     create_limit_bytes: int | None = None
-    """The largest content that `put(create_only=True)` takes; None without a limit."""
+    """The maximum size that `put(create_only=True)` accepts, or None if there is no limit."""
     synced_on_return: Answer = Answer.UNKNOWN
-    """Does the content survive a power failure of the store right after `put` has returned?"""
+    """Whether content survives a power failure of the storage immediately after `put` returns."""
     reads_ranges: Answer = Answer.UNKNOWN
-    """Does `get` with an offset return the right bytes, and transfer only these bytes?"""
+    """Whether `get` with an offset returns the correct bytes and transfers only the requested range."""
     lists_at_once: Answer = Answer.UNKNOWN
-    """Does `list` show the effect of `put` and `delete` as soon as they have returned?"""
+    """Whether `list` reflects the effects of `put` and `delete` as soon as they return."""
     deletes: Answer = Answer.UNKNOWN
-    """May these credentials delete objects? If not, a thief of the credentials cannot delete the backups."""
+    """Whether the credentials allow deleting objects. If they do not, an attacker who steals them cannot delete the backups."""
     locks: Answer = Answer.UNKNOWN
-    """Does `lock` keep an object from being deleted?"""
+    """Whether `lock` prevents an object from being deleted."""
     reads_at_once: int = 1
-    """How many small reads to do at once. More than 1 is faster for a remote storage."""
+    """The number of small reads to perform concurrently. Values above 1 speed up remote storage."""
     lists_whole_folders: bool = False
-    """Whether a listing reads every name of a folder, also if it begins in the middle. File systems do so."""
+    """Whether a listing always reads the entire directory, even when it starts partway through, as on file systems."""
     clock_offset_seconds: float | None = None
-    """How many seconds the clock of the store is ahead of this host's clock; None if it was not measured."""
+    """The number of seconds by which the storage's clock is ahead of this host's clock, or None if it was not measured."""
 
 
 class Located(Protocol):
-    """A place with a location."""
+    """An object that has a storage location."""
 
     @property
     def location(self) -> str:
-        """The location without secrets."""
+        """The storage location, with any secrets removed."""
         ...
 
 
 class BlobStore(Protocol):
-    """Objects by name."""
+    """A store of named binary objects."""
 
     @property
     def location(self) -> str:
-        """The location for messages, without secrets."""
+        """The storage location for use in messages, with any secrets removed."""
         ...
 
     def features(self) -> Features:
-        """The features that the driver knows without a request."""
+        """Return the features that the driver can determine without making a request."""
         ...
 
     def put(self, name: str, content: Content, *, create_only: bool = True) -> int:
         """Store `content` under `name` and return its size in bytes.
 
-        Atomic: readers and listings get the whole content or nothing of it, also after a failure. If
-        `Features.synced_on_return` is YES, the content is durable when the call returns. After a retryable failure, the name
-        may have the new content.
+        The write is atomic: readers and listings never see partial content, even after a failure. If
+        `Features.synced_on_return` is YES, the content is durable when the call returns. After a retryable failure, the
+        write may or may not have taken effect.
 
-        With `create_only`, an existing blob keeps its content and the call raises `BlobExists`, if the store supports that
-        (`Features.create_refuses_existing`). Content of more than `Features.create_limit_bytes` raises `BlobTooLarge`.
-        Without `create_only`, the new content replaces the old content, and the call is idempotent.
+        With `create_only`, an existing blob is left unchanged and `BlobExists` is raised, provided that the storage
+        supports this (`Features.create_refuses_existing`). Content larger than `Features.create_limit_bytes` raises
+        `BlobTooLarge`. Without `create_only`, existing content is replaced and the call is idempotent.
         """
         ...
 
     def get(self, name: str, *, offset: int = 0, length: int | None = None) -> Chunks:
-        """The content from `offset` on, at most `length` bytes, as a stream.
+        """Stream up to `length` bytes of a blob, starting at `offset`. Raise `BlobNotFound` if the blob does not exist.
 
-        The request is sent when the caller asks for the first chunk, so errors are raised only then.
-        If the range goes beyond the end, the stream is shorter, or empty. A stream that ends without an error is complete. Close
-        the stream or read it to its end to release its resources. Raises `BlobNotFound`.
+        The request is sent when the first chunk is read, so errors are not raised until then. If the range extends past
+        the end of the blob, the stream is shorter or empty. A stream that ends without an error is complete. The caller
+        must close or exhaust the stream to release its resources.
         """
         ...
 
     def stat(self, name: str) -> Blob:
-        """The size and time of the object `name`. Raises `BlobNotFound`."""
+        """Return the size and modification time of the blob `name`. Raise `BlobNotFound` if it does not exist."""
         ...
 
     def list(self, prefix: str = "") -> Sequence[Blob]:
-        """Every blob whose name begins with `prefix`, sorted by name. `prefix` need not end at a slash.
+        """Return all blobs whose names start with `prefix`, sorted by name. `prefix` does not have to end with a slash.
 
-        The list is complete, or the call raises an error. Names that `put` does not accept are left out.
+        An error is raised instead of returning a partial list. Names that `put` would reject are omitted.
         """
         ...
 
     def delete(self, name: str) -> None:
-        """Delete `name`, if it exists. Idempotent. Raises `BlobLocked` if a lock has not expired."""
+        """Delete the blob `name` if it exists. Raise `BlobLocked` if it has an unexpired lock. This method is idempotent."""
         ...
 
     def lock(self, name: str, until: datetime) -> None:
-        """Lock `name`, so that nobody can delete it before `until`. An existing lock is never shortened.
+        """Protect the blob `name` from deletion until the time `until`. An existing lock is never shortened.
 
-        Raises `LockUnsupported` if the store or this driver has no locks (`Features.locks`), and `BlobNotFound`.
+        Raise `LockUnsupported` if the storage or driver does not support locks (see `Features.locks`), or
+        `BlobNotFound` if the blob does not exist.
         """
         ...
 
     def locked_until(self, name: str) -> datetime | None:
-        """The date on which the lock of `name` expires or has expired; None without a lock. Raises `LockUnsupported`."""
+        """Return the expiry time of the lock on `name`, which may be in the past, or None if there is no lock. Raise
+        `LockUnsupported` if locks are not supported.
+        """
         ...
 
     def close(self) -> None:
-        """Release connections and files. Idempotent. Callers must not use the store afterwards."""
+        """Release connections and open files. This method is idempotent, and the blob store must not be used afterwards."""
         ...
 
 
 @runtime_checkable
 class StagedBlob(Protocol):
-    """Content that is already in its store, but has no name yet. `publish` gives it a name."""
+    """A blob that is written to storage before its name is known. `publish` assigns the name."""
 
     def write(self, data: bytes, /) -> int:
-        """Append `data`."""
+        """Append `data` to the blob and return the number of bytes written."""
         ...
 
     def publish(self, name: str) -> None:
-        """Give the blob its name, durably. Raises `BlobExists` if the name exists."""
+        """Durably store the blob under `name`. Raise `BlobExists` if the name is already taken."""
         ...
 
     def close(self) -> None:
-        """Close the file, and delete the content if it has no name. Idempotent."""
+        """Close the file and delete it if it has not been published. This method is idempotent."""
         ...
 
 
 @runtime_checkable
 class StagingStore(Protocol):
-    """A store on a disk, which can write content before its name is known, and then only renames the file."""
+    """A disk-backed blob store that can write content before its name is known and then rename the file."""
 
     def stage(self) -> StagedBlob:
-        """Begin to write a blob that has no name yet."""
+        """Start writing a blob whose name is not yet known."""
         ...
 
 
 @runtime_checkable
 class SeekingStore(Protocol):
-    """A store that can begin a listing in the middle, which is faster than a complete one."""
+    """A blob store that can start a listing after a given name, which is faster than a full listing."""
 
     def list_after(self, prefix: str, after: str) -> Sequence[Blob]:
-        """The blobs of `list(prefix)` whose names are greater than `after`."""
+        """Return the blobs from `list(prefix)` whose names sort after `after`."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class Lifecycle:
-    """What a storage does with the objects by itself, as far as the credentials may read it."""
+    """A bucket's lifecycle and versioning configuration, to the extent that the credentials allow reading it."""
 
     harmful_rules: tuple[str, ...] = ()
-    """A sentence for each rule that deletes objects, or makes them unreadable."""
+    """A description of each lifecycle rule that deletes objects or makes them unreadable."""
     is_versioned: bool = False
     expires_versions: Answer = Answer.UNKNOWN
 
 
 @runtime_checkable
 class LifecycleStore(Protocol):
-    """A store that can read its lifecycle rules."""
+    """A blob store that can report its lifecycle rules."""
 
     def lifecycle(self) -> Lifecycle:
-        """The rules that apply to the objects of this store."""
+        """Return the lifecycle rules that apply to the objects in this blob store."""
         ...
 
 
 def lifecycle_of(store: BlobStore) -> Lifecycle:
-    """The lifecycle rules of any store."""
+    """Return the lifecycle rules of `store`, or an empty `Lifecycle` if the driver does not support them."""
     return store.lifecycle() if isinstance(store, LifecycleStore) else Lifecycle()
 
 
 @runtime_checkable
 class VersionedStore(Protocol):
-    """A store that may keep deleted and overwritten objects."""
+    """A blob store that may retain old versions of deleted and overwritten objects."""
 
     def older_versions(self) -> Sequence[BlobStore] | None:
-        """Read-only stores: the first has the last earlier version of each object, the second the one before, and so on.
+        """Return read-only views of old object versions. The first view contains each object's most recent previous
+        version, the second the version before that, and so on.
 
-        None if there may be versions that cannot be listed.
+        Return None if there may be versions that cannot be listed.
         """
         ...
 
 
 def older_versions_of(store: BlobStore) -> Sequence[BlobStore] | None:
-    """The older versions in any store."""
+    """Return views of the old object versions in `store`, or an empty tuple if the driver does not support versioning."""
     return store.older_versions() if isinstance(store, VersionedStore) else ()
 
 
 def list_after(store: BlobStore, prefix: str, after: str) -> Sequence[Blob]:
-    """The blobs of `store.list(prefix)` whose names are greater than `after`."""
+    """Return the blobs from `store.list(prefix)` whose names sort after `after`."""
     if isinstance(store, SeekingStore):
         return store.list_after(prefix, after)
     return [blob for blob in store.list(prefix) if blob.name > after]
 
 
 def may_contain(folder: str, prefix: str, after: str) -> bool:
-    """Whether `folder`, which ends with a slash, can have names that begin with `prefix` and are greater than `after`."""
+    """Check whether the directory `folder`, which ends with a slash, could contain names that start with `prefix` and
+    sort after `after`.
+    """
     return (folder.startswith(prefix) or prefix.startswith(folder)) and (folder > after or after.startswith(folder))
 
 
 def check_name(name: str, *, is_foreign: bool = False) -> str:
-    """Return `name` if every store supports it. Raises `BlobNameInvalid`.
+    """Return `name` if it is valid for all storage backends, otherwise raise `BlobNameInvalid`.
 
-    `is_foreign`: another program has chosen the name, so it may have any printable characters, such as the colons of a time.
+    Set `is_foreign` for names chosen by another tool. These may contain any printable character, such as the colons in
+    a timestamp.
     """
     if not is_name(name, is_foreign=is_foreign):
         raise errors.BlobNameInvalid(f"`{name[:LONGEST_NAME]}` is not a valid object name")
@@ -252,32 +262,32 @@ def check_name(name: str, *, is_foreign: bool = False) -> str:
 
 
 def is_name(name: str, *, is_foreign: bool = False) -> bool:
-    """Whether `check_name` accepts `name`. Listings leave out all other names."""
+    """Check whether `check_name` accepts `name`. Listings omit names that are not accepted."""
     if is_foreign:
         return name.isprintable() and not {"", ".", ".."}.intersection(name.split("/"))
     return len(name) <= LONGEST_NAME and _NAME.fullmatch(name) is not None
 
 
 def check_range(offset: int, length: int | None) -> None:
-    """Raise `ValueError` for an invalid range, which is a mistake of the caller."""
+    """Raise `ValueError` if `offset` or `length` is negative, which indicates a bug in the caller."""
     if offset < 0 or (length is not None and length < 0):
         raise ValueError(f"offset and length must not be negative: offset {offset}, length {length}")
 
 
 def pieces(content: Content) -> Iterator[Bytes]:
-    """The content piece by piece; consumes a stream that can be read once."""
+    """Return an iterator over the chunks of `content`. Iterating consumes a single-use stream."""
     if isinstance(content, bytes | bytearray | memoryview):
         return iter((content,))
     return iter(content() if callable(content) else content)
 
 
 def can_repeat(content: Content) -> bool:
-    """Whether `pieces` may be called on `content` again."""
+    """Check whether `content` can be read more than once."""
     return isinstance(content, bytes | bytearray | memoryview) or callable(content)
 
 
 def observed(content: Content, observe: Callable[[int], None]) -> Content:
-    """The same content, but `observe` gets the size of each piece before the piece is passed on."""
+    """Wrap `content` so that `observe` is called with the size of each chunk before the chunk is yielded."""
 
     def watched() -> Iterator[bytes]:
         for piece in pieces(content):
@@ -291,7 +301,7 @@ def observed(content: Content, observe: Callable[[int], None]) -> Content:
 
 
 def file_content(path: Path) -> Callable[[], Iterator[bytes]]:
-    """The bytes of a file as content that can be sent again."""
+    """Return a function that streams the file at `path`, so that an upload can be retried."""
 
     def read() -> Iterator[bytes]:
         with path.open("rb") as file:
@@ -302,7 +312,7 @@ def file_content(path: Path) -> Callable[[], Iterator[bytes]]:
 
 
 def read_all(store: BlobStore, name: str, *, limit_bytes: int) -> bytes:
-    """The whole content of a small blob. Raises `BlobTooLarge` if it has more than `limit_bytes`."""
+    """Read a small blob into memory. Raise `BlobTooLarge` if it exceeds `limit_bytes`."""
     content = b"".join(store.get(name, length=limit_bytes + 1))
     if len(content) > limit_bytes:
         raise errors.BlobTooLarge(
@@ -314,35 +324,37 @@ def read_all(store: BlobStore, name: str, *, limit_bytes: int) -> bytes:
 
 
 def is_in_finished_folder(blob: Blob) -> bool:
-    """Whether a store of files removes the folder of a deleted blob, if it is empty. Otherwise each day would slow all listings.
+    """Check whether a deleted blob's directory may be removed if it is empty. Empty directories would otherwise
+    accumulate daily and slow down listings.
 
-    A folder at the top, or with a recent blob, stays: a writer may have just found it, and be about to create a file in it.
+    Top-level directories and directories with a recent blob are kept, because a concurrent writer may be about to
+    create a file in them.
     """
     return blob.name.count("/") > 1 and datetime.now(UTC) - blob.modified > timedelta(days=1)
 
 
 def sorted_by_name(blobs: Iterable[Blob]) -> Sequence[Blob]:
-    """Blobs in the order of `list`."""
+    """Sort blobs by name, as `list` requires."""
     return sorted(blobs, key=lambda blob: blob.name)
 
 
 def not_found(store: Located, name: str) -> errors.BackstayError:
-    """The error for a missing object."""
+    """Build the error for an object that does not exist."""
     return errors.BlobNotFound(f"the object `{name}` does not exist", where=store.location)
 
 
 def unlockable(store: BlobStore) -> errors.BackstayError:
-    """The error of stores without locks."""
+    """Build the error for a storage backend that does not support object locks."""
     return errors.LockUnsupported("this storage backend does not support object lock", where=store.location)
 
 
 def locked(store: BlobStore, name: str, until: datetime) -> errors.BackstayError:
-    """The error for a locked object."""
+    """Build the error for an object that cannot be deleted because it is locked."""
     return errors.BlobLocked(
         f"`{name}` is protected from deletion by object lock until {until:%Y-%m-%d %H:%M %Z}", where=store.location
     )
 
 
 def exists(store: BlobStore, name: str, why: str = "") -> errors.BackstayError:
-    """The error for a name that exists."""
+    """Build the error for an object name that is already taken."""
     return errors.BlobExists(f"`{name}` exists", where=store.location, why=why)

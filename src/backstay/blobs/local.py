@@ -1,15 +1,15 @@
-"""A blob store in a directory of this machine (or a mounted file system). Each blob is a file, whose path is the name of the blob.
+"""A blob store driver for a local directory or mounted file system. Each blob is a file whose relative path is the
+blob's name.
 
-A blob is first written to a hidden file in its directory, and this file is synced. The file's name is `.part-` and a random token.
-Then a hard link gives the file its final name; the link fails if the name exists. Last, the directory is synced. A writer locks
-its hidden file. If the writer was killed, the next `put` into that directory deletes the hidden file.
+A blob is first written and synced to a hidden file named `.part-` plus a random token. It is then hard-linked to its
+final name, which fails if the name exists, and the directory is synced. A writer holds a lock on its hidden file. If
+the writer is killed, the next `put` into that directory deletes the file.
 
-If a blob is locked, a second hidden file contains the date on which the lock expires. The name of this file is `.until-` and the
-name of the blob. Only backstay respects this lock: somebody with a shell on this machine can still delete the blob
-(docs/decisions/0051).
+An object lock is stored as an expiry date in a hidden file named `.until-` plus the blob's name. The lock is advisory,
+so a user with shell access can still delete the blob (docs/decisions/0051).
 
-The driver never creates the directory of the store: if the backup disk is not mounted, the files would go to the system disk.
-It neither follows nor lists symbolic links. All durable steps use `durable.Disk`.
+The driver never creates the root directory, because files would be written to the system disk if the backup disk were
+not mounted. Symlinks are not followed or listed. All durable writes go through `durable.Disk`.
 """
 
 import contextlib
@@ -52,7 +52,7 @@ lazy from backstay.runtime.out_of_memory import is_out_of_memory, memory_error
 UNTIL = ".until-"
 _MODE = 0o600
 _BACKUP_DATA = "runs/"
-"""Even small blobs below this folder ask for room, because there is no limit to their number."""
+"""The prefix of backup data files. Free space is checked even for small blobs under it, because their number is unbounded."""
 _WRITE_BACK_BYTES = 16 << 20
 _FULL = (errno.ENOSPC, errno.EDQUOT)
 _DENIED = (errno.EACCES, errno.EPERM, errno.EROFS)
@@ -60,7 +60,7 @@ _NOTHING_THERE = (errno.ENOENT, errno.ENOTDIR)
 
 
 class LocalStore:
-    """Objects as files below `root`, readable by their owner only."""
+    """A blob store that keeps objects as files under `root`, readable only by their owner."""
 
     def __init__(self, root: Path, disk: Disk | None = None) -> None:
         self._root = root
@@ -117,7 +117,7 @@ class LocalStore:
         return size
 
     def stage(self) -> LocalBlob:
-        """Begin to write a blob that has no name yet."""
+        """Start writing a blob whose name is not yet known."""
         with self._translated(""):
             self._require_root()
             self._sweep(self._root)
@@ -168,10 +168,10 @@ class LocalStore:
                 if problem.errno not in _NOTHING_THERE and not file_status.is_dir(path):
                     raise
                 return
-            with contextlib.suppress(FileNotFoundError):  # another process has removed the folder
+            with contextlib.suppress(FileNotFoundError):  # Another process may have removed the directory.
                 self._disk.sync_directory(path.parent)
         if is_in_finished_folder(blob):
-            with contextlib.suppress(OSError):  # it is not empty
+            with contextlib.suppress(OSError):  # The directory may not be empty.
                 path.parent.rmdir()
 
     def lock(self, name: str, until: datetime) -> None:
@@ -196,7 +196,9 @@ class LocalStore:
             return self._lock_of(self._path(name))
 
     def _lock_of(self, path: Path) -> datetime | None:
-        """The date in the file beside a blob. If the date is unreadable, the blob stays locked for ever."""
+        """Return the lock expiry from a blob's sidecar file, or None if there is no such file. If the date cannot be
+        parsed, the blob is locked indefinitely.
+        """
         try:
             return datetime.fromisoformat(self._sidecar(path).read_text(encoding="ascii").strip())
         except ValueError:
@@ -210,7 +212,7 @@ class LocalStore:
         return path.with_name(f"{UNTIL}{path.name}")
 
     def close(self) -> None:
-        """Does nothing: the store holds no resources between calls."""
+        """Do nothing, because this driver does not hold any resources between calls."""
 
     def _path(self, name: str) -> Path:
         return self._root / check_name(name)
@@ -227,7 +229,7 @@ class LocalStore:
         if directory == self._root or file_status.is_dir(directory):
             return
         self._make_parents(directory.parent)
-        with contextlib.suppress(FileExistsError):  # usually another writer has just created the directory
+        with contextlib.suppress(FileExistsError):  # Another writer may have just created the directory.
             self._disk.make_directory(directory, 0o700)
         self._disk.sync_directory(directory.parent)
 
@@ -238,7 +240,7 @@ class LocalStore:
             os.replace(temporary, final)
 
     def _sweep(self, directory: Path) -> None:
-        """Remove the hidden files of dead writers, once for each directory."""
+        """Remove temporary files left by writers that have exited. Each directory is cleaned only once."""
         with self._lock:
             if directory in self._swept:
                 return
@@ -246,9 +248,10 @@ class LocalStore:
         remove_leftovers(directory)
 
     def _open(self, name: str) -> int:
-        # Without O_NONBLOCK, the reader would wait forever if a FIFO has this name.
+        # Without O_NONBLOCK, opening the path would block forever if it is a FIFO.
         flags = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
-        descriptor = os.open(f"{self._root}/{check_name(name)}", flags)  # a `Path` would cost more than the reading
+        # Avoid `Path` here because constructing one costs more than the read itself.
+        descriptor = os.open(f"{self._root}/{check_name(name)}", flags)
         if not stat.S_ISREG(os.fstat(descriptor).st_mode):
             os.close(descriptor)
             raise not_found(self, name)
@@ -263,12 +266,15 @@ class LocalStore:
                     if may_contain(below, prefix, after) and is_name(name):
                         try:
                             yield from self._walk(entry.path, below, prefix, after)
-                        except FileNotFoundError:  # an empty folder was removed, unless the whole store is gone
+                        except FileNotFoundError:
+                            # An empty directory was removed concurrently. This is an error only if the root directory
+                            # is also missing.
                             self._require_root()
                 elif (
                     name > after and name.startswith(prefix) and is_name(name) and entry.is_file(follow_symlinks=False)
                 ):
-                    with contextlib.suppress(FileNotFoundError):  # deleted since the directory was read
+                    # The file may have been deleted since the directory was read.
+                    with contextlib.suppress(FileNotFoundError):
                         yield _blob(name, entry.stat(follow_symlinks=False))
 
     @contextlib.contextmanager
@@ -304,7 +310,7 @@ class LocalStore:
 
 
 class LocalBlob:
-    """A file in the directory of a store, with a hidden name until it is complete."""
+    """A staged blob in a local directory, which has a hidden temporary name until it is published."""
 
     def __init__(self, store: LocalStore, held: Held) -> None:
         self._store, self._held = store, held
@@ -317,7 +323,7 @@ class LocalBlob:
         self._waiting += len(data)
         self._size += len(data)
         if self._waiting >= _WRITE_BACK_BYTES and hasattr(os, "posix_fadvise"):
-            # The kernel starts to write now, so that the sync at the end is short.
+            # Start writeback now so that the final fsync is fast.
             start = self._size - self._waiting
             os.posix_fadvise(self._held.descriptor, start, self._waiting, os.POSIX_FADV_DONTNEED)
             self._waiting = 0
@@ -335,7 +341,7 @@ class LocalBlob:
         if self._is_open:
             self._is_open = False
             with contextlib.suppress(OSError):
-                self._held.path.unlink()  # the blob has its final name, or is not needed
+                self._held.path.unlink()  # The blob has either been published under its final name or been abandoned.
             os.close(self._held.descriptor)
 
 

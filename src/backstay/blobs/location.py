@@ -1,19 +1,21 @@
-"""The locations of blob stores, and the store at a location.
+"""Parse storage locations and open the corresponding blob store.
 
-    /mnt/backups                                                  a directory
-    file:///mnt/backups                                           the same
-    s3://bucket/prefix?endpoint=https://s3.example&region=eu-1    a bucket; without an endpoint, AWS
-    s3://bucket/prefix?endpoint=https://minio&ca=/etc/minio.pem   the same, with your own certificate authority
-    az://container/prefix?account=name                            a container of Azure Blob Storage
-    gs://bucket/prefix                                            a bucket of Google Cloud Storage
-    sftp://user@host:2222/srv/backups                             a directory of an SSH server; `/~/backups` is below the home
+    /mnt/backups                                                  a local directory
+    file:///mnt/backups                                           the same directory as a URL
+    s3://bucket/prefix?endpoint=https://s3.example&region=eu-1    an S3 bucket; the default endpoint is AWS
+    s3://bucket/prefix?endpoint=https://minio&ca=/etc/minio.pem   an S3 bucket with a private CA
+    az://container/prefix?account=name                            an Azure Blob Storage container
+    gs://bucket/prefix                                            a Google Cloud Storage bucket
+    sftp://user@host:2222/srv/backups                             an SFTP directory; `/~/` is the home directory
 
-A location never contains secrets. Secrets and other settings come from the mapping that `open_store` gets (the command line passes
-its environment): `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN`, `AWS_REGION`, `AWS_DEFAULT_REGION`,
-`AWS_ENDPOINT_URL_S3`, `AWS_ENDPOINT_URL`, `AWS_USE_FIPS_ENDPOINT`, `AWS_USE_DUALSTACK_ENDPOINT`, `AWS_CA_BUNDLE`;
-the variables that `azure` and `gcs` list; `BACKSTAY_SFTP_PASSWORD`,
-`BACKSTAY_SFTP_KEY` (a file), `BACKSTAY_SFTP_KEY_PASSPHRASE`, `BACKSTAY_SFTP_KNOWN_HOSTS` (a file), `SSH_AUTH_SOCK`,
-`HOME`, `USER`.
+Locations never contain secrets. Credentials and other settings come from the mapping passed to `open_store`, which for
+the CLI is the process environment:
+
+* S3: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN`, `AWS_REGION`, `AWS_DEFAULT_REGION`,
+  `AWS_ENDPOINT_URL_S3`, `AWS_ENDPOINT_URL`, `AWS_USE_FIPS_ENDPOINT`, `AWS_USE_DUALSTACK_ENDPOINT` and `AWS_CA_BUNDLE`.
+* Azure and GCS: see the `azure` and `gcs` modules.
+* SFTP: `BACKSTAY_SFTP_PASSWORD`, `BACKSTAY_SFTP_KEY` (a file), `BACKSTAY_SFTP_KEY_PASSPHRASE`,
+  `BACKSTAY_SFTP_KNOWN_HOSTS` (a file), `SSH_AUTH_SOCK`, `HOME` and `USER`.
 """
 
 import os
@@ -51,7 +53,9 @@ USUAL_CREDENTIALS = {
     "gs": ("GOOGLE_APPLICATION_CREDENTIALS",),
     "sftp": ("BACKSTAY_SFTP_PASSWORD",),
 }
-"""The usual variables by scheme. docs/reference/storages.md lists all variables."""
+"""The most commonly used credential environment variables for each URL scheme. See docs/reference/storages.md for the
+full list.
+"""
 _PARAMETERS = {
     "s3": {"endpoint", "region", "path-style", "allow-http", "checksum", "lock", "ca", "sse", "sse-key"},
     "az": {"account", "endpoint", "allow-http", "ca"},
@@ -65,9 +69,9 @@ _CONTAINERS = {"s3": "bucket", "az": "container", "gs": "bucket"}
 
 @dataclass(frozen=True, slots=True)
 class Location:
-    """A parsed location. For object stores, `host` is the bucket or container, and `path` the prefix in it.
+    """A parsed storage location. For object storage, `host` is the bucket or container and `path` is the key prefix.
 
-    `has_foreign_names`: other programs write there, so the store accepts their names (see `check_name`).
+    If `has_foreign_names` is set, the blob store also accepts object names chosen by other tools (see `check_name`).
     """
 
     scheme: str
@@ -88,7 +92,7 @@ class Location:
 
 
 def parse_location(text: str, *, has_foreign_names: bool = False) -> Location:
-    """Parse a location. Raises `LocationInvalid`."""
+    """Parse a storage location. Raise `LocationInvalid` if it is malformed."""
     try:
         return _parsed(text, has_foreign_names)
     except errors.BackstayError as problem:
@@ -97,7 +101,9 @@ def parse_location(text: str, *, has_foreign_names: bool = False) -> Location:
 
 
 def _without_secrets(text: str) -> str:
-    """The location for a message. Everything before an `@` and behind a `?` may be a password or a key."""
+    """Redact a location for use in messages. Text before an `@` or after a `?` is removed because it may contain a
+    password or key.
+    """
     before, at, rest = text.rpartition("@")
     return f"{'...@' if at else before}{rest}".partition("?")[0]
 
@@ -153,22 +159,22 @@ def _parsed(text: str, has_foreign_names: bool = False) -> Location:
     prefix = path.strip("/")
     if prefix:
         check_name(prefix, is_foreign=has_foreign_names)
-    # urlsplit converts a host name to lower case, but the name of a bucket must stay as the user wrote it.
+    # Use `netloc` because `urlsplit` lowercases the host name, and bucket names must keep their case.
     return Location(parts.scheme, prefix, parts.netloc, parameters=parameters, has_foreign_names=has_foreign_names)
 
 
 def open_store(location: str | Location, environment: Mapping[str, str]) -> BlobStore:
-    """The store at `location`, with credentials from `environment`.
+    """Open the blob store at `location`, using credentials from `environment`.
 
-    Does not connect yet, so an unreachable store fails at the first call. Raises `LocationInvalid`,
-    `StorageDriverMissing`, and `StorageDenied` for a key file that cannot be used.
+    No connection is made yet, so unreachable storage fails on first use. May raise `LocationInvalid`,
+    `StorageDriverMissing`, or `StorageDenied` if a key file is unusable.
     """
     where = parse_location(location) if isinstance(location, str) else location
     if where.scheme == "file":
         return LocalStore(Path(where.path))
     drivers: Mapping[str, Callable[[Location, Mapping[str, str]], ObjectBlobStore | SftpStore]]
     drivers = {"s3": _open_s3, "az": _open_azure, "gs": _open_gcs, "sftp": _open_sftp}
-    register_variables(environment)  # they may come from a file
+    register_variables(environment)  # The environment variables may have been loaded from a file.
     require_plain_values(environment, _VARIABLE_PREFIXES[where.scheme], errors.StorageDenied)
     store = drivers[where.scheme](where, environment)
     store.has_foreign_names = where.has_foreign_names
@@ -215,7 +221,8 @@ def _open_s3(where: Location, environment: Mapping[str, str]) -> ObjectBlobStore
     mode = parameters.get("lock", "governance").lower()
     if mode not in MODES:
         raise invalid("`lock` must be `governance` or `compliance`")
-    # AWS needs the bucket in the host name. A bucket with a dot would not match AWS' certificate.
+    # AWS requires virtual-hosted-style requests, but a bucket name that contains a dot would not match AWS's TLS
+    # certificate.
     path_style = switch(parameters, "path-style", default=bool(endpoint) or "." in where.host)
     return S3BlobStore(
         S3Options(
@@ -253,7 +260,9 @@ def _open_gcs(where: Location, environment: Mapping[str, str]) -> ObjectBlobStor
 
 
 def create_sftp_directory(where: Location, environment: Mapping[str, str]) -> bool:
-    """Create the directory at `where`, but never its parent. Returns False if it exists. Raises the errors of storages."""
+    """Create the SFTP directory at `where`, without creating its parents. Return False if it already exists. Storage
+    errors are propagated.
+    """
 
     def connect(*, creates: bool) -> None:
         with closing(_open_sftp(where, environment, creates=creates)) as store:
@@ -286,7 +295,7 @@ def _open_sftp(where: Location, environment: Mapping[str, str], *, creates: bool
             host=where.host,
             port=where.port or 22,
             user=user,
-            # `/~/backups` is relative to the home directory, where an SFTP session starts.
+            # `/~/backups` is relative to the home directory, which is an SFTP session's initial directory.
             directory=where.path[3:] or "." if f"{where.path}/".startswith("/~/") else where.path,
             known_hosts=Path(environment.get("BACKSTAY_SFTP_KNOWN_HOSTS") or home / ".ssh" / "known_hosts"),
             keys=keys,
@@ -300,9 +309,9 @@ def _open_sftp(where: Location, environment: Mapping[str, str], *, creates: bool
 
 
 def _account() -> pwd.struct_passwd:
-    """The account of this process, because a systemd unit has neither HOME nor USER.
+    """Look up the current user in the password database, because systemd units do not set HOME or USER.
 
-    Raises `LocationInvalid` for a user id without a name.
+    Raise `LocationInvalid` if the UID has no entry.
     """
     try:
         return pwd.getpwuid(os.geteuid())

@@ -1,13 +1,13 @@
-"""The common part of the drivers that use obstore: requests, uploads in parts, listings, and errors.
+"""Shared code for the obstore-based drivers: requests, multipart uploads, listings and error handling.
 
-A blob of up to `SINGLE_REQUEST_BYTES` is uploaded with one PUT request, which is atomic and durable. The request can also be
-conditional: `mode="create"` adds `If-None-Match: *` or `x-goog-if-generation-match: 0`. The upload of a larger blob cannot be
-conditional, so `put` refuses a larger blob if `create_only` is true. If `create_only` is false, `put` uploads the blob in parts
-while it reads the content, and needs memory for `PARTS_AT_ONCE` parts. After an interrupted upload, no object has the new content;
-`s3`, `azure` and `gcs` describe what happens to the uploaded parts.
+A blob of up to `SINGLE_REQUEST_BYTES` is uploaded in a single PUT request, which is atomic and durable. The request can
+be conditional: `mode="create"` adds `If-None-Match: *` or `x-goog-if-generation-match: 0`. Multipart uploads cannot be
+conditional, so `put` rejects a larger blob if `create_only` is true. Otherwise, it streams the blob in parts, holding
+`PARTS_AT_ONCE` parts in memory. An interrupted upload does not create or change the object. See `s3`, `azure` and `gcs`
+for what happens to the uploaded parts.
 
-obstore reads environment variables by itself. Explicit options take precedence over them, so a driver passes every option. This
-module repeats only the upload of a single part; `RetryingStore` repeats all other requests.
+Drivers pass every option explicitly, because obstore would otherwise read it from the environment. This module retries
+only individual parts of an upload, and `RetryingStore` retries all other requests.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -40,35 +40,37 @@ from backstay.blobs.interface import (
 )
 from backstay.https.proxies import direct_hosts, named_proxy
 
-if TYPE_CHECKING:  # these names exist only in type stubs
+if TYPE_CHECKING:  # Some of these types are defined only in obstore's type stubs.
     from obstore import ObjectMeta
     from obstore.store import AzureStore, ClientConfig, GCSStore, RetryConfig, S3Store
 
 type Bucket = AzureStore | GCSStore | S3Store
 
 SINGLE_REQUEST_BYTES = 64 << 20
-PART_BYTES = 16 << 20  # S3 and Google allow 10,000 parts, which is 156 GiB; Azure allows 50,000 parts
+PART_BYTES = 16 << 20  # S3 and GCS allow 10,000 parts, which limits an object to 156 GiB. Azure allows 50,000 parts.
 PARTS_AT_ONCE = 2
 PART_ATTEMPTS = 4
 READS_AT_ONCE = 16
-"""With this number of reads at once, a connection with a delay of 30 ms is fully used, and no server is overloaded."""
+"""The number of concurrent reads, chosen to saturate a link with 30 ms latency without overloading the server."""
 _CONNECT = timedelta(seconds=10)
-_SILENCE = timedelta(minutes=15)  # also the limit for the body of one request: 64 MiB at 0.6 Mbit/s
+# This also limits the time to send one request body, and allows for 64 MiB at 0.6 Mbit/s.
+_SILENCE = timedelta(minutes=15)
 _WHOLE = timedelta(hours=12)
 RESPONSE_SECONDS = 20.0
-"""How long to wait for the response to a request without a body. With the retries, a frozen server fails within two minutes."""
+"""The response timeout for a request without a body. Including retries, a request to a hung server fails within two minutes."""
 _PAGE_SECONDS = 120.0
 _SLOWEST_BYTES_PER_SECOND = 4096
-"""The share of each of `READS_AT_ONCE` transfers on the slowest supported link."""
+"""The throughput of each of the `READS_AT_ONCE` concurrent transfers on the slowest supported link."""
 _FAILURES = (BaseError, FileNotFoundError, RequestTimeoutError)
 
 
 class ObjectBlobStore:
-    """Objects below a prefix of one bucket. A driver passes the bucket, and the terms and error codes of its service.
+    """The base class for blob stores backed by a prefix in a bucket. Each driver supplies the bucket and its service's
+    terminology and error codes.
 
-    `patient_bucket` opens the same bucket with a client that repeats requests. Only uploads in parts need it, and each new client
-    reads all certificate authorities of the machine.
-    `synced` is `Features.synced_on_return`, which only the owner of the service can promise.
+    `retrying_bucket` opens the same bucket with a client that retries requests. It is called only for multipart
+    uploads, because each new client loads all system CA certificates. `synced` is the value of
+    `Features.synced_on_return`, which only the service's operator can guarantee.
     """
 
     def __init__(
@@ -92,7 +94,7 @@ class ObjectBlobStore:
         self._bucket = bucket
         self._retrying_bucket = retrying_bucket
         self.has_foreign_names = False
-        self._has_conditions = True  # until the server reports that it does not support conditional requests
+        self._has_conditions = True  # Assume that conditional requests work until the server reports otherwise.
 
     @property
     def location(self) -> str:
@@ -118,13 +120,15 @@ class ObjectBlobStore:
         return self._put_large(name, content, chain((beginning,), rest))
 
     def _put_large(self, name: str, content: Content, stream: Iterator[Bytes]) -> int:
-        """Upload `stream`, which has the bytes of `content`. A driver may try again with other settings."""
+        """Upload `stream`, which yields the bytes of `content`, as a multipart upload. Subclasses may use `content` to
+        retry with different settings.
+        """
         return self._put_in_parts(name, self._path(name), stream)
 
     def _put_at_once(self, name: str, path: str, content: Bytes, *, create_only: bool) -> None:
-        """Upload with one request.
+        """Upload a blob in a single request.
 
-        If the server does not support conditional requests, first check whether the name is free. This is not atomic.
+        If the server does not support conditional requests, `create_only` falls back to a non-atomic existence check.
         """
         if create_only and not self._has_conditions and self._is_there(name):
             raise exists(self, name)
@@ -164,7 +168,7 @@ class ObjectBlobStore:
 
         try:
             within(
-                None,  # the client limits the time of each part
+                None,  # The HTTP client applies a timeout to each part.
                 lambda: obstore.put(
                     self._retrying_bucket(),
                     path,
@@ -176,7 +180,7 @@ class ObjectBlobStore:
             )
         except _FAILURES as problem:
             if isinstance(problem, FileNotFoundError) and problem.errno is not None:
-                raise  # the content comes from a local file, which is missing
+                raise  # The missing file is the local source of the content, so this is not a storage error.
             raise self._error(problem, name, verb="write") from problem
         if (found := self.stat(name).size) != size:
             why = f"{size} bytes were sent, but the stored object is {found} bytes"
@@ -187,7 +191,7 @@ class ObjectBlobStore:
         return self.get_version(name, "", offset=offset, length=length)
 
     def get_version(self, name: str, version: str, *, offset: int = 0, length: int | None = None) -> Chunks:
-        """As `get`, for the version with this id, or for the current one."""
+        """Stream a specific version of a blob, like `get`. An empty `version` selects the current version."""
         check_range(offset, length)
         path = self._path(name)
         if length == 0:
@@ -206,7 +210,7 @@ class ObjectBlobStore:
                 yield chunk
         except _FAILURES as problem:
             if code_of(str(problem)) == "InvalidRange" or "Wanted range starting at" in str(problem):
-                return  # `offset` is not before the end of the object, so there is nothing to read
+                return  # `offset` is at or past the end of the object, so there is nothing to read.
             raise self._error(problem, name) from problem
         if missing:
             why = f"the response was truncated by {missing} bytes"
@@ -224,7 +228,7 @@ class ObjectBlobStore:
         return self.list_after(prefix, "")
 
     def list_after(self, prefix: str, after: str) -> Sequence[Blob]:
-        # The request lists a whole folder, so the loop leaves out names that do not begin with `prefix`.
+        # The request lists a whole directory, so names that do not start with `prefix` are filtered out below.
         folder = self._above + prefix[: prefix.rfind("/") + 1]
         blobs: list[Blob] = []
         for path, size, modified in self._objects(folder.rstrip("/"), self._above + after if after else ""):
@@ -236,13 +240,14 @@ class ObjectBlobStore:
                 or not is_name(name, is_foreign=self.has_foreign_names)
             ):
                 continue
-            # A "folder" from a web console is an object without content; obstore leaves out the slash at the end of its name.
+            # Skip directory placeholders created by web consoles. They are empty objects, and obstore strips the
+            # trailing slash from their names.
             if size or self._is_there(name):
                 blobs.append(Blob(name, size, modified))
         return sorted_by_name(blobs)
 
     def folders(self, above: str = "") -> Sequence[str]:
-        """The names of the folders directly in the folder `above`, each with `above` and a slash before it."""
+        """Return the paths of the immediate subdirectories of `above`, including the `above` prefix."""
         folder = (self._above + above).rstrip("/") or None
         try:
             found = within(_PAGE_SECONDS, lambda: obstore.list_with_delimiter(self._bucket, folder))
@@ -251,7 +256,9 @@ class ObjectBlobStore:
         return sorted(path.removeprefix(self._above) for path in found["common_prefixes"])
 
     def _objects(self, folder: str, after: str) -> Iterator[tuple[str, int, datetime]]:
-        """(path, size, time) of the objects in a folder of the bucket. Those up to the path `after` may be left out."""
+        """Yield (path, size, modification time) for the objects under a directory in the bucket. Paths up to and
+        including `after` may be omitted.
+        """
         try:
             for page in each_within(_PAGE_SECONDS, obstore.list(self._bucket, folder or None, offset=after or None)):
                 for found in page:
@@ -275,11 +282,11 @@ class ObjectBlobStore:
         raise unlockable(self)
 
     def older_versions(self) -> Sequence[BlobStore] | None:
-        """obstore cannot list versions or softly deleted objects."""
+        """Return None, because obstore cannot list object versions or soft-deleted objects."""
         return None
 
     def close(self) -> None:
-        """Does nothing: obstore closes its connections itself."""
+        """Do nothing, because obstore closes its own connections."""
 
     def _path(self, name: str) -> str:
         return self._above + check_name(name, is_foreign=self.has_foreign_names)
@@ -297,17 +304,18 @@ class ObjectBlobStore:
 
 
 def _transfer_seconds(size: int) -> float:
-    """Return how long the transfer of `size` bytes may take."""
+    """Return the timeout in seconds for transferring `size` bytes."""
     return min(RESPONSE_SECONDS + size / _SLOWEST_BYTES_PER_SECOND, _SILENCE.total_seconds())
 
 
 def client_options(
     endpoint: str, proxies: Mapping[str, str], *, allow_http: bool, authority: bytes = b"", relay: str = ""
 ) -> ClientConfig:
-    """The HTTP options for the client of every driver.
+    """Build the HTTP client options shared by all obstore drivers.
 
-    `authority` is the PEM of a private CA. `relay` is the address of a local proxy that uses TLS; the client itself then uses plain
-    HTTP. `proxies` are the variables that name a proxy: obstore would see only those of the process, and not the saved ones.
+    `authority` is a private CA certificate in PEM format. `relay` is the address of a local proxy that handles TLS, in
+    which case the client uses plain HTTP. `proxies` contains the proxy environment variables, which are passed
+    explicitly because obstore sees only the process environment and would miss saved settings.
     """
     options: Any = {
         "allow_http": allow_http,
@@ -327,12 +335,14 @@ def client_options(
 
 
 def retry_config(attempts: int) -> RetryConfig:
-    """How often a client repeats a request by itself."""
+    """Return the configuration for obstore's built-in retries."""
     return {"max_retries": attempts, "retry_timeout": timedelta(minutes=4)}
 
 
 def _beginning(content: Content) -> tuple[Bytes, Iterator[Bytes] | None]:
-    """The whole content and None, if one request is enough. Otherwise the beginning of the content, and a stream of the rest."""
+    """Buffer `content` up to the single-request limit. Return the whole content and None if it fits, or otherwise the
+    buffered data and an iterator over the rest.
+    """
     stream = pieces(content)
     if isinstance(content, bytes | bytearray | memoryview):
         return (content, None) if len(content) <= SINGLE_REQUEST_BYTES else (b"", stream)

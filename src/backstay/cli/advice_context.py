@@ -1,4 +1,6 @@
-"""Tells suggested commands what the user has typed: the options that they must repeat, and the subjects for their placeholders."""
+"""Give suggested commands the context of the current command line: the options that they must repeat and the values for
+their placeholders.
+"""
 
 import os
 import re
@@ -22,9 +24,11 @@ lazy from backstay.cli.options.backup_arguments import is_type
 lazy from backstay.resolve.default_repository import configured_repositories, default_repository, name_as_source
 
 _READ = ("source", "file", "damaged")
-"""The parameters that name a snapshot or a data directory. A command reads the first of them that it has."""
+"""The names of the parameters that specify a snapshot or data directory, in order of precedence."""
 _INTERACTIVE = re.compile(r"\S*/(\w*sh|su)( -\S*| \w+)*")
-"""SUDO_COMMAND in the shell of `sudo -i` or `sudo su -`, where the person already is that user."""
+"""Matches SUDO_COMMAND in an interactive shell started with `sudo -i` or `sudo su -`, where suggested commands do not
+need sudo.
+"""
 _BEFORE_TYPE = frozenset(
     ("kube dump", "kube export", "kube get", "kube history", "kube restore", "kube search", "kube trace")
 )
@@ -32,21 +36,28 @@ READING_ONE_COPY = _BEFORE_TYPE | {
     "check", "drill", "keys", "kit", "kube audit", "kube counts", "kube lost", "kube shell", "kube top", "kube tree",
     "recipient list", "recipient test", "restore", "restore-keys", "retention plan", "show", "verify",
 }  # fmt: skip
-"""Without a repository, these commands read the first one. Those of `recipient` then include the others, which does no harm."""
+"""The commands that read the first configured repository if none is specified. The `recipient` commands also include
+the other repositories, which is harmless.
+"""
 USING_ALL_COPIES = frozenset(("backup", "hold list", "list"))
 
 _NAME_FIRST = re.compile(r" (?P<name>[a-z][\w-]*)(?P<rest>| (?P<next>\S+).*)")
 
 
 def keeping_options(ctx: click.Context) -> AbstractContextManager[None]:
-    """In this block, suggested commands run as this one does."""
-    is_check = ctx.command_path.endswith(" config check")  # it also takes the configuration as an argument
+    """Return a context manager within which suggested commands use the same configuration, state directory and user as
+    the current command.
+    """
+    # `config check` also accepts the configuration file as an argument.
+    is_check = ctx.command_path.endswith(" config check")
     config = _typed(ctx.params, "config") or (_typed(ctx.params, "file") if is_check else "")
     return typed_in(caller_shell(ctx, config, _typed(ctx.params, "state_dir")))
 
 
 def caller_shell(ctx: click.Context, config: str, state_directory: str) -> Shell:
-    """The shell in which the running command was typed. It still has its variables, unless sudo stands between."""
+    """Describe the shell from which the current command was run. Suggested commands can rely on its environment
+    variables unless sudo was used.
+    """
     environment = (ctx.find_object(Invocation) or Invocation()).environment
     shell = Shell(
         config=config,
@@ -68,25 +79,30 @@ def caller_shell(ctx: click.Context, config: str, state_directory: str) -> Shell
 
 
 def _owns_etcd(environment: Mapping[str, str]) -> bool:
-    """Whether this user has backed up an etcd that was started by hand, on a host where root has set up no backups."""
+    """Check whether the current user has backed up a manually started etcd on a host that has no system-wide backstay
+    configuration.
+    """
     starts = StateDirectory(machine.state_directory(environment)).manual_starts
     return os.path.isdir(starts) and not os.path.exists(machine.system_configuration())
 
 
 def naming_subjects(ctx: click.Context) -> AbstractContextManager[None]:
-    """In this block, suggested commands name what the command works on. Its families of options must have been made."""
+    """Return a context manager within which suggested commands refer to the current command's cluster, repository and
+    source. The command's option groups must already have been built.
+    """
     typed = ctx.meta[TYPED]
     arguments = [parameter.name for parameter in ctx.command.params if isinstance(parameter, click.Argument)]
     subjects = Subjects(cluster=_typed(typed, "cluster"))
     call = ctx.params.get("call")
     if call is not None and (location := getattr(call, "location", "")):
         name = call.access.named.entry.name if call.access.named is not None else location
-        subjects["repository"] = "" if "target" in arguments else name  # an error of `copy` may be about either side
+        # An error from `copy` may concern either the source or the target repository.
+        subjects["repository"] = "" if "target" in arguments else name
     read = next((name for name in _READ if name in typed), "")
     path = _typed(typed, read)
     if os.path.isfile(path):
         subjects["file"] = path
-    if path and read in arguments:  # the value of --from is only one of the sources that a command looks at
+    if path and read in arguments:  # Ignore --from, because it is only one of several sources that a command reads.
         subjects["source"] = f"{path}@{at}" if (at := _typed(typed, "at")) else path
         if os.path.isdir(path):
             subjects["directory"] = path
@@ -121,5 +137,5 @@ def _is_implied(name: str, command: str, config: str, environment: Mapping[str, 
 
 
 def _may_come_first(word: str, command: str) -> bool:
-    """Whether `command` would not take `word` for the repository."""
+    """Check whether `word` can be the first argument of `command` without being parsed as the repository."""
     return word.startswith("-") or (command in _BEFORE_TYPE and is_type(word) and not os.path.lexists(word))

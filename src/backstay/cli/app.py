@@ -1,7 +1,7 @@
-"""Builds the command tree, runs a command line, and catches every error.
+"""Build the command tree, run a command line and handle all errors.
 
-`__main__.main` calls `run`; tests call it too. This is one of the four places where every exception is caught. No
-command module may be imported here, so that `backstay --help` stays fast.
+`run` is called by `__main__.main` and by tests. It is one of the four places that catch all exceptions. Command modules
+must not be imported here, so that `backstay --help` stays fast.
 """
 
 import contextlib
@@ -60,10 +60,10 @@ def build_root(
 
 
 _interrupted_by: list[KeyboardInterrupt] = []
-"""The exception of the last Ctrl-C, which is never freed.
+"""Keeps the exception from the last Ctrl-C alive so that it is never freed.
 
-Its stack frames refer to gRPC channels. If the frames were freed, the destructor of a channel would wait for ever for the
-interrupted call. `__main__` ends the process without calling destructors.
+Its stack frames reference gRPC channels, whose destructors would wait forever for the interrupted call. `__main__`
+exits the process without running destructors.
 """
 
 
@@ -94,7 +94,7 @@ def _run(root: command_groups.LazyGroup, arguments: Sequence[str], invocation: I
             return 0
         require_plain_values(environment, ("BACKSTAY_",), errors.Usage)
         status = _invoke(root, list(arguments), invocation)
-        # Flush here, because an error in the flush at the interpreter's exit could not change the exit status.
+        # Flush now, because a failed flush at interpreter exit could not change the exit status.
         sys.stdout.flush()
         return status
     except click.exceptions.Exit as left:
@@ -119,7 +119,7 @@ def _invoke(root: command_groups.LazyGroup, arguments: list[str], invocation: In
 def _report(caught: BaseException, arguments: Sequence[str], invocation: Invocation) -> int:
     status = error_handler.exit_status(caught, invocation.command)
     if invocation.has_omissions and isinstance(caught, (KeyNotFound, ObjectNotFound)):
-        status = ExitStatus.WARNINGS  # it may exist in the changes that could not be read
+        status = ExitStatus.WARNINGS  # The key or object may exist in the changes that could not be read.
     as_json = error_handler.wants_json(caught, arguments, invocation.environment, invocation.command)
     error_handler.log_failure(caught)
     text = error_handler.render(
@@ -137,7 +137,7 @@ def _report(caught: BaseException, arguments: Sequence[str], invocation: Invocat
     try:
         sys.stdout.flush()
     except OSError, ValueError:
-        _forget_standard_output()  # The output is lost anyway; the error is more important.
+        _forget_standard_output()  # The output is already lost, and the error must still be reported.
     with contextlib.suppress(OSError):  # If stderr is closed, the exit status still reports the error.
         click.echo(text if as_json else for_terminal(text, invocation.environment), err=True)
     return status
@@ -146,16 +146,17 @@ def _report(caught: BaseException, arguments: Sequence[str], invocation: Invocat
 def _complete(root: command_groups.LazyGroup, instruction: str, invocation: Invocation) -> int:
     try:
         return shell_complete(root, {"obj": invocation}, NAME, COMPLETION_VARIABLE, instruction)
-    except Exception, KeyboardInterrupt:  # any error: a message would appear inside the line that the user types
+    except Exception, KeyboardInterrupt:
+        # Suppress all errors, because a message would corrupt the command line that the user is typing.
         return 1
 
 
 def _forget_standard_output() -> None:
-    """Redirect stdout to /dev/null, so that the interpreter's last flush does not fail."""
+    """Redirect stdout to /dev/null so that the flush at interpreter exit does not fail."""
     try:
         descriptor = sys.stdout.fileno()
     except OSError, ValueError:
-        return  # Not a real file, as in tests.
+        return  # stdout is not a real file, for example in tests.
     nowhere = os.open(os.devnull, os.O_WRONLY)
     os.dup2(nowhere, descriptor)
     os.close(nowhere)

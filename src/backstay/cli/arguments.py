@@ -1,9 +1,10 @@
-"""Finds mistakes in a command line that click would accept. `hints.py` explains click's own errors.
+"""Detect command-line mistakes that click would accept. Errors raised by click itself are explained by `hints.py`.
 
---reason $REASON --dry-run        the variable is not set, so click would take `--dry-run` as the reason
-–endpoints=http://...             a long dash, copied from a web page: click would take the word as a file name
-restore --to -, export -o yaml    click would take these as the name of a new file
---cluster eu --cluster us         only the last one counts: a warning, because scripts replace an option in this way
+* `--reason $REASON --dry-run` with `REASON` unset: click would use `--dry-run` as the reason.
+* An option that starts with an en dash copied from a web page: click would treat it as a file name.
+* `restore --to -` or `export -o yaml`: click would treat the value as the name of a new file.
+* `--cluster eu --cluster us`: only the last value is used. This is only a warning, because scripts override options
+  this way.
 """
 
 import os
@@ -20,13 +21,13 @@ STANDARD_STREAM = "-"
 FORMATS = frozenset(
     {"json", "jsonl", "yaml", "yml", "table", "wide", "text", "simple", "fields", "protobuf", "html", "csv", "name", "patch"}
 )  # fmt: skip
-"""The output formats of backstay, kubectl and etcdctl, and those that people try."""
+"""The output format names used by backstay, kubectl and etcdctl, plus others that users commonly try."""
 
 _OTHER_DASHES = re.compile(r"[\u2010-\u2015\u2212]+([A-Za-z][\w-]*)")
 
 
 def check_words(words: Sequence[Word], options: Mapping[str, click.Option]) -> None:
-    """Raise `click.UsageError` for a mistake that click would accept."""
+    """Raise `click.UsageError` if an option is missing its value or starts with a Unicode dash, which click would accept."""
     for word in takewhile(lambda word: word != END_OF_OPTIONS, words):
         if isinstance(word, str):
             _refuse_other_dash(word, options)
@@ -47,9 +48,10 @@ def _refuse_other_dash(word: str, known: Collection[str]) -> None:
 
 
 def check_new_paths(command: click.Command, names: Collection[str], words: Sequence[Word]) -> None:
-    """Refuse `-` and the name of a format for the options and arguments with these `names`, which are paths to write.
+    """Raise `click.BadParameter` if one of the output path parameters in `names` is set to `-` or to the name of an
+    output format.
 
-    An option whose metavar ends with `|-` takes `-` for the standard output. Raises `click.BadParameter`.
+    An option whose metavar ends with `|-` accepts `-` for standard output.
     """
     arguments = (parameter for parameter in command.params if isinstance(parameter, click.Argument))
     given: list[tuple[click.Parameter, str | None]] = [*zip(arguments, arguments_of(words), strict=False)]
@@ -69,7 +71,9 @@ def check_new_paths(command: click.Command, names: Collection[str], words: Seque
 
 
 def overridden(words: Sequence[Word]) -> Iterator[str]:
-    """A warning for each option that has several values, of which only the last counts. Values may be secret, and are left out."""
+    """Yield a warning for each non-repeatable option that was given with different values. The values are omitted
+    because they may be secret.
+    """
     values: dict[str, set[str | bool | None]] = {}
     names: dict[str, str] = {}
     for word in words:
@@ -87,7 +91,7 @@ def _meaning(typed: TypedOption) -> str | bool | None:
 
 
 def with_home(word: Word) -> Word:
-    """Expand `~` in `--identity=~/op.key`, because bash does that only at the beginning of a word."""
+    """Expand `~` in a value such as `--identity=~/op.key`, because bash expands it only at the start of a word."""
     if isinstance(word, str) or word.is_apart or not (word.value or "").startswith("~") or not _takes_path(word.option):
         return word
     return word._replace(value=os.path.expanduser(word.value or ""))

@@ -1,8 +1,8 @@
-"""The click classes of our commands: groups that import a command only when it is needed, and commands with sections and examples
-in their help.
+"""The click classes for backstay's commands: groups that import commands lazily, and commands whose help has sections
+and examples.
 
-`app.py` builds the tree; command modules use `own_command` of `context.py`, or `etcd_command`. No
-particular command appears here.
+`app.py` builds the command tree. Command modules use `own_command` from `context.py`, or `etcd_command`. This module
+does not define any specific command.
 """
 
 import copy
@@ -50,11 +50,11 @@ CONTEXT_SETTINGS: Mapping[str, Any] = {"help_option_names": ["-h", "--help"], "m
 HELP = "help"
 _MOST_DESCRIBED = 30
 _TYPED_WORDS = "backstay.words"
-"""The key in `click.Context.meta` for the words that the groups and the command have read."""
+"""The `click.Context.meta` key for the command-line words that have been parsed by the groups and the command."""
 
 
 def _note_words(ctx: click.Context, words: Sequence[Word]) -> list[Word]:
-    """Keep the words for the warning about repeated options, and return them with `~` expanded."""
+    """Record the parsed words so that repeated options can be detected, and return them with `~` expanded."""
     ctx.meta.setdefault(_TYPED_WORDS, []).extend(words)
     return [with_home(word) for word in words]
 
@@ -69,7 +69,7 @@ def _print_full_help(ctx: click.Context, _parameter: click.Parameter, is_given: 
 
 
 def help_all_option(*, hidden: bool) -> click.Option:
-    """The option --help-all. It is hidden for a command, whose short help ends with a line about it."""
+    """Create the `--help-all` option. Commands hide it because the last line of their short help already mentions it."""
     return click.Option(
         ["--help-all"],
         is_flag=True,
@@ -84,25 +84,26 @@ def help_all_option(*, hidden: bool) -> click.Option:
 _HELP_ALL = help_all_option(hidden=True)
 
 _MAY_BE_TIME = re.compile(r"\d(?::| ?[AaPp][Mm]|[Tt ] *\d)")
-"""A quick filter, so that most commands do not import the parser of times."""
+"""Matches arguments that might be a time. This cheap check lets most commands avoid importing the time parser."""
 
 _KILLED_BEFORE_ETCD = (
     *("run", "archive", "backup", "snapshot", "import", "copy", "retention", "repair", "estimate"),
     *("drill", "verify", "check", "restore", "restore-keys", "kube", "console", "keys", "get", "hashkv"),
 )
-"""The commands that read whole databases. `serve`, `cluster`, `recover` and `doctor` are missing, because they run or start a real
-etcd, which would inherit their score."""
+"""The commands that read whole databases and therefore raise their OOM score. `serve`, `cluster`, `recover` and
+`doctor` are excluded because they run or start a real etcd, which would inherit the score.
+"""
 
 
 class Command(click.Command):
-    """A command with backstay's exit statuses, options by section, and unchanged examples."""
+    """A click command with backstay's exit statuses, and help that groups options into sections and shows examples verbatim."""
 
     statuses: ExitStatuses | None = None
     writes: tuple[str, ...] = ()
-    """The options and arguments that name a path to write; see `command_table.WRITES`."""
+    """The names of the options and arguments that specify an output path. See `command_table.WRITES`."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        if ctx.resilient_parsing:  # the shell completes a word
+        if ctx.resilient_parsing:  # shell completion is in progress
             offer_names(self)
         try:
             options = options_by_name(self.get_params(ctx))
@@ -113,13 +114,16 @@ class Command(click.Command):
                 words = self._completed(ctx, words)
             return super().parse_args(ctx, for_click(words))
         except click.UsageError as problem:
-            problem.ctx = problem.ctx or ctx  # click does not name the command if an option has no value
+            # Click does not set the command context when an option is missing its value.
+            problem.ctx = problem.ctx or ctx
             if isinstance(problem, click.NoSuchOption):
                 raise unknown_option(problem, self) from None
             raise extra_argument(problem, self) from None
 
     def _completed(self, ctx: click.Context, words: list[Word]) -> list[Word]:
-        """The words with an argument that the user has left out. A call for help or with an unknown option needs none."""
+        """Fill in an argument that the user omitted. This is skipped if the command line requests help or contains an
+        unknown option.
+        """
         if any(
             isinstance(word, UnknownOption) or (isinstance(word, TypedOption) and word.option.is_eager)
             for word in words
@@ -137,7 +141,8 @@ class Command(click.Command):
     def invoke(self, ctx: click.Context) -> Any:
         _start_log(ctx)
         words = ctx.meta.get(_TYPED_WORDS, ())
-        for warning in overridden(words):  # also with --quiet: a script may lose a cluster so
+        # Warn even with --quiet, because a repeated option may make a script skip a cluster.
+        for warning in overridden(words):
             Reporting(log_format=LogFormat.JSON if _wants_json(ctx) else LogFormat.TEXT).warn(warning)
         if ctx.params.get("identity") or ctx.params.get("root_key"):
             ask_for_standard_input(ctx.params)
@@ -157,7 +162,8 @@ class Command(click.Command):
                 ctx.params = options
                 return self._run(ctx)
             explain_source(problem, ctx, ctx.meta.get(_TYPED_WORDS, ()))
-            if problem.next_step == errors.Usage.kind.next_step:  # the error has no more specific next step
+            # The error has only the generic suggestion, so point to this command's help.
+            if problem.next_step == errors.Usage.kind.next_step:
                 problem.next_step = f"see `{ctx.command_path} --help`"
             raise
 
@@ -168,12 +174,12 @@ class Command(click.Command):
         help_page.write_short_help(ctx, formatter)
 
     def format_full_help(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """Write the page for --help-all."""
+        """Write the help text for `--help-all`."""
         help_page.write_full_help(ctx, formatter)
 
 
 def _start_log(ctx: click.Context) -> None:
-    """The log names the command and its options, but not their values, which may be secret."""
+    """Start the diagnostic log. It records the command and its option names, but not the values, which may be secret."""
     invocation = ctx.find_object(Invocation)
     if invocation is None:
         return
@@ -199,7 +205,7 @@ def _wants_json(ctx: click.Context) -> bool:
 
 
 class EtcdCommand(Command):
-    """A command of etcdctl or etcdutl, with etcd's exit statuses."""
+    """An etcdctl or etcdutl command that uses etcd's exit statuses."""
 
     def __init__(
         self,
@@ -214,14 +220,14 @@ class EtcdCommand(Command):
 
 
 def command_of(cls: type[Command], *, examples: str) -> Callable[[CommandBody], Command]:
-    """Turn a function into a command of the class `cls`. `examples` are command lines, which the help shows unchanged."""
+    """Return a decorator that turns a function into a command of class `cls`. `examples` is shown verbatim in the help."""
     return click.command(cls=cls, epilog=_examples(examples), context_settings=dict(CONTEXT_SETTINGS))
 
 
 def etcd_command(
     *, examples: str, failure: int, bad_arguments: int = 128, interrupted: int | None = None
 ) -> Callable[[CommandBody], EtcdCommand]:
-    """Turn a function into a command with etcd's exit statuses; see `exit_codes.py`."""
+    """Return a decorator that turns a function into a command with etcd's exit statuses. See `exit_codes.py`."""
     return etcd_command_of(
         EtcdCommand, examples=examples, failure=failure, bad_arguments=bad_arguments, interrupted=interrupted
     )
@@ -230,7 +236,7 @@ def etcd_command(
 def etcd_command_of[EtcdCommandType: EtcdCommand](
     cls: type[EtcdCommandType], *, examples: str, failure: int, bad_arguments: int = 128, interrupted: int | None = None
 ) -> Callable[[CommandBody], EtcdCommandType]:
-    """Like `etcd_command`, but the command is an instance of `cls`."""
+    """Return a decorator like `etcd_command`, but for the command class `cls`."""
     return click.command(
         cls=cls,
         epilog=_examples(examples),
@@ -246,7 +252,7 @@ def _examples(text: str) -> str:
 
 
 class LazyGroup(click.Group):
-    """A group whose commands come from a table of entries and are imported when they are needed."""
+    """A click group whose commands are listed in a table and imported on demand."""
 
     def __init__(
         self, entries: Sequence[CommandRow], summaries: Mapping[str, str], path: str = "", **attributes: Any
@@ -259,13 +265,13 @@ class LazyGroup(click.Group):
             **attributes,
         )
         self.first_page = ""
-        """The text that the group prints if no command is given. If this text is empty, the group prints its help."""
+        """The text to print if no command is given. If it is empty, the group prints its help."""
         self.entries = entries
         self.summaries = summaries
         self.path = path
 
     def below(self) -> dict[str, CommandRow]:
-        """The commands in this group and its subgroups, by the words after the group's name."""
+        """Return the commands in this group and its subgroups, keyed by their path relative to the group."""
         prefix = f"{self.path} " if self.path else ""
         return {entry.path.removeprefix(prefix): entry for entry in self.entries if entry.path.startswith(prefix)}
 
@@ -285,7 +291,7 @@ class LazyGroup(click.Group):
         return None
 
     def commands_named(self, ctx: click.Context, name: str) -> Iterator[click.Command]:
-        """The commands that `name` can mean in this group."""
+        """Yield the commands that `name` can refer to in this group."""
         if (command := self.get_command(ctx, name)) is not None:
             yield command
 
@@ -307,7 +313,8 @@ class LazyGroup(click.Group):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         own, rest = split_line(self, ctx, args, options_by_name(self.get_params(ctx)))
         if rest[:1] == [HELP]:
-            # After `--` or an option, the command would take --help as a value, and run.
+            # Drop everything from the first option or `--`. Otherwise, the command could treat --help as a value and
+            # run.
             return self.parse_args(ctx, [*takewhile(lambda word: not word.startswith("-"), rest[1:]), "--help"])
         try:
             return super().parse_args(ctx, [*for_click(_note_words(ctx, own)), *rest])
@@ -319,7 +326,7 @@ class LazyGroup(click.Group):
         return [*super().get_params(ctx), *([_HELP_ALL] if self.path else [])]
 
     def format_help(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """A group with too many commands for one page lists only their names."""
+        """Write the group's help. If there are too many commands for one page, only their names are listed."""
         below = self.below()
         if len(below) <= _MOST_DESCRIBED:
             usual = copy.copy(self)
@@ -335,7 +342,7 @@ class LazyGroup(click.Group):
         help_page.write_footer(ctx, formatter)
 
     def format_full_help(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """Write the page for --help-all."""
+        """Write the help text for `--help-all`."""
         super().format_help(ctx, formatter)
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
@@ -357,7 +364,7 @@ class LazyGroup(click.Group):
             formatter.write(f"\n{self.epilog.rstrip()}\n")
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
-        # The names and helps come from the table, because a TAB must not import every command.
+        # Take the names and summaries from the table so that tab completion does not import every command.
         helps = {path.split()[-1]: text for path, text in self.summaries.items()}
         helps.update({path: entry.summary for path, entry in self.below().items()})
         items = [
@@ -369,7 +376,7 @@ class LazyGroup(click.Group):
 
 
 def load(entry: CommandRow) -> click.Command:
-    """Import the module of `entry` and return its command, under the name and with the summary of the table."""
+    """Import and return the command for `entry`, setting its name and summary from the command table."""
     module, _, attribute = entry.module.partition(":")
     command = getattr(importlib.import_module(module), attribute or "command")
     if not isinstance(command, click.Command):
@@ -396,5 +403,5 @@ def _help_when_alone(ctx: click.Context, /, **_values: Any) -> int | None:
 
 
 def _reads_directories(ctx: click.Context) -> bool:
-    """Check whether the command works on all configurations of a directory in --config."""
+    """Check whether the command processes every configuration file when `--config` is a directory."""
     return ctx.command_path.removeprefix(ctx.find_root().command_path).strip() in READS_DIRECTORIES

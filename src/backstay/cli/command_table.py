@@ -1,7 +1,7 @@
-"""The table of all commands, with the heading, the short help and the module of each.
+"""The table of all commands, with each command's help section, summary and module.
 
-`command_groups.py` builds the command tree from this table and imports a command's module only when that command runs or shows
-its own help, so this module must not import other modules of backstay. The commands of `ctl` have their own table in
+`command_groups.py` builds the command tree from this table and imports a command's module only when the command runs or
+shows its help. This module must therefore not import other backstay modules. The `ctl` commands have their own table in
 `commands/ctl/command_table.py`.
 """
 
@@ -11,7 +11,9 @@ from enum import Enum
 
 
 class Section(Enum):
-    """The headings in `backstay --help-all`, in their order. `KEY_VALUE` and all after it are for `backstay ctl --help`."""
+    """The section headings of `backstay --help-all`, in display order. `KEY_VALUE` and the later members are used by
+    `backstay ctl --help`.
+    """
 
     BACKUPS = "Backups"
     SNAPSHOTS = "Snapshots"
@@ -29,9 +31,10 @@ class Section(Enum):
 
 @dataclass(frozen=True, slots=True)
 class CommandRow:
-    """One command. `path` is the text that users type after `backstay`; all words but the last are groups.
+    """An entry in the command table. `path` is what the user types after `backstay`, where every word except the last
+    is a group.
 
-    `module` is `MODULE:FUNCTION`, or only `MODULE` if its function is called `command`.
+    `module` is `MODULE:FUNCTION`, or just `MODULE` if the function is named `command`.
     """
 
     path: str
@@ -53,13 +56,13 @@ GROUPS: dict[str, str] = {
     "encryption": "Generate encryption keys for `backstay serve`",
     "snapshot": "Save, verify, restore and salvage snapshot files",
 }
-"""The summary of every group."""
+"""The help summary of each command group."""
 
 ALONE: dict[str, str] = {"lab": "list"}
-"""The command that a group runs if the user types only the name of the group. Other groups then show their help."""
+"""The default command for each group that has one. Other groups show their help when run without a command."""
 
 RARE = frozenset(("recipient rewrap", "recipient rotate"))
-"""The commands that only --help-all lists, because other commands include their usual work."""
+"""The commands that are listed only by `--help-all`, because other commands normally do their work."""
 
 WRITES: dict[str, tuple[str, ...]] = {
     "init": ("repository", "--new-identity", "--recovery-kit"),
@@ -85,7 +88,7 @@ WRITES: dict[str, tuple[str, ...]] = {
     "kube export": ("--output",),
     "kube audit": ("--remedy",),
 }
-"""The options and arguments that name a path which the command creates. They refuse `-` and the name of a format."""
+"""The options and arguments of each command that specify an output path. They reject `-` and output format names."""
 
 
 def _section(section: Section, *rows: tuple[str, str, str]) -> Iterator[CommandRow]:
@@ -242,4 +245,6 @@ TABLE: tuple[CommandRow, ...] = (
 )
 
 READS_DIRECTORIES = frozenset({"status", "report", "console", "config check", "deploy systemd"})
-"""The commands that work on all configurations of a directory in --config. For the others, the command line selects one file."""
+"""The commands that process every configuration file when `--config` is a directory. Other commands select a single
+file based on the command line.
+"""

@@ -1,15 +1,16 @@
-"""`own_command` makes a function a command. Besides its own options, the function gets one object: a `Call`.
+r"""Provides the `own_command` decorator, which turns a function into a command. The function receives a `Call` in
+addition to its own options, and its docstring becomes the help text.
 
     @own_command(examples="backstay tidy DIR", changes=True)
     @click.argument("directory", type=click.Path(path_type=Path))
     def command(call: Call, *, directory: Path) -> None:
-        \"""Remove old files in DIRECTORY.\"""
         found = plan(directory, call.now())
         if not call.dry_run:
             remove(found)
-        call.show({"files": found}, lambda: "\\n".join(found))
+        call.show({"files": found}, lambda: "\n".join(found))
 
-A command about a repository uses `repository_command` of `options/repository.py`, and gets a `RepositoryCall`.
+Commands that operate on a repository use `repository_command` from `options/repository.py` instead, and receive a
+`RepositoryCall`.
 """
 
 import sys
@@ -31,9 +32,10 @@ lazy from backstay.telemetry.progress import Progress
 
 
 class Call:
-    """One call of a command: its output, its notes and progress, the time, and whether it may change anything.
+    """The context of a command invocation: output format, messages and progress, clock, and whether changes are
+    allowed.
 
-    `dry_run` is None for a command without --dry-run, which only reads.
+    The `dry_run` argument is None for read-only commands, which do not have a --dry-run option.
     """
 
     def __init__(
@@ -52,15 +54,15 @@ class Call:
 
     @property
     def environment(self) -> Mapping[str, str]:
-        """The environment variables. Commands must not use `os.environ`."""
+        """The environment variables of this invocation. Commands must use this instead of `os.environ`."""
         return invocation.current().environment
 
     def now(self) -> datetime:
-        """The time, in UTC."""
+        """Return the current time in UTC."""
         return self.clock.now()
 
     def show(self, value: object, table: Callable[[], str]) -> None:
-        """Print the result: `value` as JSON or YAML, or the text of `table` for people."""
+        """Print a command's result: `value` for JSON or YAML output, otherwise the text returned by `table`."""
         show(value, self.output, table)
 
     @contextmanager
@@ -73,7 +75,9 @@ class Call:
             progress.finish()
 
     def confirm(self, question: str) -> None:
-        """Ask the user, unless --yes was given. Raises `Interrupted` if the answer is not yes, or if there is no answer."""
+        """Ask the user for confirmation unless --yes was specified. Raise `Interrupted` if the user declines or does
+        not respond.
+        """
         if self.yes:
             return
         try:
@@ -88,10 +92,11 @@ class Call:
 def own_command(
     *, examples: str, changes: bool = False, asks: bool = False, prints: bool = True, cls: type[Command] = Command
 ) -> Callable[[CommandBody], Command]:
-    """Make a function a command. Its first parameter is `call: Call`; the other parameters are its options and arguments.
+    """Return a decorator that turns a function into a command. The function's first parameter is `call: Call`, followed
+    by its options and arguments.
 
-    `examples` are command lines, which the help shows unchanged. `changes` adds --dry-run, and `asks` adds --yes.
-    `prints` adds --output; set it to False for a command that defines --output itself.
+    `examples` contains command lines that are shown verbatim in the help. `changes` adds --dry-run, `asks` adds --yes,
+    and `prints` adds --output. Set `prints` to False if the command defines its own --output.
     """
 
     def decorate(function: CommandBody) -> Command:
@@ -105,7 +110,7 @@ def own_command(
 def with_call(
     function: CommandBody, make: Callable[..., Call], *, changes: bool, asks: bool, prints: bool = True
 ) -> CommandBody:
-    """Add the options that every command has, and the `call` that `make` creates from them."""
+    """Add the options common to all commands, and pass the command a `call` argument that `make` builds from them."""
     function = attach(function, [], Family("call", make))
     if asks:
         function = yes_option(function)

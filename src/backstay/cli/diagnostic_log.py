@@ -1,4 +1,4 @@
-"""Sends the diagnostic log of one command to stderr and to a file. `telemetry/log.py` explains how to write to it."""
+"""Routes a command's diagnostic log to stderr and to a file. See `telemetry/log.py` for how to write to the log."""
 
 import contextlib
 import logging
@@ -19,11 +19,11 @@ _log = logging.getLogger(__name__)
 _package_log = logging.getLogger("backstay")
 
 printed_log = logging.getLogger("backstay.printed")
-"""For notes, warnings and errors that the command prints anyway. Only the file gets them."""
+"""The logger for notes, warnings and errors that the command already prints. Its records are written only to the log file."""
 
 
 class DiagnosticLog:
-    """The handlers of one command."""
+    """Manages the log handlers for one command invocation."""
 
     def __init__(self) -> None:
         self._cleanup = contextlib.ExitStack()
@@ -35,14 +35,16 @@ class DiagnosticLog:
 
     @property
     def path(self) -> Path | None:
-        """The file with the newest line; None if the command keeps no log, or could not write it."""
+        """The path of the current log file, or None if the command does not keep a log or could not write to it."""
         if self._file is None or self._file.failure is not None:
             return None
         return self._file.path
 
     def start(self, command: str, environment: Mapping[str, str], *, verbosity: int, as_json: bool) -> None:
-        """Begin the log of `command`. A `verbosity` of 1 shows the details (as JSON: the level info), and 2 shows all."""
-        if self._command:  # one command hands over to another
+        """Start logging for `command`. A `verbosity` of 1 shows detail messages (or the info level in JSON format), and
+        2 shows everything.
+        """
+        if self._command:  # Logging has already started if one command delegates to another.
             return
         self._command = command
         self._environment = environment
@@ -60,11 +62,13 @@ class DiagnosticLog:
         _log.info("%s (version %s)", command, backstay.__version__)
 
     def keep(self, state_directory: Path, name: str) -> None:
-        """From now on, also write to `log/NAME.log` in `state_directory`. A command has one file: later calls do nothing."""
+        """Start writing the log to `log/NAME.log` in `state_directory` as well. Each command has a single log file, so
+        later calls have no effect.
+        """
         if self._file is not None:
             return
         directory = StateDirectory(state_directory.absolute()).logs
-        with contextlib.suppress(OSError):  # the command must also work without its log
+        with contextlib.suppress(OSError):  # The command must still work if the log directory cannot be created.
             state_directory.mkdir(mode=0o700, parents=True, exist_ok=True)
             directory.mkdir(mode=0o700, exist_ok=True)
         self._file = BoundedFileHandler(directory / f"{name}.log")
@@ -74,7 +78,7 @@ class DiagnosticLog:
         printed_log.info("%s (version %s)", self._command, backstay.__version__)
 
     def close(self, status: int) -> None:
-        """Log the exit status, and remove the handlers."""
+        """Log the exit status and remove the handlers."""
         _log.info("exit status %d after %.3f s", status, time.monotonic() - self._started)
         self._cleanup.close()
 
@@ -88,7 +92,7 @@ class DiagnosticLog:
 
 
 class _DetailFormatter(logging.Formatter):
-    """Formats a detail as its sentence alone, without secrets."""
+    """Formats a detail record as just its message, with secrets redacted."""
 
     def format(self, record: logging.LogRecord) -> str:
         with fitted(sys.stderr, {}):
@@ -96,5 +100,7 @@ class _DetailFormatter(logging.Formatter):
 
 
 def _is_worth_keeping(record: logging.LogRecord) -> bool:
-    """The archive asks etcd every second. Such requests would push last night's failure out of the file."""
+    """Filter out the etcd client's debug records. The change archive polls etcd every second, and those records would
+    push earlier failures out of the size-limited log file.
+    """
     return record.levelno > logging.DEBUG or not record.name.startswith("backstay.etcd.")

@@ -1,7 +1,8 @@
-"""Options before the command: `backstay --config FILE status`, `backstay kube -n shop get pods`.
+"""Supports options that precede the command name, as in `backstay --config FILE status` or
+`backstay kube -n shop get pods`.
 
-Only the command knows whether its option takes a value. So each word that names a command is tried, until the words before it
-are exactly a list of options.
+Whether an option takes a value depends on the command. Each word that could be a command name is therefore tried in
+turn, until the words before it parse as a complete list of options.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -16,14 +17,16 @@ _OUTPUT = "output"
 
 @runtime_checkable
 class CommandGroup(Protocol):
-    """A command that has others below it."""
+    """A command that has subcommands."""
 
     def commands_named(self, ctx: click.Context, name: str) -> Iterator[click.Command]:
-        """The commands that `name` can mean in this group."""
+        """Yield the commands in this group that `name` may refer to."""
 
 
 class Reading(NamedTuple):
-    """One way to read a line: `names` lead to `command`, `before` has the words before each name, and `after` the rest."""
+    """One possible interpretation of a command line. `names` is the path to `command`, `before` holds the words that
+    precede each name, and `after` holds the remaining words.
+    """
 
     command: click.Command
     names: tuple[str, ...]
@@ -32,7 +35,7 @@ class Reading(NamedTuple):
 
 
 def readings(group: CommandGroup, ctx: click.Context, line: Sequence[str]) -> Iterator[Reading]:
-    """Each way in which words of `line` name a command below `group`, the leftmost first."""
+    """Yield each interpretation of `line` that selects a subcommand of `group`, starting with the leftmost."""
     for index, name in enumerate(line):
         before, after = line[:index], line[index + 1 :]
         for command in () if name.startswith("-") else group.commands_named(ctx, name):
@@ -46,14 +49,16 @@ def readings(group: CommandGroup, ctx: click.Context, line: Sequence[str]) -> It
 def split_line(
     group: CommandGroup, ctx: click.Context, line: Sequence[str], own: Mapping[str, click.Option]
 ) -> tuple[list[Word], list[str]]:
-    """The group's `own` options at the beginning of `line`, and the rest. The options of the command follow its name there."""
+    """Split `line` into the group's `own` leading options and the remaining words. Options that belong to the
+    subcommand are moved after its name.
+    """
     leading, rest = _leading_options(line, own)
     if not any(isinstance(word, UnknownOption) or _is_output(word) for word in leading):
         return leading, rest
     doubtful: list[tuple[list[Word], list[str]]] = []
     for reading in readings(group, ctx, line):
         of_command = options_by_name(reading.command.get_params(ctx))
-        # `kube diff` and `kube export` have an --output that is not the shared one.
+        # `kube diff` and `kube export` define their own --output, which takes precedence over the shared option.
         options = {**of_command, **own, **{name: each for name, each in of_command.items() if each.name == _OUTPUT}}
         words = [word for part in reading.before for word in read_words(part, options)]
         typed = [word for word in words if _is_complete(word)]
@@ -64,12 +69,12 @@ def split_line(
         split = kept, [*reading.names, *moved, *reading.after]
         if not any(word.is_apart and (word.value or "").startswith("-") for word in typed):
             return split
-        doubtful.append(split)  # another command may read this value as an option
+        doubtful.append(split)  # The value starts with a dash, so another command might parse it as an option.
     return doubtful[0] if doubtful else (leading, rest)
 
 
 def _leading_options(line: Sequence[str], own: Mapping[str, click.Option]) -> tuple[list[Word], list[str]]:
-    """The words before the first argument, and the line from there on."""
+    """Split `line` into the options before the first positional argument and the remaining words."""
     for end in range(len(line)):
         *leading, last = read_words(line[: end + 1], own)
         if type(last) is str:
@@ -86,5 +91,7 @@ def _is_complete(word: Word) -> TypeGuard[TypedOption]:
 
 
 def _retyped(typed: TypedOption) -> list[str]:
-    """A value that was the next word stays one, so that the command can tell a forgotten value from one with dashes."""
+    """Convert a parsed option back to command-line words. A value given as a separate word stays separate, so that the
+    command can distinguish a missing value from one that starts with a dash.
+    """
     return [typed.name, typed.value] if typed.is_apart and typed.value is not None else [str(typed)]

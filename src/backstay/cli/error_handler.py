@@ -1,6 +1,6 @@
-"""Converts an exception into the text on stderr and the exit status.
+"""Converts an exception into an error message and an exit status.
 
-`app.run` catches the exception, and this module describes it. The text is
+`app.run` catches the exception, and this module formats it as follows:
 
     Error: what
       where: ...
@@ -9,8 +9,8 @@
       log: the diagnostic log, if the command keeps one
       code: some-code (backstay explain some-code)
 
-and with `--log-format json` or `-o json` one JSON object on one line. A traceback is shown only for a defect, and only
-with `--log-format json`, `--debug` or `BACKSTAY_DEBUG`.
+With `--log-format json` or `-o json`, the error is printed as a single-line JSON object. A traceback is shown only for
+unexpected exceptions, and only with `--log-format json`, `--debug` or `BACKSTAY_DEBUG`.
 """
 
 import errno
@@ -37,7 +37,7 @@ from backstay.text.escapes import escaped
 
 
 class EtcdctlFailure(click.ClickException):
-    """An error in the exact words of etcdctl, with its exit status. It is printed without an explanation."""
+    """An error that reproduces etcdctl's exact message and exit status. It is printed without backstay's usual explanation."""
 
     def __init__(self, text: str, status: int) -> None:
         super().__init__(text)
@@ -64,18 +64,21 @@ _KIND_BY_ERRNO: Mapping[int, type[errors.BackstayError]] = {
 _SECRET_KEY = re.compile(r"AGE-SECRET-KEY-1\w|PRIVATE KEY-----")
 _ABOUT_FILES = (errors.SourceUnreadable, errors.TargetUnwritable, errors.InputOutput)
 _UNDECODED = "surrogates not allowed"
-"""Part of Python's error message for an argument that is not UTF-8. Only paths may contain such bytes."""
+"""Part of the error that Python raises when a command-line argument is not valid UTF-8. Only paths are allowed to
+contain such bytes.
+"""
 
 
 def describe(failure: BaseException) -> BackstayError:
-    """Convert `failure` into a declared error. A defect becomes `errors.Unexpected`."""
+    """Convert an exception into a `BackstayError`. Unrecognised exceptions become `errors.Unexpected`."""
     if isinstance(failure, EtcdctlFailure) and isinstance(failure.__cause__, BackstayError):
         return failure.__cause__
     if isinstance(failure, BackstayError):
         return failure
     if isinstance(failure, click.ClickException):
         return _usage(failure)
-    if isinstance(failure, click.Abort):  # Ctrl-C or Ctrl-D at a prompt; `Call.confirm` raises another error
+    # The user pressed Ctrl-C or Ctrl-D at a prompt. `Call.confirm` raises its own error instead.
+    if isinstance(failure, click.Abort):
         return errors.Interrupted("cancelled because the prompt was not answered")
     if isinstance(failure, KeyboardInterrupt):
         return errors.Interrupted("interrupted", why=str(failure))
@@ -95,7 +98,7 @@ def describe(failure: BaseException) -> BackstayError:
 
 
 def exit_status(failure: BaseException, command: click.Command | None) -> int:
-    """The exit status for `failure`. `command` is the command that failed, or None if no command was recognised."""
+    """Return the exit status for `failure`. `command` is the command that failed, or None if no command was recognised."""
     if isinstance(failure, EtcdctlFailure):
         return failure.status
     error = describe(failure)
@@ -109,9 +112,10 @@ def wants_json(
     environment: Mapping[str, str],
     command: click.Command | None = None,
 ) -> bool:
-    """Whether to print an error as JSON. Uses the raw arguments, because they may be the cause of the error.
+    """Check whether to print an error as JSON. The raw arguments are inspected because parsing them may have caused the
+    error.
 
-    Errors in etcdctl's words stay text with `-w json`, as in etcdctl.
+    etcdctl-compatible errors remain plain text with `-w json`, as they do in etcdctl.
     """
     parameters = [*shared_parameters(), *(command.params if command is not None else ())]
     words = read_words(arguments, options_by_name(parameters))
@@ -122,7 +126,9 @@ def wants_json(
 
 
 def log_failure(failure: BaseException) -> None:
-    """Write the error to the diagnostic log. For a defect, log the stack instead of the text, which may quote a value."""
+    """Write the error to the diagnostic log. For an unexpected exception, log the stack instead of the message, which
+    may contain user data.
+    """
     error = describe(failure)
     if isinstance(error, errors.Unexpected):
         stack = [
@@ -142,9 +148,10 @@ def render(
     log: PurePath | None = None,
     is_brief: bool = False,
 ) -> str:
-    """The text for stderr, without the last line break.
+    """Format an error for stderr, without a trailing newline.
 
-    `is_brief` is for a person at a terminal, who needs no code for a typing mistake, and no error for their own Ctrl-C.
+    `is_brief` shortens the output for interactive use: usage errors omit the error code, and Ctrl-C is not presented as
+    an error.
     """
     if isinstance(failure, EtcdctlFailure) and not as_json:
         return f"Error: {escape_message(failure.message)}"
@@ -198,7 +205,7 @@ def _usage(failure: click.ClickException) -> BackstayError:
     if isinstance(failure, click.FileError):
         return errors.SourceUnreadable(message, where=failure.ui_filename)
     path = ctx.command_path if ctx is not None else "backstay"
-    if _SECRET_KEY.search(message):  # as after `--identity $(cat operator.key)`
+    if _SECRET_KEY.search(message):  # This can happen with `--identity $(cat operator.key)`.
         return errors.Usage(
             "the command line contains a private key",
             where=path,
@@ -211,7 +218,7 @@ def _usage(failure: click.ClickException) -> BackstayError:
 
 
 def _first_example(command: click.Command) -> str:
-    """The first example in the help of a command; empty if it has none."""
+    """Return the first example in a command's help text, or an empty string if there is none."""
     lines = (line.strip() for line in (command.epilog or "").splitlines())
     return next((line for line in lines if line.startswith(("backstay ", "sudo backstay "))), "")
 

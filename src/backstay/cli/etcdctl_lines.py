@@ -1,10 +1,12 @@
-"""Recognises a command line of etcdctl that would be an error for backstay's own commands. It then runs as `backstay ctl`.
+"""Recognises etcdctl command lines that would be invalid as backstay commands, so that they can be run as
+`backstay ctl`.
 
     put a 1, member list    backstay has no such command
-    get a, get / --prefix   backstay's `get` needs SOURCE and KEY, and has no such option
-    check perf              there is no repository of that name
+    get a, get / --prefix   backstay's `get` requires SOURCE and KEY, and has no --prefix
+    check perf              there is no repository named `perf`
 
-`get a b` stays backstay's: if a mistyped SOURCE were read as a range of keys, the command would succeed with a wrong answer.
+`get a b` is still handled by backstay's `get`. If a mistyped SOURCE were treated as a key range, the command would
+succeed with the wrong result.
 """
 
 import os
@@ -24,11 +26,13 @@ lazy from backstay.resolve.repository_names import look_up
 lazy from backstay.sources.open import LIVE
 
 WITHOUT_CTL = "backstay.without_ctl"
-"""The key in `click.Context.meta` which says that the user has left out the word `ctl`."""
+"""The `click.Context.meta` key that indicates that the user omitted `ctl` from the command line."""
 
 
 def is_for_ctl(ctx: click.Context, words: Sequence[str], own: click.Command | None) -> bool:
-    """`words` begin with the name of a command, and `own` is backstay's command of that name."""
+    """Check whether a command line should be run as `backstay ctl`. `words` starts with the command name, and `own` is
+    the backstay command with that name, if any.
+    """
     name, *rest = words
     if own is None:
         return name in _ctl().list_commands(ctx)
@@ -44,7 +48,9 @@ def is_for_ctl(ctx: click.Context, words: Sequence[str], own: click.Command | No
 
 
 def hint_for_missing_key(key: str) -> str:
-    """What to tell a user of kubectl who has typed `backstay get pods`; empty for any other call of `ctl get`."""
+    """Return a hint for a user who typed a kubectl-style command such as `backstay get pods`, or an empty string for
+    any other use of `ctl get`.
+    """
     if not click.get_current_context().meta.get(WITHOUT_CTL):
         return ""
     if not is_type(key):
@@ -60,7 +66,7 @@ def _ctl() -> click.Group:
 
 
 def _arguments(command: click.Command, words: Sequence[str]) -> list[str] | None:
-    """The words that are not options or their values; None if `command` lacks one of the options."""
+    """Return the positional arguments in `words`, or None if an option is unknown to `command` or is missing its value."""
     read = list(read_words(words, options_by_name(command.params)))
     is_wrong = any(
         isinstance(word, UnknownOption) or (isinstance(word, TypedOption) and word.lacks_value) for word in read
@@ -69,7 +75,9 @@ def _arguments(command: click.Command, words: Sequence[str]) -> list[str] | None
 
 
 def _is_source(ctx: click.Context, word: str) -> bool:
-    """Whether `word` names something with keys. An ordinary directory does not: `/` is the most common prefix."""
+    """Check whether `word` refers to a source of etcd keys. An ordinary directory does not count, because `/` is the
+    most common key prefix.
+    """
     location = word.partition("@")[0]
     if location == LIVE or "://" in word or os.path.isfile(word):
         return True

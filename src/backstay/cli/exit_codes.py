@@ -1,8 +1,12 @@
-"""The exit statuses of failed commands that follow etcd's tools.
+"""Exit statuses for the commands that emulate etcd's tools, used by `error_handler.py`.
 
-`error_handler.py` uses this table. It was measured with etcdctl and etcdutl 3.5.1, 3.5.35, 3.6.16 and 3.7.3, which behave the same:
-128 for a wrong number of arguments or contradicting flags, 1 for an unknown flag or an invalid value, 4 for `-w` with an
-unsupported format, and 128 for an unusable certificate file. For all other failures, each command has its own status.
+The values were observed with etcdctl and etcdutl 3.5.1, 3.5.35, 3.6.16 and 3.7.3, which all behave the same:
+
+* 128 for a wrong number of arguments, conflicting flags or an unusable certificate file
+* 1 for an unknown flag or an invalid value
+* 4 for an unsupported `-w` format
+
+For other failures, the status depends on the command.
 """
 
 from dataclasses import dataclass
@@ -12,7 +16,7 @@ from backstay.errors import ExitStatus
 
 
 class Failure(Enum):
-    """The kinds of failures with different exit statuses in etcd's tools."""
+    """The categories of failure for which etcd's tools use different exit statuses."""
 
     ARGUMENTS = "arguments"
     FLAGS = "flags"
@@ -24,7 +28,7 @@ class Failure(Enum):
 
 @dataclass(frozen=True, slots=True)
 class ExitStatuses:
-    """The exit status for each `Failure` of a command."""
+    """A command's exit status for each `Failure` category."""
 
     arguments: int
     flags: int
@@ -34,13 +38,15 @@ class ExitStatuses:
     other: int
 
     def of(self, failure: Failure) -> int:
-        """The exit status for `failure`."""
+        """Return the exit status for a failure category."""
         status: int = getattr(self, failure.value)
         return status
 
 
 def etcd_statuses(*, failure: int, bad_arguments: int = 128, interrupted: int | None = None) -> ExitStatuses:
-    """The exit statuses of one of etcd's commands. The parameters are the only statuses that differ between these commands."""
+    """Return the exit statuses for a command that emulates etcd's tools. The parameters are the only statuses that vary
+    between these commands.
+    """
     return ExitStatuses(
         arguments=bad_arguments,
         flags=1,
@@ -52,4 +58,4 @@ def etcd_statuses(*, failure: int, bad_arguments: int = 128, interrupted: int | 
 
 
 BROKEN_PIPE = 141
-"""128 + SIGPIPE: the status of a program whose reader closed the pipe, as in `backstay keys ... | head`."""
+"""The exit status (128 + SIGPIPE) used when the reader closes the output pipe, as in `backstay keys ... | head`."""

@@ -1,11 +1,12 @@
-"""The grammar of options, for all commands: that of Go's pflag, which kubectl, restic, gh and etcdctl use.
+"""Parses options with the syntax of Go's pflag package, as used by kubectl, restic, gh and etcdctl.
 
     --name VALUE   --name=VALUE   -n VALUE   -nVALUE   -n=VALUE
-    --flag   --flag=true   --flag=false                    but not `--flag true`
-    -qy   -qo json   -Aqn=shop                             short options together; one with a value ends the word
-    --                                                     the rest are arguments
+    --flag   --flag=true   --flag=false     but not `--flag true`
+    -qy   -qo json   -Aqn=shop              combined short options; only the last can take a value
+    --                                      ends the options
 
-click knows only a part of this. So `read_words` reads the line first, and `for_click` writes it again for click.
+click supports only part of this syntax, so `read_words` parses the command line first and `for_click` rewrites it for
+click.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -20,7 +21,7 @@ END_OF_OPTIONS = "--"
 
 
 class Option(click.Option):
-    """An option with a heading for the help. Options with the same `setting` are synonyms."""
+    """An option that is listed under a section heading in the help. Options with the same `setting` are synonyms."""
 
     def __init__(self, *args: Any, section: str = DEFAULT_SECTION, setting: str = "", **attributes: Any) -> None:
         super().__init__(*args, **attributes)
@@ -29,7 +30,7 @@ class Option(click.Option):
 
 
 class GoBoolean(click.ParamType[bool]):
-    """A boolean in the spelling of Go's flags."""
+    """A boolean parameter type that accepts the same values as Go's flags."""
 
     name = "bool"
 
@@ -44,7 +45,9 @@ class GoBoolean(click.ParamType[bool]):
 
 
 class SwitchOption(Option):
-    """A flag for which `--flag=false` differs from leaving it out: its default may be true, or come from a variable."""
+    """A boolean flag for which `--flag=false` differs from omitting the flag, because its default may be true or come
+    from an environment variable.
+    """
 
     def __init__(self, *args: Any, **attributes: Any) -> None:
         super().__init__(*args, type=GoBoolean(), metavar="", **attributes)
@@ -55,52 +58,54 @@ class SwitchOption(Option):
 
 
 class TypedOption(NamedTuple):
-    """An option on a command line. `name` is the spelling that was typed. `value` is None if it has none."""
+    """An option as it appears on the command line. `name` is the spelling that was used, and `value` is None if no
+    value was given.
+    """
 
     option: click.Option
     name: str
     value: str | None
     is_apart: bool = False
-    """Whether the value was the next word."""
+    """Whether the value was given as a separate word."""
 
     @property
     def setting(self) -> str:
-        """What the option sets. Synonyms have the same."""
+        """The name of the setting that the option controls, which is the same for all of its synonyms."""
         return getattr(self.option, "setting", "") or self.option.name or ""
 
     @property
     def is_repeatable(self) -> bool:
-        """Whether each occurrence counts, and not only the last."""
+        """Whether the option can be repeated. Otherwise, only its last occurrence takes effect."""
         return self.option.multiple or self.option.count
 
     @property
     def lacks_value(self) -> bool:
-        """Whether the line has ended where the value belongs."""
+        """Whether the option requires a value but the command line ended before one was given."""
         return self.value is None and takes_value(self.option)
 
     def __str__(self) -> str:
-        """One word that `read_words` reads as this option."""
+        """Return the option as a single word that `read_words` can parse."""
         return self.name if self.value is None else f"{self.name}={self.value}"
 
 
 class UnknownOption(str):
-    """A word that looks like an option, but is not among the known ones."""
+    """A command-line word that looks like an option but is not recognised."""
 
     __slots__ = ()
 
 
 Word = TypedOption | UnknownOption | str
-"""A plain `str` is an argument, or `END_OF_OPTIONS`."""
+"""A parsed command-line word. A plain `str` is a positional argument or `END_OF_OPTIONS`."""
 
 
 class CompletedArgument(click.Argument):
-    """An argument that the user may leave out, if `complete` can add it."""
+    """A positional argument that may be omitted if `complete` can infer its value."""
 
     def __init__(self, *args: Any, **attributes: Any) -> None:
         super().__init__(*args, **{**attributes, "required": False}, callback=self._require)
 
     def complete(self, ctx: click.Context, words: list[Word]) -> list[Word]:
-        """The words of the command, as if the user had typed this argument; unchanged if its value is unknown."""
+        """Return the command line with this argument filled in, or unchanged if its value cannot be inferred."""
         raise NotImplementedError
 
     def _require(self, ctx: click.Context, param: click.Parameter, value: str | None) -> str | None:
@@ -114,17 +119,17 @@ class CompletedArgument(click.Argument):
 
 
 def options_by_name(parameters: Iterable[click.Parameter]) -> dict[str, click.Option]:
-    """The options among `parameters`, under each of their names."""
+    """Return a mapping from each option name in `parameters`, including aliases, to its option."""
     return {name: option for option in parameters if isinstance(option, click.Option) for name in option.opts}
 
 
 def takes_value(option: click.Option) -> bool:
-    """Whether the next word is the value of the option, if no value is attached to it."""
+    """Check whether the option consumes the next word when no value is attached to it."""
     return not (option.is_flag or option.count or isinstance(option, SwitchOption))
 
 
 def read_words(line: Sequence[str], options: Mapping[str, click.Option]) -> Iterator[Word]:
-    """The options and arguments of `line`, in their order. Mistakes are left for click to report."""
+    """Yield the options and arguments in `line` in order. Invalid input is passed through for click to report."""
     rest = iter(line)
     for text in rest:
         if text == END_OF_OPTIONS:
@@ -142,7 +147,7 @@ def read_words(line: Sequence[str], options: Mapping[str, click.Option]) -> Iter
 
 
 def _alone(option: click.Option, name: str, rest: Iterator[str]) -> TypedOption:
-    """An option without an attached value."""
+    """Parse an option that has no attached value, consuming the next word if the option requires one."""
     if takes_value(option):
         return TypedOption(option, name, next(rest, None), is_apart=True)
     return TypedOption(option, name, None)
@@ -162,7 +167,7 @@ def _short_options(letters: str, options: Mapping[str, click.Option], rest: Iter
 
 
 def arguments_of(words: Sequence[Word]) -> list[str]:
-    """The words that are not options."""
+    """Return the positional arguments in `words`."""
     arguments = [word for word in words if type(word) is str]
     if END_OF_OPTIONS in arguments:
         arguments.remove(END_OF_OPTIONS)
@@ -170,13 +175,15 @@ def arguments_of(words: Sequence[Word]) -> list[str]:
 
 
 def value_of(name: str, words: Sequence[Word]) -> str | None:
-    """The last value of the option with the name `name`; None if it was not typed."""
+    """Return the last value given for the option `name`, or None if the option was not specified."""
     typed = (word for word in reversed(words) if isinstance(word, TypedOption) and name in word.option.opts)
     return next((word.value for word in typed), None)
 
 
 def for_click(words: Sequence[Word]) -> list[str]:
-    """The line in a form that click parses as pflag would. Of an option that cannot be repeated, only the last one stays."""
+    """Rewrite the command line so that click parses it as pflag would. For a non-repeatable option, only the last
+    occurrence is kept.
+    """
     last = {word.setting: index for index, word in enumerate(words) if isinstance(word, TypedOption)}
     line: list[str] = []
     for index, word in enumerate(words):
@@ -198,5 +205,6 @@ def _spelled(typed: TypedOption) -> list[str]:
     if option.is_flag or option.count:
         if value in TRUE_WORDS or value in FALSE_WORDS:
             return [name] if value in TRUE_WORDS else []
-        name = max(option.opts, key=len)  # click refuses the value, but names the option only if it is a long one
+        # Click will reject this value. Use the long name, because click's error identifies only long options.
+        name = max(option.opts, key=len)
     return [f"{name}={value}"] if name.startswith("--") else [name, value]

@@ -1,4 +1,4 @@
-"""Lets confirmed work outlive its terminal, as nohup does. Ctrl-C and SIGTERM still stop it."""
+"""Keeps a confirmed operation running after its terminal is closed, like nohup. Ctrl-C and SIGTERM still stop it."""
 
 import contextlib
 import os
@@ -11,7 +11,7 @@ from typing import Any, TextIO, cast
 
 @contextlib.contextmanager
 def outliving_the_terminal() -> Iterator[None]:
-    """In the `with` block, SIGHUP is ignored, and so is a stderr that can no longer be written."""
+    """Ignore SIGHUP and stderr write errors for the duration of the `with` block."""
     with contextlib.ExitStack() as restore:
         if threading.current_thread() is threading.main_thread():
             restore.callback(signal.signal, signal.SIGHUP, signal.signal(signal.SIGHUP, signal.SIG_IGN))

@@ -1,6 +1,7 @@
-"""The help of a command. `--help` fits 50 lines of 80 columns, and `--help-all` has everything.
+"""Renders command help. `--help` fits in 50 lines of 80 columns, and `--help-all` shows everything.
 
-Both begin with the examples. The short page has as many options as fit: first those of the examples, then the command's own.
+Both pages show the examples near the top. The short page lists as many options as fit, giving priority to those used in
+the examples and then to the command's own options.
 """
 
 import inspect
@@ -24,7 +25,7 @@ _END_OF_SENTENCE = re.compile(r"(?<=[^.]\.) (?=[A-Z`-])")
 
 
 class _Part(NamedTuple):
-    """What a page shows of a command."""
+    """The paragraphs, examples and options to show on a help page."""
 
     paragraphs: Sequence[str]
     examples: Sequence[str]
@@ -32,9 +33,9 @@ class _Part(NamedTuple):
 
 
 def write_short_help(ctx: click.Context, formatter: click.HelpFormatter) -> None:
-    """Write the page for --help. Its content is the same on terminals of every width."""
+    """Write the --help page. Its content does not depend on the terminal width."""
     whole = _whole(ctx)
-    # The last paragraph of a command that has a look-alike names that other command.
+    # Always include the last paragraph if it refers the user to a similar command.
     pointers = [last for last in whole.paragraphs[1:][-1:] if "\n" not in last and "`backstay " in last]
     part = _Part([*whole.paragraphs[:1], *pointers], _first_examples(whole.examples), [])
     for option in _usual_options(whole):
@@ -46,7 +47,7 @@ def write_short_help(ctx: click.Context, formatter: click.HelpFormatter) -> None
 
 
 def write_full_help(ctx: click.Context, formatter: click.HelpFormatter) -> None:
-    """Write the page for --help-all."""
+    """Write the --help-all page."""
     whole = _whole(ctx)
     _write_beginning(ctx, whole, formatter)
     _write_paragraphs(whole.paragraphs[1:], formatter)
@@ -54,7 +55,7 @@ def write_full_help(ctx: click.Context, formatter: click.HelpFormatter) -> None:
 
 
 def write_options(parameters: Sequence[click.Parameter], ctx: click.Context, formatter: click.HelpFormatter) -> None:
-    """Write the visible options below the headings of their sections."""
+    """Write the visible options, grouped by section."""
     sections: dict[str, list[tuple[str, str]]] = {}
     for parameter in parameters:
         record = parameter.get_help_record(ctx)
@@ -66,7 +67,7 @@ def write_options(parameters: Sequence[click.Parameter], ctx: click.Context, for
 
 
 def write_footer(ctx: click.Context, formatter: click.HelpFormatter) -> None:
-    """Say how to see what a short page leaves out."""
+    """Write the footer that refers the user to --help-all."""
     formatter.write(f"\nFor all options and details: {ctx.command_path} --help-all\n")
 
 
@@ -81,12 +82,16 @@ def _section(option: click.Option) -> str:
 
 
 def _screen_lines(lines: Sequence[str]) -> int:
-    """Examples are never wrapped, because people copy them. So a long one takes two lines of the terminal."""
+    """Count the terminal rows that `lines` occupy. Examples are not wrapped so that they can be copied, so a long one
+    takes several rows.
+    """
     return sum(max(1, ceil(len(line) / _COLUMNS)) for line in lines)
 
 
 def _first_examples(lines: Sequence[str]) -> Sequence[str]:
-    """The first lines that fit. An example is not separated from its comment, and a continued line not from its end."""
+    """Return the leading example lines that fit on the short page, without separating an example from its comment or
+    continuation lines.
+    """
     ends = [
         count for count, line in enumerate(lines, 1) if not line.lstrip().startswith("#") and not line.endswith("\\")
     ]
@@ -94,7 +99,7 @@ def _first_examples(lines: Sequence[str]) -> Sequence[str]:
 
 
 def _usual_options(whole: _Part) -> list[click.Option]:
-    """The options for the short page, the most important first."""
+    """Return the candidate options for the short help page, most important first."""
     shown, words = (_OPTION.findall(" ".join(lines)) for lines in (_first_examples(whole.examples), whole.examples))
     by_name = {name: option for option in whole.options for name in option.opts}
     ranked = [
@@ -107,7 +112,7 @@ def _usual_options(whole: _Part) -> list[click.Option]:
 
 
 def _fits(ctx: click.Context, part: _Part) -> bool:
-    formatter = click.HelpFormatter(width=_COLUMNS - 2)  # click leaves two columns free
+    formatter = click.HelpFormatter(width=_COLUMNS - 2)  # click leaves a margin of two columns.
     _write_short(ctx, part, formatter)
     return _screen_lines(formatter.getvalue().splitlines()) <= MOST_LINES
 
@@ -122,7 +127,7 @@ def _write_short(ctx: click.Context, part: _Part, formatter: click.HelpFormatter
 
 
 def _first_sentence(text: str) -> str:
-    """The first sentence of an option's help, with the default and with click's remarks in brackets."""
+    """Shorten an option's help to its first sentence, keeping the default value and click's bracketed annotations."""
     text, bracket, remarks = text.partition("  [")
     first, *others = _END_OF_SENTENCE.split(text)
     return " ".join([first, *(other for other in others if other.startswith("Default"))]) + bracket + remarks

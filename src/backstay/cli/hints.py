@@ -1,4 +1,4 @@
-"""Hints for a command that has failed: misspelled names, misplaced arguments, and environment variables.
+"""Provides hints for failed commands about misspelled names, misplaced arguments and environment variables.
 
 This module is imported only after a failure.
 """
@@ -23,18 +23,20 @@ lazy from backstay.resolve.host_root import host_root
 lazy from backstay.resolve.saved_credentials import CREDENTIALS, with_saved_variables
 
 _SIMILARITY = 0.7
-"""The lowest similarity that is treated as a typo. With click's default, `--schedule` would be a misspelling of `--help`."""
+"""The minimum similarity for treating a name as a typo. With click's default, `--help` would be suggested for `--schedule`."""
 _HARMFUL = re.compile(
     r"put|del|delete|txn|compaction|make-mirror|restore-keys|recover|remove|revoke.*|replace|rotate|retire|apply|sweep|"
     r"break-lease|kill|empty|down|downgrade|clean|reset|disable|disarm|"
     r"--(?:yes|force.*|apply|fix|now|blind|replace|remove.*|purge|prune|compact|rollback|undo|without-doubtful|"
     r"into-other-cluster|plaintext|show-secrets|insecure.*|unsafe.*|allow.*|skip.*)"
 )
-"""Commands and options that destroy data or disable a safeguard. They are never suggested, because a suggestion is a guess."""
+"""Commands and options that destroy data or disable a safeguard. They are never suggested as corrections, because the
+suggestion could be wrong.
+"""
 _OF_COMMANDS = ("--config", "-c", "--cluster", "--once", "--dry-run", "--identity", "-i", "--state-dir")
-"""Options that many commands have, but not `backstay` itself."""
+"""Options that many subcommands accept but the top-level `backstay` command does not."""
 _OF_KUBECTL = ("namespace", "all_namespaces", "selector", "output")
-"""The settings that a corrected command keeps. Others may have secrets."""
+"""The options that are repeated in a suggested command. Other options are dropped because they may contain secrets."""
 _MEANS_SILENCE = ("pause", "mute", "snooze", "suspend", "maintenance")
 _EXTRA = re.compile(r"Got unexpected extra arguments? \((.*)\)")
 
@@ -44,9 +46,9 @@ _VARIABLES = re.compile(
     "USER|PASSWORD|AUTH_JWT_TOKEN|INSECURE_SKIP_TLS_VERIFY|INSECURE_TRANSPORT|DIAL_TIMEOUT|COMMAND_TIMEOUT|KEEPALIVE_TIME|"
     "KEEPALIVE_TIMEOUT|DISCOVERY_SRV|DISCOVERY_SRV_NAME|INSECURE_DISCOVERY|SANDBOX|RUN_SCHEDULE"
 )
-"""The variables of backstay, without `BACKSTAY_`."""
+"""The environment variables that backstay recognises, without the `BACKSTAY_` prefix."""
 _OF_SERVICES = re.compile(r"SERVICE_|PORT")
-"""Kubernetes sets variables such as BACKSTAY_SERVICE_HOST in every pod if a Service has the name `backstay`."""
+"""Matches variables such as BACKSTAY_SERVICE_HOST, which Kubernetes injects into pods if a Service is named `backstay`."""
 _NEEDS_VARIABLES = (errors.StorageDenied.kind, errors.KeyUnavailable.kind)
 
 
@@ -62,7 +64,7 @@ def unknown_command(ctx: click.Context, name: str, paths: Iterable[str]) -> clic
 
 
 def suggestions(typed: str, known: Collection[str]) -> list[str]:
-    """Return the known name that is closest to `typed`, unless it is harmful or has the opposite meaning."""
+    """Return the known name that is closest to `typed`, unless that name is destructive or has the opposite meaning."""
     closest = difflib.get_close_matches(typed, known, n=1, cutoff=_SIMILARITY)
     return [name for name in closest if not _HARMFUL.fullmatch(name) and _is_negated(name) == _is_negated(typed)]
 
@@ -72,9 +74,9 @@ def _is_negated(name: str) -> bool:
 
 
 def _swallowed_command(ctx: click.Context, commands: Iterable[str]) -> str:
-    """A hint if click read the command as the value of an option.
+    """Return a hint if click consumed the command name as the value of an option.
 
-    Example: `--endpoints $ENDPOINT snapshot save` while ENDPOINT is not set.
+    This happens, for example, with `--endpoints $ENDPOINT snapshot save` when ENDPOINT is unset.
     """
     known = set(commands)
     for name, values in given_flags(ctx).items():
@@ -87,7 +89,9 @@ def _swallowed_command(ctx: click.Context, commands: Iterable[str]) -> str:
 
 
 def unknown_option(problem: click.NoSuchOption, command: click.Command | None) -> click.NoSuchOption:
-    """Return `problem` with a suggestion among the options of `command`, which is None if the line has no known command."""
+    """Return the unknown-option error with a suggestion from the options of `command`, which is None if no command was
+    recognised.
+    """
     name = problem.option_name
     if command is None and name in _OF_COMMANDS:
         message = f"No such option {name!r}. No command was given; run `backstay --help` to list the commands"
@@ -99,9 +103,10 @@ def unknown_option(problem: click.NoSuchOption, command: click.Command | None) -
 
 
 def extra_argument(problem: click.UsageError, command: click.Command) -> click.UsageError:
-    """Returns an error that names the missing option if `problem` is an extra argument: --at for a backup, or --to for a file.
+    """Add a hint to an "unexpected extra argument" error about the option that the user may have forgotten, such as
+    --at for a backup or --to for a file.
 
-    Returns any other `problem` unchanged.
+    Other errors are returned unchanged.
     """
     found = _EXTRA.match(problem.message)
     if not found or " " in found[1]:
@@ -119,7 +124,9 @@ def extra_argument(problem: click.UsageError, command: click.Command) -> click.U
 
 
 def explain_source(problem: errors.BackstayError, ctx: click.Context, words: Sequence[Word]) -> None:
-    """Add a hint if a SOURCE that was not found is a misspelled repository, or the type that users of kubectl write first."""
+    """Add a hint to the error if a SOURCE that was not found looks like a misspelled repository name or a kubectl-style
+    resource type.
+    """
     if isinstance(problem, errors.ResourceUnknown) and (word := ctx.meta.get(GUESSED_TYPE)):
         problem.next_step = advice(
             "{}\n`{}` was interpreted as a resource type because there is no file or repository with that name",
@@ -148,7 +155,9 @@ def explain_source(problem: errors.BackstayError, ctx: click.Context, words: Seq
 
 
 def _origins(environment: Mapping[str, str], kind: errors.ErrorKind) -> Iterator[str]:
-    """The saved files that have a credential of the refused kind. A storage names the origin in its own error."""
+    """Yield hints on whether a rejected credential came from a saved environment file. Storage backends report this in
+    their own errors.
+    """
     is_of_etcd = kind is errors.AuthenticationFailed.kind
     names = ("BACKSTAY_PASSWORD",) if is_of_etcd else (*CREDENTIALS["vault-transit"], "AWS_SECRET_ACCESS_KEY")
     for file in sorted(file_status.glob(host_root(environment) / "etc/backstay", "*.env")):
@@ -161,7 +170,9 @@ def _origins(environment: Mapping[str, str], kind: errors.ErrorKind) -> Iterator
 
 
 def remarks(environment: Mapping[str, str], kind: errors.ErrorKind) -> Iterator[str]:
-    """What the environment may have to do with an error: variables that backstay does not have, and those that `sudo` removed."""
+    """Yield hints about environment variables that may explain an error, such as unrecognised `BACKSTAY_*` variables or
+    variables removed by `sudo`.
+    """
     for name in sorted(environment):
         own = name.removeprefix("BACKSTAY_")
         if own == name or _VARIABLES.fullmatch(own) or _OF_SERVICES.match(own):

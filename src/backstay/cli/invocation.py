@@ -1,7 +1,7 @@
-"""One run of the program: its environment, and the running command.
+"""Holds the state of one CLI invocation: its environment variables and the running command.
 
-`app.run` stores an `Invocation` in click's context, and commands get it from `current()`. Commands read environment
-variables only from this object, so that tests can set the variables.
+`app.run` stores an `Invocation` in click's context, and commands retrieve it with `current()`. Commands read
+environment variables only through this object so that tests can override them.
 """
 
 import os
@@ -15,21 +15,27 @@ from backstay.cli.diagnostic_log import DiagnosticLog
 
 @dataclass(slots=True)
 class Invocation:
-    """One run. `command` is the innermost recognised command, which determines the exit status of an error."""
+    """The state of one CLI invocation. `command` is the innermost recognised command, which determines the exit status
+    for an error.
+    """
 
     environment: Mapping[str, str] = field(default_factory=dict)
     command: click.Command | None = None
     log: DiagnosticLog = field(default_factory=DiagnosticLog)
     has_omissions: bool = False
-    """Whether the command has read a state that may not be the newest saved one. Success then becomes exit status 3."""
+    """Whether the command read data that may not be the most recently backed-up data. If so, a successful command exits
+    with status 3.
+    """
 
     def note_omission(self) -> None:
-        """Record that the command has read such a state."""
+        """Record that the command read data that may not be the most recently backed-up data."""
         self.has_omissions = True
 
 
 def current() -> Invocation:
-    """The invocation of the running command. A worker thread has no context of click, and gets the variables of the process."""
+    """Return the current `Invocation`. Worker threads do not have a click context, so they get one that uses the
+    process environment.
+    """
     context = click.get_current_context(silent=True)
     if context is None:
         return Invocation(os.environ)

@@ -1,4 +1,4 @@
-"""Asks a person for a secret key, without showing it: for `--identity -`, and if no other key has opened a backup."""
+"""Prompts for a private key without echoing it, either for `--identity -` or when no available key can decrypt a backup."""
 
 import os
 import select
@@ -18,13 +18,13 @@ from backstay.resolve.key_files import PASTED, STANDARD_INPUT, HeldKey, expand_h
 
 _QUESTION = "Paste the key or recovery kit, or enter its path (hidden; Enter to cancel): "
 _PAUSE_SECONDS = 0.3
-"""A paste has ended when nothing more arrives for this long."""
+"""A paste is considered complete when no input has arrived for this long."""
 _LOCAL_MODES = 3
-"""The place of `c_lflag` among a terminal's attributes."""
+"""The index of `c_lflag` in the list returned by `termios.tcgetattr`."""
 
 
 def ask_for_standard_input(options: Mapping[str, Any]) -> None:
-    """Ask for a key that `options` expect on standard input, if that is a terminal, which would show it."""
+    """Prompt for a key with echo disabled if `options` read one from standard input and standard input is a terminal."""
     identities = options.get("identity")
     kits = options.get("root_key")
     names = list(identities) if isinstance(identities, tuple) else []
@@ -38,9 +38,10 @@ def ask_for_standard_input(options: Mapping[str, Any]) -> None:
 
 
 def with_typed_key(problem: errors.BackstayError, options: Mapping[str, Any]) -> dict[str, Any] | None:
-    """The `options` of a command with the key that the user gives now; None if `problem` is to end the command.
+    """Prompt for a missing key and return `options` with the key added, or None if the command should fail with
+    `problem`.
 
-    A command meets a missing key before it changes anything, so it can start again.
+    Commands detect a missing key before making any changes, so they can safely be restarted.
     """
     given = options.get("identity")
     if not isinstance(given, tuple) or options.get("yes") or not sys.stdin.isatty():
@@ -61,7 +62,7 @@ def _ask_for_key() -> HeldKey | None:
         path = expand_home(answer.strip("'\""), os.environ)
         if os.path.exists(path):
             return HeldKey.of(path, read_identity(Path(path)))
-        # The answer may be a part of a key, so it is not repeated.
+        # Do not include the input in the message, because it may be part of a key.
         click.echo(
             f"The input is neither a private key nor the path of an existing file. Private keys start with {AGE_IDENTITY}.",
             err=True,
@@ -70,7 +71,9 @@ def _ask_for_key() -> HeldKey | None:
 
 
 def _read_hidden() -> str:
-    """One answer with all lines of a paste. The shell would run the lines that stay unread, and keep them in its history."""
+    """Read hidden input, including every line of a multi-line paste. Otherwise the shell would execute the unread lines
+    and save them in its history.
+    """
     terminal = sys.stdin.fileno()
     usual = termios.tcgetattr(terminal)
     hidden = list(usual)
@@ -79,10 +82,11 @@ def _read_hidden() -> str:
     try:
         click.echo(_QUESTION, nl=False, err=True)
         answer = line = os.read(terminal, 4096)
-        while line.startswith(b"#"):  # a key file begins with comments
+        while line.startswith(b"#"):  # Key files start with comment lines, so keep reading.
             line = os.read(terminal, 4096)
             answer += line
-        hidden[_LOCAL_MODES] &= ~termios.ICANON  # the last line of a paste may have no end
+        # Disable line buffering because the last pasted line may not end with a newline.
+        hidden[_LOCAL_MODES] &= ~termios.ICANON
         termios.tcsetattr(terminal, termios.TCSANOW, hidden)
         while select.select([terminal], [], [], _PAUSE_SECONDS)[0] and (more := os.read(terminal, 4096)):
             answer += more

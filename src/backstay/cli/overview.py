@@ -1,7 +1,7 @@
-"""The main steps with backstay, and the two short pages that show them: `backstay` alone, and `backstay --help`.
+"""Defines the overview pages shown by `backstay` without arguments and by `backstay --help`.
 
-README.md shows the same steps; `tests/docs/test_readme.py` compares them. `backstay --help` groups the common commands by job, and
-`backstay --help-all` lists every command.
+README.md lists the same main steps, which `tests/docs/test_readme.py` checks. `backstay --help` groups the common
+commands by task, and `backstay --help-all` lists every command.
 """
 
 from collections.abc import Iterator
@@ -17,7 +17,9 @@ PURPOSE = "Verified backups and disaster recovery for etcd and Kubernetes."
 
 
 class Example(NamedTuple):
-    """A command of a step: its path in the command table, a line as it is typed on a control plane, and what that line does."""
+    """An example on the overview page: the command's path in the command table, the command line to run on a
+    control-plane host, and its description.
+    """
 
     path: str
     line: str
@@ -58,11 +60,11 @@ JOBS: dict[str, tuple[str, ...]] = {
     "Restore": ("kube restore", "restore", "recover"),
     "Troubleshoot and maintain etcd": ("doctor", "explain", "defragment"),
 }
-"""The commands and groups that `--help` describes, by job. Specialist commands appear only in `--help-all`."""
+"""The commands and groups listed by `--help`, grouped by task. Less common commands appear only in `--help-all`."""
 
 
 def first_page() -> str:
-    """What `backstay` alone prints."""
+    """Return the overview that `backstay` prints when run without arguments."""
     width = max(len(example.line) for examples in STEPS.values() for example in examples)
     lines = [PURPOSE, ""]
     for title, examples in STEPS.items():
@@ -77,7 +79,7 @@ def first_page() -> str:
 
 
 class RootGroup(LazyGroup):
-    """The top of the command tree, whose help lists only the common commands."""
+    """The top-level command group, whose help lists only the common commands."""
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]
@@ -89,7 +91,7 @@ class RootGroup(LazyGroup):
         return super().resolve_command(ctx, args)
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
-        """etcdctl's commands work without `ctl`, but are offered only if none of backstay's own fits."""
+        """Complete backstay's commands, falling back to etcdctl's commands (which also work without `ctl`) if none match."""
         items = super().shell_complete(ctx, incomplete)
         ctl = None if items or self.path else self.get_command(ctx, "ctl")
         return items if ctl is None else ctl.shell_complete(ctx, incomplete)
@@ -110,7 +112,7 @@ class RootGroup(LazyGroup):
         formatter.write("Run `backstay help COMMAND` to see a command's options and examples.\n")
 
     def _write_jobs(self, formatter: click.HelpFormatter) -> None:
-        """Write one section for each job, with the summaries aligned across all sections."""
+        """Write one help section per task, with the summaries aligned across all sections."""
         rows = {name: (f"{name} ...", summary) for name, summary in self.summaries.items()}
         rows |= {path: (path, entry.summary) for path, entry in self.below().items()}
         sections = {title: [rows[name] for name in names if name in rows] for title, names in JOBS.items()}

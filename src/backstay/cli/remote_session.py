@@ -1,4 +1,4 @@
-"""`backstay --remote-session`, which --hosts starts on each host. People do not type it."""
+"""The internal `backstay --remote-session` mode, which --hosts starts on each remote host."""
 
 import os
 import signal
@@ -46,17 +46,20 @@ FUNCTIONS = (
     *(pki.examine_host, pki.read_control_plane, pki.check_access, pki.store_pki, steps.install_pki),
     *(pki.read_awaited, pki.check_later, pki.store_later, pki.install_later, pki.restart_later),
 )
-"""Everything that can be called on a host."""
+"""The functions that can be called on a remote host."""
 
 
 def serve_session(invocation: Invocation) -> None:
-    """Answer calls on stdin and stdout. Nothing else in this process, and no program that it starts, can use those two."""
+    """Serve remote calls over stdin and stdout. The standard descriptors are redirected to /dev/null so that other code
+    and child processes cannot interfere.
+    """
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
     calls, answers = os.dup(0), os.dup(1)
     nowhere = os.open(os.devnull, os.O_RDWR)
     os.dup2(nowhere, 0)
     os.dup2(nowhere, 1)
-    os.chdir("/")  # a backstay.toml in the home of the user is not that of the host
+    # Avoid picking up a backstay.toml from the user's home directory instead of the host's configuration.
+    os.chdir("/")
     environment = invocation.environment
     invocation.log.start("a session for --hosts", environment, verbosity=0, as_json=False)
     keep_log = partial(invocation.log.keep, host_root(environment) / SYSTEM_STATE.lstrip("/"))

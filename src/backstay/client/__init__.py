@@ -1,13 +1,13 @@
-"""A client of etcd for people who write programs (docs/guide/client.md).
+"""A high-level etcd client library (see docs/guide/client.md).
 
     from backstay import connect
 
     with connect("localhost:2379") as etcd:
         etcd.put("color", "blue")
 
-`factory` finds the server. `sync_client` has the client: its `keys`, the `changes` of a watch, and its `locks`. `values` has the
-types of the results, and `transactions` has the parts of a transaction. The modules `async_*` are generated from these. Both
-clients use `backstay.etcd`, which has every option of every call.
+`factory` locates the server. `sync_client` defines the client, which builds on `keys`, `changes` (watches) and `locks`.
+`values` defines the result types, and `transactions` defines conditions and operations. The `async_*` modules are
+generated from the synchronous ones. Both clients wrap `backstay.etcd`, which exposes the full etcd API.
 """
 
 from backstay.client.async_client import AsyncEtcd

@@ -20,9 +20,10 @@ _READER_CHECK_SECONDS = 10.0
 
 
 class AsyncChanges[AnyStr: (bytes, str)](AsyncIterator[Change[AnyStr]]):
-    """Every change of some keys exactly once, also across failures of members. The iteration ends only after `close`.
+    """An iterator that yields each change to the watched keys exactly once, even if members fail. Iteration stops only
+    after `close` is called.
 
-    If no change comes within `timeout` seconds, the iteration raises `WaitTimeout`; the program may then go on iterating.
+    If no change arrives within `timeout` seconds, `WaitTimeout` is raised, after which iteration can be resumed.
     """
 
     def __init__(
@@ -40,7 +41,9 @@ class AsyncChanges[AnyStr: (bytes, str)](AsyncIterator[Change[AnyStr]]):
         return change_of(event, is_text=self._is_text)
 
     async def begin(self) -> _Buffer:
-        """Start the watch, unless this process has started it. A forked child continues where its parent was."""
+        """Start the watch if it is not already running in this process. After a fork, the child resumes from the
+        parent's position.
+        """
         if self._buffer is None:
             start = self._since or (await self._client.kv.range(self._bounds[0], count_only=True)).header.revision + 1
             self._buffer = _Buffer(self._client, self._bounds, start)
@@ -51,13 +54,15 @@ class AsyncChanges[AnyStr: (bytes, str)](AsyncIterator[Change[AnyStr]]):
         return self._buffer
 
     def close(self) -> None:
-        """End the watch; may be called from another task."""
+        """Cancel the watch. This may be called from another task."""
         self._is_closed = True
         if self._buffer is not None and self._buffer.process == os.getpid():
             self._buffer.cancel()
 
     def __del__(self) -> None:
-        """The garbage collector may run while a lock of the connection is held, so the worker must end the watch itself."""
+        """Signal the worker to cancel the watch. It cannot be cancelled here, because the garbage collector may run
+        while a connection lock is held.
+        """
         if self._buffer is not None:
             self._buffer.has_reader = False
 
@@ -72,7 +77,9 @@ class AsyncChanges[AnyStr: (bytes, str)](AsyncIterator[Change[AnyStr]]):
 
 
 class _Buffer:
-    """The events from revision `start` on, after `events`. A worker adds to them, and one reader takes them."""
+    """A buffer of watch events from revision `start` onwards, appended to the initial `events`. A background worker
+    fills it and a single reader consumes it.
+    """
 
     def __init__(
         self, client: AsyncClient, bounds: tuple[bytes, bytes], start: int, events: deque[watch.Event] | None = None
@@ -80,7 +87,7 @@ class _Buffer:
         self.process = os.getpid()
         self.events = events or deque[watch.Event]()
         self.stands = Event()
-        "Set when etcd has confirmed the watch, or has refused it."
+        "Set when etcd has confirmed or rejected the watch."
         self.has_reader = True
         self._reported = start
         self._last_taken = 0
@@ -95,11 +102,13 @@ class _Buffer:
 
     @property
     def next_revision(self) -> int:
-        """The first revision whose events have not arrived."""
+        """The first revision whose events have not been received yet."""
         return max(self._reported, (self.events[-1].item.mod_revision if self.events else self._last_taken) + 1)
 
     async def take(self, seconds: float) -> watch.Event:
-        """The next event. Raises `WaitTimeout`, the error that has ended the watch, and after that `StopAsyncIteration`."""
+        """Return the next event, or raise `WaitTimeout` after `seconds`. If the watch has failed, raise its error once
+        and `StopAsyncIteration` from then on.
+        """
         ends = time.monotonic() + seconds
         while not self.events:
             self._has_more.clear()
@@ -119,7 +128,7 @@ class _Buffer:
         return event
 
     def cancel(self) -> None:
-        """End the watch. A reader that waits gets `StopAsyncIteration`."""
+        """Cancel the watch. A waiting reader receives `StopAsyncIteration`."""
         self._watcher.cancel()
         self._has_room.set()
 

@@ -10,7 +10,7 @@ from backstay.etcd.messages.transactions import Compare, Operation
 
 
 class AsyncKeys:
-    """The keys of an etcd."""
+    """The key-value operations of an etcd client."""
 
     raw: AsyncClient
 
@@ -26,9 +26,11 @@ class AsyncKeys:
     async def get(
         self, name: Text | None = None, *, prefix: Text | None = None, revision: int = 0
     ) -> Value | dict[str, Value] | dict[bytes, Value] | None:
-        """The value of a key, or None if the key is missing. With `prefix`: a dictionary of all keys that begin with `prefix`.
+        """Return the value of a key, or None if the key does not exist. With `prefix`, return a dictionary of all keys
+        that start with that prefix.
 
-        `revision` reads an older state. Raises `RevisionCompacted` if etcd no longer has that revision.
+        Pass `revision` to read the data as of an earlier revision. Raise `RevisionCompacted` if that revision has been
+        compacted.
         """
         first, _ = bounds(name, prefix)
         if prefix is None:
@@ -42,9 +44,10 @@ class AsyncKeys:
         }
 
     async def put(self, name: Text, value: Text, *, lease: Leased | None = None, ttl: int | None = None) -> int:
-        """Write a key, and return the revision of the change.
+        """Write a key and return the revision of the change.
 
-        With `lease`, etcd deletes the key when the lease ends. With `ttl`, it deletes the key after so many seconds.
+        With `lease`, etcd deletes the key when the lease expires or is revoked. With `ttl`, etcd deletes the key after
+        that many seconds.
         """
         key, encoded = (as_bytes(name, "key"), as_bytes(value, "value"))
         if ttl is not None and lease is not None:
@@ -55,12 +58,14 @@ class AsyncKeys:
         return (await self.raw.kv.put(key, encoded, lease=held.lease_id if held is not None else 0)).header.revision
 
     async def delete(self, name: Text | None = None, *, prefix: Text | None = None) -> int:
-        """Delete a key, or all keys that begin with `prefix`. Returns the number of deleted keys."""
+        """Delete a key, or all keys that start with `prefix`. Return the number of deleted keys."""
         first, end = bounds(name, prefix)
         return (await self.raw.kv.delete_range(first, range_end=end)).deleted
 
     async def transact(
         self, *, when: Sequence[Compare] = (), then: Sequence[Operation] = (), otherwise: Sequence[Operation] = ()
     ) -> Outcome:
-        """Do all of `then` at once if all conditions in `when` are true, else all of `otherwise` (see `transactions`)."""
+        """Atomically apply the operations in `then` if all conditions in `when` hold, or those in `otherwise` if not.
+        See the `transactions` module.
+        """
         return outcome_of(await self.raw.kv.txn(tuple(when), tuple(then), tuple(otherwise)))

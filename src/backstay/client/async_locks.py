@@ -14,9 +14,11 @@ from backstay.etcd.recipes.lock_and_election import WaitTimeout
 
 
 class AsyncLock(AsyncContextDecorator):
-    """A lock for an `async with` block, or for `acquire` and `release`. Each task needs its own.
+    """A distributed lock, used as a context manager or through `acquire` and `release`. Each task needs its own
+    instance.
 
-    Once it is acquired, other clients see `key`, whose create `revision` rises from holder to holder.
+    While the lock is held, other clients can see its `key`. The key's create `revision` increases with each successive
+    holder.
     """
 
     def __init__(self, client: AsyncClient, name: bytes, value: bytes = b"", *, ttl: int, wait: float | None) -> None:
@@ -36,11 +38,11 @@ class AsyncLock(AsyncContextDecorator):
         await self.release()
 
     def _recreate_cm(self) -> Self:
-        """Give each call of a decorated function its own lock."""
+        """Return a new lock for each call to a decorated function."""
         return type(self)(self._client, self._name, self._value, ttl=self._ttl, wait=self._wait)
 
     async def acquire(self, *, blocking: bool = True, timeout: float | None = None) -> bool:
-        """Wait for the lock, and return whether this program has it. `timeout` replaces the lock's `wait`."""
+        """Wait for the lock and return whether it was acquired. `timeout` overrides the lock's `wait` setting."""
         seconds = self._wait if timeout is None or timeout < 0 else timeout
         try:
             await self._take(seconds if blocking else 0)
@@ -49,7 +51,7 @@ class AsyncLock(AsyncContextDecorator):
         return True
 
     async def release(self) -> None:
-        """Give the lock up, if this program has acquired it. It can then be acquired again."""
+        """Release the lock if it is held. It can then be acquired again."""
         if self._is_in_use and self._winner is not None:
             self._is_in_use = False
             await self._winner.session.close()
@@ -83,7 +85,9 @@ class AsyncLock(AsyncContextDecorator):
         return self._winner
 
     def is_held(self) -> Held:
-        """Whether this program still holds the lock: in an `if`, or as a condition of `transact`."""
+        """Return a condition that is true while this client holds the lock. It can be used in an `if` statement or
+        passed to `transact`.
+        """
         session = self._candidate.session
         return Held(self._candidate.is_there.message, self._candidate.check, lambda: session.is_known_to_be_gone)
 
@@ -92,21 +96,21 @@ class AsyncLock(AsyncContextDecorator):
 
     @property
     def is_lost(self) -> bool:
-        """Whether the lock was taken away, or may have expired. This asks nobody. Once true, it stays true."""
+        """Whether the lock has been revoked or may have expired. This does not contact etcd, and once true it stays true."""
         return self._candidate.session.is_lost
 
     async def wait_lost(self, timeout: float | None = None) -> bool:
-        """Wait until the lock is lost, for at most `timeout` seconds or until the end of the block. Returns `is_lost`."""
+        """Wait until the lock is lost, the `with` block ends or `timeout` seconds elapse. Return `is_lost`."""
         return await self._candidate.session.wait_lost(timeout)
 
     def on_lost(self, callback: Callable[[], object]) -> None:
-        """Call `callback` once, on another task, if the lock is lost before the end of the block."""
+        """Register `callback` to be called once, in another task, if the lock is lost before the `with` block ends."""
         self._candidate.session.on_lost(callback)
 
 
 class AsyncLeadership(AsyncLock):
-    """An election that this program has won. It is held and lost like a lock."""
+    """The leadership of an election, which is held and lost in the same way as a lock."""
 
     async def proclaim(self, value: Text) -> None:
-        """Change the value that the others see. Raises `SessionEnded` if this program is no longer the leader."""
+        """Update the leader's published value. Raise `SessionEnded` if this client is no longer the leader."""
         await self._candidate.proclaim(as_bytes(value, "value"))

@@ -1,4 +1,6 @@
-"""The changes of a watch, for programs. They are read ahead in the background, so a watch stays current while nobody iterates."""
+"""Iterates over the changes from an etcd watch. Events are read ahead in the background, so the watch keeps up even
+while the caller is not iterating.
+"""
 
 import math
 import os
@@ -15,16 +17,17 @@ from backstay.etcd.recipes.lock_and_election import WaitTimeout
 from backstay.etcd.threads import Event, Worker
 
 _BUFFER_BYTES = 4 << 20
-"""If this much waits for the program, the reading pauses, and etcd keeps the later changes."""
+"""The maximum size of the buffered events. When the buffer is full, reading pauses and later changes remain in etcd."""
 _EVENT_COST = 300
-"""The memory of an event without its key and its values."""
+"""The memory overhead of a buffered event in bytes, excluding its key and values."""
 _READER_CHECK_SECONDS = 10.0
 
 
 class Changes[AnyStr: (bytes, str)](Iterator[Change[AnyStr]]):
-    """Every change of some keys exactly once, also across failures of members. The iteration ends only after `close`.
+    """An iterator that yields each change to the watched keys exactly once, even if members fail. Iteration stops only
+    after `close` is called.
 
-    If no change comes within `timeout` seconds, the iteration raises `WaitTimeout`; the program may then go on iterating.
+    If no change arrives within `timeout` seconds, `WaitTimeout` is raised, after which iteration can be resumed.
     """
 
     def __init__(
@@ -42,24 +45,29 @@ class Changes[AnyStr: (bytes, str)](Iterator[Change[AnyStr]]):
         return change_of(event, is_text=self._is_text)
 
     def begin(self) -> _Buffer:
-        """Start the watch, unless this process has started it. A forked child continues where its parent was."""
+        """Start the watch if it is not already running in this process. After a fork, the child resumes from the
+        parent's position.
+        """
         if self._buffer is None:
             start = self._since or self._client.kv.range(self._bounds[0], count_only=True).header.revision + 1
             self._buffer = _Buffer(self._client, self._bounds, start)
-            if not self._since:  # etcd does not let a compaction overtake a watch that stands
+            # Wait until the watch is established, because a compaction cannot overtake it after that.
+            if not self._since:
                 self._buffer.stands.wait(self._client.options.command_timeout_seconds)
         elif self._buffer.process != os.getpid():
             self._buffer = _Buffer(self._client, self._bounds, self._buffer.next_revision, self._buffer.events.copy())
         return self._buffer
 
     def close(self) -> None:
-        """End the watch; may be called from another thread."""
+        """Cancel the watch. This may be called from another thread."""
         self._is_closed = True
         if self._buffer is not None and self._buffer.process == os.getpid():
             self._buffer.cancel()
 
     def __del__(self) -> None:
-        """The garbage collector may run while a lock of the connection is held, so the worker must end the watch itself."""
+        """Signal the worker to cancel the watch. It cannot be cancelled here, because the garbage collector may run
+        while a connection lock is held.
+        """
         if self._buffer is not None:
             self._buffer.has_reader = False
 
@@ -74,7 +82,9 @@ class Changes[AnyStr: (bytes, str)](Iterator[Change[AnyStr]]):
 
 
 class _Buffer:
-    """The events from revision `start` on, after `events`. A worker adds to them, and one reader takes them."""
+    """A buffer of watch events from revision `start` onwards, appended to the initial `events`. A background worker
+    fills it and a single reader consumes it.
+    """
 
     def __init__(
         self, client: Client, bounds: tuple[bytes, bytes], start: int, events: deque[watch.Event] | None = None
@@ -82,7 +92,7 @@ class _Buffer:
         self.process = os.getpid()
         self.events = events or deque[watch.Event]()
         self.stands = Event()
-        """Set when etcd has confirmed the watch, or has refused it."""
+        """Set when etcd has confirmed or rejected the watch."""
         self.has_reader = True
         self._reported = start
         self._last_taken = 0
@@ -97,11 +107,13 @@ class _Buffer:
 
     @property
     def next_revision(self) -> int:
-        """The first revision whose events have not arrived."""
+        """The first revision whose events have not been received yet."""
         return max(self._reported, (self.events[-1].item.mod_revision if self.events else self._last_taken) + 1)
 
     def take(self, seconds: float) -> watch.Event:
-        """The next event. Raises `WaitTimeout`, the error that has ended the watch, and after that `StopIteration`."""
+        """Return the next event, or raise `WaitTimeout` after `seconds`. If the watch has failed, raise its error once
+        and `StopIteration` from then on.
+        """
         ends = time.monotonic() + seconds
         while not self.events:
             self._has_more.clear()
@@ -121,7 +133,7 @@ class _Buffer:
         return event
 
     def cancel(self) -> None:
-        """End the watch. A reader that waits gets `StopIteration`."""
+        """Cancel the watch. A waiting reader receives `StopIteration`."""
         self._watcher.cancel()
         self._has_room.set()
 
@@ -135,7 +147,7 @@ class _Buffer:
                     self._has_room.wait(_READER_CHECK_SECONDS)
         except StopIteration:
             pass
-        except Exception as problem:  # any error: `take` raises it in the program
+        except Exception as problem:  # Save any error so that `take` can re-raise it in the caller.
             self._problem = problem
         finally:
             self._watcher.cancel()

@@ -1,4 +1,4 @@
-"""Creates a client for a given address, else for the address in the environment, else for the etcd of this host."""
+"""Creates a client for the given address, falling back to the address in the environment and then to the etcd on this host."""
 
 import math
 import os
@@ -19,11 +19,14 @@ def connect(
     ca: str | Path | None = None, cert: str | Path | None = None, key: str | Path | None = None,
     timeout: float | None = None,
 ) -> Etcd:  # fmt: skip
-    """A client of the etcd at `address`, or at one of several addresses of a cluster.
+    """Return a client for the etcd at `address`, which may be a list of a cluster's endpoints.
 
-    Missing arguments come from the environment, as for `etcdctl` (`ETCDCTL_ENDPOINTS`, ...) and `backstay` (`BACKSTAY_ENDPOINTS`,
-    ...). Without any address, the client uses the etcd of this host. `ca`, `cert` and `key` are files;
-    `timeout` is in seconds, for one call. The client connects at the first call. Raises `Usage` and `NoEtcdFound`.
+    Omitted arguments are read from the same environment variables that `etcdctl` and `backstay` use, such as
+    `ETCDCTL_ENDPOINTS` and `BACKSTAY_ENDPOINTS`. If there is no address, the client uses the etcd on this host. `ca`,
+    `cert` and `key` are file paths, and `timeout` is the per-request timeout in seconds. The connection is opened on
+    the first request.
+
+    Raise `Usage` if the settings are invalid, and `NoEtcdFound` if no etcd can be located.
     """
     return Etcd(_options(address, user, password, ca, cert, key, timeout))
 
@@ -33,7 +36,7 @@ def connect_async(
     ca: str | Path | None = None, cert: str | Path | None = None, key: str | Path | None = None,
     timeout: float | None = None,
 ) -> AsyncEtcd:  # fmt: skip
-    """The same as `connect`, but the client is for `async with` and `await`."""
+    """Return an asynchronous client for use with `async with` and `await`. The arguments are the same as for `connect`."""
     return AsyncEtcd(_options(address, user, password, ca, cert, key, timeout))
 
 
@@ -49,7 +52,7 @@ def _options(
     if timeout is not None:
         flags["command_timeout"] = (f"{timeout}s",)
     settings = password_required(resolve(flags, os.environ))
-    # A watch reconnects as long as the program iterates.
+    # Let watches reconnect indefinitely while the caller is iterating.
     options = replace(
         reach(settings, root=host_root(os.environ)).options, watch_resume_seconds=math.inf, waits_for_ready=True
     )

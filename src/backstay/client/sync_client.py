@@ -1,6 +1,7 @@
-"""A simple client of etcd, with text or bytes for keys and values.
+"""A high-level etcd client that accepts strings or bytes for keys and values.
 
-Thread-safe, and a forked child may go on using it. Raises the errors of `backstay.errors`, and `TypeError` for a wrong argument.
+The client is thread-safe and can still be used in a child process after a fork. It raises the errors in
+`backstay.errors`, and `TypeError` for invalid arguments.
 """
 
 from collections.abc import Generator
@@ -19,7 +20,7 @@ from backstay.runtime.closeable import Closing
 
 
 class Etcd(Keys, Closing):
-    """A client of one etcd, or of `backstay serve`. `raw` has every option of every call."""
+    """A client for etcd or `backstay serve`. The `raw` attribute exposes the full etcd API."""
 
     def __init__(self, options: ConnectionOptions) -> None:
         self.raw = Client(options)
@@ -35,9 +36,11 @@ class Etcd(Keys, Closing):
     def watch(
         self, name: Text | None = None, *, prefix: Text | None = None, since: int = 0, timeout: float | None = None
     ) -> Any:
-        """Every change from now on, or from revision `since` on. `timeout` limits the wait for each change, in seconds.
+        """Watch a key or prefix for changes, starting now or at revision `since`. `timeout` is the maximum wait for
+        each change, in seconds.
 
-        The synchronous watch has started when this call returns; the asynchronous one starts with its block or its iteration.
+        A synchronous watch is already running when this method returns. An asynchronous watch starts when it is entered
+        or first iterated.
         """
         is_text = isinstance(name if prefix is None else prefix, str)
         changes = Changes[Any](self.raw, bounds(name, prefix), since=since, timeout=timeout, is_text=is_text)
@@ -45,17 +48,19 @@ class Etcd(Keys, Closing):
         return changes
 
     def lease(self, seconds: int | None = None, *, ttl: int | None = None) -> Session:
-        """A lease for a `with` block. Its keys are deleted after the block, or within `ttl` seconds if the process dies."""
+        """Return a lease for use in a `with` block. Its keys are deleted when the block ends, or within `ttl` seconds
+        if the process dies.
+        """
         return Session(self.raw, ttl_seconds=lease_seconds(seconds, ttl))
 
     def lock(
         self, name: Text, *, seconds: int | None = None, ttl: int | None = None, wait: float | None = None
     ) -> Lock:
-        """The lock `name`, to hold in a `with` block, or to `acquire`.
+        """Return the distributed lock `name`, for use in a `with` block or with `acquire`.
 
-        No other client can hold the lock at the same time, not even with `etcdctl lock`. If this program crashes, etcd releases
-        the lock within `ttl` seconds. The block waits for at most `wait` seconds, then raises `WaitTimeout`. It raises
-        `SessionEnded` if the lease of this client ends during the wait.
+        The lock excludes all other clients, including `etcdctl lock`. If this process crashes, etcd releases the lock
+        within `ttl` seconds. Entering the block raises `WaitTimeout` after `wait` seconds, or `SessionEnded` if this
+        client's lease expires while waiting.
         """
         return Lock(self.raw, as_bytes(name, "key"), ttl=lease_seconds(seconds, ttl), wait=wait)
 
@@ -68,17 +73,21 @@ class Etcd(Keys, Closing):
         ttl: int | None = None,
         wait: float | None = None,
     ) -> Leadership:
-        """Lead `election` in the block, as with `etcdctl elect`. Others see `value`. The rest is as for `lock`."""
+        """Return a context manager that campaigns in `election` and holds the leadership for the duration of the block,
+        like `etcdctl elect`.
+
+        `value` is published to other clients. The remaining arguments are the same as for `lock`.
+        """
         name, encoded = as_bytes(election, "key"), as_bytes(value, "value")
         return Leadership(self.raw, name, encoded, ttl=lease_seconds(seconds, ttl), wait=wait)
 
     def leader(self, election: Text) -> Value | None:
-        """The value of the leader of `election`; None if it has no candidate."""
+        """Return the value published by the leader of `election`, or None if there are no candidates."""
         _, item = next(Leaders(self.raw, as_bytes(election, "key")))
         return None if item is None else Value.of(item)
 
     def observe(self, election: Text) -> Generator[Value | None]:  # used by: programs
-        """`leader` now, and again whenever it changes."""
+        """Yield the current leader's value, and then the new value each time it changes."""
         leaders = Leaders(self.raw, as_bytes(election, "key"))
         try:
             for _, item in leaders:
@@ -87,5 +96,5 @@ class Etcd(Keys, Closing):
             leaders.cancel()
 
     def close(self) -> None:
-        """Close the connections."""
+        """Close the client's connections."""
         self.raw.close()

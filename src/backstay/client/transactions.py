@@ -1,4 +1,4 @@
-"""The parts of a transaction:
+"""Conditions and operations for building transactions.
 
 etcd.transact(
     when=[key("color").equals("blue"), key("lock").is_missing()],
@@ -18,7 +18,9 @@ from backstay.etcd.messages.transactions import Compare, Operation, prefix_end
 
 
 class Condition(Compare):
-    """A condition for `when`. etcd checks it inside the transaction, so a program cannot read its result."""
+    """A transaction condition for the `when` argument. etcd evaluates it inside the transaction, so it cannot be tested
+    in Python.
+    """
 
     __slots__ = ()
 
@@ -35,10 +37,11 @@ class Condition(Compare):
 
 @dataclass(frozen=True, slots=True)
 class Held(Compare):
-    """The condition that a lock is held. Unlike other conditions, it also has an answer in an `if`.
+    """A transaction condition that checks whether a lock is held. Unlike other conditions, it can also be tested in an
+    `if` statement.
 
-    The synchronous client asks etcd for it. An `if` cannot await, so the asynchronous client answers with what etcd has reported
-    so far; `await` asks etcd.
+    With the synchronous client, the test queries etcd. With the asynchronous client, it uses the last known state
+    because `if` cannot await; await the condition to query etcd.
     """
 
     _ask: Callable[[], bool | Awaitable[bool]]
@@ -54,72 +57,77 @@ class Held(Compare):
 
 @dataclass(frozen=True, slots=True)
 class PickledLock:
-    """A lock as another process gets it. It has no connection, but can still guard a transaction."""
+    """A lock that has been pickled and passed to another process. It has no connection, but can still guard a transaction."""
 
     key: bytes
     revision: int
     lease_id: int
 
     def is_held(self) -> Condition:  # used by: programs
-        """The condition that the lock is still held."""
+        """Return a transaction condition that is true if the lock is still held."""
         return Condition.create_revision(self.key, "=", self.revision)
 
 
 class Leased(Protocol):
-    """A lease: when the lease ends, etcd deletes its keys."""
+    """An object that has an etcd lease. Keys attached to the lease are deleted when it expires or is revoked."""
 
     @property
     def lease_id(self) -> int:
-        """The id that etcd gave the lease."""
+        """The lease ID assigned by etcd."""
         ...
 
 
-class key:  # in lower case, because a condition reads like a sentence: key("color").equals("blue")
-    """A key in a condition."""
+class key:  # The name is lower case so that conditions read naturally: key("color").equals("blue").
+    """A builder for transaction conditions on a key."""
 
     def __init__(self, name: Text) -> None:
         self._key = as_bytes(name, "key")
 
     def equals(self, value: Text) -> Condition:
-        """The key exists and has this value."""
+        """Return a condition that is true if the key exists and has the given value."""
         return Condition.value(self._key, "=", as_bytes(value, "value"))
 
     def exists(self) -> Condition:
-        """The key exists, with any value."""
+        """Return a condition that is true if the key exists."""
         return Condition.version(self._key, ">", 0)
 
     def is_missing(self) -> Condition:
-        """The key does not exist."""
+        """Return a condition that is true if the key does not exist."""
         return Condition.version(self._key, "=", 0)
 
     def is_still(self, value: Value | None) -> Condition:  # used by: programs
-        """Nobody has written the key since `value` was read, not even with the same value.
+        """Return a condition that is true if the key has not been written since `value` was read, even with identical
+        content.
 
-        If `value` is None, the key did not exist then, and does not exist now.
+        If `value` is None, the condition is true if the key still does not exist.
         """
         return self.is_missing() if value is None else Condition.mod_revision(self._key, "=", value.revision)
 
 
 def put(name: Text, value: Text, *, lease: Leased | None = None) -> Operation:
-    """Write a key."""
+    """Return a transaction operation that writes a key."""
     return Operation.put(
         as_bytes(name, "key"), as_bytes(value, "value"), lease=lease.lease_id if lease is not None else 0
     )
 
 
 def get(name: Text) -> Operation:
-    """Read a key. The answer is the value, or None if the key is missing."""
+    """Return a transaction operation that reads a key. Its result is the value, or None if the key does not exist."""
     return Operation.range(as_bytes(name, "key"))
 
 
 def delete(name: Text | None = None, *, prefix: Text | None = None) -> Operation:
-    """Delete a key, or all keys that begin with `prefix`. The answer is the number of deleted keys."""
+    """Return a transaction operation that deletes a key, or all keys that start with `prefix`. Its result is the number
+    of deleted keys.
+    """
     first, end = bounds(name, prefix)
     return Operation.delete_range(first, range_end=end)
 
 
 def bounds(name: Text | None, prefix: Text | None) -> tuple[bytes, bytes]:
-    """The range of a key or a prefix, as (first, end). Raises `TypeError` unless exactly one of them is given."""
+    """Return the etcd range (key, range end) for a single key or a prefix. Raise `TypeError` unless exactly one of them
+    is given.
+    """
     if (name is None) == (prefix is None):
         raise TypeError("specify either a key or prefix=, not both")
     if prefix is None:

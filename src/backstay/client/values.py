@@ -1,7 +1,7 @@
-"""The values of the client: keys and values as text or bytes, changes, and the outcome of a transaction.
+"""The client's result types: values, watch changes and transaction outcomes.
 
-Text is UTF-8. If a program passes a prefix as `str`, it gets the keys as `str`; if it passes `bytes`, it gets `bytes`. A key that
-is not valid UTF-8 can also be a `str` (`surrogateescape`), and the program can pass it back unchanged.
+Strings are encoded as UTF-8. Keys are returned as `str` if the caller passed a `str` prefix, and as `bytes` if it
+passed `bytes`. A key that is not valid UTF-8 is decoded with `surrogateescape`, so it can be passed back unchanged.
 """
 
 from dataclasses import dataclass
@@ -15,10 +15,10 @@ Text = str | bytes
 
 
 class Value(bytes):
-    """The value of a key, as `bytes` with the numbers that etcd stores for the key.
+    """The value of a key, as a `bytes` subclass that also carries etcd's metadata.
 
-    `revision` is the revision of the last change, and `created` is the revision that created the key. `version` counts the changes
-    since the key was created. `lease` is 0 for a key without a lease.
+    `revision` is the revision of the last change, and `created` is the revision at which the key was created. `version`
+    counts the writes since the key was created. `lease` is 0 if the key has no lease.
     """
 
     revision: int
@@ -28,7 +28,7 @@ class Value(bytes):
 
     @classmethod
     def of(cls, item: KeyValue) -> Self:
-        """The value in an answer of etcd."""
+        """Create a `Value` from a key-value pair in an etcd response."""
         value = cls(item.value)
         value.revision, value.created = item.mod_revision, item.create_revision
         value.version, value.lease = item.version, item.lease
@@ -36,13 +36,13 @@ class Value(bytes):
 
     @property
     def text(self) -> str:
-        """The value as text. Raises `UnicodeDecodeError` if it is not UTF-8."""
+        """The value decoded as UTF-8. Raises `UnicodeDecodeError` if it is not valid UTF-8."""
         return self.decode()
 
 
 @dataclass(frozen=True, slots=True)
 class Change[AnyStr: (bytes, str)]:
-    """One change of a key. `value` is None if the key was deleted. `previous` is None if the key did not exist before."""
+    """A change to a key. `value` is None if the key was deleted, and `previous` is None if the key did not exist before."""
 
     key: AnyStr
     value: Value | None
@@ -52,9 +52,10 @@ class Change[AnyStr: (bytes, str)]:
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """The outcome of a transaction. It is true if all conditions in `when` were true.
+    """The outcome of a transaction, which is truthy if all conditions in `when` held.
 
-    `answers` has one item for each operation: a value or None for `get`, a number for `delete`, None for `put`.
+    `answers` has one result per operation: a value or None for `get`, the number of deleted keys for `delete`, and None
+    for `put`.
     """
 
     held: bool
@@ -66,7 +67,9 @@ class Outcome:
 
 
 def as_bytes(given: object, name: str) -> bytes:
-    """The key or value `given` as bytes. Raises `TypeError` if `given` is neither text nor bytes; the message contains `name`."""
+    """Convert a key or value to bytes. Raise `TypeError` if it is neither a string nor bytes-like; `name` identifies
+    the argument in the error message.
+    """
     if isinstance(given, bytes):
         return given
     if isinstance(given, str):
@@ -80,19 +83,19 @@ def as_bytes(given: object, name: str) -> bytes:
 
 
 def name_of(key: bytes, *, is_text: bool) -> Any:
-    """A key as `str` if `is_text`, else as `bytes`."""
+    """Return a key as `str` if `is_text` is set, or as `bytes` otherwise."""
     return key.decode("utf-8", "surrogateescape") if is_text else key
 
 
 def change_of(event: Event, *, is_text: bool) -> Change[Any]:
-    """The change of an event. Its key is a `str` if `is_text`, else `bytes`."""
+    """Convert a watch event to a `Change`. The key is a `str` if `is_text` is set, or `bytes` otherwise."""
     value = Value.of(event.item) if event.type is EventType.PUT else None
     previous = Value.of(event.previous) if event.previous is not None else None
     return Change(name_of(event.item.key, is_text=is_text), value, previous, event.item.mod_revision)
 
 
 def outcome_of(result: TxnResult) -> Outcome:
-    """The outcome of a transaction, in the order of its operations."""
+    """Convert a transaction result to an `Outcome`, with the results in the order of the operations."""
     return Outcome(result.succeeded, tuple(map(_answer_of, result.responses)), result.header.revision)
 
 
@@ -103,7 +106,7 @@ def _answer_of(response: RangeResult | PutResult | DeleteResult | TxnResult) -> 
 
 
 def lease_seconds(seconds: int | None, ttl: int | None) -> int:
-    """The time to live of a lease, which a program may give under either name. Raises `TypeError`."""
+    """Return a lease's TTL, which the caller may pass as either `seconds` or `ttl`. Raise `TypeError` if both are given."""
     if seconds is not None and ttl is not None:
         raise TypeError("specify either ttl= or seconds=, not both")
     given = seconds if ttl is None else ttl

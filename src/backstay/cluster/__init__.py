@@ -1,9 +1,9 @@
-"""Clusters of real etcd: their members, their certificates, and the etcd processes that backstay starts itself.
+"""Manages real etcd clusters: their members, their certificates and the etcd processes that backstay starts.
 
-Restore, recover, doctor and the labs use this package. It does not deal with backups.
+This package is used by `restore`, `recover`, `doctor` and the labs. It does not handle backups.
 """
 
 __all__ = ["MOST_MEMBERS"]
 
 MOST_MEMBERS = 7
-"""The greatest number of members that a cluster on one machine can have."""
+"""The maximum number of members in a cluster that runs on a single machine."""

@@ -1,6 +1,7 @@
-"""Decides to which etcd of a host its API server belongs: to the one whose endpoint it uses.
+"""Determines which etcd instance on a host the API server uses, based on its configured endpoints.
 
-A recovery stops the API server only together with that etcd, and `doctor` reports on it only there.
+A recovery stops the API server only when recovering that instance, and `doctor` reports on the API server only for that
+instance.
 """
 
 import re
@@ -16,7 +17,9 @@ UNIT = f"{API_SERVER}.service"
 
 
 def read_api_server(found: EtcdHost, files: HostFiles) -> Installation | None:
-    """The API server's settings for etcd; None if the host has no API server. Raises `OSError` and `ValueError`."""
+    """Return the API server's etcd settings, or None if the host has no API server. Raise `OSError` or `ValueError` if
+    the settings cannot be read.
+    """
     for pod in found.pods_running(API_SERVER):
         return static_pod.read_api_server(files, files.host_path(pod.path))
     if unit := systemd_unit.find_unit(files, UNIT):
@@ -27,7 +30,9 @@ def read_api_server(found: EtcdHost, files: HostFiles) -> Installation | None:
 
 
 def trusts(api_server: Installation, etcd: Installation) -> bool | None:
-    """Whether the CA of `api_server` has signed the certificate of `etcd`; None if one of the two files is missing."""
+    """Check whether etcd's server certificate was signed by the CA that `api_server` trusts. Return None if either file
+    is missing.
+    """
     shown = etcd.paths.get("cert-file")
     return (
         read(CertificatePaths("", shown, authority=api_server.paths.get("etcd-cafile"))).is_issued_by_authority
@@ -37,12 +42,15 @@ def trusts(api_server: Installation, etcd: Installation) -> bool | None:
 
 
 def serves_kubernetes(etcd: Installation, found: EtcdHost, files: HostFiles) -> bool:
-    """Whether the control plane of this host uses `etcd`, or may use it: through a proxy, or once a wrong address is corrected."""
+    """Check whether this host's control plane uses `etcd`, or could be intended to use it through a proxy or a
+    misconfigured address.
+    """
     try:
         api_server = read_api_server(found, files)
     except OSError, ValueError:
         api_server = None
-    if api_server is None:  # a container beside the etcd of a control plane belongs to an application
+    # Assume that an etcd container running alongside a control plane's etcd belongs to an application.
+    if api_server is None:
         return not etcd.container or all(other.container or not other.is_enabled for other in found.found)
     overrides = re.findall(r"(?<=[#;])[^;,]+", api_server.flags.get("etcd-servers-overrides", ""))
     urls = (*api_server.client_urls, *overrides)
@@ -58,11 +66,11 @@ def serves_kubernetes(etcd: Installation, found: EtcdHost, files: HostFiles) -> 
 
 
 def is_at_host_of(url: str, etcd: Installation) -> bool:
-    """Whether `url` names the host of `etcd`, with any port."""
+    """Check whether `url` points to the host that `etcd` runs on, ignoring the port."""
     return is_loopback(host_of(url)) or host_of(url) in map(host_of, etcd.client_urls)
 
 
 def _leads_to(url: str, etcd: Installation) -> bool:
-    """Whether `url` is an address of `etcd`, or of another member in its settings."""
+    """Check whether `url` is an address of `etcd` or of another member listed in its settings."""
     is_local = is_loopback(host_of(url)) and any(is_loopback(host_of(own)) for own in etcd.client_urls)
     return port_of(url) in map(port_of, etcd.client_urls) and (is_local or host_of(url) in hosts_of_cluster(etcd.flags))

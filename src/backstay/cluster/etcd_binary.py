@@ -1,6 +1,8 @@
-"""Finds a real etcd on this machine, builds a clean environment for it, and reads the end of its log after a failure.
+"""Finds an etcd binary on this machine, builds a clean environment for running it, and reads the end of its log after a
+failure.
 
-It installs and downloads nothing. `etcd_search` also looks at the processes and images of a host.
+This module does not install or download anything. `etcd_search` extends the search to a host's processes and container
+images.
 """
 
 import os
@@ -18,7 +20,9 @@ USUAL_PLACES = ("/usr/local/bin/etcd", "/usr/bin/etcd", "/opt/etcd/etcd", "/opt/
 ANSWER_SECONDS = 20.0
 EMBEDDED_SERVER = "backstay's embedded server"
 _LOG_BYTES, _LOG_LINES, _LOG_CHARACTERS = 65_536, 20, 4000
-"""`log_tail` reads this many bytes from the end of a log, and returns at most this many lines and characters."""
+"""The number of bytes that `log_tail` reads from the end of a log, and the maximum number of lines and characters that
+it returns.
+"""
 
 HOW_TO_GET_ETCD = (
     "download a release from https://github.com/etcd-io/etcd/releases, then add the binary to PATH or specify it "
@@ -30,7 +34,9 @@ _WRAPPER = re.compile(
     rb"\b(?:docker|podman|nerdctl|ctr|rkt)\b.*\brun\b|--data-dir|--config-file|\bETCD_|^\s*(?:\.|source)\s",
     re.DOTALL | re.MULTILINE,
 )
-"""A script with one of these starts a container, or has settings of its own. So it would start the host's real member."""
+"""Matches wrapper scripts that start a container or supply their own etcd settings. Running such a script could start
+the host's real member.
+"""
 _SCRIPT_BYTES = 65_536
 
 _RELEASE = re.compile(r"etcd-(\d+\.\d+\.\d+)", re.ASCII)
@@ -38,7 +44,9 @@ _RELEASE = re.compile(r"etcd-(\d+\.\d+\.\d+)", re.ASCII)
 
 @dataclass(frozen=True, slots=True)
 class EtcdProgram:
-    """An etcd that can run on this machine. `version` is MAJOR.MINOR.PATCH. `is_backstay`: the file `etcd` is really backstay."""
+    """An etcd binary that can run on this machine. `version` is MAJOR.MINOR.PATCH, and `is_backstay` is True if the
+    binary is actually backstay.
+    """
 
     path: Path
     version: str
@@ -46,14 +54,15 @@ class EtcdProgram:
 
     @property
     def title(self) -> str:
-        """The name and version for people."""
+        """The binary's name and version, for display."""
         return EMBEDDED_SERVER if self.is_backstay else f"etcd {self.version}"
 
 
 def find_etcd(named: Path | None, search_path: str, also: Iterable[Path] = ()) -> EtcdProgram | None:
-    """The etcd at `named`, else the first etcd that works in `search_path` (written like $PATH), `also` or the usual places.
+    """Return the etcd binary at `named`, or else the first working one in `search_path` (formatted like $PATH), `also`
+    or the standard locations.
 
-    Raises `EtcdProgramMissing` only if `named` is given and does not run.
+    Raise `EtcdProgramMissing` only if `named` is given and cannot be run.
     """
     if named is not None:
         program = probe(named)
@@ -75,7 +84,7 @@ def find_etcd(named: Path | None, search_path: str, also: Iterable[Path] = ()) -
 
 
 def cached_etcds(cache: Path) -> tuple[Path, ...]:
-    """The programs that `make peers` has installed in `cache` (`etcd-VERSION/etcd`), the newest release first."""
+    """Return the etcd binaries that `make peers` installed in `cache` as `etcd-VERSION/etcd`, newest release first."""
     found = [
         (match[1], path)
         for path in file_status.glob(cache, "etcd-*/etcd")
@@ -85,19 +94,19 @@ def cached_etcds(cache: Path) -> tuple[Path, ...]:
 
 
 def version_numbers(version: str) -> tuple[int, ...]:
-    """A version such as `3.7.3` as numbers, for comparisons."""
+    """Parse a version such as `3.7.3` into a tuple of integers for comparison."""
     return tuple(int(part) for part in re.findall(r"\d+", version)[:3])
 
 
 def etcd_environment() -> dict[str, str]:
-    """An environment in which etcd takes its settings only from its flags, on any machine."""
+    """Return environment variables with which etcd runs on any architecture and takes its settings only from its flags."""
     machine = os.uname().machine
     go_names = {"x86_64": "amd64", "aarch64": "arm64", "armv7l": "arm", "i686": "386"}
     return environment_for() | {"ETCD_UNSUPPORTED_ARCH": go_names.get(machine, machine)}
 
 
 def log_tail(path: Path) -> str:
-    """The end of an etcd's log, or only its fatal lines if there are any."""
+    """Return the last lines of an etcd log, or only the fatal errors if there are any."""
     try:
         with path.open("rb") as file:
             file.seek(max(0, path.stat().st_size - _LOG_BYTES))
@@ -109,7 +118,9 @@ def log_tail(path: Path) -> str:
 
 
 def probe(path: Path) -> EtcdProgram | None:
-    """The etcd at `path`, which is asked for its version; None if it is not an etcd that runs on this machine."""
+    """Run `path --version` and return the result as an `EtcdProgram`, or None if it is not an etcd binary that runs on
+    this machine.
+    """
     if not os.access(path, os.X_OK) or not os.path.isfile(path) or _is_wrapper(path):
         return None
     try:
@@ -130,7 +141,9 @@ def probe(path: Path) -> EtcdProgram | None:
 
 
 def _is_wrapper(path: Path) -> bool:
-    """Whether `path` is a script such as kubespray's /usr/local/bin/etcd. A script that only passes its arguments on is not."""
+    """Check whether `path` is a wrapper script such as kubespray's /usr/local/bin/etcd. A script that only forwards its
+    arguments does not count.
+    """
     if not os.path.isfile(path):
         return False
     try:

@@ -1,13 +1,14 @@
-"""Finds the etcd with which a drill or a recovery proves restored data: wherever this host has one, the cluster's own first.
+"""Finds the etcd binary that a restore test or recovery uses to verify restored data, preferring the cluster's own. The
+search order is:
 
-    1. the program of etcd's unit or of k0s, or the program in the image that etcd's manifest or unit names
-    2. the program of a running etcd
-    3. PATH and the usual places
-    4. an image from the control plane's registry or with a well-known name, the newest release first
+    1. the binary used by etcd's systemd unit or by k0s, or the one in the image named by etcd's manifest or unit
+    2. the binary of a running etcd process
+    3. PATH and the standard locations
+    4. an image from the control plane's registry or with a well-known name, newest release first
 
-On a host of kubeadm, etcd exists only in an image. Anybody who may create a pod can bring any image to this host, so an image is
-used only if root's own files name it, if it lies beside the control plane's other images in their registry, or if it comes from a
-repository of `PUBLISHERS`. `host.executables` has the rule for files.
+On a kubeadm host, etcd exists only in a container image. Anyone who can create a pod can pull any image onto the host,
+so an image is trusted only if it is named in root-owned files, comes from the same registry path as the other
+control-plane images, or comes from one of `PUBLISHERS`. The trust rules for files are in `host.executables`.
 """
 
 import contextlib
@@ -45,13 +46,16 @@ _PLACES_IN_IMAGES = ("/usr/local/bin/etcd", "/usr/bin/etcd", "/opt/bitnami/etcd/
 
 
 def find_etcd_on(host: Host, named: Path | None, search_path: str) -> EtcdProgram | None:
-    """The etcd at `named`, else the first one of `host` that runs. Raises `EtcdProgramMissing` only if `named` does not run."""
+    """Return the etcd binary at `named`, or else the first working one on `host`. Raise `EtcdProgramMissing` only if
+    `named` is given and cannot be run.
+    """
     if named is not None:
         return find_etcd(named, search_path)
     found = discover(host.root)
     installations = [*filter(None, [found.chosen]), *found.found]
     files = HostFiles(host.root)
-    # A container that no unit or manifest names may belong to anybody, for example to a job of a build server.
+    # Do not trust a container that is not defined by a unit or manifest, because anyone, such as a CI job, could have
+    # started it.
     own = [
         full_name(etcd.image) for etcd in installations if etcd.image and etcd.kind is not InstallationKind.CONTAINER
     ]
@@ -75,7 +79,9 @@ def find_etcd_on(host: Host, named: Path | None, search_path: str) -> EtcdProgra
 
 
 def release_of(etcd: Installation) -> str:
-    """The release from the name of the image, else from the program; "" if unknown. A script is not run: it may start etcd."""
+    """Return etcd's version from its image name or its binary, or an empty string if it is unknown. Scripts are not run
+    because they might start etcd.
+    """
     if etcd.version or etcd.program is None:
         return etcd.version
     with contextlib.suppress(BackstayError, OSError), etcd.program.open("rb") as file:
@@ -89,7 +95,9 @@ def release_of(etcd: Installation) -> str:
 
 
 def etcd_images(host: Host) -> dict[str, Path | None]:
-    """All images called etcd, trusted or not, each with the file of its program if that is unpacked. Nothing is run."""
+    """Return all images named etcd, whether trusted or not, mapped to the path of their etcd binary if the image is
+    unpacked. No binaries are run.
+    """
     found: dict[str, Path | None] = {}
     for image in stored_images(HostFiles(host.root), lambda name: repository_of(name).endswith("etcd")):
         is_unpacked = all(file_status.is_dir(layer) for layer in image.layers)
@@ -99,7 +107,9 @@ def etcd_images(host: Host) -> dict[str, Path | None]:
 
 
 def find_again(host: Host, program: EtcdProgram) -> EtcdProgram | None:
-    """`program`, which an earlier process may have found; another etcd of `host` if it is gone."""
+    """Return `program`, which may have been found by an earlier process, or another etcd binary on `host` if it no
+    longer exists.
+    """
     return (None if is_stale(program.path) else probe(program.path)) or find_etcd_on(host, None, "")
 
 

@@ -1,7 +1,8 @@
-"""Tables of etcd's flags: the differences between releases, and the valid values.
+"""Tables of etcd's flags, covering the differences between releases and the valid values.
 
-Pure. The tables were measured with 3.4.23, 3.5.35, 3.6.16 and 3.7.3: each release was started with the flags of all four. An
-unknown flag ends etcd at once, but etcd ignores an unknown ETCD_ variable, and an unknown line in its settings file.
+The tables were built by starting etcd 3.4.23, 3.5.35, 3.6.16 and 3.7.3 with the flags of all four releases. etcd exits
+immediately on an unknown flag, but ignores unknown `ETCD_` environment variables and unknown entries in its
+configuration file. All functions are pure.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -27,7 +28,9 @@ REMOVED: Mapping[Minor, frozenset[str]] = {
     (3, 7): frozenset({"discovery", "discovery-proxy"}),
     (3, 8): frozenset({"max-snapshots", "v2-deprecation"}),
 }
-"""Removed flags, by the first release that lacks them. 3.7 also lacks every flag that begins with `experimental-`."""
+"""Removed flags, keyed by the first release that does not have them. etcd 3.7 also removed all flags that start with
+`experimental-`.
+"""
 
 ADDED: Mapping[Minor, frozenset[str]] = {
     (3, 5): frozenset(
@@ -71,7 +74,7 @@ ADDED: Mapping[Minor, frozenset[str]] = {
         }
     ),
 }
-"""New flags, by the first release that has them."""
+"""Added flags, keyed by the release that introduced them."""
 
 RENAMED: Mapping[str, str] = {
     "debug": "--log-level=debug",
@@ -120,13 +123,13 @@ CIPHER_SUITES = frozenset(
 
 
 def minor_of(release: str) -> Minor | None:
-    """`3.6.16` as (3, 6); None for text that is not a release."""
+    """Return the major and minor numbers of a version, such as (3, 6) for `3.6.16`, or None if the text is not a version."""
     parts = release.removeprefix("v").split(".")[:2]
     return (int(parts[0]), int(parts[1])) if len(parts) == 2 and all(part.isdigit() for part in parts) else None
 
 
 def missing_in(release: str, typed: Iterable[str]) -> Iterator[tuple[str, str]]:
-    """The flags among `typed` that `release` does not have, each with the reason."""
+    """Yield each flag in `typed` that `release` does not support, together with the reason."""
     minor = minor_of(release)
     if minor is None:
         return
@@ -144,7 +147,9 @@ def _removed_in(name: str) -> Minor | None:
 
 
 def successor_of(name: str) -> str:
-    """The flag that replaces a removed flag, "" if there is none. It includes a value only if the value changes too."""
+    """Return the replacement for a removed flag, or an empty string if there is none. A value is included only if the
+    value also changes.
+    """
     if name in RENAMED:
         return RENAMED[name]
     new = name.removeprefix(_EXPERIMENTAL)

@@ -1,4 +1,6 @@
-"""Finds wrong values among etcd's settings, and the right values if the other settings or this host show them. Pure."""
+"""Detects invalid etcd settings, and suggests correct values where they can be inferred from the other settings or from
+the host. All functions are pure.
+"""
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
@@ -25,7 +27,7 @@ from backstay.https.loopback import is_loopback
 from backstay.server.settings.flag_types import variable_of
 
 OF_SYSTEMD = re.compile(r"[A-Z]\w+=")
-"""The beginning of a setting in a unit, such as `Restart=on-failure`."""
+"""Matches the start of a systemd unit directive, such as `Restart=on-failure`."""
 REDIRECTION = re.compile(r"[\d&]?[<>]")
 
 _UNDEFINED = re.compile(r"flag provided but not defined: -+([\w.-]+)")
@@ -34,7 +36,9 @@ _ADVERTISED_AS = {"listen-client-urls": "advertise-client-urls", "listen-peer-ur
 
 
 class Mistake(NamedTuple):
-    """One wrong setting. The flag `name` must get the value `right`; that is "" if it is unknown, and None to delete the flag."""
+    """An invalid etcd setting. `right` is the correct value for the flag `name`: an empty string if it is unknown, or
+    None if the flag should be removed.
+    """
 
     why: str
     name: str = ""
@@ -45,7 +49,7 @@ class Mistake(NamedTuple):
 
 
 class Fault(Enum):
-    """Why etcd refuses a setting."""
+    """The reason why etcd rejects a setting."""
 
     UNREADABLE = auto()
     SET_TWICE = auto()
@@ -54,7 +58,7 @@ class Fault(Enum):
 
 
 def refusals(etcd: Installation, release: str, addresses: frozenset[str]) -> Iterator[tuple[Fault, str]]:
-    """Everything in the settings that ends this `release` at each start, whatever its data."""
+    """Yield each configuration problem that prevents this etcd `release` from starting, regardless of its data."""
     if etcd.settings_problem:
         yield Fault.UNREADABLE, etcd.settings_problem
     for name in etcd.set_twice:
@@ -66,7 +70,9 @@ def refusals(etcd: Installation, release: str, addresses: frozenset[str]) -> Ite
 
 
 def refusal_in_log(etcd: Installation, lines: Iterable[str]) -> str:
-    """The line in which etcd has refused a flag that it still gets; "" if there is none. No table has every mistyped flag."""
+    """Return the log message in which etcd rejected a flag that is still configured, or an empty string. This catches
+    mistyped flags that the flag tables do not cover.
+    """
     for line in lines:
         if (found := _UNDEFINED.search(line)) and found[1] in etcd.typed:
             return found[0]
@@ -76,7 +82,7 @@ def refusal_in_log(etcd: Installation, lines: Iterable[str]) -> str:
 
 
 def mistakes(etcd: Installation, addresses: frozenset[str]) -> Iterator[Mistake]:
-    """The values that etcd refuses at each start. `addresses` are the IP addresses of this host."""
+    """Yield the flag values that prevent etcd from starting. `addresses` are this host's IP addresses."""
     flags = etcd.flags
     for word in etcd.strays[:1]:
         yield Mistake(f"`{word}` is on etcd's command line but is not a flag{_why_among_flags(word)}")
@@ -107,13 +113,15 @@ def mistakes(etcd: Installation, addresses: frozenset[str]) -> Iterator[Mistake]
 
 
 def advertised_here(flags: Mapping[str, str], name: str, addresses: frozenset[str]) -> str:
-    """The address of this host at which etcd advertises the port of the listen flag `name`; "" if there is none."""
+    """Return the local address in the advertise flag that corresponds to the listen flag `name`, or an empty string if
+    there is none.
+    """
     hosts = map(host_of, urls_of(flags, _ADVERTISED_AS.get(name, "")))
     return next((host for host in hosts if host in addresses or is_loopback(host)), "")
 
 
 def in_membership(etcd: Installation, addresses: frozenset[str]) -> Mistake | None:
-    """The mistake if --initial-cluster does not list this member. A member without data must be listed."""
+    """Return a `Mistake` if --initial-cluster does not list this member correctly, which is required for a member without data."""
     flags, name = etcd.flags, etcd.name
     if not (listed := [(member, url.rstrip("/")) for member, url in initial_cluster(flags)]):
         return None
@@ -128,7 +136,8 @@ def in_membership(etcd: Installation, addresses: frozenset[str]) -> Mistake | No
         return Mistake(
             f"--initial-cluster uses the name {name} for {len(own)} members, but member names must be unique"
         )
-    has_names = not all(map(_can_listen_at, own))  # only etcd can look them up, and two names may have the same address
+    # Host names are resolved by etcd and cannot be compared here, because two names may have the same address.
+    has_names = not all(map(_can_listen_at, own))
     if _numeric(own) == _numeric(advertised) or (has_names and DEFAULT_PEER_URL not in advertised):
         return None
     if known_as:
@@ -141,7 +150,7 @@ def in_membership(etcd: Installation, addresses: frozenset[str]) -> Mistake | No
 
 
 def in_joining(etcd: Installation) -> Mistake | None:
-    """The mistake if a new member shall join a cluster, and its settings name no other member."""
+    """Return a `Mistake` if a new member is configured to join an existing cluster but no other member is listed."""
     has_others = any(name != etcd.name for name, _ in initial_cluster(etcd.flags))
     if (
         etcd.flags.get("initial-cluster-state") != "existing"
@@ -180,7 +189,9 @@ def _in_addresses(etcd: Installation, addresses: frozenset[str]) -> Iterator[Mis
 
 
 def _overlapping(flags: Mapping[str, str]) -> Iterator[Mistake]:
-    """Two addresses that etcd cannot use together: 0.0.0.0 includes every other address with the same port."""
+    """Yield a `Mistake` for each pair of conflicting listen addresses. 0.0.0.0 conflicts with every other address on
+    the same port.
+    """
     urls = [
         (name, url) for name in LISTEN_FLAGS for url in urls_of(flags, name) if url.startswith("http") and host_of(url)
     ]
@@ -202,7 +213,7 @@ def _numeric(urls: set[str]) -> set[str]:
 
 
 def _why_no_url(url: str) -> str:
-    """Why etcd refuses the form of an address; "" if the form is right."""
+    """Return the reason why etcd would reject the format of `url`, or an empty string if it is valid."""
     if url.startswith("unix"):
         return ""
     if "://" not in url:
@@ -218,7 +229,7 @@ def _why_no_url(url: str) -> str:
 
 
 def _corrected(url: str, name: str, flags: Mapping[str, str], host: str) -> str:
-    """The address in the form that etcd accepts, with `host` if it has none."""
+    """Return `url` rewritten in a format that etcd accepts, using `host` if the URL does not have one."""
     side = "peer-" if "peer" in name else ""
     if "://" not in url:
         url = f"{'https' if flags.get(f'{side}cert-file') else 'http'}://{url}"
@@ -233,12 +244,14 @@ def _corrected(url: str, name: str, flags: Mapping[str, str], host: str) -> str:
 
 
 def _lacks_brackets(rest: str) -> bool:
-    """Whether `rest` is an IPv6 address and a port without brackets."""
+    """Check whether `rest` is an IPv6 address and port without the required brackets."""
     return bool(re.fullmatch(r"[\da-f:]*:[\da-f:]*:\d{4,5}", rest, re.IGNORECASE))
 
 
 def _why_among_flags(word: str) -> str:
-    """Why systemd passes a word to etcd that is not one of its flags; "" for an unknown reason."""
+    """Explain which unit file mistake caused systemd to pass `word` to etcd as a stray argument. Return an empty string
+    if the cause is unknown.
+    """
     if word == "\\":
         return (
             ", so systemd ignores the lines after ExecStart=: a continued line must end with a single backslash and "
@@ -252,6 +265,8 @@ def _why_among_flags(word: str) -> str:
 
 
 def _as_number(text: str) -> str:
-    """The number that is meant by a size such as `8G`, which etcd does not accept; "" for other text."""
+    """Convert a size with a unit such as `8G`, which etcd does not accept, to a number of bytes. Return an empty string
+    for any other text.
+    """
     found = re.fullmatch(r"(\d+) *([KMGT])(?:i?B)?", text.strip(), re.IGNORECASE)
     return str(int(found[1]) << 10 * (1 + "KMGT".index(found[2].upper()))) if found is not None else ""

@@ -1,6 +1,7 @@
-"""Checks whether all members of a cluster have the same data as the source: the same HashKV at the same revision.
+"""Checks that all members of a cluster have the same data as the restore source by comparing HashKV values at the same
+revision.
 
-Called after a cluster was started, and after a host has joined a cluster.
+The check runs after a cluster has been started and after a host has joined a cluster.
 """
 
 import contextlib
@@ -18,12 +19,14 @@ AGREE_SECONDS = 30.0
 POLL_SECONDS = 0.05
 
 REFUSED_AND_ALIVE = (errors.PermissionDenied, errors.AuthenticationFailed)
-"""The errors that a store with users returns for a request without a user. Such an error also proves that the member runs."""
+"""The errors that etcd returns for an unauthenticated request when authentication is enabled. They also show that the
+member is running.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class HashPromise:
-    """The HashKV that a started server must have at a revision."""
+    """The HashKV value that a newly started server is expected to report at a given revision."""
 
     revision: Revision
     hash: int
@@ -32,10 +35,10 @@ class HashPromise:
 def agreed(
     clients: Mapping[str, Client], clock: Clock, where: str, promise: HashPromise | None = None
 ) -> HashPromise | None:
-    """The HashKV that all members have; None if the store answers only requests with a user.
+    """Wait until all members report the same HashKV and return it, or return None if etcd requires authentication.
 
-    `clients` has a client for the name of each member. Raises `MembersDisagree` if after `AGREE_SECONDS` the members still differ
-    from each other or from `promise`.
+    `clients` maps each member's name to its client. Raise `MembersDisagree` if the members still differ from each other
+    or from the expected value after `AGREE_SECONDS`.
     """
     problem: BackstayError | None = None
     answers: dict[str, HashPromise] = {}
@@ -45,7 +48,7 @@ def agreed(
         except BackstayError as said:
             if isinstance(said, REFUSED_AND_ALIVE):
                 return None
-            problem = said  # the member lags behind, or has just compacted
+            problem = said  # Retry, because the member may be lagging or may have just compacted.
         else:
             problem, found = None, set(answers.values())
             if len(found) == 1 and promise in (None, *found):
@@ -71,7 +74,7 @@ def agreed(
 
 
 def _answers(clients: Mapping[str, Client], promise: HashPromise | None) -> dict[str, HashPromise]:
-    """The HashKV of each member at the promised revision, or at the newest revision if there is no promise."""
+    """Return each member's HashKV at the expected revision, or at the latest revision if no expected value was given."""
     revision = promise.revision if promise is not None else _newest(next(iter(clients.values())))
     return {name: _hash(client, revision) for name, client in clients.items()}
 
@@ -81,9 +84,10 @@ def _newest(client: Client) -> Revision:
 
 
 def _hash(client: Client, revision: Revision) -> HashPromise:
-    """The HashKV at `revision`, or at the newest revision if the member refuses `revision` as compacted.
+    """Return the member's HashKV at `revision`, or at the latest revision if the member reports `revision` as
+    compacted.
 
-    Some releases refuse the compact revision itself. After a restore, the compact revision is also the newest revision.
+    Some etcd releases reject the compact revision itself. After a restore, that is also the latest revision.
     """
     with contextlib.suppress(errors.RevisionCompacted):
         return HashPromise(revision, client.maintenance.hash_kv(revision).hash)

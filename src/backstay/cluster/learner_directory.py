@@ -1,16 +1,16 @@
-"""The data directory of a joining member: a log with the ids of the member and the cluster, and nothing else.
+"""Creates the data directory for a joining member, containing only a WAL with the member ID and cluster ID.
 
     DIR/member/snap/     empty
-    DIR/member/wal/      checksum, metadata with both ids, and a snapshot at index 0 and term 0
+    DIR/member/wal/      CRC, metadata with both IDs, and a snapshot record at index 0 and term 0
 
-etcd itself writes these records when it joins a cluster. If they already exist, etcd continues as after an interrupted first
-start: it asks no other member, and the leader sends it all data. So etcd ignores --initial-cluster and the flags for its state and
-token even at the first start. Writing these records before etcd starts has two advantages (measured with 3.5.35, 3.6.16, 3.7.3):
+etcd writes the same records when it joins a cluster. If they already exist, etcd behaves as if its first start had been
+interrupted: it does not query the other members, and the leader sends it all data. It therefore ignores
+--initial-cluster and the related state and token flags even on the first start. `recover` writes these records in
+advance, which has two advantages (measured with etcd 3.5.35, 3.6.16 and 3.7.3):
 
-    The manifest can be sealed (see `host.bootstrap_guard_manifest`) before the first start, so etcd does not have to restart.
-    The member serves at once. Otherwise etcd would first wait for seven seconds.
-
-recover uses this module.
+* The manifest can be protected against bootstrapping a new cluster (see `host.bootstrap_guard_manifest`) before the
+  first start, so etcd does not need a restart.
+* The member accepts requests immediately instead of after a seven-second delay.
 """
 
 from pathlib import Path
@@ -24,7 +24,9 @@ from backstay.text.values import ClusterId, MemberId
 def write_joining_directory(
     directory: Path, log_directory: Path | None, member: MemberId, cluster: ClusterId, disk: Disk
 ) -> None:
-    """Write `directory`, with its log in `log_directory` unless that is None. Raises the errors of `durable_directory`."""
+    """Create the data directory for a joining member, placing the WAL in `log_directory` if it is given. Errors from
+    `durable_directory` are propagated.
+    """
     inside = log_directory is None or log_directory.is_relative_to(directory)
     make_parents(disk, directory)
     if log_directory is not None and not inside:

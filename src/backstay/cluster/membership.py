@@ -1,10 +1,11 @@
-"""Changes the members of a running cluster, and waits until the cluster has agreed.
+"""Changes the membership of a running etcd cluster and waits for each change to take effect. Used by `local` and
+`recover`.
 
-    add_learner -> its etcd starts and copies -> promote
+A new member is added as a learner, replicates the data and is then promoted. Learners do not vote, so quorum is not at
+risk during replication, and etcd rejects the promotion until the learner has caught up.
 
-A learner has no vote, so the quorum is never at risk while it copies. Only the promotion changes the quorum, and etcd refuses the
-promotion until the learner has caught up. etcd may refuse a change that it accepts a moment later, and raft may silently drop a
-change. So each change is repeated until it has taken effect. `local` and recover use this module.
+etcd may reject a change temporarily, and Raft may silently drop one, so each change is retried until it has taken
+effect.
 """
 
 import contextlib
@@ -26,14 +27,17 @@ _LEASE_SECONDS = 60
 
 UNANSWERED = (errors.ClusterUnavailable, errors.DeadlineExceeded, errors.EndpointUnreachable, errors.NoHealthyEndpoint)
 _WORTH_ANOTHER_TRY = (
-    errors.RequestRefused,  # the learner is not in sync yet, too few members have started, or a member has just connected
+    # Raised while the learner is not yet in sync, too few members have started or a member has only just connected.
+    errors.RequestRefused,
     *UNANSWERED,
 )
 
 
 @dataclass(frozen=True, slots=True)
 class Membership:
-    """The members of one cluster. `where` and `refusal` are the place and the kind of the error if etcd keeps refusing a change."""
+    """Manages the membership of a cluster. If etcd keeps rejecting a change, an error of type `refusal` is raised with
+    the location `where`.
+    """
 
     client: Client
     clock: Clock
@@ -41,20 +45,22 @@ class Membership:
     refusal: type[errors.BackstayError] = errors.ClusterNotReady
 
     def ask[T](self, request: Callable[[], T]) -> T:
-        """The answer to a request that is safe to repeat. A cluster is slow while it elects a leader or copies to a learner."""
+        """Send an idempotent request, retrying if the cluster does not respond. It can be slow during a leader election
+        or while replicating to a learner.
+        """
         return retry(request, self.clock, on=UNANSWERED, timeout=ANSWER_SECONDS, interval=POLL_SECONDS)
 
     def members(self) -> tuple[Member, ...]:
-        """All members, confirmed by a majority."""
+        """Return the member list, as confirmed by a majority of members."""
         return self.ask(self.client.cluster.members).members
 
     def at(self, peer_urls: Iterable[str]) -> Member | None:
-        """The member with any of these peer URLs."""
+        """Return the member that has any of these peer URLs, or None."""
         wanted = set(peer_urls)
         return next((member for member in self.members() if wanted & set(member.peer_urls)), None)
 
     def add_learner(self, peer_urls: tuple[str, ...], name: str) -> Member:
-        """The member at `peer_urls`, which is added as a learner if it does not exist. Raises the errors of `until`."""
+        """Return the member at `peer_urls`, adding it as a learner if it does not exist. Errors from `until` are propagated."""
         self.until(
             lambda: self.at(peer_urls) is not None,
             lambda: self.client.cluster.add(peer_urls, is_learner=True),
@@ -71,11 +77,11 @@ class Membership:
         check: Callable[[], object] = lambda: None,
         has_copied: Callable[[], object] = lambda: None,
     ) -> None:
-        """Make the learner at `peer_urls` a voter.
+        """Promote the learner at `peer_urls` to a voting member. Raise `refusal` if the promotion keeps failing or the
+        learner has been removed.
 
-        `look` is called before each attempt, and may raise an error. Raises `refusal`, also if the learner was removed meanwhile.
-        A large store takes longer to copy than `CHANGE_SECONDS`: the attempts continue as long as `has_copied` returns new
-        values.
+        `look` is called before each attempt and may raise an error to abort. Replicating a large database can take
+        longer than `CHANGE_SECONDS`, so attempts continue as long as the value returned by `has_copied` keeps changing.
         """
 
         def try_it() -> None:
@@ -93,7 +99,7 @@ class Membership:
         self.until(is_voter, try_it, f"promoting {name} to a voting member", has_copied)
 
     def remove(self, member_id: MemberId, name: str) -> None:
-        """Remove a member permanently. Raises the errors of `until`."""
+        """Remove a member from the cluster permanently. Errors from `until` are propagated."""
         self.until(
             lambda: all(member.member_id != member_id for member in self.members()),
             lambda: self.client.cluster.remove(member_id),
@@ -101,7 +107,7 @@ class Membership:
         )
 
     def set_peer_urls(self, member_id: MemberId, peer_urls: tuple[str, ...], name: str) -> None:
-        """Change the addresses of a member. Raises the errors of `until`."""
+        """Update a member's peer URLs. Errors from `until` are propagated."""
 
         def has_urls() -> bool:
             return any(
@@ -113,23 +119,27 @@ class Membership:
         )
 
     def append_entry(self) -> bool:
-        """Add an entry that changes nothing to the log. Returns False if the cluster does not take it now.
+        """Append a no-op entry to the Raft log. Return False if the cluster does not currently accept it.
 
-        A member that has got the leader's snapshot keeps its old applied index until the next entry. If that index is more than
-        5,000 behind, the member refuses its own announcement, and so takes no clients. In an idle cluster, no entry comes.
+        A member that has received a snapshot from the leader keeps its old applied index until the next entry arrives.
+        If that index is more than 5,000 behind, the member rejects its own request to publish itself and so does not
+        accept clients. An idle cluster would never produce that next entry.
         """
         try:
-            self.client.maintenance.alarms()  # this list goes through the log, also during an alarm
+            # Listing alarms goes through the Raft log and works even while an alarm is active.
+            self.client.maintenance.alarms()
         except BackstayError:
             return False
         return True
 
     def settle(self) -> None:
-        """Write two entries to the log, but no key. With each entry, a member stores that all earlier entries are committed.
+        """Append two entries to the Raft log without changing any keys, so that members persist the fact that earlier
+        entries are committed.
 
-        Without these entries, a power failure could undo the last change on a member, and restarted members might elect no leader.
+        Otherwise, a power failure could undo the last membership change on a member, and the restarted members might
+        fail to elect a leader.
         """
-        # A store with users refuses these requests. In such a store, the next write has the same effect.
+        # These requests are rejected if authentication is enabled. In that case, the next write has the same effect.
         with contextlib.suppress(BackstayError):
             self.ask(lambda: self.client.lease.revoke(self.client.lease.grant(_LEASE_SECONDS).lease_id))
 
@@ -140,10 +150,10 @@ class Membership:
         what: str,
         moves: Callable[[], object] = lambda: None,
     ) -> None:
-        """Repeat `do` until `is_done` returns True.
+        """Call `do` repeatedly until `is_done` returns True.
 
-        Raises `refusal` if etcd keeps refusing while `moves` returns the same value. An error that another attempt would not
-        change is raised immediately.
+        Raise `refusal` if etcd keeps rejecting the change and the progress value returned by `moves` stops changing.
+        Errors that are not retryable are raised immediately.
         """
         why = "etcd accepted the change, but its member list does not reflect it"
         while True:

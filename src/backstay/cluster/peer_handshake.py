@@ -1,4 +1,4 @@
-"""Connects to the peer port of another member with the files of this host's etcd, to find out whether etcd itself could."""
+"""Tests whether this host's etcd could connect to another member's peer port, using etcd's own certificates."""
 
 import socket
 import ssl
@@ -14,23 +14,25 @@ from backstay.https.tls import Trust, client_context
 ANSWER_SECONDS = 3.0
 
 _OF_CERTIFICATE = (9, 10, 62, 64)
-"""OpenSSL's codes for a certificate that is not valid yet, has expired, or lacks the name or the address."""
+"""OpenSSL's verification codes for a certificate that is not yet valid, has expired or does not match the host name or
+IP address.
+"""
 _OF_AUTHORITY = (2, 7, 18, 19, 20, 21)
-"""Its codes for an unknown CA. The remaining ones are rules that etcd may not have."""
+"""OpenSSL's verification codes for an unknown CA. Other codes are ignored because etcd may not enforce those rules."""
 
 
 class Fault(Enum):
-    """Why a connection has failed."""
+    """The reason why a connection to a peer failed."""
 
     SILENT = auto()
     THEIR_CERTIFICATE = auto()
     AUTHORITY = auto()
-    """The CA that this host trusts has not signed the other member's certificate. Either of the two may be wrong."""
+    """The other member's certificate was not signed by the CA that this host trusts. Either side could be misconfigured."""
     OUR_CERTIFICATE = auto()
 
 
 class FailedHandshake(NamedTuple):
-    """`why` is the reason in the words of the system or of OpenSSL."""
+    """A failed connection to a peer. `why` is the error message from the operating system or OpenSSL."""
 
     url: str
     fault: Fault
@@ -38,7 +40,9 @@ class FailedHandshake(NamedTuple):
 
 
 def try_peer(urls: Sequence[str], etcd: Installation, files: HostFiles) -> FailedHandshake | None:
-    """The first failure, if the member with these peer URLs cannot be reached at any of them. None if it can, or may be."""
+    """Try to connect to a member's peer URLs, and return the first failure if all of them fail. Return None if any
+    attempt succeeds or is inconclusive.
+    """
     failures = [_try(url, etcd, files) for url in urls] if etcd.uses_host_network else []
     return failures[0] if failures and all(failures) else None
 
@@ -52,7 +56,8 @@ def _try(url: str, etcd: Installation, files: HostFiles) -> FailedHandshake | No
     except (OSError, UnicodeError) as problem:
         return FailedHandshake(url, Fault.SILENT, getattr(problem, "strerror", None) or str(problem))
     try:
-        if url.startswith("https:"):  # in TLS 1.3, a server refuses the client's certificate only after the handshake
+        # Send a request, because in TLS 1.3 a server rejects the client's certificate only after the handshake.
+        if url.startswith("https:"):
             connection = http_connection(host, port, timeout=ANSWER_SECONDS, tls=_context(etcd, files))
             send_once(connection, "GET", "/version", limit=0)
     except ssl.SSLCertVerificationError as problem:
@@ -64,12 +69,14 @@ def _try(url: str, etcd: Installation, files: HostFiles) -> FailedHandshake | No
         if ("CERTIFICATE" in alert or alert == "UNKNOWN_CA") and "peer-client-cert-file" not in etcd.flags:
             return FailedHandshake(url, Fault.OUR_CERTIFICATE, alert.lower().replace("_", " "))
     except HTTP_FAILURES:
-        pass  # a slow member, or a file that this user may not read, proves nothing
+        pass  # A slow member or an unreadable certificate file is inconclusive.
     return None
 
 
 def _context(etcd: Installation, files: HostFiles) -> ssl.SSLContext:
-    """The rules of Go, where those of OpenSSL differ. Raises `OSError`."""
+    """Return a TLS context that uses etcd's peer certificates and follows Go's rules where they differ from OpenSSL's.
+    Raise `OSError` if a file cannot be loaded.
+    """
     paths = {flag: files.readable_path(files.host_path(path)) for flag, path in etcd.paths.items() if "peer-" in flag}
     authority = paths.get("peer-trusted-ca-file")
     context = client_context(trust=Trust.ANY) if authority is None else client_context(str(authority))

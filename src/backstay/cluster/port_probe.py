@@ -1,7 +1,8 @@
-"""Opens connections to the ports of members, to tell a firewall from a member that is down.
+"""Probes the members' ports to distinguish a firewall from a member that is down.
 
-A port that does not answer proves nothing by itself. But if it answers worse from another host than from the member's own host,
-something between the two is in the way. That also works for a stopped member: its host refuses, where a firewall drops.
+An unresponsive port is inconclusive on its own. However, if it is less reachable from another host than from the
+member's own host, something between them is blocking traffic. This also works for a stopped member, because its host
+refuses connections whereas a firewall drops them.
 """
 
 import socket
@@ -15,11 +16,11 @@ from backstay.host.discovery.urls import host_of, port_of
 CONNECT_SECONDS = 3.0
 LOSS_ATTEMPTS = 30
 _BEFORE_RETRANSMISSION_SECONDS = 0.9
-"""TCP repeats a lost SYN after one second."""
+"""A connection timeout just below one second, after which TCP would retransmit a lost SYN."""
 
 
 class Reach(IntEnum):
-    """How far a connection has come, from worst to best."""
+    """The outcome of a TCP connection attempt, ordered from worst to best."""
 
     UNREACHABLE = 0
     REFUSED = 1
@@ -27,16 +28,17 @@ class Reach(IntEnum):
 
 
 class Attempt(NamedTuple):
-    """The result of one connection. `why` is the reason for a failure, in the words of the system."""
+    """The result of a connection attempt. `why` is the operating system's error message if it failed."""
 
     reach: Reach
     why: str = ""
 
 
 def try_ports(urls: Sequence[str], *, resolves_like_etcd: bool) -> dict[str, Attempt]:
-    """Connect to all `urls` at once.
+    """Connect to all `urls` concurrently and return the result for each.
 
-    A URL that proves nothing is left out: a Unix socket, and a name that only etcd may know, as in a container.
+    URLs that cannot be tested conclusively are omitted: Unix sockets, and host names that may resolve only for etcd,
+    for example inside its container.
     """
     with ThreadPoolExecutor(len(urls) or 1, thread_name_prefix="backstay-ports") as pool:
         attempts = pool.map(lambda url: _try_port(url, resolves_like_etcd=resolves_like_etcd), urls)
@@ -44,7 +46,9 @@ def try_ports(urls: Sequence[str], *, resolves_like_etcd: bool) -> dict[str, Att
 
 
 def lost_connections(url: str) -> int:
-    """How many of `LOSS_ATTEMPTS` to connect get no answer. 0 unless others succeed: a firewall treats them all alike."""
+    """Measure packet loss as the number of `LOSS_ATTEMPTS` connection attempts that get no response. Return 0 if none
+    succeed, because that suggests a firewall instead.
+    """
 
     def attempt(_: int) -> Attempt | None:
         return _try_port(url, resolves_like_etcd=False, seconds=_BEFORE_RETRANSMISSION_SECONDS)

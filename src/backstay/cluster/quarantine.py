@@ -1,9 +1,9 @@
-"""Runs a real etcd on a restored directory, to test the restore. Only this user can connect to this etcd.
+"""Runs an isolated etcd on a restored data directory to test the restore. Used by `drill` and `recover`.
 
-drill and recover use this module. The etcd listens on Unix sockets and not on a port, because every process of the host, including
-pods in the host's network, could read all Secrets through a port. The etcd ends with the `with` block, and also if this process is
-killed. It changes the directory and does not sync it, so the caller must throw the directory away afterwards.
-A member of a larger cluster cannot be tested in this way, because one member alone has no quorum.
+This etcd listens only on Unix sockets that are private to the current user, because any process on the host, including
+host-network pods, could read all Secrets through a TCP port. It exits when the `with` block ends, even if this process
+is killed. It modifies the directory without syncing, so the caller must discard the directory afterwards. A member of a
+larger cluster cannot be tested this way, because it would not have quorum.
 """
 
 import contextlib
@@ -32,9 +32,9 @@ READY_SECONDS = 60.0
 POLL_SECONDS = 0.05
 MORE_MEMORY = "allocate more memory to this host, unit or pod, or run the restore tests on another machine"
 _ENDING_SECONDS = 1.0
-"""A client notices the end of etcd before its parent does."""
+"""How long to wait for etcd's exit status, because a client notices that etcd has exited before the parent process does."""
 _REFUSAL = re.compile(r"""^.*(?:"level":"(?:fatal|panic)"|panic:| C \| ).*""", re.MULTILINE)
-"""The line with which etcd gives up. Parts of 3.4 write `C` for critical."""
+"""Matches the fatal log line that etcd writes before exiting. Parts of etcd 3.4 use `C` for critical."""
 _LACK_OF_MEMORY = re.compile(r"out of memory|cannot allocate memory|failed to reserve [\w ]*memory", re.IGNORECASE)
 _HOST_PROBLEM = re.compile(
     "no space left|disk quota exceeded|file too large|too many open files|input/output error|read-only file system|"
@@ -43,14 +43,16 @@ _HOST_PROBLEM = re.compile(
     re.IGNORECASE,
 )
 _CLIENTS, _PEERS = "client:0", "peer:0"
-"""The names of the sockets. etcd requires a port in them, and treats a URL's host as a path relative to its working directory."""
+"""The names of the Unix sockets. etcd requires them to include a port, and treats the URL's host as a path relative to
+its working directory.
+"""
 _LONGEST_DIRECTORY = 90
-"""The kernel allows 107 bytes for the path of a socket."""
+"""The maximum length of the socket directory's path, because the kernel limits socket paths to 107 bytes."""
 
 
 @dataclass(frozen=True, slots=True)
 class QuarantinedEtcd:
-    """A running server. `seconds_to_ready` is the time from its start to the first linearizable answer."""
+    """A running, isolated etcd. `seconds_to_ready` is the time from its start to its first response to a linearizable read."""
 
     options: ConnectionOptions
     version: str
@@ -66,10 +68,10 @@ def quarantined(
     *,
     name: str = "default",
 ) -> Iterator[QuarantinedEtcd]:
-    """Start `program` on `data_dir` and wait until it answers.
+    """Start an isolated etcd on `data_dir` and yield it once it responds.
 
-    Raises `EtcdDoesNotStart` if etcd refuses the data, `MemoryExhausted` if it lacks memory, and `DrillAborted` if it is too
-    slow, or ends for another reason.
+    Raise `EtcdDoesNotStart` if etcd rejects the data, `MemoryExhausted` if it runs out of memory, and `DrillAborted` if
+    it times out or exits for another reason.
     """
     begun = clock.monotonic()
     timeout = seconds_to_start(data_dir, READY_SECONDS)
@@ -92,12 +94,14 @@ def quarantined(
 
 
 def _error_of_exit(status: int, log_path: Path, etcd: str, data_dir: Path) -> BackstayError:
-    """The error for an `etcd` that has ended with `status`. Only its own refusal says anything about the data.
+    """Return the error for an etcd that exited with `status`. The data is considered bad only if etcd itself rejected
+    it.
 
-    A refusal ends the retention and sends people to another backup, so a lack of anything on this host must never count as one.
+    Such a rejection halts the deletion of old backups and directs users to another backup, so a resource shortage on
+    this host must never be reported as one.
     """
     last_words = log_tail(log_path)
-    if status in (KILLED, -signal.SIGKILL):  # we have asked the kernel to take this etcd first
+    if status in (KILLED, -signal.SIGKILL):  # backstay asks the kernel's OOM killer to target this etcd first.
         what = "the temporary etcd for the restore test was killed, probably because it ran out of memory"
         return errors.MemoryExhausted(what, next_step=MORE_MEMORY)
     log = log_path.read_text("utf-8", "replace") if file_status.exists(log_path) else ""
@@ -132,7 +136,7 @@ def _launch(program: EtcdProgram, data_dir: Path, log_path: Path, name: str, soc
         f"--listen-peer-urls=unix://{_PEERS}",
         "--enable-grpc-gateway=false",
         "--logger=zap",
-        "--heartbeat-interval=10",  # a single member also waits for its election
+        "--heartbeat-interval=10",  # Use short Raft timeouts, because even a single member waits for an election.
         "--election-timeout=100",
     ]
     with log_path.open("wb") as log:
@@ -142,14 +146,17 @@ def _launch(program: EtcdProgram, data_dir: Path, log_path: Path, name: str, soc
             stdin=subprocess.PIPE,
             stdout=log,
             stderr=subprocess.STDOUT,
-            # The data is thrown away. This is a variable, because early releases refuse the flag.
+            # Disable fsync because the data is discarded. Use an environment variable because older releases reject the
+            # flag.
             env={**etcd_environment(), "ETCD_UNSAFE_NO_FSYNC": "true"},
             start_new_session=True,
         )
 
 
 def _wait(process: subprocess.Popen[bytes], options: ConnectionOptions, clock: Clock, timeout: float) -> bool:
-    """Whether the server answers a linearizable read in time, or refuses the read because the store requires a user."""
+    """Wait for etcd to serve a linearizable read or to reject it because authentication is required. Return whether it
+    did so within `timeout`.
+    """
     with Client(options, clock=clock) as client:
         for _ in poll(clock, timeout=timeout, interval=POLL_SECONDS):
             if process.poll() is not None:
@@ -166,5 +173,5 @@ def _wait(process: subprocess.Popen[bytes], options: ConnectionOptions, clock: C
 
 def _stop(process: subprocess.Popen[bytes]) -> None:
     assert process.stdin is not None
-    process.stdin.close()  # this ends the server: see `linked_command`
+    process.stdin.close()  # Closing stdin stops the server; see `linked_command`.
     process.wait()

@@ -1,6 +1,7 @@
-"""How long to wait until an etcd answers, and how long an etcd must run before its start counts as successful.
+"""Timeouts for waiting until etcd responds, and for how long it must stay up before its start counts as successful.
 
-A large store on a slow disk takes minutes to read and to copy, so fixed timeouts would be too short.
+The startup timeouts scale with the database size, because a large database on a slow disk takes minutes to read and
+replicate.
 """
 
 import contextlib
@@ -16,21 +17,23 @@ WITHOUT_LEADER = (errors.DeadlineExceeded, errors.ClusterUnavailable)
 """The errors that a member returns if it cannot reach a majority of the members."""
 
 ELECTION_SECONDS = 10.0
-"""Ten times as long as etcd waits before it elects another leader."""
+"""How long to wait for a leader election: ten times etcd's election timeout."""
 
 LASTING_SECONDS = 3.0
-"""An etcd that fails right after each start runs for a shorter time than this."""
+"""How long etcd must stay up to be considered stable. A crash-looping etcd exits sooner than this."""
 
 _READ_ATTEMPTS = 5
 _POLL_SECONDS = 0.2
 _CHECK_SECONDS = 0.05
 
 SLOWEST_BYTES_PER_SECOND = 20 << 20
-"""etcd reads its whole database before it answers any request. No disk is expected to be slower than this."""
+"""The lowest expected disk read rate, used to scale the startup timeout. etcd reads its whole database before serving
+any requests.
+"""
 
 
 def seconds_to_start(data_directory: Path, least: float) -> float:
-    """`least` for an empty store, and more for a large database in `data_directory`."""
+    """Return the startup timeout for etcd: `least` seconds plus an allowance for the size of the database in `data_directory`."""
     size = 0
     with contextlib.suppress(OSError):
         size = (data_directory / "member" / "snap" / "db").stat().st_size
@@ -38,11 +41,13 @@ def seconds_to_start(data_directory: Path, least: float) -> float:
 
 
 def newest_write(directory: Path) -> int:
-    """The time of the newest change below `directory`. Files may appear and disappear while etcd copies."""
+    """Return the latest modification time under `directory` in nanoseconds, tolerating files that disappear while etcd
+    is replicating.
+    """
     newest = 0
     for parent, folders, files in os.walk(
         directory
-    ):  # unlike `Path.rglob`, this skips a directory that has disappeared
+    ):  # Unlike `Path.rglob`, `os.walk` skips directories that have disappeared.
         for name in (*folders, *files):
             with contextlib.suppress(OSError):
                 newest = max(newest, Path(parent, name).stat().st_mtime_ns)
@@ -50,15 +55,15 @@ def newest_write(directory: Path) -> int:
 
 
 def lasts(is_so: Callable[[], bool], clock: Clock, seconds: float | None = None) -> bool:
-    """Whether `is_so` stays true for these `seconds`, by default `LASTING_SECONDS`.
+    """Check whether `is_so` remains true for `seconds`, which defaults to `LASTING_SECONDS`.
 
-    One check is not enough, because a failing etcd also runs for a moment.
+    A single check is not enough, because a crash-looping etcd also runs briefly.
     """
     return not wait_until(lambda: not is_so(), clock, timeout=seconds or LASTING_SECONDS, interval=_CHECK_SECONDS)
 
 
 def between_starts[T](read: Callable[[], T], clock: Clock) -> T:
-    """The result of `read`, which is repeated if etcd interferes: a failing etcd locks and writes its files at each start."""
+    """Call `read`, retrying if etcd interferes. A crash-looping etcd locks and modifies its files on every start."""
     for _ in range(_READ_ATTEMPTS - 1):
         with contextlib.suppress(errors.DirectoryInUse, errors.SourceChanged):
             return read()
@@ -67,5 +72,5 @@ def between_starts[T](read: Callable[[], T], clock: Clock) -> T:
 
 
 def after_election[T](ask: Callable[[], T], clock: Clock) -> T:
-    """The result of `ask`, which needs a majority. If the leader has just failed, wait until the members elect a new leader."""
+    """Call `ask`, which requires quorum, retrying while the members elect a new leader."""
     return retry(ask, clock, on=WITHOUT_LEADER, timeout=ELECTION_SECONDS, interval=_POLL_SECONDS)

@@ -1,8 +1,9 @@
-"""The file `backstay.toml`: the clusters, where their backups are stored, and the promise to each cluster (its tier).
+"""Reads `backstay.toml`, which defines the clusters, where their backups are stored and each cluster's backup policy
+(tier).
 
-`model` declares the `settings`. `parser` and `sections` read them from text and report all mistakes at once. `search_path` finds
-the file, and `objectives` collects the promise to one cluster. Callers pass the environment variables. The file never contains a
-secret.
+`model` declares the settings. `parser` and `sections` parse the file and report all errors at once. `search_path`
+locates the file, and `objectives` collects a cluster's backup objectives. Environment variables are passed in by
+callers. The file never contains secrets.
 """
 
 lazy from backstay.config.parser import load

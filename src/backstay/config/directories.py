@@ -1,4 +1,4 @@
-"""A directory of configurations, with one file for each cluster or group of clusters."""
+"""Supports a directory of configuration files, with one file per cluster or group of clusters."""
 
 from pathlib import Path
 
@@ -8,7 +8,7 @@ from backstay.runtime import file_status
 
 
 def files_in(directory: Path) -> list[Path]:
-    """Return the configuration files in `directory`. Raises `ConfigurationNotFound` if there are none."""
+    """Return the configuration files in `directory`. Raise `ConfigurationNotFound` if there are none."""
     found = sorted(path for path in file_status.glob(directory, "*.toml") if file_status.is_file(path))
     if not found:
         raise errors.ConfigurationNotFound(
@@ -18,9 +18,10 @@ def files_in(directory: Path) -> list[Path]:
 
 
 def file_of_cluster(config: str, cluster: str) -> Path | None:
-    """Return the file that defines `cluster` if `config` is a directory, or None if either is not specified.
+    """Return the configuration file in the directory `config` that defines `cluster`. Return None if `config` is not a
+    directory or no cluster is given.
 
-    Raises `Usage` unless exactly one file defines it, and the errors of `load`.
+    Raise `Usage` unless exactly one file defines the cluster. Errors from `load` are propagated.
     """
     if not config or not cluster or not file_status.is_dir(Path(config)):
         return None

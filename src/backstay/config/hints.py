@@ -1,4 +1,6 @@
-"""Hints for a backstay.toml that is not valid TOML or has an unknown key. This module is imported only after such a mistake."""
+"""Provides hints for a backstay.toml that has a syntax error or an unknown key. This module is imported only after such
+an error.
+"""
 
 import re
 from collections.abc import Collection, Mapping
@@ -26,14 +28,14 @@ _OTHER_FORMATS = (
     (re.compile(r"\s*\{"), "JSON"),
     (re.compile(r"\s*;"), "INI"),
 )
-"""How lines of other formats begin. TOML has no such lines."""
+"""Patterns that identify lines of YAML, JSON or INI, none of which are valid TOML."""
 _TWICE = re.compile(r"Cannot declare \((.*?),?\) twice")
 _PLACE = re.compile(r" \(at (?:line (\d+), column \d+|end of document)\)$")
 _SECRET = re.compile(r"password|passphrase|secret|token|(?:access|account|api)_key")
 
 
 def syntax_mistake(text: str, problem: str) -> tuple[int, str, str]:
-    """For the message `problem` of tomllib about `text`: the line, what is wrong, and what to write instead."""
+    """Convert a tomllib error message into a line number, a description of the problem and a suggested fix."""
     place = _PLACE.search(problem)
     line = int(place[1]) if place and place[1] else max(1, text.rstrip().count("\n") + 1)
     hint = next((hint for words, hint in _SYNTAX_HINTS if words in problem), f"see {PAGE}")
@@ -49,16 +51,18 @@ def syntax_mistake(text: str, problem: str) -> tuple[int, str, str]:
 
 
 class Instead(NamedTuple):
-    """`hint`: what to write instead. `meant`: the known key that the user probably meant; empty if there is none."""
+    """A suggestion for an unknown configuration key. `hint` describes the fix, and `meant` is the known key that the
+    user probably intended, if any.
+    """
 
     hint: str
     meant: str = ""
 
 
 def instead_of(path: KeyPath, key: str, keys: Mapping[str, Collection[str]]) -> Instead:
-    """Return what to write instead of the unknown `key` in the table at `path`.
+    """Suggest a fix for the unknown `key` in the table at `path`.
 
-    `keys` has the known keys of each section; the top-level keys are under an empty name.
+    `keys` maps each section to its known keys, with the top-level keys under an empty name.
     """
     section = path[0] if path else ""
     plain = key.lower().replace("-", "_")
@@ -73,7 +77,9 @@ def instead_of(path: KeyPath, key: str, keys: Mapping[str, Collection[str]]) -> 
 
 
 def _source_of_secret(section: str, key: str) -> str:
-    """Where backstay gets the secret from. With BACKSTAY_PASSPHRASE, `run` would make no backups, so no hint names it."""
+    """Explain where backstay reads this kind of secret from. BACKSTAY_PASSPHRASE is deliberately not mentioned, because
+    `run` does not take backups if it is set.
+    """
     if section == "repositories" and "pass" in key:
         return "`backstay run` does not need a passphrase, and reads SFTP passwords from the environment"
     if section == "repositories":
@@ -84,7 +90,7 @@ def _source_of_secret(section: str, key: str) -> str:
 
 
 def _home_of(key: str, keys: Mapping[str, Collection[str]]) -> str:
-    """The right place in the file for a key that is in the wrong table; empty if no table has such a key."""
+    """Return a hint on where a misplaced key belongs, or an empty string if no table has such a key."""
     if key in keys[""] and key not in keys:
         return "move the key to the top of the file, before the first table header"
     if key in keys["tiers"]:

@@ -1,4 +1,4 @@
-"""The settings that the configuration of a Kubernetes cluster should have, judged from backstay.toml alone."""
+"""Checks backstay.toml for settings that are recommended for a Kubernetes cluster but missing."""
 
 from backstay.backups.companions.paths import LAYOUTS
 from backstay.config.model import Cluster
@@ -12,11 +12,13 @@ _LAYOUTS_BY_DIRECTORY = {
     "/var/lib/k0s": "k0s",
     "/system/secrets": "",
 }
-"""The directories in which Kubernetes distributions keep etcd's certificates. Talos has no layout."""
+"""Maps the directories in which Kubernetes distributions keep etcd's certificates to the name of the control-plane file
+layout. Talos does not have a layout.
+"""
 
 
 def kubernetes_gaps(cluster: Cluster) -> list[str]:
-    """Return a warning for each thing that the backups of a Kubernetes cluster would not contain."""
+    """Return a warning for each kind of data that a Kubernetes cluster's backups would not include."""
     files = [file for file in (cluster.cacert, cluster.cert) if file is not None]
     layouts = [
         layout

@@ -1,4 +1,4 @@
-"""The contents of `backstay.toml` as typed values, which `parser` has checked. A field declares its setting."""
+"""The typed, validated contents of `backstay.toml`. Each field's metadata declares the corresponding setting."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -17,13 +17,18 @@ from backstay.policy.tiers import Tier, retention_of
 
 @dataclass(frozen=True, slots=True)
 class RepositoryEntry:
-    """A place for copies. `recipients` are for plain files only; a repository has its own list. `site` may be empty.
+    """A backup destination defined in backstay.toml.
 
-    `identity` is the file of an identity that opens the repository. Commands that people type use it, an agent does
-    not. `every` is how often a plain file is written: each file contains the whole cluster, so the interval of the tier
-    may be too short. `keep` is how long backups stay in this place, instead of the time in the tier. With `lock`, the storage
-    refuses to delete objects before that time ends. With `requires_copy`, a backup is deleted only if another
-    repository of the cluster has a verified copy of it, or if it is older than `keep` of the tier.
+    * `site` may be empty.
+    * `recipients` applies only to plain files, because a repository stores its own recipient list.
+    * `identity` is a private key file that decrypts the repository. It is used by interactive commands but not by the
+      backup agent.
+    * `every` is the backup interval for plain files. Each file is a full backup, so the tier's interval may be too
+      short.
+    * `keep` overrides the tier's retention period for this destination.
+    * `lock` makes the storage backend refuse deletions until the retention period ends.
+    * `requires_copy` allows a backup to be deleted only if another of the cluster's repositories has a verified copy,
+      or if it is older than the tier's `keep`.
     """
 
     name: str
@@ -38,11 +43,11 @@ class RepositoryEntry:
     requires_copy: bool = field(default=False, metadata=setting(values.flag))
 
     def keeps(self, tier: Tier) -> Period:
-        """How long this place keeps backups of a cluster with this tier."""
+        """Return this destination's retention period for a cluster in the given tier."""
         return tier.keep if self.keep is None else self.keep
 
     def retention(self, tier: Tier) -> Policy:
-        """The retention policy for backups of a cluster with this tier."""
+        """Return this destination's retention policy for a cluster in the given tier."""
         return (
             tier.retention if self.keep is None else retention_of(tier.every, self.keep, tier.archived_for, tier.zone)
         )
@@ -50,10 +55,12 @@ class RepositoryEntry:
 
 @dataclass(frozen=True, slots=True)
 class Cluster:
-    """A cluster, how to reach it, and where its copies go. Passwords come from the environment.
+    """A cluster defined in backstay.toml: how to connect to it and where to store its backups. Passwords are read from
+    environment variables.
 
-    `companions` are layouts and paths whose files are stored with each backup. If `companion_recipients` are given, only they can
-    read these files. With `maintain`, the host that makes the backups also runs drills and deletes expired backups.
+    `companions` lists the layouts and paths of the control-plane files to store with each backup. If
+    `companion_recipients` is set, only those recipients can decrypt the files. With `maintain`, the backup host also
+    runs restore tests and deletes expired backups.
     """
 
     name: str
@@ -70,46 +77,48 @@ class Cluster:
     maintain: bool = field(default=False, metadata=setting(values.flag))
     max_key_loss: float = field(default=MAX_KEY_LOSS, metadata=setting(values.share))
     keys_elsewhere: bool = field(default=False, metadata=setting(values.flag))
-    """Whether a person keeps the keys of the cluster outside the backups."""
+    """Whether the operator stores the cluster's certificates and keys separately from the backups."""
     given_up: tuple[str, ...] = field(default=(), metadata=setting(values.given_up))
-    """The keys of etcd whose values need not decrypt, and the files that a backup need not have."""
+    """The etcd keys that are allowed to be undecryptable, and the files that are allowed to be missing from a backup."""
     watch: bool = field(default=True, metadata=setting(values.flag))
-    """Whether `run` also watches the health of etcd."""
+    """Whether `backstay run` also monitors etcd's health."""
     notice_deletions: bool = field(default=True, metadata=setting(values.flag))
-    """Whether `run` notices deleted namespaces and definitions, and saves their last state."""
+    """Whether `backstay run` detects deleted namespaces and CRDs and preserves their last contents."""
     accept_warnings: tuple[str, ...] = field(default=(), metadata=setting(values.warning_codes))
-    """The codes of the warnings that `doctor` and the watch leave out."""
+    """The warning codes that `doctor` and the etcd health monitor suppress."""
     keep_changes: Period | None = field(default=None, metadata=setting(values.period))
-    """For how long `run` keeps every change, as it is written. `tier.changes` is what applies."""
+    """The configured retention period for the change archive. The effective value is `tier.changes`."""
     defragment: CronSchedule | None = field(default=None, metadata=setting(values.schedule))
-    """When `run` defragments the members, in the time zone of the tier."""
+    """The schedule on which `backstay run` defragments the members, in the tier's time zone."""
     defragment_threshold: float = field(default=0.3, metadata=setting(values.share))
-    """The share of a member's database that must be unused."""
+    """The fraction of a member's database that must be unused before it is defragmented."""
     defragment_accept_pause: bool = field(default=False, metadata=setting(values.flag))
-    """Whether a cluster with fewer than three voting members is defragmented too, although it is unavailable meanwhile."""
+    """Whether to defragment a cluster with fewer than three voting members, even though this makes it temporarily unavailable."""
 
     @property
     def places(self) -> Mapping[str, str]:
-        """The locations of the copies by name."""
+        """The locations of the cluster's backup destinations, keyed by name."""
         return {entry.name: entry.location for entry in self.repositories}
 
     @property
     def plain_copies(self) -> tuple[str, ...]:
-        """The names of the copies that are plain files."""
+        """The names of the destinations that store plain snapshot files."""
         return tuple(entry.name for entry in self.repositories if entry.form is Form.PLAIN)
 
     @property
     def paces(self) -> Mapping[str, timedelta]:
-        """The intervals of the copies that do not use the interval of the tier, by name."""
+        """The backup intervals of the destinations that override the tier's interval, keyed by name."""
         return {entry.name: entry.every.length for entry in self.repositories if entry.every is not None}
 
 
 @dataclass(frozen=True, slots=True)
 class Configuration:
-    """The contents of one file. `tiers` also has the built-in tiers. Settings that the file lacks are None or empty.
+    """The contents of a configuration file. `tiers` includes the built-in tiers, and omitted settings are None or
+    empty.
 
-    `state_dir` is the state directory of this host. Both limits are in KiB per second, for all storages together. `alert`
-    has one or several receivers of messages about failed backups, in the format of `backups.agent.alert_receivers`.
+    `state_dir` is this host's state directory. The upload and download limits are in KiB per second and are shared by
+    all storage backends. `alert` specifies one or more receivers for alerts about failed backups, in the format used by
+    `backups.agent.alert_receivers`.
     """
 
     clusters: Mapping[str, Cluster]
@@ -120,21 +129,21 @@ class Configuration:
     limit_download: int | None = field(default=None, metadata=setting(values.rate))
     alert: str | tuple[str, ...] = field(default="", metadata=setting(values.alert))
     metrics_dir: Path | None = field(default=None, metadata=setting(values.metrics_directory))
-    """The directory in which node_exporter looks for metrics."""
+    """The directory that node_exporter's textfile collector reads metrics from."""
     push_to: str = field(default="", metadata=setting(values.pushgateway))
-    """The address of a Pushgateway."""
+    """The URL of a Prometheus Pushgateway."""
     scratch_dir: Path | None = field(default=None, metadata=setting(values.scratch_directory))
     modified: datetime | None = field(default=None, compare=False)
-    """When the file was last modified; None if the text came from no file."""
+    """The file's modification time, or None if the configuration was not read from a file."""
     file: Path | None = field(default=None, compare=False)
 
     @property
     def receivers(self) -> tuple[str, ...]:
-        """The receivers in `alert`, be it one or a list."""
+        """The alert receivers as a tuple, whether `alert` is a single value or a list."""
         return tuple(filter(None, (self.alert,))) if isinstance(self.alert, str) else self.alert
 
     def clusters_of(self, repository: str) -> tuple[Cluster, ...]:
-        """The clusters that have a copy in the repository of this name."""
+        """Return the clusters that are backed up to the named repository."""
         return tuple(
             cluster
             for cluster in self.clusters.values()

@@ -1,4 +1,6 @@
-"""The promise to one cluster: how often it is backed up, where and how long backups stay, and what the 3-2-1 rule still needs."""
+"""Derives a cluster's backup objectives: how often it is backed up, where and for how long backups are kept, and which
+parts of the 3-2-1 rule are not met.
+"""
 
 from dataclasses import dataclass
 from datetime import timedelta
@@ -17,9 +19,11 @@ OBJECT_STORES = ("s3", "gs", "az")
 
 @dataclass(frozen=True, slots=True)
 class Copy:
-    """One place for copies. `system` is the part that fails as a whole: the disks of this host, a server, an object store.
+    """A backup destination. `system` identifies its failure domain, such as this host's disks, a server or an object
+    store.
 
-    `every` and `keep` are None if the values of the tier apply. `lock` and `requires_copy` are as in `RepositoryEntry`.
+    `every` and `keep` are None if the tier's values apply. `lock` and `requires_copy` have the same meaning as in
+    `RepositoryEntry`.
     """
 
     name: str
@@ -35,16 +39,16 @@ class Copy:
 
     @property
     def place(self) -> CopyStorage:
-        """The properties that count for the 3-2-1 rule."""
+        """The storage properties that are relevant to the 3-2-1 rule."""
         return CopyStorage(self.system, self.site, self.object_store, self.form is Form.PLAIN)
 
 
 @dataclass(frozen=True, slots=True)
 class Promise:
-    """The promise to one cluster.
+    """The backup objectives for a cluster.
 
-    `interval` is the longest time between the starts of two runs if no run fails. `missing` has the requirements of the 3-2-1 rule
-    that the copies do not meet.
+    `interval` is the longest time between the starts of two scheduled backups, assuming that none fails. `missing`
+    lists the requirements of the 3-2-1 rule that the destinations do not meet.
     """
 
     cluster: str
@@ -55,7 +59,7 @@ class Promise:
 
 
 def promise_of(cluster: Cluster) -> Promise:
-    """The promise to `cluster`."""
+    """Return the backup objectives for `cluster`."""
     copies = tuple(_copy(repository) for repository in cluster.repositories)
     tier = cluster.tier
     interval = (
@@ -82,7 +86,9 @@ def _copy(entry: RepositoryEntry) -> Copy:
 
 
 def _system(where: Location) -> str:
-    """The system that stores `where`. Two buckets of one endpoint, or two directories of one host, are in the same system."""
+    """Return the failure domain of a storage location. Buckets at the same endpoint, or directories on the same host,
+    share a failure domain.
+    """
     if where.scheme not in OBJECT_STORES:
         return where.host or share_server(where.path) or "this host"
     if endpoint := where.parameters.get("endpoint"):
@@ -92,7 +98,7 @@ def _system(where: Location) -> str:
 
 
 def unkept_changes(cluster: Cluster) -> str:
-    """A sentence about what is at risk, if `keep_changes` cannot work for `cluster`; otherwise empty."""
+    """Return a warning about the data at risk if `keep_changes` cannot take effect for `cluster`, or an empty string otherwise."""
     if cluster.keep_changes is None or cluster.tier.archived_for is not None:
         return ""
     return (

@@ -1,7 +1,7 @@
-"""Reads the text of `backstay.toml` into a `Configuration`, or reports all its mistakes.
+"""Parses `backstay.toml` into a `Configuration`, or reports all of its errors.
 
-This module parses the text, and `sections` reads the tables. For text that is not valid TOML, only one mistake is reported, because
-the text after this mistake cannot be read.
+This module parses the TOML, and `sections` interprets the tables. For invalid TOML, only the first error is reported
+because the rest of the file cannot be parsed.
 """
 
 import functools
@@ -24,21 +24,21 @@ lazy from backstay.text.odd_characters import SAVE_AS_UTF_8, undecodable_line
 
 LARGEST_FILE = 256 * 1024
 LONGEST_LINE = 2048
-"""Lines have a limit, because the time that tomllib needs grows with the square of a dotted key's length."""
+"""The maximum line length. It is limited because tomllib's parsing time is quadratic in the length of a dotted key."""
 MOST_KEY_PARTS = 32
-"""The memory that tomllib needs for a dotted key grows with the square of its length."""
+"""The maximum number of parts in a dotted key. It is limited because tomllib's memory use is quadratic in the key's length."""
 _LONG_KEY = re.compile(rf"""[\s\[]*+(?:(?:[\w-]++|"(?:[^"\\]|\\.)*+"|'[^']*+')\s*+\.\s*+){{{MOST_KEY_PARTS}}}""")
 
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """The result of reading: either a `configuration`, or the mistakes in the order of their lines."""
+    """The result of parsing a configuration: either a `configuration` or its errors in line order."""
 
     configuration: Configuration | None
     mistakes: tuple[Mistake, ...]
 
     def require(self, file: str) -> Configuration:
-        """The configuration; raises `ConfigurationInvalid`, which names every mistake in `file`."""
+        """Return the configuration, or raise `ConfigurationInvalid` with all of the errors in `file`."""
         if self.configuration is None:
             count = len(self.mistakes)
             raise errors.ConfigurationInvalid(
@@ -50,7 +50,9 @@ class Reading:
 
 
 def check_file(path: Path) -> Reading:
-    """Read a file to check it. An empty file counts as a mistake, but `load` accepts it. Raises `OSError`."""
+    """Read a configuration file for validation. Unlike `load`, this treats an empty file as an error. Raise `OSError`
+    if the file cannot be read.
+    """
     reading = read_file(path)
     if reading.configuration is None or reading.configuration != Configuration({}, {}, dict(BUILT_IN), None):
         return reading
@@ -60,12 +62,12 @@ def check_file(path: Path) -> Reading:
 
 
 def load(path: Path) -> Configuration:
-    """The configuration in a file; raises `ConfigurationInvalid`, and `OSError`."""
+    """Load a configuration file. Raise `ConfigurationInvalid` if it has errors, and `OSError` if it cannot be read."""
     return read_file(path).require(str(path))
 
 
 def read_file(path: Path) -> Reading:
-    """Read a file. Raises `OSError`."""
+    """Read and parse a configuration file, returning any errors in the result. Raise `OSError` if the file cannot be read."""
     with path.open("rb") as file:
         content = file.read(LARGEST_FILE + 1)
         modified = datetime.fromtimestamp(os.fstat(file.fileno()).st_mtime, UTC)
@@ -77,9 +79,9 @@ def read_file(path: Path) -> Reading:
 
 @functools.lru_cache(maxsize=4)
 def read(content: bytes) -> Reading:
-    """Read the content of a file. Never raises an error.
+    """Parse the contents of a configuration file. Errors are returned in the result rather than raised.
 
-    The last results are kept, because a command may need the same file once for each cluster.
+    Recent results are cached because a command may need the same file once per cluster.
     """
     try:
         text = text_with_newlines(content)
@@ -108,7 +110,7 @@ def read(content: bytes) -> Reading:
 
 
 def text_with_newlines(content: bytes) -> str:
-    """The text of a file, with the line ends of Unix. Raises `UnicodeDecodeError`."""
+    r"""Decode a file as UTF-8 and normalise its line endings to `\n`. Raise `UnicodeDecodeError` if it is not valid UTF-8."""
     return content.decode("utf-8-sig").replace("\r\n", "\n").replace("\r", "\n")
 
 

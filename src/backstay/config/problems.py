@@ -1,4 +1,4 @@
-"""Mistakes in a configuration: each with its line, what is wrong, what was expected, and what to write instead."""
+"""Represents configuration errors, each with its line number, the problem, the expected value and a suggested fix."""
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
@@ -10,15 +10,17 @@ lazy from backstay.telemetry.redaction import without_credentials
 PAGE = "docs/reference/configuration.md"
 MOST_LISTED = 12
 MOST_COMPARED = 1000
-"""At most this many words are compared to find a suggestion, because a malicious file could make the search take minutes."""
+"""The maximum number of candidates to compare when looking for a suggestion. Without a limit, a malicious file could
+make the search take minutes.
+"""
 
 KeyPath = tuple[str, ...]
-"""A place in the document: `("clusters", "eu", "tier")`."""
+"""The path of a key in the TOML document, such as `("clusters", "eu", "tier")`."""
 
 
 @dataclass(frozen=True, slots=True, order=True)
 class Mistake:
-    """One mistake. `line` counts from 1. `key` is the dotted key, or empty if the text is not TOML."""
+    """A configuration error. `line` starts at 1, and `key` is the dotted key path, or empty if the file is not valid TOML."""
 
     line: int
     key: str
@@ -27,13 +29,13 @@ class Mistake:
     suggestion: str
 
     def text(self, file: str) -> str:
-        """The mistake on one line, in the form that editors can jump to."""
+        """Format the error as a single line with a `FILE:LINE:` prefix that editors can jump to."""
         subject = f"{self.key}: " if self.key else ""
         return f"{file}:{self.line}: {subject}{self.problem}; expected {self.expected}; {self.suggestion}"
 
 
 class Wrong(Exception):
-    """A wrong value. `DocumentReader` adds the line and the key."""
+    """Raised for an invalid configuration value. `DocumentReader` adds the line number and key."""
 
     def __init__(self, problem: str, expected: str, suggestion: str) -> None:
         super().__init__(problem)
@@ -43,7 +45,7 @@ class Wrong(Exception):
 
 
 class Wrongs(Exception):
-    """Several wrong elements of one list, by their index."""
+    """Raised when elements of a list are invalid. `by_index` maps each invalid element's index to its error."""
 
     def __init__(self, by_index: Mapping[int, Wrong]) -> None:
         super().__init__("several elements are invalid")
@@ -51,12 +53,12 @@ class Wrongs(Exception):
 
 
 def element(index: int) -> str:
-    """The part of a key path that names an element of a list."""
+    """Return the key path component for a list element."""
     return f"[{index}]"
 
 
 def nearest(word: str, known: Collection[str]) -> str:
-    """The known word that the user probably meant; empty if no known word is similar."""
+    """Return the known word that is closest to `word`, or an empty string if none is similar."""
     word, known = word.lower(), list(islice(known, MOST_COMPARED))
     begun = [candidate for candidate in known if len(word) >= 3 and candidate.startswith(word)]
     if len(begun) == 1:
@@ -67,13 +69,13 @@ def nearest(word: str, known: Collection[str]) -> str:
 
 
 def one_of(known: Collection[str]) -> str:
-    """The known words as a text for the field `expected` of a mistake."""
+    """Format the allowed values for the `expected` field of a configuration error."""
     if len(known) > MOST_LISTED:
         return f"one of {', '.join(islice(known, MOST_LISTED))} and {len(known) - MOST_LISTED} more"
     return "one of " + ", ".join(known) if known else "nothing"
 
 
 def shown(value: object) -> str:
-    """`value` on one line, cut if it is too long for a message."""
+    """Format `value` for an error message, removing credentials and truncating it if it is long."""
     text = without_credentials(repr(value))
     return text if len(text) <= 60 else f"{text[:57]}..."

@@ -1,12 +1,12 @@
-"""Finds the configuration file: the file that the user names, or the first file that exists in the usual places.
+"""Locates the configuration file. The search order is:
 
-    --config FILE          a named file must exist; no other file is read
-    BACKSTAY_CONFIG        the same, for a file that this variable names
+    --config FILE          the file must exist; no other location is tried
+    BACKSTAY_CONFIG        likewise
     ./backstay.toml
-    $XDG_CONFIG_HOME/backstay/backstay.toml      else ~/.config/backstay/backstay.toml
+    $XDG_CONFIG_HOME/backstay/backstay.toml      default: ~/.config/backstay/backstay.toml
     /etc/backstay/backstay.toml
 
-Files are never merged, so all settings are in one file. An empty variable counts as unset.
+Only the first file found is used; files are never merged. An empty environment variable is treated as unset.
 """
 
 import os
@@ -23,13 +23,15 @@ _AS_ROOT = "run the command with sudo or as a user who can read this directory"
 
 
 def candidates(environment: Mapping[str, str], directory: Path) -> tuple[Path, ...]:
-    """The usual places in their order; `directory` is where the command runs."""
+    """Return the default configuration paths in search order. `directory` is the working directory."""
     paths = (directory / NAME, machine.personal_configuration(environment), machine.system_configuration())
     return tuple(path for path in paths if path is not None)
 
 
 def find(named: str, environment: Mapping[str, str], directory: Path) -> Path:
-    """The configuration file; `named` is the value of `--config`, or empty. Raises `ConfigurationNotFound`."""
+    """Return the path of the configuration file. `named` is the value of `--config`, if any. Raise
+    `ConfigurationNotFound` if there is no such file.
+    """
     for text, origin in ((named, "--config"), (environment.get(VARIABLE, ""), VARIABLE)):
         if text:
             path = directory / text
@@ -64,7 +66,8 @@ def find(named: str, environment: Mapping[str, str], directory: Path) -> Path:
             )
     paths = candidates(environment, directory)
     for path in paths:
-        # `isfile` returns False in a directory that this user may not read. `sudo -u backup` may start in such a directory.
+        # `isfile` returns False instead of raising an error in an unreadable directory, such as the one in which
+        # `sudo -u backup` may start.
         if os.path.isfile(path):
             return path
     hidden = [place for place in paths if _is_hidden(place)]
@@ -87,7 +90,7 @@ def find(named: str, environment: Mapping[str, str], directory: Path) -> Path:
 
 
 def _of_sudo_user(environment: Mapping[str, str]) -> Path | None:
-    """The configuration in the home directory of the user who typed `sudo`; None if there is none."""
+    """Return the configuration file in the home directory of the user who invoked `sudo`, or None if there is none."""
     user = environment.get("SUDO_USER", "")
     home = os.path.expanduser(f"~{user}") if user.isidentifier() else ""
     path = machine.personal_configuration({"HOME": home})
@@ -95,7 +98,7 @@ def _of_sudo_user(environment: Mapping[str, str]) -> Path | None:
 
 
 def _is_hidden(path: Path) -> bool:
-    """Whether this user cannot find out if the file exists."""
+    """Check whether permissions prevent this user from determining whether `path` exists."""
     try:
         os.stat(path)
     except PermissionError:

@@ -1,7 +1,7 @@
-"""The tables of `backstay.toml`, read into a `Configuration`.
+"""Converts the tables of `backstay.toml` into a `Configuration`.
 
-Reading does not stop at the first mistake. A wrong value is reported once and left out, and values that depend on it are not
-reported again.
+Parsing continues after an error. An invalid value is reported once and skipped, without further errors for the values
+that depend on it.
 """
 
 import json
@@ -22,16 +22,16 @@ from backstay.policy.tiers import BUILT_IN, Tier
 lazy from backstay.config.hints import instead_of
 
 HOST_SETTINGS = settings_of(Configuration)
-"""The settings above all tables."""
+"""The top-level settings, which apply to the host."""
 SECTIONS = {"clusters": settings_of(Cluster), "repositories": settings_of(RepositoryEntry), "tiers": TIER_SETTINGS}
-"""The settings of the tables [SECTION.NAME]."""
+"""The settings allowed in each kind of `[SECTION.NAME]` table."""
 _KEYS = {"": (*SECTIONS, *HOST_SETTINGS), **{section: tuple(settings) for section, settings in SECTIONS.items()}}
-"""The known keys of each section."""
+"""The known keys in each section."""
 
 
 @dataclass(slots=True)
 class DocumentReader:
-    """Reads the values of a document, and collects its `mistakes` with their lines."""
+    """Validates the values in a TOML document and collects the errors with their line numbers."""
 
     lines: Mapping[KeyPath, int]
     mistakes: list[Mistake] = field(default_factory=list)
@@ -55,7 +55,7 @@ class DocumentReader:
     def section(
         self, document: Mapping[str, Any], section: str, read_one: Callable[[KeyPath, Any], Any]
     ) -> dict[str, Any]:
-        """Every entry of a section by its name; None for an entry with mistakes."""
+        """Return the entries of a section, keyed by name. An invalid entry maps to None."""
         entries = document.get(section, {})
         example = f"[{section}.NAME]"
         if not isinstance(entries, dict):
@@ -160,7 +160,8 @@ class DocumentReader:
         repositories: Mapping[str, RepositoryEntry | None],
     ) -> Cluster | None:
         settings = dict(SECTIONS["clusters"])
-        for key, known in (("tier", tiers), ("repositories", repositories)):  # these name other tables of the file
+        # These settings refer to other tables in the file.
+        for key, known in (("tier", tiers), ("repositories", repositories)):
             settings[key] = settings[key]._replace(read=partial(settings[key].read, known=known))
         fields = self.keys(path, table, settings)
         for given, other in (("cert", "key"), ("key", "cert")):
@@ -195,7 +196,9 @@ class DocumentReader:
                 self.note((*path, key), Wrong("`defragment` is missing", f"`{key}` only with `defragment`", hint))
 
     def _check_retention(self, path: KeyPath, tier: Tier | None, entries: Collection[RepositoryEntry | None]) -> None:
-        """Report repositories that delete backups too early, or that wait for a second repository which the cluster lacks."""
+        """Report repositories whose retention period is too short, or that set `requires_copy` although the cluster has
+        no second repository.
+        """
         known = [repository for repository in entries if repository is not None]
         if tier is None or len(known) < len(entries):
             return
@@ -225,7 +228,7 @@ class DocumentReader:
     def keys(
         self, path: KeyPath, table: Mapping[str, Any], settings: Mapping[str, Setting], required: Collection[str] = ()
     ) -> dict[str, Any]:
-        """The valid values of a table."""
+        """Validate a table and return its valid settings, reporting unknown, missing and invalid keys."""
         meant = self.known(path, table, tuple(settings))
         always_required = (key for key, setting in settings.items() if setting.is_required)
         for key in (*always_required, *required):
@@ -239,7 +242,7 @@ class DocumentReader:
         return found
 
     def known(self, path: KeyPath, table: Mapping[str, Any], known: tuple[str, ...]) -> set[str]:
-        """Report each unknown key; returns the known keys that the user probably meant."""
+        """Report each unknown key in a table, and return the known keys that the user probably intended."""
         meant: set[str] = set()
         for key in table:
             if key not in known:
@@ -267,7 +270,7 @@ class DocumentReader:
 
 
 def location_key(location: str) -> tuple[object, ...]:
-    """A value that is equal for all spellings of one location."""
+    """Return a normalised key that is the same for equivalent spellings of a storage location."""
     where = parse_location(location)
     other = tuple(where.parameters.get(parameter, "") for parameter in ("endpoint", "account"))
     return (where.scheme, where.host, where.port, where.path.rstrip("/"), *other)
@@ -283,15 +286,17 @@ def _made(entries: Mapping[str, Any]) -> dict[str, Any]:
 
 
 # --- names of tables ---
-#
-# Finds tables of backstay.toml whose name is missing, or is divided at its dots, and says how to write their first line.
+# Detects table headers in backstay.toml whose name is missing or contains unquoted dots, and suggests the correct
+# header.
 
 
 _EXAMPLES = {"clusters": "etcd", "repositories": "near", "tiers": "own"}
 
 
 def without_name(section: str, entries: Mapping[str, Any], known: Collection[str]) -> Wrong | None:
-    """The mistake of a table [clusters] that has the keys of one cluster; None if there are no such keys."""
+    """Return an error if settings appear directly under a header such as `[clusters]` instead of `[clusters.NAME]`, or
+    None otherwise.
+    """
     if not any(key in known and not isinstance(value, Mapping) for key, value in entries.items()):
         return None
     own = entries.get("name")
@@ -304,7 +309,9 @@ def without_name(section: str, entries: Mapping[str, Any], known: Collection[str
 
 
 def whole_name(name: str, entry: object, known: Collection[str]) -> str:
-    """`name` with the parts behind its dots: TOML reads the line [clusters.prod.example] as a table in the table `prod`."""
+    """Reconstruct a table name that contains unquoted dots. TOML parses `[clusters.prod.example]` as a table nested
+    inside `prod`.
+    """
     while isinstance(entry, Mapping) and entry:
         if any(key in known or not isinstance(value, Mapping) for key, value in entry.items()):
             break
@@ -314,7 +321,7 @@ def whole_name(name: str, entry: object, known: Collection[str]) -> str:
 
 
 def divided(section: str, name: str) -> Wrong:
-    """The mistake of a name that contains dots and has no quotes."""
+    """Return the error for a table name that contains unquoted dots."""
     return Wrong(
         f"the name {shown(name)} contains a dot",
         "a quoted name",
@@ -323,9 +330,10 @@ def divided(section: str, name: str) -> Wrong:
 
 
 def not_a_table(section: str, name: str, entry: object) -> Wrong:
-    """The mistake of an entry that is a single value, such as the location of a repository."""
+    """Return the error for an entry that should be a table but is a single value, such as a bare repository location."""
     hint = f"start the table with the header [{section}.{name}]"
     if section == "repositories" and isinstance(entry, str) and "/" in entry:
         hint += "and set location = ... under it"
-    what = "the value" if isinstance(entry, str) and "@" in entry else shown(entry)  # it may contain a password
+    # Do not quote the value, because it may contain a password.
+    what = "the value" if isinstance(entry, str) and "@" in entry else shown(entry)
     return Wrong(f"{what} is not a table", f"a table [{section}.NAME]", hint)

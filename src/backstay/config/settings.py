@@ -1,8 +1,9 @@
-"""How a setting of backstay.toml is declared: as a field of the model, with the function that reads its value.
+"""Declares backstay.toml settings as dataclass fields, each with a function that parses its value.
 
     watch: bool = field(default=True, metadata=setting(values.flag))
 
-From this line follow the known keys, the required ones, and the schema of the Helm chart (`python -m tools.chart_schema`).
+The known keys, the required keys and the Helm chart's schema (`python -m tools.chart_schema`) are all derived from
+these declarations.
 """
 
 import dataclasses
@@ -16,19 +17,21 @@ _SCHEMAS: dict[Reader, Schema] = {}
 
 
 class Setting(NamedTuple):
-    """One key of a table. `read` converts its value, or raises `Wrong`."""
+    """A setting in a configuration table. `read` converts its value, or raises `Wrong` if it is invalid."""
 
     read: Reader
     is_required: bool = False
 
     @property
     def schema(self) -> Schema:  # used by: tools/chart_schema.py
-        """The JSON Schema of its values."""
+        """The JSON Schema for the setting's value."""
         return _SCHEMAS[self.read]
 
 
 def accepts[Function: Reader](schema: Schema) -> Callable[[Function], Function]:
-    """Give a reader the JSON Schema of its values. The reader may refuse more than the schema does, but not less."""
+    """Return a decorator that registers the JSON Schema for a value parser. The parser may be stricter than the schema,
+    but not more lenient.
+    """
 
     def register(read: Function) -> Function:
         _SCHEMAS[read] = schema
@@ -38,12 +41,12 @@ def accepts[Function: Reader](schema: Schema) -> Callable[[Function], Function]:
 
 
 def setting(read: Reader) -> Mapping[str, Reader]:
-    """The metadata of a field that is a setting."""
+    """Return the dataclass field metadata that declares a setting parsed by `read`."""
     return {"read": read}
 
 
 def settings_of(model: type) -> dict[str, Setting]:
-    """The settings among the fields of a dataclass. Those without a default are required."""
+    """Return the settings declared by a dataclass's fields. Fields without a default are required."""
     return {
         field.name: Setting(field.metadata["read"], is_required=field.default is dataclasses.MISSING)
         for field in dataclasses.fields(model)

@@ -1,4 +1,4 @@
-"""Writes the text of a first `backstay.toml`, and edits it. The caller checks the text before saving it."""
+"""Generates an initial `backstay.toml` and edits existing ones. The caller validates the text before saving it."""
 
 import functools
 import operator
@@ -19,9 +19,11 @@ type Value = str | Sequence[str]
 
 @dataclass(frozen=True, slots=True)
 class ClusterSettings:
-    """The settings of one cluster for the file. `repositories` are locations by name; `companions` are names of layouts.
+    """The settings for generating a cluster's configuration. `repositories` maps names to locations, and `companions`
+    lists control-plane file layouts.
 
-    `changes` are the keys in which the cluster's own tier differs from `tier`. If there are none, the cluster has `tier` itself.
+    `changes` holds overrides for `tier`. If there are any, a custom tier is generated; otherwise `tier` is used
+    directly.
     """
 
     cluster: str
@@ -42,12 +44,12 @@ class ClusterSettings:
 
 
 def text_of(options: ClusterSettings) -> str:
-    """The text of the file."""
+    """Return the text of a new backstay.toml."""
     return "\n".join(_lines(options)) + "\n"
 
 
 def with_repository(text: str, cluster: str, name: str, location: str, identity: str) -> str:
-    """Return the configuration `text` with one more repository for `cluster`. Raises `ValueError`."""
+    """Return the configuration `text` with a repository added to `cluster`. Raise `ValueError` if the text cannot be parsed."""
     document = _parse(text)
     document["clusters"][cluster]["repositories"].append(name)
     section = "".join(f"{line}\n" for line in _repository_lines(name, location, identity))
@@ -55,12 +57,16 @@ def with_repository(text: str, cluster: str, name: str, location: str, identity:
 
 
 def with_location(text: str, repository: str, location: str) -> str:
-    """Return the configuration `text` with another `location` for `repository`. Raises `ValueError`."""
+    """Return the configuration `text` with the location of `repository` changed. Raise `ValueError` if the text cannot
+    be parsed.
+    """
     return _edited(text, {("repositories", repository, "location"): location})
 
 
 def with_values(text: str, clusters: Mapping[str, Mapping[str, Value]]) -> str:
-    """Return the configuration `text` with new values for existing settings, by cluster and key. Raises `ValueError`."""
+    """Return the configuration `text` with existing cluster settings updated. `clusters` maps cluster names to their
+    new values. Raise `ValueError` if the text cannot be parsed.
+    """
     changes: dict[KeyPath, Value] = {
         ("clusters", cluster, key): value for cluster, values in clusters.items() for key, value in values.items()
     }
@@ -68,7 +74,7 @@ def with_values(text: str, clusters: Mapping[str, Mapping[str, Value]]) -> str:
 
 
 def with_receivers(text: str, receivers: Sequence[str]) -> str:
-    """Return the configuration `text` with another value for its existing `alert` setting."""
+    """Return the configuration `text` with its existing `alert` setting replaced by `receivers`."""
     return _edited(text, {("alert",): _one_or_list(receivers)})
 
 
@@ -79,7 +85,8 @@ def _edited(text: str, changes: Mapping[KeyPath, Value]) -> str:
         old = table[key]
         new = [value] if isinstance(value, str) else list(value)
         if isinstance(old, Array) and len(old) == len(new):
-            for index, element in enumerate(new):  # in place, to keep the comments between the elements
+            # Update the elements in place to preserve the comments between them.
+            for index, element in enumerate(new):
                 old[index] = element
         else:
             table[key] = value if isinstance(value, str) else new
@@ -87,7 +94,7 @@ def _edited(text: str, changes: Mapping[KeyPath, Value]) -> str:
 
 
 def _parse(text: str) -> Any:
-    """Parse `text` for editing. tomlkit keeps the comments and the layout, but it is too slow for ordinary reading."""
+    """Parse `text` for editing. tomlkit preserves comments and formatting, but is too slow for normal configuration loading."""
     return tomlkit.parse(text.replace("\r\n", "\n").replace("\r", "\n"))
 
 
@@ -142,7 +149,7 @@ def _lines(options: ClusterSettings) -> Iterator[str]:
 
 
 def promise_text(tier: Tier) -> str:
-    """Describe a tier in words, and name the other tiers."""
+    """Describe a tier's backup interval and retention period, and list the other built-in tiers."""
     return (
         f"a backup every {tier.every}, kept for {tier.keep}; other tiers: "
         f"{', '.join(tier_name for tier_name in BUILT_IN if tier_name != tier.name)}"

@@ -1,9 +1,10 @@
-"""Makes a `Tier` from the valid values of a table [tiers.NAME], and finds values that contradict each other.
+"""Builds a `Tier` from a validated `[tiers.NAME]` table and detects conflicting values.
 
-when        `every`, or `schedule` with `timezone`
-kept        `keep` as a time or as rules, and the counts `keep_last`, `keep_daily`, ...; a backup stays if any of them keeps it
-promised    `rpo`, which otherwise follows from when backups start, and `rto`
-like        a built-in tier, for what the table leaves open
+* Schedule: `every`, or `schedule` with `timezone`.
+* Retention: `keep` (a duration or rules) and counts such as `keep_last` and `keep_daily`. A backup is kept if any of
+  them keeps it.
+* Objectives: `rto` and `rpo`. The RPO is derived from the schedule if it is omitted.
+* Defaults: `like` names a built-in tier that supplies any omitted values.
 """
 
 from collections.abc import Mapping
@@ -27,12 +28,14 @@ TIER_SETTINGS = {
     "keep": Setting(values.kept),
     **dict.fromkeys(COUNTS, Setting(values.count)),
 }
-"""These are no fields of a model, because several of them make one value of a `Tier`."""
+"""The settings of a tier table. They are not declared as dataclass fields because several of them combine into a single
+`Tier` attribute.
+"""
 _USUAL_RTO = BUILT_IN["development"].rto
 
 
 class Contradiction(ValueError):
-    """Values that do not fit together. `key` is the one to change, and `hint` says how."""
+    """Raised when a tier's settings conflict. `key` is the setting to change, and `hint` explains how."""
 
     def __init__(self, problem: str, key: str, hint: str) -> None:
         super().__init__(problem)
@@ -40,7 +43,7 @@ class Contradiction(ValueError):
 
 
 def required_keys(table: Mapping[str, Any]) -> tuple[str, ...]:
-    """The keys that `table` must have, beside those that replace them."""
+    """Return the keys that a tier table requires, taking into account any alternative keys that it sets."""
     if "like" in table:
         return ()
     kept = () if any(key in table for key in COUNTS) else ("keep",)
@@ -48,7 +51,7 @@ def required_keys(table: Mapping[str, Any]) -> tuple[str, ...]:
 
 
 def tier_of(name: str, fields: Mapping[str, Any]) -> Tier:
-    """The tier with these values, which include the required ones. Raises `Contradiction`."""
+    """Build a tier from validated settings, which must include the required keys. Raise `Contradiction` if they conflict."""
     base, zone = BUILT_IN.get(fields.get("like", "")), fields.get("timezone", UTC)
     inherited = {} if base is None else {"every": base.every, "keep": base.keep, "rto": base.rto, "rpo": base.rpo}
     parts: dict[str, Any] = {"rto": _USUAL_RTO, **inherited, **fields}
@@ -70,7 +73,7 @@ def tier_of(name: str, fields: Mapping[str, Any]) -> Tier:
 
 
 def _thinning(fields: Mapping[str, Any], every: Period) -> Thinning | None:
-    """None if all backups are kept for one time."""
+    """Return the tier's rules for thinning out old backups, or None if all backups are kept for a single fixed period."""
     keep, given = fields.get("keep", ()), [key for key in COUNTS if key in fields]
     if not given and (isinstance(keep, Period) or not keep):
         return None
@@ -82,7 +85,7 @@ def _thinning(fields: Mapping[str, Any], every: Period) -> Thinning | None:
 
 
 def _correction(every: Period, keep: Period, rpo: Period, schedule: CronSchedule | None) -> tuple[str, str]:
-    """How to correct a tier: the key to change, and the advice."""
+    """Return the key to change in an inconsistent tier, and a hint on how to change it."""
     if rpo.length < SHORTEST_RPO:
         return "rpo", f'set rpo = "{SHORTEST_RPO // timedelta(minutes=1)}m" or longer'
     if schedule is not None and schedule.longest_pause >= rpo.length:

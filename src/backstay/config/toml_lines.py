@@ -1,8 +1,8 @@
-"""The line of each key in a TOML text, which neither `tomllib` nor tomlkit reports.
+"""Finds the line number of each key in a TOML document, which neither `tomllib` nor tomlkit reports.
 
-This is a small scanner for text that `tomllib` has accepted. It reads headers and dotted keys, and skips strings, brackets and
-comments to find the end of a value. Elements of a list have their own lines, under `element(index)`. Keys of an inline table, and
-deeper elements, get the line of the value that contains them.
+This small scanner expects text that `tomllib` has already accepted. It parses headers and dotted keys, and skips
+strings, brackets and comments to find the end of each value. List elements are recorded under `element(index)`. Keys in
+inline tables and more deeply nested elements use the line of the enclosing value.
 """
 
 import re
@@ -21,9 +21,10 @@ _ESCAPED = {"b": "\b", "t": "\t", "n": "\n", "f": "\f", "r": "\r"}
 
 
 def lines_of_keys(text: str) -> Mapping[KeyPath, int]:
-    """The line of every key and header. If a table appears more than once, its first line counts.
+    """Return the line number of every key and table header. For a table that appears more than once, the first line is
+    used.
 
-    Raises `ValueError` for text that is not TOML.
+    Raise `ValueError` if the text is not valid TOML.
     """
     found: dict[KeyPath, int] = {}
     position, line = 0, 1
@@ -53,7 +54,7 @@ def lines_of_keys(text: str) -> Mapping[KeyPath, int]:
 
 
 def line_of(lines: Mapping[KeyPath, int], path: KeyPath) -> int:
-    """The line of `path`, or of the innermost key that contains `path`."""
+    """Return the line number of `path`, or of its nearest ancestor that has one."""
     for length in range(len(path), 0, -1):
         if (line := lines.get(path[:length])) is not None:
             return line
@@ -61,7 +62,7 @@ def line_of(lines: Mapping[KeyPath, int], path: KeyPath) -> int:
 
 
 def _note(found: dict[KeyPath, int], path: KeyPath, line: int) -> None:
-    # A table without a header begins at its first key.
+    # A table without its own header starts at its first key.
     for length in range(1, len(path) + 1):
         found.setdefault(path[:length], line)
 
@@ -88,12 +89,14 @@ def _unescaped(found: re.Match[str]) -> str:
 
 def _after_blank(text: str, position: int) -> int:
     found = _BLANK.match(text, position)
-    assert found is not None  # the pattern also matches an empty text
+    assert found is not None  # The pattern also matches the empty string.
     return found.end()
 
 
 def _end_of_value(text: str, position: int) -> tuple[int, list[int]]:
-    """The position of the line break behind the value, or of the end of the text; and where the elements of a list begin."""
+    """Return the offset of the newline that ends a value (or of the end of the text), and the start offsets of its
+    elements if it is a list.
+    """
     position = _after_blank(text, position)
     is_list = text.startswith("[", position)
     elements: list[int] = []

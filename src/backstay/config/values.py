@@ -1,6 +1,7 @@
-"""Converts single values of `backstay.toml`. Each function raises `Wrong`, with a suggestion, for a value that it does not accept.
+"""Parses individual values in `backstay.toml`. Each function raises `Wrong` with a suggested fix if the value is
+invalid.
 
-A value that looks like a secret is never repeated in a message.
+Values that look like secrets are never included in error messages.
 """
 
 import os
@@ -42,7 +43,7 @@ _COMPANION = "distribution names such as kubeadm, or absolute paths"
 _SECRET = "AGE-SECRET-KEY"
 _ENDLESS = ("forever", "always", "never", "unlimited", "infinite", "none", "all")
 _VARIABLE = re.compile(r"\$[({A-Za-z_]|\{[a-z_]+\}")
-"""What a shell or another tool replaces: `$HOST`, `${HOST}`, `$(date)`, and borg's `{hostname}`."""
+"""Matches placeholders that a shell or another tool would expand: `$HOST`, `${HOST}`, `$(date)` and borg's `{hostname}`."""
 _BUCKET = re.compile(r"[a-z0-9][a-z0-9-]{2,62}")
 
 _TEXT = {"type": "string", "minLength": 1}
@@ -52,14 +53,14 @@ _DURATION = {"type": "string", "pattern": r"^\s*(P?T?[0-9].*[A-Za-z]|[A-Za-z]+[l
 
 
 class Form(Enum):
-    """The form of a copy: a repository of backstay, or plain snapshot files."""
+    """The storage format of a backup destination: a backstay repository or plain snapshot files."""
 
     REPOSITORY = "repository"
     PLAIN = "plain"
 
 
 def text(value: object, expected: str = "text") -> str:
-    """A text that is not empty."""
+    """Parse a non-empty string."""
     if not isinstance(value, str):
         written = str(value).lower() if isinstance(value, bool | int | float) else "..."
         raise Wrong(f"{shown(value)} is not a string", expected, f'put it in quotes: "{written}"')
@@ -69,7 +70,7 @@ def text(value: object, expected: str = "text") -> str:
 
 
 def name(value: str, what: str) -> str:
-    """A name that can be used in commands, files and metrics."""
+    """Validate a name so that it is safe to use in commands, file names and metrics."""
     if not _NAME.fullmatch(value):
         better = re.sub(r"[^A-Za-z0-9._-]+", "-", unicodedata.normalize("NFKC", value)).strip("-._")[:63] or what
         raise Wrong(
@@ -82,13 +83,13 @@ def name(value: str, what: str) -> str:
 
 @accepts(_TEXT)
 def site(value: object) -> str:
-    """The name of a site. Two sites are so far apart that one fire does not destroy both."""
+    """Parse a site name. Different sites should be far enough apart that a single fire cannot destroy both."""
     return name(text(value, _SITE_HINT), "site")
 
 
 @accepts(_DURATION)
 def period(value: object) -> Period:
-    """A length of time."""
+    """Parse a duration such as `15m` or `30d`."""
     if isinstance(value, bool):
         hint = 'use a quoted duration, such as "7d"' if value else "remove this line"
         raise Wrong(f"{str(value).lower()} is not a valid duration", _PERIOD, hint)
@@ -114,7 +115,7 @@ def period(value: object) -> Period:
 
 @accepts({**_LIST, "type": ["string", "array"], "pattern": "[A-Za-z]"})
 def kept(value: object) -> Period | tuple[Rule, ...]:
-    """`keep` of a tier: a length of time, or rules such as "1d:30d"."""
+    """Parse a tier's `keep` setting, which is a duration or retention rules such as "1d:30d"."""
     if isinstance(value, list):
         return list_of(value, _rule, _RULES)
     return (_rule(value),) if isinstance(value, str) and ":" in value else period(value)
@@ -129,7 +130,7 @@ def _rule(written: str) -> Rule:
 
 @accepts({"type": "integer", "minimum": 0, "maximum": _LARGEST_COUNT})
 def count(value: object) -> int:
-    """A number of backups. With 0, a count keeps none."""
+    """Parse a number of backups to keep, which may be 0."""
     if isinstance(value, bool) or not isinstance(value, int) or not 0 <= value <= _LARGEST_COUNT:
         meant = value.strip() if isinstance(value, str) and value.strip().isdecimal() else "7"
         hint = "use 100 to keep practically all backups" if value == -1 else f"use an unquoted number, such as {meant}"
@@ -139,7 +140,7 @@ def count(value: object) -> int:
 
 @accepts({"type": "string", "pattern": "%"})
 def share(value: object) -> float:
-    """A percentage, as a number up to 1."""
+    """Parse a percentage and return it as a fraction of 1."""
     expected = 'a percentage from "1%" to "100%"'
     written = re.fullmatch(r"(100|[1-9][0-9]?) ?%", value.strip()) if isinstance(value, str) else None
     if written is None:
@@ -149,7 +150,7 @@ def share(value: object) -> float:
 
 @accepts(_TEXT)
 def schedule(value: object) -> CronSchedule:
-    """The times at which backups start, in UTC until the tier adds its zone."""
+    """Parse a cron expression or time of day. The schedule is in UTC until the tier's time zone is applied."""
     expected = 'a five-field cron expression such as "0 2 * * *", or a time such as "02:00"'
     written = text(value, expected)
     setting, _, rest = written.strip().partition(" ")
@@ -166,7 +167,7 @@ def schedule(value: object) -> CronSchedule:
 
 
 def _meant_schedule(written: str) -> str:
-    """What to write instead. The hint must also fit `config init --schedule`."""
+    """Suggest a correction for an invalid schedule. The hint must also make sense for `config init --schedule`."""
     if clock := re.fullmatch(r"(0?[1-9]|1[0-2])(?:[:.]([0-5][0-9]))? ?([ap])\.?m\.?", written, re.IGNORECASE):
         return f'write "{int(clock[1]) % 12 + 12 * (clock[3].lower() == "p"):02}:{clock[2] or "00"}"'
     if clock := re.fullmatch(r"([01]?[0-9]|2[0-3])(?:[.h]?([0-5][0-9]))?", written):
@@ -183,7 +184,7 @@ def _meant_schedule(written: str) -> str:
 
 @accepts(_TEXT)
 def zone(value: object) -> tzinfo:
-    """A time zone."""
+    """Parse a time zone name."""
     expected = "a time zone name"
     try:
         return read_zone(text(value, expected))
@@ -194,7 +195,7 @@ def zone(value: object) -> tzinfo:
 
 @accepts(_TEXT)
 def location(value: object) -> str:
-    """The location of a repository. A directory must be absolute, because commands run in any directory."""
+    """Validate a repository location. A directory must be an absolute path because commands can be run from any directory."""
     expected = "a location such as file:///srv/backups, s3://bucket/prefix or sftp://user@host/dir"
     written = text(value, expected)
     try:
@@ -223,13 +224,14 @@ def location(value: object) -> str:
         or_bucket = f', or "s3://{written}" if it is a bucket' if _BUCKET.fullmatch(written) else ""
         raise Wrong(_why_relative(written), "an absolute path", _as_absolute(written, "/srv") + or_bucket)
     if where.scheme == "sftp":
-        return written  # the server tells whether it has this directory
+        # Skip the check for variables, because only the SFTP server can determine whether the directory exists.
+        return written
     return _without_variable(written, where.path if where.scheme == "file" else "")
 
 
 @accepts({**_LIST, **_TEXT, "type": ["string", "array"]})
 def alert(value: object) -> str | tuple[str, ...]:
-    """The receiver of messages about failed backups, or a list of receivers."""
+    """Parse the `alert` setting, which is a single alert receiver or a list of them."""
     if isinstance(value, dict):
         hint = 'use a string or a list, such as ["ops@example.org", "https://HOOK"], before the first table header'
         raise Wrong("the value is not a string or a list", _RECEIVER, hint)
@@ -255,7 +257,7 @@ def _receiver(written: str) -> str:
 
 @accepts({"type": "integer", "minimum": 1})
 def rate(value: object) -> int:
-    """A rate in KiB per second, the unit of restic's limits."""
+    """Parse a bandwidth limit in KiB per second, the same unit that restic uses."""
     if isinstance(value, bool) or not isinstance(value, int) or value < 1:
         raise Wrong(
             f"{shown(value)} is not a valid rate",
@@ -267,7 +269,7 @@ def rate(value: object) -> int:
 
 @accepts(_PATH)
 def path(value: object, usual: str = "/etc/kubernetes/pki/etcd") -> Path:
-    """An absolute path, which need not exist. `usual` is the directory for a suggestion."""
+    """Parse an absolute path, which does not have to exist. `usual` is the base directory to suggest if the path is relative."""
     written = text(value, "an absolute path")
     if not written.startswith("/") or "\0" in written:
         raise Wrong(_why_relative(written), "an absolute path", _as_absolute(written, usual))
@@ -276,19 +278,19 @@ def path(value: object, usual: str = "/etc/kubernetes/pki/etcd") -> Path:
 
 @accepts(_PATH)
 def state_directory(value: object) -> Path:
-    """The state directory of this host."""
+    """Parse the path of this host's state directory."""
     return path(value, "/var/lib")
 
 
 @accepts(_PATH)
 def scratch_directory(value: object) -> Path:
-    """The directory for large temporary files."""
+    """Parse the path of the directory for large temporary files."""
     return Path(os.path.normpath(path(value, "/mnt")))
 
 
 @accepts(_PATH)
 def metrics_directory(value: object) -> Path:
-    """The directory of node_exporter's textfile collector."""
+    """Parse the path of node_exporter's textfile collector directory."""
     directory = path(value, "/var/lib")
     if directory.suffix == ".prom" or ".." in directory.parts:
         meant = os.path.normpath(directory.parent if directory.suffix == ".prom" else directory)
@@ -298,7 +300,7 @@ def metrics_directory(value: object) -> Path:
 
 @accepts({"type": "string", "pattern": "^https?://[^@]+$"})
 def pushgateway(value: object) -> str:
-    """The address of a Pushgateway."""
+    """Validate the URL of a Prometheus Pushgateway."""
     expected = "a URL such as http://pushgateway:9091"
     written = text(value, expected)
     if "@" in written:
@@ -314,9 +316,11 @@ def pushgateway(value: object) -> str:
 
 
 def _without_variable(written: str, checked: str) -> str:
-    """`written`, unless it has a variable. Nothing would replace it, so backups would go to a place of that name.
+    """Return `written`, or raise `Wrong` if it contains a variable. Variables are not expanded, so backups would be
+    written to a path with that literal name.
 
-    If the path `checked` exists, it has this name: earlier releases have saved backups and signing keys there, and must go on.
+    The value is accepted if the path `checked` already exists, because earlier releases may have stored backups and
+    signing keys there.
     """
     if (found := _VARIABLE.search(written)) and not os.path.exists(checked):
         problem = f"{shown(written)} contains a variable (`{found[0]}`), but backstay does not expand variables"
@@ -331,7 +335,9 @@ def _why_relative(written: str) -> str:
 
 
 def _as_absolute(written: str, usual: str) -> str:
-    """A hint with the path that a relative one probably means: below the home directory with `~` or `$HOME`, else in `usual`."""
+    """Suggest the absolute path that a relative path probably means. `~` and `$HOME` are expanded, and other paths are
+    placed under `usual`.
+    """
     plain = os.path.expanduser(os.path.expandvars(written.replace("\0", "").strip().strip("\"'")))
     if "$" in plain:
         return "specify the directory without using a variable"
@@ -341,7 +347,7 @@ def _as_absolute(written: str, usual: str) -> str:
 
 @accepts(_PATH)
 def identity(value: object) -> Path:
-    """The file of an identity; never the identity itself."""
+    """Parse the path of a private key file, rejecting a value that is the key itself."""
     if isinstance(value, str) and _SECRET in value.upper():
         raise Wrong(
             "the value is a private key",
@@ -353,7 +359,7 @@ def identity(value: object) -> Path:
 
 @accepts(_TEXT)
 def user(value: object) -> str:
-    """The name of an etcd user, without the password."""
+    """Parse an etcd user name, rejecting a value that includes a password."""
     written = text(value, "a user name")
     if ":" in written:
         known = written.partition(":")[0]
@@ -367,7 +373,7 @@ def user(value: object) -> str:
 
 @accepts(_LIST)
 def endpoints(value: object) -> tuple[str, ...]:
-    """The endpoints of a cluster."""
+    """Parse a cluster's list of etcd endpoints."""
     return list_of(value, _endpoint, _ENDPOINT)
 
 
@@ -388,7 +394,7 @@ def _endpoint(written: str) -> str:
 
 @accepts(_LIST)
 def recipients(value: object) -> tuple[str, ...]:
-    """The recipients of plain files. This function does not check whether gpg has a key for a name."""
+    """Parse the encryption recipients for plain snapshot files. This does not check whether gpg has a key for a given name."""
     return list_of(value, _recipient, _RECIPIENT)
 
 
@@ -409,7 +415,9 @@ def _recipient(written: str) -> str:
 
 @accepts(_LIST)
 def companions(value: object) -> tuple[str, ...]:
-    """The files to store with each backup: names of layouts, and absolute paths, which need not exist."""
+    """Parse the list of control-plane files to store with each backup, given as layout names or absolute paths. The
+    paths do not have to exist.
+    """
     return list_of(value, _companion, _COMPANION)
 
 
@@ -419,19 +427,21 @@ def _companion(written: str) -> str:
 
 @accepts(_LIST)
 def given_up(value: object) -> tuple[str, ...]:
-    """Keys of etcd, and paths of files."""
+    """Parse a list of etcd keys and file paths."""
     return list_of(value, lambda one: str(path(one)), "etcd keys or file paths that begin with a slash")
 
 
 @accepts({**_LIST, "minItems": 0})
 def warning_codes(value: object) -> tuple[str, ...]:
-    """Codes of warnings. Only `config check` and `doctor` look them up, so that a wrong one stops no backup."""
+    """Parse a list of warning codes. The codes are validated only by `config check` and `doctor`, so that an unknown
+    code cannot prevent backups.
+    """
     return () if value == [] else list_of(value, str, "codes such as disk-low")
 
 
 @accepts(_LIST)
 def companion_recipients(value: object) -> tuple[str, ...]:
-    """The only recipients that can read the companions."""
+    """Parse the list of age recipients that can decrypt the control-plane files."""
     return list_of(value, _companion_recipient, _RECIPIENT)
 
 
@@ -447,13 +457,13 @@ def _companion_recipient(written: str) -> str:
 
 @accepts({"enum": [option.value for option in Form]})
 def form(value: object) -> Form:
-    """The form of a copy."""
+    """Parse the storage format of a backup destination."""
     return Form(choice(value, [option.value for option in Form]))
 
 
 @accepts({"type": "boolean"})
 def flag(value: object) -> bool:
-    """A switch: `true` or `false`."""
+    """Parse a boolean setting."""
     if not isinstance(value, bool):
         meant = str(value).strip().lower() in ("yes", "on", "1", "true")
         hint = f"use {str(meant).lower()} without quotes"
@@ -462,7 +472,7 @@ def flag(value: object) -> bool:
 
 
 def choice(value: object, known: Collection[str]) -> str:
-    """One of the known words."""
+    """Parse a value that must be one of `known`, ignoring case and surrounding whitespace."""
     written = text(value, one_of(known))
     alike = [candidate for candidate in known if _folded(candidate) == _folded(written)]
     if written not in known and len(alike) == 1:
@@ -476,7 +486,7 @@ def choice(value: object, known: Collection[str]) -> str:
 
 @accepts(_LIST)
 def repositories(value: object, known: Collection[str]) -> tuple[str, ...]:
-    """Names of the `known` repositories."""
+    """Parse a list of repository names, each of which must be in `known`."""
     return list_of(value, lambda written: _repository(written, known), "repository names")
 
 
@@ -492,13 +502,13 @@ def _repository(value: str, known: Collection[str]) -> str:
 
 @accepts({"enum": list(BUILT_IN)})
 def built_in_tier(value: object) -> str:
-    """The name of a built-in tier."""
+    """Parse the name of a built-in tier."""
     return choice(value, tuple(BUILT_IN))
 
 
 @accepts(_TEXT)
 def tier(value: object, known: Collection[str]) -> str:
-    """The name of a tier."""
+    """Parse a tier name, which must be in `known`."""
     written = text(value, one_of(known))
     try:
         return choice(written, tuple(known))
@@ -513,12 +523,12 @@ def tier(value: object, known: Collection[str]) -> str:
 
 
 def _folded(word: str) -> str:
-    """A word in its plain form: without capitals, surrounding blanks and wide letters."""
+    """Normalise a word for comparison by folding case, stripping whitespace and converting full-width characters."""
     return unicodedata.normalize("NFKC", word).strip().casefold()
 
 
 def list_of[Value](value: object, parse: Callable[[str], Value], expected: str) -> tuple[Value, ...]:
-    """A list that is not empty and has no duplicates. Raises `Wrongs` if any elements are wrong."""
+    """Parse a non-empty list without duplicates. Raise `Wrongs` if any elements are invalid."""
     if isinstance(value, str):
         parts = ", ".join(f'"{part.strip()}"' for part in value.split(","))
         hint = "enclose it in brackets" if value.upper().startswith(_SECRET) else f"write [{parts}]"

@@ -1,9 +1,12 @@
-"""Serves local web pages, which never change any data. They show old states, changes and sizes, and whether backups are good.
+"""A read-only local web console that shows past cluster data, changes, space usage and backup health.
 
-    server      listens on 127.0.0.1, and answers each request        access_control  decides who may read
-    site        the clusters and their backups                        source_cache    opened backups, three at most
-    pages/      one module for each page                              files/          templates, style and script
+* `server` listens on 127.0.0.1 and handles requests.
+* `access_control` authorises requests.
+* `site` provides the clusters and their backups.
+* `source_cache` keeps up to three backups open.
+* `pages/` has one module per page.
+* `files/` contains the templates, stylesheet and script.
 
-A page computes plain values, and a template in `files/` writes them; the template escapes every text. All data comes from
-`resolve` and `kube`, as for the commands.
+Each page computes plain values that a template renders, escaping all text. As in the CLI, all data comes from `resolve`
+and `kube`.
 """

@@ -1,14 +1,13 @@
-"""Decides whether a request may see data. It checks the host, the method, and the cookie that the link in the terminal sets.
+"""Authorises console requests by checking the host, the method and the cookie set by the link printed in the terminal.
 
-    GET /?token=kX3...      the link works once: it sets the cookie, and leads to the same address without the token
-    GET /shop               with the cookie: the page; without it: 403 and one sentence
+    GET /?token=kX3...      single-use link: sets the cookie and redirects to the same URL without the token
+    GET /shop               returns the page if the cookie is present, otherwise 403 with a short message
 
-Browsers send a cookie to every port of a host. The cookie is therefore set only for a random name below `localhost`, which other
-local servers do not know.
+Browsers send cookies to every port on a host, so the cookie is set only for a random subdomain of `localhost` that
+other local servers do not know.
 
-The host is checked because another site could let its own name point to 127.0.0.1 (DNS rebinding). If the visitor follows a link
-on another site, the browser does not send the cookie (`SameSite=Strict`). The visitor then gets a page with a button that opens
-the same address.
+The Host header is checked to prevent DNS rebinding. Because the cookie is `SameSite=Strict`, it is not sent when the
+user follows a link from another site; the user then sees a page with a button that reopens the same URL.
 """
 
 import re
@@ -40,11 +39,11 @@ SAFETY: Headers = (
     ("Cross-Origin-Resource-Policy", "same-origin"),
     ("Cache-Control", "no-store"),
 )
-"""The headers of every answer."""
+"""The security headers sent with every response."""
 
 
 class Visitor(Enum):
-    """The sender of a request whose host and method are allowed."""
+    """The authentication status of a request whose host and method are allowed."""
 
     KNOWN = "has the cookie"
     STRANGER = "has no cookie"
@@ -52,7 +51,7 @@ class Visitor(Enum):
 
 
 class Guard:
-    """Checks every request. A token works once; `renewed` is then called with the next token."""
+    """Authorises console requests. Each token is valid once, after which `renewed` is called with the next token."""
 
     def __init__(self, renewed: Callable[[str], None]) -> None:
         self.token = secrets.token_urlsafe(24)
@@ -61,7 +60,7 @@ class Guard:
         self.host_name = f"{secrets.token_hex(8)}.localhost"
 
     def refusal(self, request: Request) -> Response | None:
-        """The error for a request with a wrong host or method; None if both are right."""
+        """Return an error response if the request's host or method is not allowed, or None otherwise."""
         if not _HOST.fullmatch(request.headers.get("host", "")):
             return Response(HTTPStatus.FORBIDDEN, TEXT, _OTHER_HOST)
         if request.method not in _METHODS:
@@ -70,7 +69,7 @@ class Guard:
         return None
 
     def admission(self, request: Request) -> Response | None:
-        """The redirect for a link from the terminal; it sets the cookie if the token is valid. None for other requests."""
+        """Return the redirect for a login link, setting the cookie if its token is valid. Return None for other requests."""
         given = request.query.get(TOKEN)
         if given is None:
             return None
@@ -85,13 +84,15 @@ class Guard:
         return Response(HTTPStatus.SEE_OTHER, (target,), b"") if self.visitor(request) is Visitor.KNOWN else None
 
     def invitation(self, request: Request) -> Response:
-        """Redirect to the same page with the current token, under the console's own name. A tunnel may have changed the port."""
+        """Redirect to the same page on the console's own host name with the current token. The request's port is kept
+        because a tunnel may have changed it.
+        """
         page = without(request, TOKEN)
         link = f"http://{self.host_name}{_host_of(request)['port'] or ''}{page}{'&' if '?' in page else '?'}{TOKEN}={self.token}"
         return Response(HTTPStatus.SEE_OTHER, (("Location", link),), b"")
 
     def visitor(self, request: Request) -> Visitor:
-        """The sender of the request."""
+        """Classify a request by its cookie and by whether it came from another site."""
         for part in request.headers.get("cookie", "").split(";"):
             name, _, value = part.strip().partition("=")
             if name == COOKIE and secrets.compare_digest(value.encode(), self._secret.encode()):
@@ -102,5 +103,5 @@ class Guard:
 
 def _host_of(request: Request) -> re.Match[str]:
     host = _HOST.fullmatch(request.headers["host"])
-    assert host is not None  # `Guard.refusal` has checked it
+    assert host is not None  # `Guard.refusal` has already validated the Host header.
     return host

@@ -1,4 +1,4 @@
-"""Reads the list of a cluster's backups from the manifests and notes of its repository. No backup is opened."""
+"""Lists a cluster's backups from the repository's manifests and metadata, without opening the backups."""
 
 from collections import Counter
 from collections.abc import Mapping
@@ -19,43 +19,47 @@ from backstay.repository.retention.holds import Hold, read_holds
 
 @dataclass(frozen=True, slots=True)
 class Backup:
-    """One backup. `revision`, `keys` and `file_bytes` are None if no given identity can read them."""
+    """A backup as shown in the console. `revision`, `keys` and `file_bytes` are None if no available private key can
+    decrypt them.
+    """
 
     id: str
     time: datetime
     at: str
-    """How addresses and commands name the backup: its time, or its id if the time would be ambiguous or refused."""
+    """The value that selects this backup in URLs and commands: its time, or its ID if the time would be ambiguous or rejected."""
     revision: int | None
     keys: int | None
     file_bytes: int | None
     level: str
-    """The highest level to which the backup was verified; empty if it was never verified."""
+    """The highest verification level that the backup has reached, or an empty string if it has never been verified."""
     tags: tuple[str, ...] = ()
     verified_at: datetime | None = None
-    """When it was last verified to `level`."""
+    """When the backup was last verified at `level`."""
     added_bytes: int = 0
-    """The stored bytes that no earlier backup in the list needs."""
+    """The storage in bytes that this backup adds to the earlier backups in the list."""
     stored_bytes: int = 0
-    """All stored bytes that a restore reads. Other backups share most of them."""
+    """The total number of stored bytes that a restore reads, most of which are shared with other backups."""
     writer: str = ""
-    """The label of the host that made it."""
+    """The label of the host that took the backup."""
     source: Mapping[str, str] = field(default_factory=dict, compare=False)
-    """The facts about the etcd that the backup was made from."""
+    """Metadata about the etcd from which the backup was taken."""
     holds: tuple[Hold, ...] = ()
     is_extra: bool = False
 
 
 def read_backups(repository: Repository, cluster: str) -> tuple[Backup, ...]:
-    """The backups of one cluster, oldest first. If the signed list is damaged, the backups after the damage are missing."""
+    """Return a cluster's backups, oldest first. If the signed chain of manifests is corrupt, the backups after the
+    corruption are omitted.
+    """
     catalogue = read_catalogue(repository)
     points = [without_lost_history(repository, point) for point in catalogue.points if cluster in ("", point.cluster)]
     verified = newest_by_point(read_facts(repository))
     tags = tags_by_point(read_tags(repository))
     extra = extra_backups(repository, points)
     times = Counter(stamp(point.time) for point in points)
-    is_intact = not catalogue.damage  # after damage, a backup can be opened only by its id
+    is_intact = not catalogue.damage  # If the catalogue is corrupt, backups can be opened only by ID.
     holds: tuple[Hold, ...] = ()
-    with suppress(errors.BackstayError):  # a damaged hold must not hide the backups
+    with suppress(errors.BackstayError):  # A corrupt retention hold must not prevent the backups from being listed.
         holds = read_holds(repository)
     seen: set[str] = set()
 

@@ -1,6 +1,6 @@
-"""The first sentence about a cluster: whether its last backup is good, and how thoroughly this backup was verified.
+"""Builds the console's headline for a cluster: whether its latest backup is valid and how thoroughly it was verified.
 
-This module only finds the words. Whether anything is wrong is decided in `backups.agent.status`.
+This module only chooses the wording. The health assessment comes from `backups.agent.status`.
 """
 
 from collections.abc import Sequence
@@ -25,7 +25,7 @@ from backstay.findings.backups import (
 from backstay.repository.notes.verification_results import rank
 
 _NIGHT = timedelta(hours=6)
-"""A night begins this long before midnight and ends this long after it, in UTC."""
+"""The time before and after midnight UTC that counts as night."""
 _PROOFS = {
     "drilled": "A real etcd was started from it",
     "rebuilt": "It was restored to a file",
@@ -40,14 +40,16 @@ _FLAWS = {
     BACKUP_DIVERGED.code: "was taken from a member with inconsistent data",
 }
 LARGE_LOSS = 0.05
-"""If at least this share of the keys was deleted between two backups, the console links to the comparison.
+"""The fraction of keys that must disappear between two backups for the console to link to a comparison.
 
-That is a way to the deleted keys, and no verdict.
+The link only helps the user find the deleted keys; it does not affect the health assessment.
 """
 
 
 class Headline(NamedTuple):
-    """The first sentence. `backup` is the backup that it describes. `code` is that of the trouble that it names, if any."""
+    """The headline for a cluster. `backup` is the backup that it describes, and `code` is the code of the problem that
+    it mentions, if any.
+    """
 
     sentence: str
     backup: Backup | None = None
@@ -56,23 +58,23 @@ class Headline(NamedTuple):
 
 
 class Drop(NamedTuple):
-    """The number of keys fell between two backups. That is the net difference: more keys may have been deleted."""
+    """A decrease in the number of keys between two backups. This is the net change, so more keys may have been deleted."""
 
     before: Backup
     after: Backup
     keys: int
 
     def lowest_point(self, backups: Sequence[Backup]) -> Backup:
-        """The backup with the fewest keys since the drop; of equal ones, the newest.
+        """Return the backup with the fewest keys since the decrease, preferring the latest in a tie.
 
-        A deletion can go on over several backups, and a restore can have undone it since.
+        A deletion can span several backups and may since have been undone by a restore.
         """
         since = [backup for backup in backups[backups.index(self.after) :] if backup.keys is not None]
         return min(reversed(since), key=lambda backup: backup.keys or 0)
 
 
 def verdict(backups: Sequence[Backup], status: ClusterStatus | None, now: datetime) -> Headline:
-    """The verdict of `status` as a sentence about the `backups`, which must be sorted, the oldest first."""
+    """Return the headline that summarises `status` for `backups`, which must be sorted oldest first."""
     regular = [backup for backup in backups if not backup.is_extra]
     found = _about_backups(regular or backups, status, now)
     if status is None or not summary(status):
@@ -117,19 +119,21 @@ def _about_backups(backups: Sequence[Backup], status: ClusterStatus | None, now:
         found = Headline("The latest backup has not been verified yet", newest, is_verified=False)
     if failed:
         damaged = next((backup for backup in reversed(backups) if backup.id in failed), None)
-        # `backups` does not have those of other storages.
+        # The corrupt backup may be in another repository, in which case it is not in `backups`.
         which = "another backup" if damaged is None else f"the backup from {moment(damaged.time, now)}"
         return found._replace(sentence=f"{found.sentence}, but {which} is corrupt", code=VERIFICATION_FAILED.code)
     return found
 
 
 def proof(backup: Backup) -> str:
-    """How a backup was verified, as a sentence without a full stop; empty if it was never verified."""
+    """Describe how a backup was verified, without a trailing full stop. Return an empty string if it has never been verified."""
     return _PROOFS.get(backup.level, "")
 
 
 def largest_drop(backups: Sequence[Backup], now: datetime, within: timedelta = timedelta(days=7)) -> Drop | None:
-    """The largest loss of keys between two backups in the time `within` before `now`; None if there was no large loss."""
+    """Return the largest decrease in key count between consecutive backups during the period `within` before `now`, or
+    None if there was no significant decrease.
+    """
     drops = [
         Drop(before, after, before.keys - after.keys)
         for before, after in pairwise(backups)
@@ -140,7 +144,9 @@ def largest_drop(backups: Sequence[Backup], now: datetime, within: timedelta = t
 
 
 def is_only_newest_readable(backups: Sequence[Backup]) -> bool:
-    """Whether the second newest backup needs a key that the newest does not. Then only the running etcd can be compared with it."""
+    """Check whether the latest backup can be decrypted but the previous one cannot, in which case it can be compared
+    only with the running etcd.
+    """
     return len(backups) > 1 and backups[-2].keys is None and backups[-1].keys is not None
 
 
@@ -161,6 +167,6 @@ def _is_of_last_night(backup: Backup, now: datetime) -> bool:
 
 
 def _of_last_night(backups: Sequence[Backup], now: datetime) -> Backup | None:
-    """The backup of last night with the highest level of verification."""
+    """Return last night's backup with the highest verification level, or None if there is none."""
     found = [backup for backup in backups if _is_of_last_night(backup, now)]
     return max(found, key=lambda backup: (rank(backup.level), backup.time), default=None)

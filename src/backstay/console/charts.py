@@ -1,7 +1,7 @@
-"""Positions for the pictures of the console: the ruler, the time line of backups, and the tiles of the size page.
+"""Computes the geometry of the console's charts: the ruler, the backup timeline and the treemap on the size page.
 
-Positions are in per cent, so a picture becomes wider with its page, but the letters in it do not. All small marks together are one
-SVG path in a picture that is 1000 units wide, so a thousand backups take only a few kilobytes.
+Positions are percentages, so a chart scales with the page while its text does not. All tick marks form a single SVG
+path in a 1000-unit-wide view, so a thousand backups take only a few kilobytes.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -17,7 +17,7 @@ _STEPS = [timedelta(hours=hours) for hours in (1, 3, 6, 12, 24, 48, 24 * 7, 24 *
 
 
 class Label(NamedTuple):
-    """A text below a scale. A narrow window shows only the important labels."""
+    """An axis label. Narrow windows show only the labels marked as important."""
 
     x: str
     text: str
@@ -25,12 +25,12 @@ class Label(NamedTuple):
 
     @property
     def room(self) -> float:
-        """The width to the right of the text's position, in per cent."""
+        """The space to the right of the label, as a percentage of the chart's width."""
         return 100 - float(self.x.removesuffix("%"))
 
 
 class Hole(NamedTuple):
-    """A time without backups, or without a record."""
+    """A gap on the time axis, during which there were no backups or no history was recorded."""
 
     x: str
     width: str
@@ -40,57 +40,57 @@ class Hole(NamedTuple):
 
 
 class Flag(NamedTuple):
-    """A moment on the ruler; `share` is its position from 0 to 1."""
+    """A marker for a selected point on the ruler. `share` is its position, from 0 to 1."""
 
     share: float
     name: str = ""
-    """The name of the moment in the address. It is empty if the visitor cannot move the flag."""
+    """The URL parameter for this marker, or an empty string if the user cannot move it."""
     text: str = ""
 
     @property
     def x(self) -> str:
-        """The position in per cent."""
+        """The marker's position as a percentage."""
         return percent(self.share)
 
 
 class Ruler(NamedTuple):
-    """The scale above a page, with the moments that the visitor looks at."""
+    """The time or revision axis at the top of a page, with markers for the points being viewed."""
 
     ticks: str
-    """The path of the small ticks."""
+    """The SVG path of the tick marks."""
     labels: tuple[Label, ...]
     holes: tuple[Hole, ...]
     ends: tuple[float, float]
-    """The values at both ends of the scale: times in seconds since 1970, or revisions."""
+    """The values at the two ends of the axis, as Unix timestamps or revisions."""
     flags: tuple[Flag, ...]
     span: tuple[str, str] | None
-    """The position and the width of the part between two moments; None for a single moment."""
+    """The position and width of the range between two markers, or None if there is only one marker."""
     time: datetime | None = None
-    """About when the shown revision was the newest, if the moment itself has no time."""
+    """The approximate time at which the displayed revision was current, if the selected point has no timestamp of its own."""
 
 
 class Scale(NamedTuple):
-    """Converts times to positions."""
+    """A time axis that converts times to horizontal positions."""
 
     begin: datetime
     end: datetime
 
     @classmethod
     def of(cls, times: Sequence[datetime]) -> Scale:
-        """The scale that shows all `times`, with a little room at both ends."""
+        """Return a scale that covers all `times`, with a small margin at each end."""
         room = max((times[-1] - times[0]) / 100, timedelta(minutes=1))
         return cls(times[0] - room, times[-1] + room)
 
     def share(self, time: datetime) -> float:
-        """The position of a time, from 0 to 1."""
+        """Return the position of `time` as a fraction from 0 to 1."""
         return min(1.0, max(0.0, (time - self.begin) / (self.end - self.begin)))
 
     def x(self, time: datetime) -> str:
-        """The position of a time in per cent."""
+        """Return the position of `time` as a percentage."""
         return percent(self.share(time))
 
     def labels(self) -> Iterator[Label]:
-        """The labels of the scale: days, or hours if the scale is short."""
+        """Yield the axis labels, which are dates, or times of day if the scale is short."""
         length = self.end - self.begin
         step = next((interval for interval in _STEPS if length / interval <= _MOST_LABELS), _STEPS[-1])
         midnight = self.begin.astimezone(UTC).replace(hour=0, minute=0, second=0, microsecond=0)
@@ -104,25 +104,25 @@ class Scale(NamedTuple):
 
 
 def percent(share: float) -> str:
-    """A share as a text such as `33.333%`."""
+    """Format a fraction as a percentage, such as `33.333%`."""
     return f"{share * 100:.3f}%"
 
 
 def holes(spans: Iterable[Span], scale: Scale) -> Iterator[Hole]:
-    """The part of each of the `spans` of the record that lies on the scale."""
+    """Yield the visible part of each gap in `spans`, clipped to the scale."""
     for begin, end, is_unknown in spans:
         if width := scale.share(end) - scale.share(begin):
             yield Hole(scale.x(begin), percent(width), begin, end, is_unknown)
 
 
 def marks(shares: Iterable[float], top: float, height: float = 0) -> str:
-    """An SVG path with a mark at each position: a vertical line, or a dot if `height` is 0."""
+    """Return an SVG path with a mark at each position: a vertical line, or a dot if `height` is 0."""
     offsets = dict.fromkeys(round(share * _WIDTH, 1) for share in shares)
     return "".join(f"M{offset:g} {top:g}{f'v{height:g}' if height else 'h.01'}" for offset in offsets)
 
 
 def ruler_of_times(times: Sequence[datetime], moments: Sequence[datetime], spans: Iterable[Span]) -> Ruler:
-    """The ruler of a repository: each small tick is a backup."""
+    """Return the ruler for a repository, with one tick mark per backup."""
     scale = Scale.of(times)
     return _ruler(
         marks(map(scale.share, times), 0, 8),
@@ -134,7 +134,7 @@ def ruler_of_times(times: Sequence[datetime], moments: Sequence[datetime], spans
 
 
 def ruler_of_revisions(first: int, last: int, revisions: Sequence[int]) -> Ruler:
-    """The ruler of a source without times: its positions are revisions, with small ticks at regular distances."""
+    """Return the ruler for a source without timestamps, using revisions as the axis with evenly spaced tick marks."""
     length = max(1, last - first)
     wide = next(10**power for power in range(20) if length / 10**power <= _MOST_LABELS)
     small = max(1, wide // 10 if length / max(1, wide // 10) <= _MOST_TICKS else wide)
@@ -156,13 +156,13 @@ def _ruler(
 
 
 class Timeline(NamedTuple):
-    """The number of keys over time, with a dot for each backup."""
+    """A chart of the number of keys over time, with a dot for each backup."""
 
     area: str
-    """The path of the filled area; empty if the numbers are not known."""
+    """The SVG path of the filled area, or an empty string if the key counts are unknown."""
     line: str
     grid: tuple[tuple[float, int], ...]
-    """For each horizontal line of the grid: its height in the picture, and the number of keys that it stands for."""
+    """The y coordinate and key count of each horizontal grid line."""
     labels: tuple[Label, ...]
     holes: tuple[Hole, ...]
     scale: Scale
@@ -171,7 +171,7 @@ class Timeline(NamedTuple):
 def timeline(
     times: Sequence[datetime], keys: Sequence[int | None], spans: Iterable[Span], *, top: float, bottom: float
 ) -> Timeline:
-    """The time line, drawn between the heights `top` and `bottom`. `times` must be sorted."""
+    """Build the key count chart between the y coordinates `top` and `bottom`. `times` must be sorted."""
     scale = Scale.of(times)
     known = [(scale.share(time) * _WIDTH, count) for time, count in zip(times, keys, strict=True) if count is not None]
     highest = max((count for _, count in known), default=0) * 1.1 or 1
@@ -189,7 +189,7 @@ def timeline(
 
 
 class Tile(NamedTuple):
-    """A rectangle of the size page; positions and sizes are shares of the picture."""
+    """A rectangle in the size page's treemap. Its position and size are fractions of the chart."""
 
     x: float
     y: float
@@ -198,9 +198,10 @@ class Tile(NamedTuple):
 
 
 def tiles(sizes: Sequence[float], width: float = 1.0, height: float = 0.5) -> list[Tile]:
-    """Rectangles with areas in proportion to `sizes`, which are sorted, the largest first (squarified treemap).
+    """Lay out a squarified treemap with areas proportional to `sizes`, which must be sorted largest first.
 
-    `width` and `height` set the proportions of the picture. The positions and sizes of the tiles are shares of the picture.
+    `width` and `height` set the chart's aspect ratio. The tiles' positions and sizes are returned as fractions of the
+    chart.
     """
     total = sum(sizes) or 1
     areas = [size / total * width * height for size in sizes]
@@ -227,6 +228,6 @@ def tiles(sizes: Sequence[float], width: float = 1.0, height: float = 0.5) -> li
 
 
 def _worst(row: Sequence[float], side: float) -> float:
-    """The worst ratio between the sides of a tile in `row`."""
+    """Return the worst aspect ratio among the tiles in `row`."""
     total = sum(row) or 1e-12
     return max(side * side * row[0] / (total * total), total * total / (side * side * max(row[-1], 1e-12)))

@@ -1,4 +1,4 @@
-"""The deletions on the first page and on the page of changes. `status` and `kube lost` print the same ones."""
+"""Notices about deleted objects for the overview page and the Changes page. `status` and `kube lost` report the same deletions."""
 
 import shlex
 from collections.abc import Sequence
@@ -20,7 +20,7 @@ from backstay.text.plural import counted
 
 
 def reaches_etcd(site: Site, dataset: Dataset) -> bool:
-    """Whether the etcd of this cluster has just answered this host."""
+    """Check whether this cluster's etcd responded to the most recent check from this host."""
     status = site.status_of(dataset)
     if status is not None and status.deletions is not None:
         return not status.deletions.not_compared
@@ -29,7 +29,9 @@ def reaches_etcd(site: Site, dataset: Dataset) -> bool:
 
 
 def last_incident(visit: Visit, present: State, *, is_running: bool) -> Incident:
-    """Search as `kube lost` does, or reuse a recent result if `present` is unchanged. Raises the errors of reading."""
+    """Find the most recent deletion incident in the same way as `kube lost`. A recent result is reused if `present` is
+    unchanged, and read errors are propagated.
+    """
     site = visit.site
     namespace = visit.given("ns")
     period = int(site.clock.monotonic() / FRESH_SECONDS)
@@ -40,9 +42,10 @@ def last_incident(visit: Visit, present: State, *, is_running: bool) -> Incident
 def archived_deletions(
     visit: Visit, present: State, listed: Sequence[ListedDeletion], first: Moment, last: Moment
 ) -> list[Notice]:
-    """Return the deletions of single objects that the comparison of `first` with the present state `last` does not show.
+    """Return notices for deleted objects that are not visible in a comparison of `first` with the current state `last`.
 
-    The search can take minutes, so a page whose states the visitor has chosen only offers it.
+    The search can take minutes, so if the user selected the points in time, the page only offers a link that starts the
+    search.
     """
     if not visit.given("search"):
         status = visit.site.status_of(visit.dataset)
@@ -59,7 +62,7 @@ def archived_deletions(
     try:
         incident = last_incident(visit, present, is_running=last.is_running)
     except errors.KeyUnavailable:
-        return []  # the page says that it needs a key for the earlier days
+        return []  # The page already reports that a private key is needed to read earlier backups.
     except errors.BackstayError as problem:
         visit.remark(f"Earlier backups were not searched for deletions: {problem.what}.")
         return []
@@ -100,7 +103,7 @@ def _notice_of_objects(visit: Visit, lost: LostObjects, present: Moment) -> Noti
 
 
 def largest_deletions(site: Site, dataset: Dataset, status: ClusterStatus | None) -> list[Notice]:
-    """The notices for the first page."""
+    """Return notices about the largest deletions for the overview page."""
     if status is None or status.deletions is None:
         return []
     listed = status.deletions.besides(status.events)
@@ -114,7 +117,9 @@ def largest_deletions(site: Site, dataset: Dataset, status: ClusterStatus | None
 
 
 def deletion_notice(site: Site, dataset: Dataset, listed: ListedDeletion, now: datetime) -> Notice:
-    """One deletion. It has a link to its objects if a readable backup has its last state."""
+    """Build the notice for one deletion. The notice links to the deleted objects if a readable backup contains their
+    last version.
+    """
     deletion = listed.deletion
     between = {}
     if deletion.saved is not None and deletion.saved.backup in (

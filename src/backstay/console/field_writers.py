@@ -1,7 +1,7 @@
-"""Finds the field managers that wrote the changed fields of an object.
+"""Find the field managers that wrote the changed fields of a Kubernetes object.
 
-Two compared versions are often several writes apart, so the managers with a new entry in `metadata.managedFields` include the
-controllers that only updated the status afterwards.
+Two compared versions are often several writes apart, so the managers with a new entry in `metadata.managedFields` can
+include controllers that only updated the status afterwards.
 """
 
 import json
@@ -20,16 +20,19 @@ _LIST_SELECTOR = re.compile(r'(\["(?:[^"\\]|\\.)*"\])|\[[^\]]*\]')
 
 
 def writer_name(manager: str) -> str:
-    """Return the name to display for a field manager. A restore uses a temporary manager until an object is complete."""
+    """Return the display name of a field manager. The temporary manager that a restore uses for incomplete objects is
+    shown as `backstay kube restore`.
+    """
     return "backstay kube restore" if manager == UNFINISHED else manager
 
 
 def writing_entries(
     before: JsonObject | None, after: JsonObject | None, fields: Sequence[FieldChange]
 ) -> list[JsonObject]:
-    """Return the entries of `managedFields` that own one of the changed `fields`.
+    """Return the `managedFields` entries that own one of the changed `fields`.
 
-    A removed field has no owner. If no entry owns a change, return those that were updated and do not own the status.
+    If no entry owns a changed field (removed fields have no owner), fall back to the entries that were updated,
+    excluding status-only entries.
     """
     changed = [_LIST_SELECTOR.sub(lambda found: found[1] or "", field.path) for field in fields]
     entries = mappings(after, "metadata", "managedFields")
@@ -80,7 +83,7 @@ def _changed_paths(owned: JsonObject, before: Any, after: Any, path: tuple[str, 
 
 
 def _element(elements: Any, selector: str) -> Any:
-    """Return the element of a list that a key such as `{"name":"web"}` selects, or None."""
+    """Return the list element that matches a `managedFields` selector such as `{"name":"web"}`, or None."""
     try:
         wanted = json.loads(selector)
     except ValueError:

@@ -1,6 +1,8 @@
-"""The top of the first page: whether the backups and etcd are well, and the events that wait for a person.
+"""The summary at the top of the overview page: backup health, etcd health and events that need the operator's
+attention.
 
-Each tone has a colour and a sign in the style sheet. What was not seen is unknown, and never good.
+Each status has a colour and an icon in the style sheet. Anything that has not been checked is shown as unknown rather
+than healthy.
 """
 
 from collections.abc import Iterator, Sequence
@@ -20,7 +22,7 @@ from backstay.sources.live_members import MemberHealth
 
 
 class Tone(StrEnum):
-    """How well something is. The values are classes of the style sheet."""
+    """A health status for display. The values are CSS class names."""
 
     GOOD = "good"
     UNKNOWN = "unsure"
@@ -29,7 +31,7 @@ class Tone(StrEnum):
 
 
 class Verdict(NamedTuple):
-    """One sentence with its tone, and further lines."""
+    """A health assessment: a status, a one-sentence summary and optional detail lines."""
 
     tone: Tone
     sentence: str
@@ -37,7 +39,7 @@ class Verdict(NamedTuple):
 
 
 class Notice(NamedTuple):
-    """An event. `between` names the backups before and after it, if this repository has them."""
+    """A notice about an event. `between` identifies the backups before and after the event, if the repository contains them."""
 
     title: str
     details: str
@@ -47,7 +49,7 @@ class Notice(NamedTuple):
 
 
 def backups_tone(status: ClusterStatus | None, headline: Headline) -> Tone:
-    """The tone of the `headline` about the backups."""
+    """Return the health status with which to display the backup `headline`."""
     severity = worst(status.problems) if status is not None else None
     if severity is Severity.ERROR or (severity is None and headline.code):
         return Tone.BAD
@@ -57,7 +59,9 @@ def backups_tone(status: ClusterStatus | None, headline: Headline) -> Tone:
 
 
 def etcd_verdict(members: Sequence[MemberHealth] | BackstayError | None, status: ClusterStatus | None) -> Verdict:
-    """What the `members` answer now, and what `run` has seen between the backups. They are None if they were not asked."""
+    """Assess etcd's health from the current member status and from the problems that `backstay run` observed between
+    backups. `members` is None if the members were not queried.
+    """
     found = _members_verdict(members)
     if status is None or status.etcd is None:
         return found
@@ -81,7 +85,7 @@ def _members_verdict(members: Sequence[MemberHealth] | BackstayError | None) -> 
 
 
 def notice(event: Event, backups: Sequence[Backup], now: datetime) -> Notice:
-    """`event` for the page of the repository with these `backups`."""
+    """Build the notice for `event`, linking to the relevant `backups` of the displayed repository."""
     held = {kept.name for kept in event.kept.values()}
     first = next((number for number, backup in enumerate(backups[:-1]) if backup.id in held), None)
     between = {} if first is None else {"from": backups[first].at, "to": backups[-1].at}
@@ -96,7 +100,7 @@ def notice(event: Event, backups: Sequence[Backup], now: datetime) -> Notice:
 
 
 def undelivered_notices(status: ClusterStatus | None) -> Iterator[Notice]:
-    """A notice for each receiver that did not get its last alert."""
+    """Yield a notice for each alert receiver whose most recent alert could not be delivered."""
     if status is None:
         return
     steps = [("Send a test alert", suggest(OWN, "sudo backstay config check --test-alert"))]

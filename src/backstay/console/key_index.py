@@ -1,7 +1,8 @@
-"""The names and sizes of all keys at one revision, without values: for counts, lists and pages of 100 rows.
+"""An index of the names and sizes of all keys at one revision, used for counts and paginated lists (100 rows per page).
+Values are not stored.
 
-190,000 keys take about 15 MB: the keys are one string of bytes, and the numbers are in arrays. The keys of a directory follow
-each other, so a list of Pods or of one namespace is a few ranges of rows.
+190,000 keys take about 15 MB, because the keys are concatenated into one byte string and the numbers are stored in
+arrays. Keys in the same directory are adjacent, so a list of pods or of one namespace consists of a few row ranges.
 """
 
 import heapq
@@ -19,7 +20,7 @@ _AT_ONCE = 512
 
 
 class Folder(NamedTuple):
-    """All keys directly in one directory: the rows from `first` up to but excluding `end`."""
+    """The keys directly inside one directory, as the half-open row range from `first` to `end`."""
 
     path: bytes
     first: int
@@ -28,12 +29,12 @@ class Folder(NamedTuple):
 
     @property
     def keys(self) -> int:
-        """The number of keys."""
+        """The number of keys in the directory."""
         return self.end - self.first
 
 
 class Index:
-    """The keys of a source, in their order. `entries` are sorted by key."""
+    """A sorted index of the keys in a data source. `entries` must be sorted by key."""
 
     def __init__(self, entries: Iterable[EntryFields]) -> None:
         keys: list[bytes] = []
@@ -43,7 +44,7 @@ class Index:
         self.sizes = array("Q")
         self.folders: list[Folder] = []
         rest = iter(entries)
-        while piece := list(itertools.islice(rest, _AT_ONCE)):  # filling the arrays in pieces is twice as fast
+        while piece := list(itertools.islice(rest, _AT_ONCE)):  # Filling the arrays in chunks is twice as fast.
             names, _, revisions, versions, _, sizes = zip(*piece, strict=True)
             keys += names
             self._ends.extend(itertools.islice(itertools.accumulate(map(len, names), initial=self._ends[-1]), 1, None))
@@ -59,7 +60,9 @@ class Index:
             first = end
 
     def _end_of_folder(self, directory: bytes, first: int, keys: Sequence[bytes]) -> int:
-        """The first row after `first` that is not directly in `directory`. Many rows are checked at once, by counting slashes."""
+        """Return the first row after `first` whose key is not directly inside `directory`. Counting slashes allows many
+        rows to be checked at once.
+        """
         slashes, ends, end, step = directory.count(b"/"), self._ends, first + 1, 1
         while step:
             last = end + step
@@ -77,16 +80,18 @@ class Index:
         return len(self.sizes)
 
     def key(self, row: int) -> bytes:
-        """The key of a row."""
+        """Return the key in the given row."""
         return self._keys[self._ends[row] : self._ends[row + 1]]
 
     def row(self, key: bytes) -> int | None:
-        """The row of a key; None if it does not exist."""
+        """Return the row number of `key`, or None if the key does not exist."""
         index = bisect_left(range(len(self)), key, key=self.key)
         return index if index < len(self) and self.key(index) == key else None
 
     def revision_before(self, writes: int) -> int:
-        """The newest revision after which `writes` of the keys were written; 0 if there are fewer keys."""
+        """Return the latest revision after which `writes` keys were modified, or 0 if the index does not contain more
+        than `writes` keys.
+        """
         return heapq.nlargest(writes + 1, self.revisions)[-1] if len(self) > writes else 0
 
     @cached_property
@@ -94,7 +99,9 @@ class Index:
         return self._keys.lower()
 
     def named(self, folder: Folder, parts: Sequence[str]) -> Sequence[int]:
-        """The rows of a folder whose names contain all `parts`, which are in lower case. The name is the last segment of a key."""
+        """Return the rows in `folder` whose name (the last segment of the key) contains all of the lower-case strings
+        in `parts`.
+        """
         rows: Sequence[int] = range(folder.first, folder.end)
         ends, skipped = self._ends, len(folder.path) + 1
         for text in (part.encode("utf-8", "surrogateescape") for part in parts):
@@ -105,19 +112,22 @@ class Index:
         return rows
 
     def spelling(self, text: bytes) -> bytes | None:
-        """`text` with the capital letters that it has in the first key that contains it; None if no key contains it."""
+        """Search the keys for `text`, ignoring case, and return it as capitalised in the first matching key. Return
+        None if no key matches.
+        """
         small = text.lower()
         offset = self._small_keys.find(small)
-        while offset >= 0 and offset + len(text) > self._ends[bisect_right(self._ends, offset)]:  # it spans two keys
+        # Skip matches that span two keys.
+        while offset >= 0 and offset + len(text) > self._ends[bisect_right(self._ends, offset)]:
             offset = self._small_keys.find(small, offset + 1)
         return self._keys[offset : offset + len(text)] if offset >= 0 else None
 
     def below(self, prefix: bytes) -> range:
-        """The rows of the keys that begin with `prefix`."""
+        """Return the rows of the keys that start with `prefix`."""
         first = bisect_left(range(len(self)), prefix, key=self.key) if prefix else 0
         end = after_prefix(prefix)
         return range(first, bisect_left(range(len(self)), end, key=self.key) if end else len(self))
 
     def rows(self, folders: Sequence[Folder]) -> Iterator[int]:
-        """The rows of `folders`, in the order of `folders`."""
+        """Iterate over the rows of each directory in `folders`, in the given order."""
         return itertools.chain.from_iterable(range(folder.first, folder.end) for folder in folders)

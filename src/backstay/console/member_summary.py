@@ -1,4 +1,4 @@
-"""The members of a running etcd in words, for their page and for the first page."""
+"""Text summaries of the members of a running etcd cluster, for the Members page and the overview page."""
 
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -11,7 +11,9 @@ from backstay.text.values import hex_id
 
 
 class Row(NamedTuple):
-    """A member. `status` is None if it did not answer, and `trouble` is empty if it is healthy."""
+    """A table row for one etcd member. `status` is None if the member did not respond, and `trouble` is empty if the
+    member is healthy.
+    """
 
     name: str
     id: str
@@ -22,12 +24,13 @@ class Row(NamedTuple):
 
 
 def member_row(found: MemberHealth) -> Row:
-    """The role and the trouble of one member."""
+    """Build the table row for one etcd member, including its role and any health problem."""
     member, health = found
     status = None if health is None else health.status
     if health is None:
         problem = "none of its addresses can be used from this host" if member.client_urls else "it has not started yet"
-    elif health.problem is not None and not (member.is_learner and status is not None):  # a learner refuses reads
+    elif health.problem is not None and not (member.is_learner and status is not None):
+        # A learner rejects reads even when it is healthy.
         problem = str(health.problem)
     else:
         problem = ", ".join(f"alarm {alarm}" for alarm in health.alarms if alarm.member_id == member.member_id)
@@ -36,7 +39,7 @@ def member_row(found: MemberHealth) -> Row:
 
 
 def members_heading(rows: Sequence[Row]) -> str:
-    """One sentence about all members."""
+    """Summarise the health of all members in one sentence."""
     silent, failing = sum(row.status is None for row in rows), sum(bool(row.problem) for row in rows)
     members = counted(len(rows), "member")
     if silent:

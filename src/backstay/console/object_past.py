@@ -1,4 +1,6 @@
-"""The past of one object for its page. For a repository, that is all kept days, up to the running etcd."""
+"""Load the version history for an object's page. For a repository, the history covers all retained backups and extends
+to the running etcd.
+"""
 
 import functools
 from collections.abc import Callable, Sequence
@@ -12,7 +14,9 @@ from backstay.kube.objects.revision_times import Moments, moments_around
 
 
 class ObjectPast(NamedTuple):
-    """The `versions`, oldest first. `holding` returns the moment at which the version of a revision can be read."""
+    """The version history of an object, oldest first. `holding` maps a revision to the point in time at which that
+    version can be read.
+    """
 
     versions: Sequence[KeptVersion]
     holding: Callable[[int], Moment]
@@ -20,7 +24,7 @@ class ObjectPast(NamedTuple):
 
 
 def read_past(visit: Visit, newest: Objects, keys: Sequence[bytes]) -> ObjectPast:
-    """The past of the object with one of `keys`. Raises the errors of reading."""
+    """Return the version history of the object stored under one of `keys`. Read errors are propagated."""
     if visit.dataset.is_repository:
         return _in_repository(visit, keys)
     past = next(filter(None, (list(newest.versions(key)) for key in keys)), [])

@@ -1,4 +1,4 @@
-"""The versions of one object, the newest first, each with the fields that it changed."""
+"""List the versions of one object, newest first, with the fields that changed in each version."""
 
 import json
 import re
@@ -22,19 +22,19 @@ _LONGEST = 60
 _CONTEXT = 12
 """The number of unchanged characters that are shown before a change."""
 _HIDDEN = "<redacted"
-"""How the hidden value of a Secret begins."""
+"""The prefix of a redacted Secret value."""
 _QUIET = ("status", "metadata.generation", "metadata.resourceVersion")
 
 
 type Link = Callable[[int, int, bool], str]
-"""Makes an address from a revision, an earlier revision, and whether the page shows the object's status.
+"""A function that builds a URL from a revision, an earlier revision and a flag that shows the object's status.
 
-If the earlier revision is not 0, the page shows the difference between the two revisions.
+If the earlier revision is not 0, the page shows the diff between the two revisions.
 """
 
 
 class Field(NamedTuple):
-    """A changed field. `begin` and `end` are the parts of its text that did not change."""
+    """A changed field. `begin` and `end` are the unchanged text before and after the change."""
 
     path: str
     begin: str
@@ -44,7 +44,7 @@ class Field(NamedTuple):
 
 
 class Version(NamedTuple):
-    """A version. If `updates` is above 1, this `Version` stands for that number of status updates in a row."""
+    """One version of an object. If `updates` is greater than 1, the entry represents that many consecutive status updates."""
 
     revision: int
     event: str
@@ -54,7 +54,7 @@ class Version(NamedTuple):
     more: int
     show: str
     compare: str
-    """The address of the difference to the version before; empty for the first version."""
+    """The URL of the diff against the previous version; empty for the first version."""
     is_here: bool
     is_quiet: bool
     updates: int = 1
@@ -66,7 +66,9 @@ def versions_of(
     here: int,
     link: Link,
 ) -> list[Version]:
-    """The versions in `revisions`, which are oldest first. `here` is the revision that the page shows."""
+    """Return the display entries for `revisions`, newest first. `revisions` must be ordered oldest first, and `here` is
+    the revision that the page shows.
+    """
     shown = max((entry.revision for entry in revisions if entry.revision <= here), default=0)
     found = [
         _version(entry, before, deleted, entry.revision == shown, link)
@@ -95,7 +97,7 @@ def _version(
     is_quiet = entry.event is Event.CHANGED and all(field.path.startswith(_QUIET) for field in entry.fields)
     event = entry.event.value
     was_unfinished = before is not None and any(author.manager == UNFINISHED for author in before.authors)
-    if was_unfinished and is_quiet and not entry.fields:  # a restore has put the former field managers back
+    if was_unfinished and is_quiet and not entry.fields:  # A restore has reinstated the original field managers.
         event = "completed"
         authors = writer_name(UNFINISHED)
         is_quiet = False
@@ -116,18 +118,21 @@ def _version(
 
 
 def first_fields(changes: Sequence[FieldChange]) -> tuple[list[Field], int]:
-    """The first changed fields that people write, and how many more there are. The status and counters are left out."""
+    """Return the first few changed fields and the number of remaining ones, ignoring `status`, `metadata.generation`
+    and `metadata.resourceVersion`.
+    """
     written = [change for change in changes if not change.path.startswith(_QUIET)]
     fields = [field_of(change.path, change.before, change.after) for change in written[:_MOST_FIELDS]]
     return fields, len(written) - len(fields)
 
 
 def field_of(path: str, before: Any, after: Any) -> Field:
-    """A changed field with its values as short texts."""
+    """Describe a changed field, shortening its old and new values for display."""
     old, new = _text(before), _text(after)
     is_whole = not old or not new or old.startswith(_HIDDEN)
     begin, gone, come, end = ("", old, new, "") if is_whole else parts(old, new)
-    if (same := common_length(gone, come)) > _LONGEST // 2:  # a long word, such as a digest, that differs near its end
+    # A long word, such as a digest, differs only near its end.
+    if (same := common_length(gone, come)) > _LONGEST // 2:
         begin = gone[:same]
         gone = gone[same:]
         come = come[same:]
@@ -139,7 +144,9 @@ def field_of(path: str, before: Any, after: Any) -> Field:
 
 
 def fields_between(before: Value, after: Value) -> Sequence[Field]:
-    """Return the first fields that differ between two JSON objects, or the first differing lines of two equally long values."""
+    """Return the first fields that differ between two JSON objects. For other values with the same number of lines,
+    return the first lines that differ.
+    """
     if "hidden" in (before.form, after.form):
         return ()
     old = _json_object(before)
@@ -156,7 +163,7 @@ def fields_between(before: Value, after: Value) -> Sequence[Field]:
 
 
 def _json_object(value: Value) -> dict[str, Any] | None:
-    """Parse a JSON object. Return None if parsing would alter a number or drop a repeated name."""
+    """Parse a JSON object. Return None if parsing would alter a number or drop a duplicate key."""
     if value.form != "JSON":
         return None
     try:
@@ -184,7 +191,7 @@ def _cut(text: str) -> str:
 
 
 def _short(path: str) -> str:
-    """The end of a long path: `image` of `spec.template.spec.containers[name=web].image`."""
+    """Shorten a long field path to its last component, for example `spec.template.spec.containers[name=web].image` to `image`."""
     if len(path) <= 30:
         return path
     found = _LAST.search(path)

@@ -1,7 +1,8 @@
-"""One part of a long list: the order that the visitor has chosen, 100 rows, and the links to the parts before and after them.
+"""Sorting and pagination for long lists, with 100 rows per page. The following query parameters are supported:
 
-sort=Age      by this column, the smallest first        after=KEY     the rows that follow this key
-sort=-Age     the largest first
+* `sort=Age` sorts by the given column in ascending order.
+* `sort=-Age` sorts in descending order.
+* `after=KEY` starts the page after the given key.
 """
 
 from bisect import bisect_right
@@ -22,22 +23,24 @@ ROWS = 100
 BYTES, LAST_WRITE = "Bytes", "Last write"
 _LARGEST_FIRST = (BYTES, LAST_WRITE, "Restarts", "Versions")
 _ON_PHONES = ("Status", "Age", "Value")
-"""A narrow window shows the first two columns and these."""
+"""The columns that are shown in a narrow window, in addition to the first two."""
 
 
 class Title(NamedTuple):
-    """The head of a column. `target` sorts by it, and `order` is `ascending` or `descending` if the list is sorted by it."""
+    """A column header. `target` is the URL that sorts by the column, and `order` is `ascending` or `descending` if the
+    list is currently sorted by it.
+    """
 
     text: str
     target: str
     order: str
     is_number: bool = False
     is_wide: bool = False
-    """Whether a narrow window leaves the column out."""
+    """Whether the column is hidden in a narrow window."""
 
 
 class Part(NamedTuple):
-    """The position of some rows in a list, counted from 1, and the addresses of other parts."""
+    """The position of a page within a list (row numbers start at 1), and the URLs of the previous, next and last pages."""
 
     first: int
     last: int
@@ -48,7 +51,9 @@ class Part(NamedTuple):
 
 
 class Row(NamedTuple):
-    """An object of the list. `about` is its kind and namespace, for a narrow window that does not show their columns."""
+    """A table row for one object. `about` contains the kind and namespace, for narrow windows in which those columns
+    are hidden.
+    """
 
     target: str
     cells: Sequence[str]
@@ -56,7 +61,7 @@ class Row(NamedTuple):
 
 
 class Listing(NamedTuple):
-    """One part of a list of objects."""
+    """One page of a list of objects."""
 
     titles: Sequence[Title]
     rows: Sequence[Row]
@@ -64,13 +69,13 @@ class Listing(NamedTuple):
 
 
 def chosen_order(visit: Visit) -> tuple[str, bool]:
-    """The title of the column by which the visitor sorts, and whether the largest value comes first."""
+    """Return the title of the selected sort column and whether the order is descending."""
     wanted = visit.given("sort")
     return wanted.removeprefix("-"), wanted.startswith("-")
 
 
 def title_of(visit: Visit, text: str, *, is_number: bool = False, is_wide: bool = False) -> Title:
-    """The head of a column. A second click reverses the order."""
+    """Build a sortable column header. Clicking the current sort column reverses the order."""
     column, is_descending = chosen_order(visit)
     order = "" if column != text else "descending" if is_descending else "ascending"
     is_next_descending = not is_descending if order else text in _LARGEST_FIRST
@@ -79,7 +84,7 @@ def title_of(visit: Visit, text: str, *, is_number: bool = False, is_wide: bool 
 
 
 def part_of(visit: Visit, begin: int, total: int, key: Callable[[int], bytes]) -> Part:
-    """The part of a list that starts at the place `begin`, counted from 0. `key` returns the key at a place."""
+    """Return the pagination details for the page that starts at the zero-based index `begin`. `key` maps an index to its key."""
 
     def starting(offset: int) -> str:
         return visit.here(after=key_text(key(offset - 1)) if offset > 0 else None)
@@ -92,7 +97,7 @@ def part_of(visit: Visit, begin: int, total: int, key: Callable[[int], bytes]) -
 def listing(
     visit: Visit, state: State, rows: Sequence[int], table: Table | None, matches: Mapping[int, tuple[str, str]] | None
 ) -> Listing:
-    """The objects in `rows` of the index. `matches` are the matches of a search in values."""
+    """Build one page of the object table from the given index `rows`. `matches` contains the results of a value search, if any."""
     index = state.index
     ordered = _sorted(visit, state, rows, table, matches or {})
     begin = _begin(index, ordered, key_bytes(visit.given("after")))
@@ -124,7 +129,9 @@ def listing(
 
 
 def write_times(visit: Visit, state: State, items: Iterable[KeyValue]) -> dict[bytes, str]:
-    """When each key was last written, if its object has that time: in its field managers, or as its creation."""
+    """Return the time of the last write to each key, taken from the object's `managedFields` or `creationTimestamp`.
+    Keys without a timestamp are omitted.
+    """
     found, now = {}, visit.site.clock.now()
     for item in items if state.has_objects else ():
         metadata = safe_access.mapping(state.objects.decode(item).json, "metadata")
@@ -136,7 +143,9 @@ def write_times(visit: Visit, state: State, items: Iterable[KeyValue]) -> dict[b
 
 
 def _plain(state: State, row: int | None) -> dict[str, str]:
-    """The cells of a row that the index has. Without a row, only the titles."""
+    """Return the cells of a row that can be filled in from the key index. If `row` is None, return the column titles
+    with empty values.
+    """
     titles = ("Name", "Kind", "Namespace", LAST_WRITE, BYTES)
     if row is None:
         return dict.fromkeys(titles, "")
@@ -172,6 +181,8 @@ def _sorted(
 
 
 def _begin(index: Index, ordered: Sequence[int], after: bytes) -> int:
-    """The place of the first row that follows the key `after`. If this key was deleted, the key before it counts."""
+    """Return the position of the first row after the key `after`. If that key has been deleted, the preceding key is
+    used instead.
+    """
     row = bisect_right(range(len(index)), after, key=index.key) - 1
     return ordered.index(row) + 1 if after and row in ordered else 0

@@ -1,4 +1,4 @@
-"""Finds the local user who owns the other end of a loopback TCP connection."""
+"""Identify the local user who owns the other end of a loopback TCP connection."""
 
 import socket
 import sys

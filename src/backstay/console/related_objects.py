@@ -1,4 +1,4 @@
-"""Links from one Kubernetes object to others: its owners, its node, its Pods, what it owns, and its events."""
+"""Links from a Kubernetes object to related objects: its owners, Node, pods, dependents and Events."""
 
 from typing import NamedTuple
 
@@ -13,11 +13,11 @@ _NAMED = {
     ("", "pods"): (("spec", "nodeName"), "Node"),
     ("", "persistentvolumeclaims"): (("spec", "volumeName"), "PersistentVolume"),
 }
-"""For some resources, the field that names an object without a namespace, and the kind of that object."""
+"""Maps a resource to the field that references a cluster-scoped object, and to the kind of that object."""
 
 
 class Relative(NamedTuple):
-    """A link to another object or to a list of objects, with a word about the relation."""
+    """A link to a related object or list of objects, with a short description of the relationship."""
 
     label: str
     relation: str
@@ -27,7 +27,7 @@ class Relative(NamedTuple):
 def relatives(
     visit: Visit, resources: Resources, identity: Identity, item: JsonObject, moment: Moment
 ) -> list[Relative]:
-    """The links of an object. They lead to `moment`, at which the object existed."""
+    """Return links to an object's related objects as of `moment`, a time at which the object existed."""
     found = []
 
     def add_object(group: str, kind: str, name: str, relation: str) -> None:
@@ -65,14 +65,14 @@ def relatives(
 
 
 def events_of(visit: Visit, identity: Identity, moment: Moment) -> str:
-    """The address of the events of an object, the newest first."""
+    """Return the URL that lists an object's Events, newest first."""
     wanted = f"involvedObject.name={identity.name}" + (f",involvedObject.kind={identity.kind}" if identity.kind else "")
     query = {"kind": "events", "ns": identity.namespace, "q": wanted, "sort": "Last Seen"}
     return visit.link("objects", at=moment.at, rev=moment.revision, **query)
 
 
 def _selector(identity: Identity, item: JsonObject) -> str:
-    """The selector with which a workload or a Service chooses its Pods; empty for other objects."""
+    """Return the pod selector of a workload or Service, or an empty string for other objects."""
     selector = mapping(item, "spec", "selector")
     if not identity.group and identity.resource in ("services", "replicationcontrollers"):
         return selector_text({"matchLabels": selector})

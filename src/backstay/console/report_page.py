@@ -1,4 +1,4 @@
-"""`backstay report --html`: one file without scripts or links, for the screen and for paper."""
+"""The output of `backstay report --html`: a single printable HTML file without scripts or links."""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -14,11 +14,11 @@ from backstay.repository.record.entries import OK, Kind
 
 _SPANS = (EventKind.GAP, EventKind.REPOSITORY_GAP, EventKind.UNKNOWN)
 _LANE = 22
-"""The height of a row of the picture."""
+"""The height of one row in the timeline chart."""
 
 
 class Band(NamedTuple):
-    """A gap or an unknown time in a row of the picture."""
+    """A shaded period in a row of the timeline chart, representing a gap in backups or a period without information."""
 
     x: str
     width: str
@@ -26,7 +26,7 @@ class Band(NamedTuple):
 
 
 class Lane(NamedTuple):
-    """A row of the picture: `good` and `bad` are paths with a mark for each entry."""
+    """A row of the timeline chart. `good` and `bad` are SVG paths that mark the successful and failed operations."""
 
     label: str
     top: int
@@ -36,7 +36,7 @@ class Lane(NamedTuple):
 
 
 class Month(NamedTuple):
-    """The entries of one month, counted over all repositories."""
+    """The number of backups, drills and deletions in one month, across all repositories."""
 
     name: str
     backups: int
@@ -47,7 +47,7 @@ class Month(NamedTuple):
 
 
 def report_page(reports: Sequence[Report], since: datetime, until: datetime, now: datetime) -> bytes:
-    """The page about `reports`, which are sorted with the worst first."""
+    """Render `reports` as an HTML page. The reports must be sorted with the most urgent first."""
     values = {
         "title": f"Backup report · {reports[0].status.label if len(reports) == 1 else f'{len(reports)} clusters'}",
         "overall": words.overall_text(reports) if len(reports) > 1 else "",
@@ -82,7 +82,7 @@ def _cluster_values(report: Report) -> dict[str, Any]:
 
 
 def _lanes(report: Report, scale: Scale) -> Iterator[Lane]:
-    """One row for the backups of each repository, and one for the drills."""
+    """Yield a chart row for each repository's backups, followed by a row for drills."""
     rows = [(Kind.BACKUP, copy.name) for copy in report.status.copies]
     for number, (kind, name) in enumerate((*rows, (Kind.DRILL, ""))):
         entries = [entry for entry in report.entries if entry.kind is kind and name in ("", entry.repository)]
@@ -106,7 +106,7 @@ def _lanes(report: Report, scale: Scale) -> Iterator[Lane]:
 
 
 def _months(report: Report) -> list[Month]:
-    # An attempt that fails in all repositories counts once, as in the list of events.
+    # An attempt that fails in all repositories is counted once, as in the list of events.
     entries = {entry if entry.result == OK else (entry.kind, entry.time, entry.host): entry for entry in report.entries}
     counts = Counter((entry.time.year, entry.time.month, entry.kind, entry.result == OK) for entry in entries.values())
     return [

@@ -1,4 +1,4 @@
-"""One request for a page: the dataset, the moment that the visitor looks at, and links that keep both."""
+"""The context of one page request: the dataset, the selected point in time, and helpers for building links that preserve both."""
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -26,11 +26,11 @@ from backstay.sources.repository.saved_state import SavedState
 _FOLLOWED_KEYS = 10_000
 _REVISION_IN_NAME = re.compile(r"([^@]+)@([0-9]{1,19})(\.[0-9a-f]{8})?")
 _HIDING = frozenset(("get", "search", "history", "diff", "lost", "export"))
-"""The commands of `kube` that hide the values of Secrets."""
+"""The `kube` subcommands that redact Secret values."""
 
 
 class RedirectRequired(Exception):
-    """Raised to redirect the browser to `target`, for example to the same page with an absolute time in its address."""
+    """Raised to redirect the browser to `target`, for example to the same page with an absolute time in its URL."""
 
     def __init__(self, target: str) -> None:
         super().__init__(target)
@@ -38,16 +38,17 @@ class RedirectRequired(Exception):
 
 
 class Moment(NamedTuple):
-    """A moment that the visitor looks at. `at` is the value of `--at`, empty for a source that is not a repository.
+    """A point in time selected by the user. `at` is the value for `--at`, and is empty if the source is not a
+    repository.
 
-    `revision` is 0 for the newest revision of the source or backup.
+    A `revision` of 0 means the latest revision of the source or backup.
     """
 
     at: str = ""
     revision: int = 0
     backup: Backup | None = None
     archived_at: datetime | None = None
-    """The time of a state from the change archive, if the archive records it."""
+    """The timestamp of a state in the change archive, if the archive records one."""
 
     @classmethod
     def of(cls, backup: Backup) -> Moment:
@@ -56,14 +57,14 @@ class Moment(NamedTuple):
 
     @property
     def name(self) -> str:
-        """The single value that selects this state, in `from` and `to` of an address or as --at."""
+        """The identifier of this state, as used for `--at` and for the `from` and `to` URL parameters."""
         if not self.revision:
             return self.at
         return f"{self.backup.id}@{self.revision}" if self.backup is not None else str(self.revision)
 
     @property
     def number(self) -> int:
-        """The revision of this state; 0 if it is not known without opening the source."""
+        """The revision of this state, or 0 if it cannot be determined without opening the source."""
         if self.revision:
             return self.revision
         if named := _REVISION_IN_NAME.fullmatch(self.at):
@@ -72,7 +73,7 @@ class Moment(NamedTuple):
 
     @property
     def is_backup(self) -> bool:
-        """Whether this is the state of `backup` itself, not a revision before or after it."""
+        """Whether this state is exactly the one in `backup`, rather than an earlier or later revision."""
         return self.backup is not None and self.number == (self.backup.revision or 0)
 
     @property
@@ -82,17 +83,17 @@ class Moment(NamedTuple):
 
     @property
     def is_running(self) -> bool:
-        """Whether this is the present state of the running etcd, with which the visitor compares a backup or a file."""
+        """Whether this is the current state of the running etcd, used for comparison with a backup or file."""
         return self.at == LIVE
 
     @property
     def time(self) -> datetime | None:
-        """When etcd was in this state; None if neither a backup nor the change archive records that."""
+        """The time at which etcd was in this state, or None if neither a backup nor the change archive records it."""
         return self.backup.time if self.backup is not None and self.is_backup else self.archived_at
 
 
 class Visit:
-    """A request in one dataset. `parts` is the rest of the path after the name of the dataset."""
+    """A page request for one dataset. `parts` contains the URL path segments after the dataset name."""
 
     def __init__(
         self, site: Site, cache: StateCache, dataset: Dataset, parts: Sequence[str], query: Mapping[str, str]
@@ -101,26 +102,30 @@ class Visit:
         self.parts, self.query = tuple(parts), query
         self._origin = ""
         self.is_cheap = False
-        """Whether the shown state is so small that reading it again and again is no load for etcd."""
-        self.remarks: tuple[str, ...] = ()  # problems that were found when the shown state was opened
+        """Whether the displayed state is small enough to be reloaded repeatedly without putting significant load on etcd."""
+        self.remarks: tuple[str, ...] = ()  # Problems found while opening the displayed state.
 
     @property
     def origin(self) -> str:
-        """Where the data comes from. Two consoles may show files with the same name."""
+        """A description of the data source. Files are given as absolute paths, because two consoles may show files with
+        the same name.
+        """
         dataset = self.dataset
         is_file = not (dataset.is_repository or dataset.is_live)
         return self._origin or (str(Path(dataset.source).absolute()) if is_file else dataset.source)
 
     def given(self, name: str) -> str:
-        """A value of the query; empty if it is missing."""
+        """Return a query parameter, or an empty string if it is missing."""
         return self.query.get(name, "")
 
     def revision(self, name: str) -> int:
-        """A revision in the query; 0 if it is missing. Raises `Usage`."""
+        """Parse a query parameter as a revision. Return 0 if it is missing, and raise `Usage` if it is invalid."""
         return self.number(name, "a revision")
 
     def number(self, name: str, what: str = "a number") -> int:
-        """A whole number in the query; 0 if it is missing. Raises `Usage`, with `what` in its text."""
+        """Parse a query parameter as an integer. Return 0 if it is missing, and raise `Usage` if it is invalid. `what`
+        describes the expected value in the error message.
+        """
         text = self.given(name)
         if text and not (text.isascii() and text.isdigit() and len(text) < 20):
             raise errors.Usage(
@@ -132,12 +137,16 @@ class Visit:
 
     @cached_property
     def moment(self) -> Moment:
-        """The moment of the query. Raises `RedirectRequired` for a relative time, a tag or an id."""
+        """The point in time selected by the query. Raises `RedirectRequired` to turn a relative time, tag or ID into a
+        permanent URL.
+        """
         return self.moment_of("at", self.revision("rev"))
 
     @cached_property
     def newest(self) -> Moment:
-        """The newest saved state, which commands read without --at. Its omissions become remarks on the page."""
+        """The latest saved state, which commands read when `--at` is not given. If it may be missing recent changes, a
+        warning is added to the page.
+        """
         if not self.dataset.is_repository:
             return Moment()
         self._require_backups()
@@ -149,15 +158,17 @@ class Visit:
 
     @property
     def latest_backup(self) -> Moment:
-        """The latest backup, without the archived changes after it. Raises `PointNotFound`."""
+        """The latest backup, excluding any changes archived after it. Raises `PointNotFound` if there are no backups."""
         return Moment.of(self._require_backups()[-1])
 
     def remark(self, *sentences: str) -> None:
-        """Add sentences to the top of the page, unless it already has them."""
+        """Add messages to the top of the page, skipping duplicates."""
         self.remarks = tuple(dict.fromkeys((*self.remarks, *sentences)))
 
     def moment_of(self, name: str, revision: int = 0) -> Moment:
-        """Return the moment in the query value `name`, or the newest saved state. Raises `RedirectRequired` as `moment` does."""
+        """Return the point in time given by the query parameter `name`, defaulting to the latest saved state. Raise
+        `RedirectRequired` if the value is not a permanent name.
+        """
         wanted = self.given(name)
         if wanted == LIVE and name in ("from", "to"):
             return Moment() if self.dataset.is_live else Moment(LIVE)
@@ -178,7 +189,7 @@ class Visit:
         return moment
 
     def named(self, name: str) -> Moment | None:
-        """Return the state with this permanent name, such as `ID` or `ID@REVISION`; None for any other value of --at."""
+        """Return the state with a permanent name such as `ID` or `ID@REVISION`, or None for any other form of `--at` value."""
         if (backup := self.dataset.backup(name)) is not None:
             return Moment.of(backup)
         if live_revision(name) is not None:
@@ -186,12 +197,14 @@ class Visit:
         found = _REVISION_IN_NAME.fullmatch(name)
         if found is None or (backup := self.dataset.backup(found[1])) is None:
             return None
-        if found[3]:  # only the whole name identifies a branch of a forked archive
+        if found[3]:  # The full name is needed to identify a branch of a forked change archive.
             return self._dated(Moment(f"{backup.id}@{found[2]}{found[3]}", 0, backup))
         return self._dated(Moment(backup.at, int(found[2]), backup))
 
     def moment_with(self, revision: int) -> Moment:
-        """The first backup whose newest revision is `revision` or a later revision. For a file, the revision itself."""
+        """Return the point in time for `revision` in the first backup that has reached that revision. For a file, use
+        the revision alone.
+        """
         backups = self.site.backups(self.dataset)
         found = next(
             (backup for backup in backups if backup.revision is not None and backup.revision >= revision), None
@@ -201,10 +214,11 @@ class Visit:
         )
 
     def moment_holding(self, versions: Sequence[int], compacted: int, revision: int) -> Moment:
-        """The moment at which the version of `revision` can be read. `versions` are the revisions of all versions, oldest first.
+        """Return a point in time at which the version written at `revision` can be read. `versions` lists the revisions
+        of all versions, oldest first.
 
-        etcd may have compacted this revision, although the version was still current later. So the moment is a whole backup, if
-        there is one between this version and the next, or else a later revision.
+        etcd may have compacted `revision` while the version was still current. The result is therefore a backup taken
+        between this version and the next, if there is one, or otherwise a later revision.
         """
         if not self.dataset.is_repository:
             return Moment("", max(revision, compacted))
@@ -217,25 +231,25 @@ class Visit:
         return Moment(later[0].at, last or revision, later[0]) if later else Moment("", revision)
 
     def here(self, **changes: str | int | None) -> str:
-        """The address of this page with other values in its query."""
+        """Return the URL of the current page with the given query parameters changed."""
         return address(self.dataset.name, *self.parts, **{**self.query, **changes})
 
     def link(self, *parts: str, **query: str | int | None) -> str:
-        """The address of another page of the same dataset at the same moment."""
+        """Return the URL of another page for the same dataset and point in time."""
         moment = {"at": self.query.get("at"), "rev": self.query.get("rev")}
         return address(self.dataset.name, *parts, **{**moment, **query})
 
     def object(self, identity: Identity, **query: str | int | None) -> str:
-        """The address of an object at the same moment."""
+        """Return the URL of an object's page at the current point in time."""
         names = [identity.namespace, identity.name] if identity.namespace else [identity.name]
         return self.link("object", identity.group_resource, *names, **query)
 
     def since(self, moment: Moment) -> str:
-        """The address that compares a moment with the running etcd."""
+        """Return the URL that compares `moment` with the running etcd."""
         return address(self.dataset.name, "changes", **{"from": moment.name, "to": LIVE})
 
     def neighbours(self, revision: int) -> list[tuple[str, str]]:
-        """Labels and addresses of the backups before and after the moment, or of the revisions of a file."""
+        """Return the labels and URLs of the previous and next backups, or of the previous and next revisions for a file."""
         moment = self.moment
         if moment.backup is None:
             steps = [("← previous write", revision - 1)] if revision > 1 else []
@@ -257,7 +271,9 @@ class Visit:
         return links
 
     def earlier(self) -> list[tuple[str, str]]:
-        """Labels and addresses of this page in older backups: a day, a week and a month before the moment, and the first backup."""
+        """Return labels and URLs for viewing this page in older backups: one day, one week and one month earlier, and
+        the oldest backup.
+        """
         shown = self.moment.backup
         if shown is None:
             return []
@@ -272,7 +288,7 @@ class Visit:
 
     @contextmanager
     def state(self, moment: Moment | None = None) -> Iterator[State]:
-        """The objects at `moment`, or else at the moment of this visit."""
+        """Open the state at `moment`, which defaults to the point in time of this request."""
         at, revision = (moment or self.moment)[:2]
         if at == LIVE:
             with self.cache.state(self.site.running(self.dataset)) as state:
@@ -292,7 +308,7 @@ class Visit:
 
     @contextmanager
     def states(self, first: Moment, second: Moment) -> Iterator[tuple[State, State]]:
-        """Two states at once. Every page opens its states in the same order, so two pages never block each other for ever."""
+        """Open two states at once. States are always opened in the same order so that concurrent requests cannot deadlock."""
         if second[:2] < first[:2]:
             with self.state(second) as later, self.state(first) as earlier:
                 yield earlier, later
@@ -303,18 +319,22 @@ class Visit:
     def remembered[Result](
         self, state: State, compute: Callable[[], Result], *name: str, without: Sequence[str]
     ) -> Result:
-        """The result of a long computation for this address. It does not depend on the values of the query in `without`."""
+        """Cache the result of an expensive computation for the current URL. The query parameters in `without` are
+        excluded from the cache key.
+        """
         target = self.here(**dict.fromkeys(without))
         return self.cache.remembered((*name, target, self.moment.name, state.version), compute)
 
     def shown(self, obj: KubernetesObject) -> KubernetesObject:
-        """The object as pages may show it: without the values of a Secret, unless the user allowed them."""
+        """Return the object for display, with Secret values redacted unless the user chose to show them."""
         return obj if self.site.show_secrets else redact(obj)
 
     def command(self, *words: str, given: Sequence[str] = (), moment: Moment | None = None) -> Words:
-        """A command about the source of this dataset at a moment. The word SOURCE stands for the source.
+        """Build a CLI command that reads this dataset at a point in time. The placeholder `SOURCE` in `words` is
+        replaced with the data source.
 
-        `given` are arguments from the address, which follow the source. The command never reads them as options.
+        `given` contains positional arguments taken from the URL. They are placed after the source and are never parsed
+        as options.
         """
         at, revision = (self.moment if moment is None else moment)[:2]
         index = words.index("SOURCE")
@@ -329,13 +349,15 @@ class Visit:
         return self.complete((*before, *given, *after))
 
     def complete(self, words: Words) -> Words:
-        """A command with the options that open this dataset, and with --show-secrets if the console runs with it."""
+        """Append the options needed to open this dataset to a command, including `--show-secrets` if the console was
+        started with it.
+        """
         cluster = (
             ("--cluster", self.dataset.cluster) if self.dataset.is_repository and len(self.site.datasets) > 1 else ()
         )
         hides = words[:1] == ("get",) or (words[0] == "kube" and words[1] in _HIDING)
         shown = ("--show-secrets",) if self.site.show_secrets and hides else ()
-        # A visitor who can search the values of Secrets can guess them character by character.
+        # A user who can search Secret values could guess them one character at a time.
         skipped = ("--skip-secrets",) if words[:2] == ("kube", "search") and not self.site.show_secrets else ()
         return (*words, *cluster, *self.dataset.options.of(words), *shown, *skipped)
 
@@ -349,7 +371,7 @@ class Visit:
         ruler: Ruler | None = None,
         **values: Any,
     ) -> Page:
-        """A page of this dataset, with its navigation and the command that prints the same data."""
+        """Build a page for this dataset, with its navigation links and the equivalent CLI command."""
         return Page(
             template,
             {
@@ -360,12 +382,14 @@ class Visit:
 
     @property
     def permanent(self) -> str:
-        """The address of this page with its moment, if the address of the request means the newest state; otherwise empty."""
+        """A permalink to this page if the request implicitly refers to the latest state; otherwise an empty string."""
         is_newest = self.dataset.is_repository and not (self.given("at") or self.given("from"))
         return self.here(at=self.moment.at, rev=self.moment.revision) if is_newest else ""
 
     def follows(self, page: str) -> bool:
-        """Whether the page shows the present, so that the browser keeps it up to date. `page` is its name in the navigation."""
+        """Check whether the browser should refresh the page automatically because it shows current data. `page` is the
+        page's name in the navigation.
+        """
         if self.dataset.is_live:
             return page == "members" or (page in ("objects", "keys") and not self.given("rev") and self.is_cheap)
         return self.dataset.is_repository and not self.parts
@@ -404,7 +428,9 @@ class Visit:
         return Moment(backup.at, state.revision, backup, time)
 
     def _dated(self, moment: Moment) -> Moment:
-        """Add the time of a state from the change archive. A revision that only the running etcd contains has none."""
+        """Add the timestamp from the change archive to `moment`. A revision that exists only in the running etcd has no
+        timestamp.
+        """
         if moment.is_after_backup:
             with suppress(errors.PointNotFound, errors.KeyUnavailable):
                 name = (self.dataset.name, "state", moment.name)
@@ -413,13 +439,13 @@ class Visit:
         return moment
 
     def _address_of(self, name: str, moment: Moment) -> str:
-        """Return the address of this page with `moment` as the query value `name`."""
+        """Return the URL of the current page with the query parameter `name` set to `moment`."""
         if name == "at":
             return self.here(at=moment.at, rev=moment.revision)
         return self.here(**{name: moment.name})
 
     def _chosen(self, name: str, wanted: str) -> Moment:
-        """Redirect to the permanent name of the state that `wanted`, such as a time, a tag or a revision, selects as --at."""
+        """Resolve an `--at` value such as a time, tag or revision, and redirect to the permanent URL of the selected state."""
         try:
             state = self.site.saved_state(self.dataset, wanted)
         except errors.PointNotFound as problem:
@@ -428,12 +454,14 @@ class Visit:
             following = None if later is None else self.dataset.backup(later.id)
             return self._in_history(name, wanted, Moment() if following is None else Moment.of(following), problem)
         moment = self._moment_of_state(state)
-        if moment.backup is None:  # a redirect would lead back here
+        if moment.backup is None:  # Redirecting here would cause a loop.
             return moment
         raise RedirectRequired(self._address_of(name, moment))
 
     def _in_history(self, name: str, wanted: str, moment: Moment, problem: errors.BackstayError | None) -> Moment:
-        """Redirect to the revision that was current at the time `wanted`, or raise `problem` if the history lacks it."""
+        """Redirect to the revision that was current at the time `wanted`. Raise `problem` if the history does not cover
+        that time.
+        """
         if problem is not None and moment.backup is None:
             raise problem
         with self.state(moment) as state:

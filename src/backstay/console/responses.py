@@ -1,24 +1,24 @@
-"""The results of page functions: a page, another address, or the output of a command."""
+"""The response types that page handlers return: a page, a redirect or the output of a command."""
 
 from http import HTTPStatus
 from itertools import pairwise
 from typing import Any, NamedTuple
 
 type Words = tuple[str, ...]
-"""A command of backstay without its first word, one argument each: `("kube", "get", "backup.db", "pods")`."""
+"""The arguments of a backstay command, without the executable name, such as `("kube", "get", "backup.db", "pods")`."""
 
 
 class Options(NamedTuple):
-    """The options that open the source of a console, for the commands on its pages."""
+    """The command-line options needed to open the console's data source. They are added to the commands shown on its pages."""
 
     repository: Words = ()
     source: Words = ()
-    """Options that only commands with a SOURCE have, such as the endpoints of etcd."""
+    """Options that apply only to commands with a SOURCE argument, such as the etcd endpoints."""
     kube: Words = ()
-    """Options that only the commands of `kube` have."""
+    """Options that apply only to `kube` subcommands."""
 
     def of(self, command: Words) -> Words:
-        """The options for a command."""
+        """Return the options that apply to `command`."""
         if command[:1] in (("status",), ("show",), ("verify",), ("restore",), ("recover",)):
             return self.repository
         if command[:1] == ("restore-keys",):
@@ -28,7 +28,7 @@ class Options(NamedTuple):
 
 
 class Page(NamedTuple):
-    """A template of `files/` with its values."""
+    """A template in `files/` and the variables to render it with."""
 
     template: str
     values: dict[str, Any]
@@ -36,13 +36,15 @@ class Page(NamedTuple):
 
 
 class Redirect(NamedTuple):
-    """A redirect to another address of the console."""
+    """A redirect to another console URL."""
 
     target: str
 
 
 class Output(NamedTuple):
-    """The output of a command. `name` is the file name of a download; if it is empty, the browser shows the text."""
+    """A response that contains the output of a command. `name` is the file name for a download; if it is empty, the
+    browser displays the output.
+    """
 
     words: Words
     form: str

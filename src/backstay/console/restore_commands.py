@@ -1,4 +1,6 @@
-"""Makes the commands that write older objects and keys back into the running cluster. The console itself writes nothing."""
+"""Build the commands that restore earlier objects and keys to the running cluster. The console only displays these
+commands and does not write to the cluster.
+"""
 
 from collections.abc import Sequence
 
@@ -10,11 +12,13 @@ from backstay.kube.values import Identity
 from backstay.sources import key_text
 
 _NAMED = 5
-"""If more keys than this are restored, the command names their common prefix."""
+"""The maximum number of keys listed in a restore command. Larger sets are selected by prefix."""
 
 
 def object_back(visit: Visit, identity: Identity, moment: Moment, *, overwrites: bool = False) -> str:
-    """The command for one Kubernetes object. With `overwrites`, it also replaces the object if that still exists."""
+    """Return the command that restores one Kubernetes object. If `overwrites` is true, the command also replaces an
+    existing object.
+    """
     name = f"{identity.group_resource}/{identity.name}"
     where = ("-n", identity.namespace) if identity.namespace else ()
     replacing = ("--overwrite", name) if overwrites else ()
@@ -22,23 +26,27 @@ def object_back(visit: Visit, identity: Identity, moment: Moment, *, overwrites:
 
 
 def objects_back(visit: Visit, namespace: str, moment: Moment) -> str:
-    """The command for all missing objects of a namespace; of the whole cluster if `namespace` is empty."""
+    """Return the command that restores all missing objects in `namespace`, or in the whole cluster if `namespace` is empty."""
     return _kube_restore(visit, moment, *(("-n", namespace) if namespace else ()))
 
 
 def named_back(visit: Visit, selection: Sequence[str], moment: Moment) -> str:
-    """The command for the objects that the arguments in `selection` name."""
+    """Return the command that restores the objects specified by the arguments in `selection`."""
     return _kube_restore(visit, moment, *selection)
 
 
 def _kube_restore(visit: Visit, moment: Moment, *options: str, given: Sequence[str] = ()) -> str:
-    """People paste the command into another terminal, so it names the kubeconfig of the console's own."""
+    """Build a `kube restore` command. It includes the console's kubeconfig path, because users paste the command into
+    another terminal.
+    """
     kubeconfig = ("--kubeconfig", visit.site.kubeconfig) if visit.site.kubeconfig else ()
     return command_text(visit.command("kube", "restore", "SOURCE", *options, *kubeconfig, given=given, moment=moment))
 
 
 def keys_back(visit: Visit, keys: Sequence[bytes], moment: Moment, *, overwrites: bool = False) -> str:
-    """The command for keys that are not Kubernetes objects. With `overwrites`, it also replaces the values of existing keys."""
+    """Return the command that restores keys that are not Kubernetes objects. If `overwrites` is true, the command also
+    replaces existing values.
+    """
     names = [key_text(key) for key in keys]
     if len(names) > _NAMED:
         return command_text(visit.command("restore-keys", "SOURCE", *_prefixes(keys), moment=moment))
@@ -47,7 +55,9 @@ def keys_back(visit: Visit, keys: Sequence[bytes], moment: Moment, *, overwrites
 
 
 def _prefixes(keys: Sequence[bytes]) -> Words:
-    """The options for the directory of all `keys`. If they are in several directories, the first part of each key."""
+    """Return the `--prefix` options that cover `keys`: their common directory, or the first path segment of each key if
+    they are in several directories.
+    """
     directories = {key[: key.rfind(b"/") + 1] for key in keys}
     if len(directories) == 1 and len(*directories) > 1:
         return (f"--prefix={key_text(*directories)}",)

@@ -1,7 +1,7 @@
-"""Finds the objects that match a `Question`: by kind, namespace and name, or else by a text in their values.
+"""Search for the objects that match a `Question`, either by kind, namespace and name, or by text in their values.
 
-Names are in the index, so they are found at once. A search in values reads the whole source, so it happens only if no name fits, or
-if the visitor asks for it.
+Name searches use the key index and are fast. A value search reads the whole source, so it runs only if no name matches
+or the user requests it.
 """
 
 import heapq
@@ -22,25 +22,25 @@ from backstay.sources.selection import Selection
 from backstay.sources.tombstones import deleted_keys
 
 MOST_IN_VALUES = 5000
-"""A search in values stops after this many objects."""
+"""The maximum number of results of a value search."""
 _MOST_DELETED = 100
 _MOST_RANKED = 20_000
-"""If more names match, they stay in the order of their keys."""
+"""The maximum number of name matches that are ranked by relevance. Larger results stay in key order."""
 _FEW = 5000
-"""So many objects are read one by one. For more, it is faster to read the whole source."""
+"""The maximum number of objects that are read individually. Beyond this, scanning the whole source is faster."""
 _FEW_REQUESTS = 100
-"""The same limit for a running etcd, which gets one request for each object."""
+"""The maximum number of objects that are read individually from a running etcd, where each read is a separate request."""
 _SHOWN = 200
 WITHOUT_NAMESPACE = "-"
-"""Given instead of a namespace, this selects the objects that belong to no namespace, such as nodes."""
+"""A placeholder namespace that selects cluster-scoped objects, such as Nodes."""
 
 
 class Found(NamedTuple):
-    """The result of a search: rows of the index, the best first.
+    """The result of a search, as index rows with the best match first.
 
-    `counts` has the number of matches for each kind and namespace; a search for names also counts those that the visitor has not
-    chosen. After a search in values, `places` has the path and the value that matched in each row.
-    `deleted` objects no longer exist.
+    `counts` is the number of matches per kind and namespace; for a name search, it includes matches outside the
+    selected filters. For a value search, `places` contains the matching field path and value of each row. `deleted`
+    lists matching objects that no longer exist.
     """
 
     rows: Sequence[int]
@@ -50,7 +50,9 @@ class Found(NamedTuple):
 
     @property
     def has_cells(self) -> bool:
-        """Whether a match is a cell of a table, and not a value. The title of a column begins with a capital letter."""
+        """Whether any match is in a table cell rather than in an object field. Column titles are recognised by their
+        initial capital letter.
+        """
         return any(path[:1].isupper() for path, _ in (self.places or {}).values())
 
     @property
@@ -60,7 +62,7 @@ class Found(NamedTuple):
 
 
 class Search(NamedTuple):
-    """A question about a state. `table` has the columns of the kind that the visitor has chosen; None without a kind."""
+    """A search query against one state. `table` provides the columns of the selected kind, and is None if no kind is selected."""
 
     state: State
     question: Question
@@ -68,7 +70,7 @@ class Search(NamedTuple):
     namespace: str
 
     def find(self, *, in_values: bool, with_deleted: bool) -> Found:
-        """The matching objects. If no name fits, values and deleted objects are searched too."""
+        """Return the matching objects. If no name matches, values and deleted objects are also searched."""
         if with_deleted:
             return Found((), {}, deleted=self._deleted())
         if not in_values and (found := self._by_name()).rows:
@@ -100,14 +102,15 @@ class Search(NamedTuple):
     def _by_value(self) -> Found:
         kind, text = self.question.in_values()
         matches = dict(islice(self._containing(kind, text), MOST_IN_VALUES)) if text else {}
-        if not matches and self.question.conditions:  # a text such as `level=debug` looks like a label
+        # Plain text such as `level=debug` may have been parsed as a label selector.
+        if not matches and self.question.conditions:
             whole = " ".join(filter(None, (*(condition.text for condition in self.question.conditions), text)))
             plain = self._replace(question=self.question._replace(conditions=()))
             matches = dict(islice(plain._containing(kind, whole), MOST_IN_VALUES))
         return Found(list(matches), self._counted(list(matches)), matches)
 
     def _containing(self, kind: Resource | None, text: str) -> Iterator[tuple[int, tuple[str, str]]]:
-        """The rows whose objects contain `text`, each with the first path and value that contain it."""
+        """Yield the row of each object that contains `text`, with the first matching field path and value."""
         groups: Sequence[Group] = [
             group
             for group in self.state.object_groups
@@ -122,13 +125,15 @@ class Search(NamedTuple):
                 yield row, (match.path, _around(match.decoded or str(match.value), text))
         table = self.table or (None if kind is None else Table(self.state, kind))
         if table is not None and not self.question.conditions and len(rows) <= _FEW:
-            # A status such as Terminating or NotReady is only in the table, not in the object.
+            # A status such as Terminating or NotReady appears only in the table, not in the object itself.
             for row, cells in table.cells([candidate for candidate in rows if candidate not in seen]):
                 found = [(title, cell) for title, cell in cells.items() if text.lower() in cell.lower()]
                 yield from ((row, hit) for hit in found[:1])
 
     def _objects(self, rows: Sequence[int], text: str) -> Iterator[tuple[int, JsonObject]]:
-        """The objects of `rows`, without those that obviously do not contain `text`. Secrets are redacted."""
+        """Yield the objects in `rows`, skipping any that cannot contain `text`. Secret values are redacted unless the
+        user chose to show them.
+        """
         state = self.state
         sieve = sieve_for(text, state.objects.release, shows_secrets=state.show_secrets)
         small = text.encode("utf-8", "surrogateescape").lower()
@@ -151,7 +156,7 @@ class Search(NamedTuple):
         return Counter(self.state.identity(row)._replace(name="") for row in rows)
 
     def _deleted(self) -> Sequence[Identity]:
-        """The deleted objects with matching names, as far as the source still has their history."""
+        """Return the deleted objects with matching names that are still in the source's revision history."""
         objects, question = self.state.objects, self.question
         gone = (
             objects.layout.identify(key.key) for key in deleted_keys(objects.source, Selection(), objects.settings.at)
@@ -167,7 +172,7 @@ class Search(NamedTuple):
 
 
 def is_about(identity: Identity, resource: Resource | None, namespace: str) -> bool:
-    """Whether an object has the chosen kind and namespace. Without a chosen kind or namespace, every kind or namespace matches."""
+    """Check whether an object has the given kind and namespace. An unset `resource` or `namespace` matches everything."""
     if not identity.resource or (
         resource is not None and (identity.resource, identity.group) != (resource.resource, resource.group)
     ):
@@ -176,7 +181,9 @@ def is_about(identity: Identity, resource: Resource | None, namespace: str) -> b
 
 
 def _sort_key(identity: Identity, question: Question) -> tuple[bool, ...]:
-    """The sort key: first exact names, then objects of a named kind, then names that contain a word. Events come last."""
+    """Return a sort key that ranks exact name matches first, then objects of a kind named in the query, then names that
+    contain a search term. Events rank below other kinds.
+    """
     name, words = identity.name.lower(), question.words
     has_word = any(word in name for word in words)
     is_of_kind = any(question.names_kind(word, identity) for word in words)
@@ -184,6 +191,6 @@ def _sort_key(identity: Identity, question: Question) -> tuple[bool, ...]:
 
 
 def _around(value: str, text: str) -> str:
-    """The part of a long value that contains `text`."""
+    """Return an excerpt of a long value around the first occurrence of `text`."""
     begin = max(0, value.lower().find(text.lower()) - _SHOWN // 4) if len(value) > _SHOWN else 0
     return f"{'…' if begin else ''}{value[begin : begin + _SHOWN]}{'…' if begin + _SHOWN < len(value) else ''}"

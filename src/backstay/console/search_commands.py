@@ -1,7 +1,7 @@
-"""Makes the command that prints the objects of a list or of a search.
+"""Build the CLI command that prints the objects in a list or search result.
 
-The console's search understands more than any command: kinds, namespaces, annotations and the cells of tables. So the command
-depends on how the objects were found, and a page has none if no command would print the same objects.
+The console's search matches more than any single command does: kinds, namespaces, annotations and table cells. The
+command therefore depends on how the objects were found, and is omitted if no command would print the same objects.
 """
 
 from backstay.console.request_context import Visit
@@ -14,18 +14,20 @@ from backstay.sources.selection import Selection
 from backstay.sources.tombstones import deleted_keys
 
 _NAMED = 10
-"""A command names at most this many objects by their keys."""
+"""The maximum number of objects that a command lists by key."""
 
 
 def list_words(visit: Visit, kind: str, *options: str) -> Words:
-    """The command for all objects of `kind`; without a kind, for the number of objects of each kind."""
+    """Return the command that lists all objects of `kind`, or that counts the objects of each kind if `kind` is empty."""
     if not kind:
         return visit.command("kube", "counts", "SOURCE", *_where(visit))
     return visit.command("kube", "get", "SOURCE", *(_where(visit) or ("-A",)), *options, given=(kind,))
 
 
 def search_words(visit: Visit, question: Question, found: Found) -> Words:
-    """The `kube search` that is closest to a search. It takes one text, and looks for it in names and values."""
+    """Return the `kube search` command that best approximates a console search. That command takes a single search
+    string and matches it against names and values.
+    """
     named = next(iter(question.kinds), "")
     kind, rest = visit.given("kind") or named, [word for word in question.words if word != named]
     text = question.in_values()[1] if not named or " " in question.text else "".join(rest[-1:])
@@ -41,7 +43,7 @@ def search_words(visit: Visit, question: Question, found: Found) -> Words:
 
 
 def same_words(visit: Visit, state: State, question: Question, found: Found) -> Words:
-    """A command that prints the objects in `found`; empty if there is none."""
+    """Return a command that prints the objects in `found`, or an empty tuple if there is no equivalent command."""
     if not found.rows:
         return _deleted_words(visit, state, question, found) if found.deleted else ()
     if _is_plain_search(visit, state, question, found):
@@ -58,7 +60,9 @@ def same_words(visit: Visit, state: State, question: Question, found: Found) -> 
 
 
 def _is_plain_search(visit: Visit, state: State, question: Question, found: Found) -> bool:
-    """Whether the objects were found as `kube search` finds them: by a text in their values, or by labels and fields."""
+    """Check whether the objects were matched in a way that `kube search` supports: by text in their values, or by label
+    and field selectors.
+    """
     kind, text = question.in_values()
     if visit.given("ns") == WITHOUT_NAMESPACE:
         return False
@@ -84,7 +88,7 @@ def _deleted_words(visit: Visit, state: State, question: Question, found: Found)
 
 
 def _pattern(question: Question) -> Selection:
-    """The keys that contain the words of a question, in their order."""
+    """Return a selection that matches keys containing the search terms in order."""
     words = (key_text(word.encode("utf-8", "surrogateescape")) for word in question.words)
     return Selection.parse(f"**{'**'.join(words)}**")
 

@@ -1,7 +1,7 @@
-"""Reads the text that a visitor types into the search for objects.
+"""Parse the text entered in the object search box.
 
-    web                          a part of a name
-    pod web, deploy/web          a kind, and a part of a name; a word may also be a namespace or a part of an API group
+    web                          part of a name
+    pod web, deploy/web          a kind and part of a name; a word can also be a namespace or part of an API group
     app=web,tier in (a,b)        labels or annotations
     pods spec.nodeName=node-a    a field
 
@@ -22,27 +22,27 @@ _CONDITION = re.compile(r"(?<![^\s,])([\w./-]+)(?:(==|!=|=)([^\s,=]*)|\s+(?:not)
 _BETWEEN_WORDS = re.compile(r"[\s/*,]+")
 _FIELDS = ("spec.", "status.", "metadata.", "involvedObject.")
 _SHORTEST_GROUP = 4
-"""Shorter words, such as `io`, are part of too many API groups."""
+"""The minimum length of a word that is matched against API groups. Shorter words, such as `io`, would match too many groups."""
 
 
 class Condition(NamedTuple):
-    """A condition on a label, an annotation or a field, with its text."""
+    """A search condition on a label, annotation or field, together with its original text."""
 
     text: str
     label: Requirement
 
     @property
     def is_field(self) -> bool:
-        """Whether the name can only be the path of a field."""
+        """Whether the name is unambiguously a field path rather than a label or annotation key."""
         return self.label.name.startswith(_FIELDS) and "/" not in self.label.name
 
     @property
     def needed_text(self) -> str:
-        """A text that every matching object contains; empty if there is none."""
+        """A substring that every matching object must contain, or an empty string if there is none."""
         return self.label.values[0] if self.label.operator == "In" and len(self.label.values) == 1 else ""
 
     def fits(self, item: JsonObject) -> bool:
-        """Whether an object meets the condition."""
+        """Check whether an object satisfies the condition."""
         name, operator, values = self.label
         if self.is_field:
             is_among = any(FieldTerm(name, value, is_equal=True).fits(item) for value in values)
@@ -54,15 +54,18 @@ class Condition(NamedTuple):
         return is_among is (operator == "In")
 
     def fits_selector(self, item: JsonObject) -> bool:
-        """Whether an object also meets the condition as a selector of labels or fields, which ignores annotations."""
+        """Check whether an object also satisfies the condition as a standard label or field selector, which ignores
+        annotations.
+        """
         labels = mapping(item, "metadata", "labels")
         return self.is_field or (labels.get(self.label.name) in self.label.values) is (self.label.operator == "In")
 
 
 class Question(NamedTuple):
-    """A search. `words` are in lower case, and `kinds` has the resource for each word that names one.
+    """A parsed search query. `words` are lower-cased, and `kinds` maps each word that is a resource name to that
+    resource.
 
-    `text` is everything but the conditions, as it was typed.
+    `text` is the original input with the conditions removed.
     """
 
     words: tuple[str, ...]
@@ -71,25 +74,27 @@ class Question(NamedTuple):
     text: str
 
     def name_parts(self, identity: Identity) -> list[str]:
-        """The words that must be in the name of an object, because they do not describe its kind or its namespace."""
+        """Return the search words that must appear in an object's name, which are the words that do not match its kind
+        or namespace.
+        """
         return [word for word in self.words if word != identity.namespace and not self.names_kind(word, identity)]
 
     def names_kind(self, word: str, identity: Identity) -> bool:
-        """Whether a word is the kind of an object, or a part of the API group of a custom resource."""
+        """Check whether a word matches an object's kind or, for a custom resource, part of its API group."""
         kind = self.kinds.get(word)
         if kind is not None and (kind.resource, kind.group) == (identity.resource, identity.group):
             return True
         return len(word) >= _SHORTEST_GROUP and word in identity.group and not is_of_kubernetes(identity.group)
 
     def in_values(self) -> tuple[Resource | None, str]:
-        """The kind and the text for a search in values: `pods CrashLoopBackOff` has both."""
+        """Split the query into an optional kind and the text to search for in values, as in `pods CrashLoopBackOff`."""
         first, _, rest = self.text.partition(" ")
         kind = self.kinds.get(first.lower())
         return (kind, rest.strip()) if kind is not None and rest else (None, self.text)
 
 
 def read_question(typed: str, resources: Resources) -> Question:
-    """The search for the text `typed`. A part that is not a valid condition counts as words."""
+    """Parse the search text `typed`. Anything that is not a valid condition is treated as search words."""
     conditions = []
 
     def taken(found: re.Match[str]) -> str:

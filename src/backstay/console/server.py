@@ -1,7 +1,7 @@
-"""Listens on 127.0.0.1 and answers the requests of a browser.
+"""The console's HTTP server, which listens on 127.0.0.1.
 
-Two pages are computed at a time, in threads. If a page takes longer than `PATIENCE_SECONDS`, the browser gets a short page, which
-requests the real page again at once. The work continues meanwhile.
+Up to two pages are computed at a time in worker threads. If a page takes longer than `WAIT_SECONDS`, the browser
+receives a loading page that immediately repeats the request, while the computation continues in the background.
 """
 
 import asyncio
@@ -36,14 +36,14 @@ from backstay.server.http.messages import Exchange, Headers, Request, Response
 HOST = "127.0.0.1"
 WAIT_SECONDS = 0.8
 _AGAIN_SECONDS = 20.0
-"""How long the second request for a page waits. Meanwhile, the browser shows the short page."""
+"""The timeout for a repeated request, during which the browser shows the loading page."""
 _AT_A_TIME = 2
 _MOST_WAITING = 16
 _HELD_BYTES = 1 << 20
-"""A shorter output is sent only after its command has succeeded."""
+"""The amount of command output that is buffered. Output smaller than this is sent only after the command has succeeded."""
 _SUCCESS = (0, errors.ExitStatus.WARNINGS)
 _NO_MATCH = 1
-"""The exit status of a search that finds nothing."""
+"""The exit status of a search with no matches."""
 _UNSAFE_IN_NAMES = re.compile(r'[^ -~]|["\\]')
 _HTML: Headers = (("Content-Type", "text/html; charset=utf-8"),)
 _FILES = {"console.css": "text/css; charset=utf-8", "console.js": "text/javascript; charset=utf-8"}
@@ -59,7 +59,7 @@ _log = logging.getLogger(__name__)
 
 
 class _Connection(HttpConnection):
-    """A connection that is in `opened` until it is closed."""
+    """An HTTP connection that registers itself in `opened` for as long as it is open."""
 
     def __init__(self, serve: Serve, conn: Conn, opened: dict[asyncio.Transport, Conn]) -> None:
         super().__init__(serve, conn)
@@ -79,25 +79,29 @@ class _Connection(HttpConnection):
 
 
 class Console:
-    """The server. `renewed` gets each new token. The commands whose output the pages offer run with `environment`."""
+    """The console's HTTP server. `renewed` is called with each new access token. Commands whose output can be
+    downloaded from the pages run with `environment`.
+    """
 
     def __init__(self, site: Site, renewed: Callable[[str], None], environment: Mapping[str, str]) -> None:
         self.guard = Guard(renewed)
         self.browser_users: Collection[int] = ()
-        """The user IDs whose next request is let in without a link. A link in a browser's arguments would be visible to all."""
+        """The IDs of the local users whose next request is admitted without a login link. Passing the link as an
+        argument to the browser would expose it to all local users.
+        """
         self._site, self._cache = site, StateCache(site)
         self.environment = environment
         self._numbers = itertools.count(1)
         self._workers = ThreadPoolExecutor(_AT_A_TIME, "page")
         self._waiting: dict[str, asyncio.Future[Answer]] = {}
-        """Pages that were not ready in time, by their address."""
+        """Pages that were not ready in time and are waiting for a repeated request, keyed by URL."""
         self._listening: asyncio.Server | None = None
         self._connections: dict[asyncio.Transport, Conn] = {}
         self._commands: set[Process] = set()
-        """The commands whose output is being sent, or which are just ending."""
+        """The subprocesses that are still streaming output or shutting down."""
 
     async def listen(self, port: int) -> int:
-        """Begin to listen; returns the port. 0 is any free port. Raises `ListeningFailed`."""
+        """Start listening on `port` (0 selects a free port) and return the actual port. Raise `ListeningFailed` on error."""
         try:
             listener = socket.create_server((HOST, port))
         except OSError as problem:
@@ -110,7 +114,7 @@ class Console:
         return await self.listen_on(listener)
 
     async def listen_on(self, listener: socket.socket) -> int:
-        """Begin to listen on a bound socket; returns its port."""
+        """Start listening on a bound socket and return its port."""
 
         def connection() -> _Connection:
             return _Connection(self._serve, Conn(next(self._numbers)), self._connections)
@@ -121,7 +125,7 @@ class Console:
         return port
 
     def prepare(self) -> None:
-        """Begin to read the data for the first page. If reading fails, that page shows the error."""
+        """Start preloading the data for the overview page. If loading fails, the error is shown when the page is requested."""
         if len(self._site.datasets) == 1:
             (dataset,) = self._site.datasets.values()
             self._workers.submit(prepare, self._site, self._cache, dataset)
@@ -129,7 +133,7 @@ class Console:
             self._workers.submit(clusters.page, self._site)
 
     async def close(self) -> None:
-        """Stop listening, end all connections, and close all sources."""
+        """Stop listening, abort all connections and close all data sources."""
         if self._listening is not None:
             self._listening.close()
         for connection in tuple(self._connections):
@@ -170,14 +174,15 @@ class Console:
         return any(user in self.browser_users for user in users)
 
     async def _answer(self, request: Request) -> Answer:
-        """The requested page. If it is not ready after `PATIENCE_SECONDS`, a page that repeats the request."""
+        """Return the requested page, or a loading page that repeats the request if the page is not ready within `WAIT_SECONDS`."""
         target = without(request, TOKEN)
         future, timeout = self._waiting.pop(target, None), _AGAIN_SECONDS
         if future is None:
             timeout = WAIT_SECONDS
             work = functools.partial(self._answer_to, request)
             future = asyncio.get_running_loop().run_in_executor(self._workers, work)
-        is_download = "as" in request.query  # a program would take the short page for the data
+        # Downloads wait indefinitely, because a client would mistake the loading page for the data.
+        is_download = "as" in request.query
         done, _ = await asyncio.wait((future,), timeout=None if is_download else timeout)
         if done:
             return future.result()
@@ -191,14 +196,18 @@ class Console:
             return answer_to(self._site, self._cache, request)
 
     def _without_key_files(self, words: Sequence[str]) -> list[str]:
-        """The console has read its keys at the start, and passes them on in a variable. Their files may be gone by now."""
+        """Remove `--identity FILE` arguments from a command. The console reads its keys at startup and passes them in
+        `BACKSTAY_IDENTITY`, because the files may no longer exist.
+        """
         places = [place for place, word in enumerate(words[:-1]) if word == "--identity"]
         if "BACKSTAY_IDENTITY" not in self.environment or any(words[place + 1] == "kms" for place in places):
             return list(words)
         return [word for place, word in enumerate(words) if place not in places and place - 1 not in places]
 
     async def _run(self, exchange: Exchange, output: Output) -> None:
-        """Send what a command prints. The command runs in its own process, so it prints the same as in a terminal."""
+        """Stream a command's output to the client. The command runs in a subprocess so that its output is the same as
+        in a terminal.
+        """
         end = output.words.index("--") if "--" in output.words else len(output.words)
         words = [
             *self._without_key_files(output.words[:end]),
@@ -234,7 +243,8 @@ class Console:
                 await exchange.write(piece)
                 piece = await process.stdout.read(1 << 16)
             if not piece and await process.wait() not in success:
-                self._abort(exchange.request.conn)  # only this tells the client that a part is missing
+                # Aborting the connection is the only way to signal that the response is incomplete.
+                self._abort(exchange.request.conn)
             else:
                 exchange.end()
         finally:
@@ -248,7 +258,7 @@ class Console:
 
 
 async def _ended(process: Process) -> None:
-    """Stop a command if it still runs, and wait until its pipes are closed."""
+    """Kill a subprocess if it is still running, and wait until its pipes are closed."""
     if process.returncode is None:
         with suppress(ProcessLookupError):
             process.kill()
@@ -257,7 +267,7 @@ async def _ended(process: Process) -> None:
 
 
 def prepare(site: Site, cache: StateCache, dataset: Dataset) -> None:
-    """Open the newest state of a dataset, and make its index."""
+    """Open the latest state of a dataset and build its key index."""
     backups, _ = site.backups(dataset), site.status_of(dataset)
     if backups or not dataset.is_repository:
         with Visit(site, cache, dataset, (), {}).state() as state:
@@ -265,7 +275,7 @@ def prepare(site: Site, cache: StateCache, dataset: Dataset) -> None:
 
 
 def answer_to(site: Site, cache: StateCache, request: Request) -> Answer:
-    """The answer to a request. Errors become pages."""
+    """Return the response to a request, converting errors into error pages."""
     query = {name: values[-1] for name, values in request.query.items()}
     parts = [segment for segment in request.path.split("/") if segment]
     try:
@@ -284,7 +294,7 @@ def answer_to(site: Site, cache: StateCache, request: Request) -> Answer:
 
 
 def _static(request: Request) -> Response | None:
-    """The style and the script, which hold no data."""
+    """Serve the style sheet or script, neither of which contains cluster data. Return None for other paths."""
     name = request.path.removeprefix("/-/")
     if name not in _FILES or name == request.path:
         return None

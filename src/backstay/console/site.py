@@ -1,7 +1,8 @@
-"""The content of the console: one `Dataset` for each cluster of a repository, or for a file, a directory or a running etcd.
+"""The data shown by the console: one `Dataset` for each cluster in a repository, or for a file, directory or running
+etcd.
 
-If a page needs the list of backups and the list is older than `FRESH_SECONDS`, it is read again. No backup is opened for this. The
-pages that show the list look for new backups every time.
+The list of backups is cached for `FRESH_SECONDS`, and refreshing it does not open any backup. Pages that display the
+list check for new backups on every request.
 """
 
 import threading
@@ -55,52 +56,58 @@ FRESH_SECONDS = 30.0
 _JUST_READ_SECONDS = 1.0
 _ANSWER_SECONDS = 3.0
 _REUSE_FACTOR = 20
-"""The choice of the newest state is reused for this many times as long as it took, up to `FRESH_SECONDS`."""
+"""The latest state is cached for this multiple of the time it took to find, up to `FRESH_SECONDS`."""
 _LISTED = tuple(prefix for prefix in object_names.PREFIXES if prefix not in (object_names.KEYS, object_names.RUNS))
 LIVE = "live"
 
 
 @dataclass(slots=True)
 class Dataset:
-    """One cluster or file. Commands get `source` as their argument SOURCE, and `options` are the user's options for opening it."""
+    """A cluster or file shown in the console. `source` is the SOURCE argument for commands, and `options` are the
+    user's options for opening it.
+    """
 
     name: str
     source: str
     options: Options = Options()
     cluster: str = ""
     config: str = ""
-    """The path of the configuration file that lists this cluster; empty if the user has specified a source instead."""
+    """The path of the configuration file that defines this cluster; empty if the user specified a source directly."""
     is_repository: bool = False
     backed_up_to: str = ""
-    """Of a running etcd: the repository for whose cluster backstay.toml may have the connection."""
+    """For a running etcd, the repository it is backed up to. The repository is used to look up the connection settings
+    in backstay.toml.
+    """
     has_all_copies: bool = False
-    """Whether the user has named no repository. Then `source` is the copy with the newest state, and may change."""
+    """Whether the repository is selected automatically because the user did not specify one. If so, `source` is the
+    repository with the most recent data and may change.
+    """
     copies: CopyChoice | None = None
     chosen_at: float = field(default=float("-inf"))
     elsewhere: dict[str, tuple[str, Backup]] = field(default_factory=dict)
-    """The backups of other copies to which a page has pointed, each with its repository, by id."""
+    """Backups in other repositories that pages have linked to, as a mapping from backup ID to repository and backup."""
     has_objects: bool = True
-    """Whether the dataset has Kubernetes objects. The value is right as soon as a page has read the dataset."""
+    """Whether the dataset contains Kubernetes objects. The value is accurate only after a page has read the dataset."""
     backups: tuple[Backup, ...] = ()
     entries: tuple[Entry, ...] = ()
-    """The record of the cluster."""
+    """The entries of the cluster's operations record."""
     spans: Sequence[Span] = ()
-    """The gaps and the unknown times between the first and the last of `backups`, by the promises in the record."""
+    """The gaps and periods without information between the first and last backup, based on the RPOs in the operations record."""
     listed: frozenset[str] | None = None
-    """The names of the documents that `backups` were read from; None before the first reading."""
+    """The names of the metadata files from which `backups` was read, or None before the first read."""
     read_at: float = field(default=float("-inf"))
     newest: SavedState | None = None
-    """The newest saved state. It is chosen again after `newest_until`."""
+    """The cached latest saved state, which expires at `newest_until`."""
     newest_until: float = field(default=float("-inf"))
     lock: threading.Lock = field(default_factory=threading.Lock, compare=False, repr=False)
 
     @property
     def is_live(self) -> bool:
-        """Whether the dataset is a running etcd, whose newest revision changes."""
+        """Whether the dataset is a running etcd, whose latest revision can change at any time."""
         return self.source == LIVE
 
     def find_spans(self, present_rpo: timedelta | None = None) -> list[Span]:
-        """Compute `spans`. `present_rpo` counts if the record has no promise."""
+        """Compute the value for `spans`. `present_rpo` is used if the operations record does not contain an RPO."""
         if not self.backups:
             return []
         first, last = self.backups[0].time, self.backups[-1].time
@@ -109,12 +116,14 @@ class Dataset:
         return find_spans(own, rpos, since=first, now=last, newest=last)
 
     def backup(self, at: str) -> Backup | None:
-        """The backup with this name in an address."""
+        """Return the backup that `at` identifies in a URL, or None if there is no such backup."""
         own = next((backup for backup in reversed(self.backups) if at in (backup.at, backup.id)), None)
         return self.elsewhere[at][1] if own is None and at in self.elsewhere else own
 
     def source_of(self, at: str) -> str:
-        """Return the SOURCE that has the state `at`. A backup that is in several repositories is read from the current one."""
+        """Return the SOURCE that contains the state `at`. If a backup is in several repositories, the current
+        repository is preferred.
+        """
         backup = at.partition("@")[0]
         if backup not in self.elsewhere or any(own.id == backup for own in self.backups):
             return self.source
@@ -122,25 +131,26 @@ class Dataset:
 
 
 class Incident(NamedTuple):
-    """The result of the search that `kube lost` makes."""
+    """The result of searching for the most recent deletion incident, as `kube lost` does."""
 
     before: str
-    """The --at of the state that `kube lost` compares with the present."""
+    """The `--at` value of the state that `kube lost` compares with the current state."""
     missing: Sequence[LostObjects]
-    """The objects that are still missing after the last incidents."""
+    """The objects that were deleted in recent incidents and are still missing."""
     undone: str = ""
-    """A description of the last deletion, if all its objects exist again."""
+    """A description of the most recent deletion if all of its objects exist again; otherwise empty."""
     after: str = ""
-    """The --at of the state just after that deletion."""
+    """The `--at` value of the state immediately after the deletion described in `undone`."""
 
 
 Status = Callable[[Dataset], ClusterStatus | None]
 
 
 class Site:
-    """All datasets. `status` returns the promise and the findings of a cluster, as `backstay status` does.
+    """The datasets served by the console. `status` returns a cluster's backup objectives and findings, as reported by
+    `backstay status`.
 
-    `keys` are the key files of an encrypted store.
+    `keys` are the key files for an embedded server whose data is encrypted.
     """
 
     def __init__(
@@ -158,20 +168,24 @@ class Site:
         self.show_secrets = show_secrets
         self.clock = clock or SystemClock()
         self.shell = other_terminal(sources.access)
-        """Where people paste the commands of the pages."""
+        """The shell into which the user is expected to paste the displayed commands."""
         self._status = status
         self._statuses: dict[str, tuple[float, ClusterStatus | None]] = {}
         self._sources, self._settings, self._keys = replace(sources, in_part=True), settings, keys
 
     def running(self, dataset: Dataset) -> Dataset:
-        """The running etcd behind a dataset, for comparisons. It has no pages, and is opened only on request."""
+        """Return a dataset for the running etcd that corresponds to `dataset`. It is used only for comparisons, has no
+        pages and is opened on demand.
+        """
         repository = dataset.source if dataset.is_repository else ""
         return Dataset(
             f"{dataset.name}/{LIVE}", LIVE, cluster=dataset.cluster, config=dataset.config, backed_up_to=repository
         )
 
     def backups(self, dataset: Dataset, *, within: float = FRESH_SECONDS) -> tuple[Backup, ...]:
-        """The backups of a dataset, oldest first, as they were at most `within` seconds ago. Raises the errors of opening it."""
+        """Return a dataset's backups, oldest first, refreshing the list if it is older than `within` seconds. Errors
+        from opening the repository are propagated.
+        """
         with dataset.lock:
             self._follow_best_copy(dataset)
             if dataset.is_repository and self.clock.monotonic() - dataset.read_at > within:
@@ -192,19 +206,22 @@ class Site:
         dataset.copies = copies = sources.of_all_copies("", SilentReporter()).copies
         dataset.chosen_at = self.clock.monotonic()
         if copies is not None and copies.best.name != dataset.source:
-            _remember_elsewhere(dataset, dataset.source, dataset.backups)  # open pages still point to them
+            # Pages that are open in the browser may still link to these backups.
+            _remember_elsewhere(dataset, dataset.source, dataset.backups)
             dataset.source = copies.best.name
             dataset.read_at = dataset.newest_until = float("-inf")
 
     def fails_over(self, dataset: Dataset, failed: str) -> bool:
-        """Choose the best repository again after an error in the repository `failed`. Return whether it is another one."""
+        """Select the best repository again after an error in the repository `failed`, and return whether a different
+        one was selected.
+        """
         with dataset.lock:
             dataset.chosen_at = float("-inf")
             self._follow_best_copy(dataset)
             return dataset.source != failed
 
     def newest(self, dataset: Dataset) -> SavedState:
-        """Return the state that commands read without --at. Raises the errors of `choose_state`."""
+        """Return the state that commands read when `--at` is not given. Errors from `choose_state` are propagated."""
         began = self.clock.monotonic()
         if dataset.newest is not None and began <= dataset.newest_until:
             return dataset.newest
@@ -214,7 +231,8 @@ class Site:
             state = self.saved_state(dataset, "")
         except errors.KeyUnavailable:
             raise
-        except errors.BackstayError as problem:  # a backup before a corrupt manifest can still be opened by its ID
+        except errors.BackstayError as problem:
+            # A backup that precedes a corrupt manifest can still be opened by its ID.
             if not backups:
                 raise
             omission = Omission(f"newer changes may exist but cannot be read: {problem.what}")
@@ -224,7 +242,7 @@ class Site:
         return state
 
     def saved_state(self, dataset: Dataset, at: str) -> SavedState:
-        """Return the state that commands read with this value of --at. Raises the errors of `choose_state`."""
+        """Return the state that commands read for the given `--at` value. Errors from `choose_state` are propagated."""
         sources = replace(self._sources_of(dataset), cluster=dataset.cluster, copies=dataset.copies)
         source = dataset.source_of(at)
         if at and dataset.has_all_copies and not names_id(at):
@@ -233,7 +251,8 @@ class Site:
         _located(source, sources.access)
         with sources.chosen_state(source, SilentReporter(), at) as chosen:
             state = chosen.saved
-        if at and chosen.state.since is not None:  # the archive records only times before and after this revision
+        # The change archive has timestamps before and after this revision, but not for the revision itself.
+        if at and chosen.state.since is not None:
             state = replace(state, time=None)
         if dataset.backup(state.backup) is None and source != dataset.source:
             self._read_other_copy(dataset, source)
@@ -246,15 +265,16 @@ class Site:
             _remember_elsewhere(dataset, name, read_backups(repository, dataset.cluster))
 
     def overview(self, dataset: Dataset) -> tuple[tuple[Backup, ...], ClusterStatus | None]:
-        """The backups of a repository as they are now, and its status.
+        """Return the current backups and status of a repository.
 
-        If the repository cannot be read, there are no backups, and the status reports the error beside the other copies.
+        If the repository cannot be read, the list of backups is empty and the status reports the error alongside the
+        other repositories.
         """
         source = dataset.source
         try:
             return self.backups(dataset, within=_JUST_READ_SECONDS), self.status_of(dataset)
         except errors.BackstayError:
-            dataset.listed = None  # so that the status is read again when the repository is back
+            dataset.listed = None  # Force the status to be reloaded when the repository becomes available again.
             if self.fails_over(dataset, source):
                 return self.overview(dataset)
             status = self._status(dataset)
@@ -263,10 +283,12 @@ class Site:
             return (), status
 
     def status_of(self, dataset: Dataset) -> ClusterStatus | None:
-        """The promise and the findings of a dataset; None for a file. Raises the errors of opening the repository."""
+        """Return a dataset's backup objectives and findings, or None if it is not a repository. Errors from opening the
+        repository are propagated.
+        """
         if not dataset.is_repository:
             return None
-        with dataset.lock:  # a page waits for the reading that the console began at its start, instead of repeating it
+        with dataset.lock:  # The lock makes a page wait for the preload that began at startup instead of repeating it.
             read_at, status = self._statuses.get(dataset.name, (float("-inf"), None))
             if self.clock.monotonic() - read_at > FRESH_SECONDS:
                 status = self._status(dataset)
@@ -274,26 +296,30 @@ class Site:
             return status
 
     def repository(self, dataset: Dataset) -> AbstractContextManager[Repository]:
-        """The repository of a dataset. Raises the errors of opening it."""
+        """Open a dataset's repository in read-only mode."""
         location, access = _located(dataset.source, self._sources_of(dataset).access)
         return opened_repository(location, access, SilentReporter(), read_only=True)
 
     @property
     def kubeconfig(self) -> str:
-        """The file that `kube restore` needs as --kubeconfig in another terminal; empty if it needs none, or there is none."""
+        """The file to pass to `kube restore` as `--kubeconfig` in another terminal; empty if none is needed or available."""
         environment = self._sources.access.environment
         file = kubeconfig_to_name(environment, host_root(environment)) if len(self.datasets) == 1 else None
         return "" if file is None else str(file)
 
     def members(self) -> list[MemberHealth]:
-        """The members of the running etcd. No key is read, so this works without a quorum. Raises the errors of connecting."""
+        """Return the members of the running etcd cluster. This works without quorum because no keys are read.
+        Connection errors are propagated.
+        """
         with self._sources.connect(SilentReporter()) as client:
             return members_of(client)
 
     def members_behind(
         self, dataset: Dataset, status: ClusterStatus | None
     ) -> list[MemberHealth] | errors.BackstayError | None:
-        """The members of the etcd that this host backs up, or the error of asking them; None on any other host."""
+        """Return the members of the etcd cluster that this host backs up, or the error that occurred while querying
+        them. Return None if this host does not back up the cluster.
+        """
         if status is None:
             return None
         access = self._sources_of(dataset).access
@@ -311,15 +337,17 @@ class Site:
             ) as client:
                 return members_of(client)
         except errors.BackstayError as problem:
-            # A missing password says nothing about etcd.
+            # A client-side error, such as a missing password, does not indicate a problem with etcd.
             return problem if problem.kind.side is errors.Side.CLUSTER else None
 
     def quota(self, dataset: Dataset, objects: Objects) -> int | None:
-        """etcd's quota in bytes for the database of a dataset; 0 if it has none, None if it is unknown."""
+        """Return the etcd storage quota of a dataset in bytes: 0 if there is no quota, or None if it is unknown."""
         return quota_of(objects, dataset.source, self._sources.access.environment)
 
     def object_history(self, dataset: Dataset, find_keys: FindKeys) -> ObjectHistory:
-        """The versions of an object in a repository, as `kube history` reads them. Raises the errors of opening it."""
+        """Return the version history of an object in a repository, as `kube history` does. Errors from opening the
+        repository are propagated.
+        """
         sources = self._with_its_etcd(dataset)
         history = read_object_history(sources, dataset.source, self._settings, find_keys, SilentReporter(), self._keys)
         for name in {version.copy for version in history.versions} - {""}:
@@ -327,12 +355,14 @@ class Site:
         return history
 
     def finds_etcd(self, dataset: Dataset, saved: Objects) -> bool:
-        """Check whether this host can read a running etcd of the cluster that `saved` belongs to."""
+        """Check whether this host can read from a running etcd of the cluster that `saved` belongs to."""
         with RecentHistory(self._with_its_etcd(dataset), self._settings, self._keys, present_in(saved)) as history:
             return history.live is not None
 
     def last_incident(self, dataset: Dataset, live: Objects, namespace: str | None) -> Incident:
-        """Search a repository for the last incident before the state `live`, as `kube lost` does. Raises the errors of reading."""
+        """Search a repository for the most recent deletion incident before the state `live`, as `kube lost` does. Read
+        errors are propagated.
+        """
         sources = self._with_its_etcd(dataset)
         present = present_in(live)
         ends: dict[str, int] = {}
@@ -370,14 +400,17 @@ class Site:
 
     @contextmanager
     def objects(self, dataset: Dataset, at: str, revision: int) -> Iterator[Objects]:
-        """The objects of a dataset at `revision`; 0 means the newest revision. In a repository, `at` names the backup."""
+        """Open a dataset's objects at `revision`, where 0 means the latest revision. For a repository, `at` identifies
+        the backup.
+        """
         sources = self._sources_of(dataset)
         if dataset.backed_up_to:
             sources = _with_configured_etcd(sources, dataset)
         sources = replace(sources, at="", cluster=dataset.cluster if dataset.is_repository else "")
         backup = dataset.backup(at)
         if backup is not None and backup.revision is not None and revision > backup.revision:
-            at = f"{backup.id}@{revision}"  # the archive has it, or the running etcd
+            # The revision is newer than the backup, so it must come from the change archive or the running etcd.
+            at = f"{backup.id}@{revision}"
             revision = 0
         if "@" in at:
             sources = self._with_its_etcd(dataset)
@@ -388,7 +421,9 @@ class Site:
 
 
 def _end_of(accident: Accident | None) -> int:
-    """Return the revision at which a deletion was complete, or 0 if it is unknown. A namespace is removed after its objects."""
+    """Return the revision at which a deletion completed, or 0 if it is unknown. A namespace is removed only after the
+    objects in it.
+    """
     if accident is None or accident.last.is_in_gap:
         return 0
     end = accident.last.revision + 1
@@ -400,15 +435,15 @@ def _end_of(accident: Accident | None) -> int:
 
 
 def _located(source: str, access: Access) -> tuple[str, Access]:
-    """Return the location of a repository and the access to it. Raises `RepositoryMissing`."""
+    """Return a repository's location and access settings. Raise `RepositoryMissing` if there is no repository at `source`."""
     found = find_repository(source, access)
-    if found is None:  # such as an empty mount point
+    if found is None:  # For example, the path may be an empty mount point.
         raise errors.RepositoryMissing("no repository was found at this location", where=source)
     return found[0], found[2]
 
 
 def _with_configured_etcd(sources: Sources, running: Dataset) -> Sources:
-    """`sources` with the connection that backstay.toml has for a cluster, unless the user has named an etcd."""
+    """Return `sources` with the cluster's connection settings from backstay.toml, unless the user specified an etcd explicitly."""
     if (found := find_repository(running.backed_up_to, sources.access)) is None:
         return sources
     location, _, access = found
@@ -419,19 +454,23 @@ def _with_configured_etcd(sources: Sources, running: Dataset) -> Sources:
 
 
 def _remember_elsewhere(dataset: Dataset, source: str, backups: Sequence[Backup]) -> None:
-    """Only its id tells a backup from one taken at the same time in another repository."""
+    """Remember backups that belong to another repository. They are addressed by ID, because backups in different
+    repositories can have the same timestamp.
+    """
     dataset.elsewhere.update({backup.id: (source, replace(backup, at=backup.id)) for backup in backups})
 
 
 def _documents(repository: Repository) -> frozenset[str]:
-    """The names of all objects but the data. These objects never change, so the same names mean the same backups."""
+    """Return the names of a repository's files, excluding data and key files. The files are immutable, so unchanged
+    names imply unchanged backups.
+    """
     return frozenset(blob.name for prefix in _LISTED for blob in repository.store.list(prefix))
 
 
 def datasets_of(source: str, access: Access, cluster: str, options: Options) -> list[Dataset]:
-    """The datasets of one SOURCE: for a repository, one dataset for each cluster with backups; else a single dataset.
+    """Return the datasets for a SOURCE: one per cluster with backups for a repository, or a single dataset otherwise.
 
-    Raises `PointNotFound` if only other clusters than `cluster` have backups.
+    Raise `PointNotFound` if the repository contains backups, but none for `cluster`.
     """
     found = find_repository(source, access)
     if found is None:

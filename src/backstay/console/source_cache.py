@@ -1,6 +1,7 @@
-"""Opened sources for the pages: the last three stay open, each with its index.
+"""A cache of open data sources for the console. The three most recently used states stay open, each with its key index.
 
-Only one page at a time reads a state. Other pages that need the same state wait; pages that need another state do not.
+Only one request can read a state at a time. Other requests for the same state wait, while requests for other states
+proceed.
 """
 
 import itertools
@@ -32,16 +33,18 @@ from backstay.sources.stored import StoredSource
 KEPT = 3
 REMEMBERED = 8
 LIVE_SECONDS = 10.0
-"""If a source with many keys changes all the time, it is read again only after this time."""
+"""The minimum interval between reloads of a frequently changing source that has many keys."""
 _FEW_KEYS = 10_000
 _LEASES = "leases.coordination.k8s.io"
 NOBODY = Identity("", "", "", "", "", "")
 type _Name = tuple[str, str, str, int]
-"""Name of the dataset, its source, `at`, and revision."""
+"""A cache key: dataset name, source, `at` value and revision."""
 
 
 class Group(NamedTuple):
-    """The objects of one kind in one namespace. `identity` has no name; it is empty for keys that are not objects."""
+    """The objects of one kind in one namespace. The name in `identity` is empty; for keys that are not Kubernetes
+    objects, all of its fields are empty.
+    """
 
     identity: Identity
     category: Category
@@ -49,39 +52,41 @@ class Group(NamedTuple):
 
 
 class State:
-    """The objects of a source at one revision."""
+    """An open view of a data source's objects at one revision."""
 
     def __init__(self, objects: Objects, opened: ExitStack, opened_at: float, *, show_secrets: bool) -> None:
         self.objects = objects
         self.lock = threading.RLock()
         self.users = 0
-        """How many pages read this state or wait for it."""
+        """The number of requests that are reading or waiting for this state."""
         self.is_retired = False
-        """Whether the last page that uses the state must close it."""
+        """Whether the state has been evicted from the cache, in which case its last user must close it."""
         self.opened_at = opened_at
         self.file: tuple[int, ...] = ()
-        """Identifies the opened file; empty for other sources."""
+        """The inode, size and modification time of the opened file; empty for other sources."""
         self.version = 0
-        """A new number each time that a file or a running etcd is opened. A backup in a repository never changes."""
+        """A number that changes each time a file or running etcd is opened. It stays 0 for repositories, because
+        backups are immutable.
+        """
         self.show_secrets = show_secrets
         self._opened = opened
 
     @cached_property
     def index(self) -> Index:
-        """The names and sizes of all keys."""
+        """The index of all key names and sizes."""
         source, at = self.objects.source, self.objects.settings.at
         return Index(source.key_fields(at) if isinstance(source, StoredSource) else source.keys(Selection(), at))
 
     @cached_property
     def key_count(self) -> int:
-        """The number of keys. A running etcd counts them without sending them."""
+        """The number of keys. For a running etcd, the keys are counted on the server without being transferred."""
         if self.live is None or "index" in vars(self):
             return len(self.index)
         return self.live.count(Selection(), self.objects.settings.at, sizes=False).keys
 
     @cached_property
     def groups(self) -> Sequence[Group]:
-        """The folders of the index, each with the kind and the namespace of its objects."""
+        """The directories in the key index, each with the kind and namespace of its objects."""
         objects, index = self.objects, self.index
         custom = {resource.group_resource for resource in objects.resources.custom}
         found = []
@@ -93,18 +98,20 @@ class State:
 
     @cached_property
     def object_groups(self) -> Sequence[Group]:
-        """The groups of objects that an API server would list: workloads first, then services, configuration and so on."""
+        """The groups of objects that an API server would list, ordered by category: workloads, Services, configuration
+        and so on.
+        """
         found = (group for group in self.groups if group.identity.resource and group.identity.resource not in SPECIAL)
         order = list(Category)
         return sorted(found, key=lambda group: order.index(group.category))
 
     def identity(self, row: int) -> Identity:
-        """The kind, namespace and name in a row of the index; `NOBODY` for a key that is not an object."""
+        """Return the kind, namespace and name for an index row, or `NOBODY` if the key is not a Kubernetes object."""
         return self.objects.layout.identify(self.index.key(row)) or NOBODY
 
     @cached_property
     def time(self) -> datetime | None:
-        """About when the shown revision was the newest: the time in the Lease that was written last. None without Leases."""
+        """The approximate time of this revision, taken from the most recently written Lease. None if there are no Leases."""
         leases = [group.folder for group in self.groups if group.identity.group_resource == _LEASES]
         newest = max(self.index.rows(leases), key=self.index.revisions.__getitem__, default=None)
         found = () if newest is None else self.read([self.index.key(newest)])
@@ -112,41 +119,44 @@ class State:
 
     @property
     def live(self) -> LiveSource | None:
-        """The source if it is a running etcd."""
+        """The source if it is a running etcd, otherwise None."""
         return self.objects.source if isinstance(self.objects.source, LiveSource) else None
 
     @property
     def is_small(self) -> bool:
-        """Whether opening the source again takes no time that a visitor notices."""
+        """Whether the source is small enough to be reopened without a noticeable delay."""
         return ("key_count" in vars(self) or "index" in vars(self)) and self.key_count <= _FEW_KEYS
 
     @property
     def has_objects(self) -> bool:
-        """Whether any key is an object of Kubernetes. Usually the sample of the source answers this, and no index is made."""
+        """Whether the source contains any Kubernetes objects. This can usually be determined from a sample of keys,
+        without building the index.
+        """
         if "index" not in vars(self) and self.objects.has_sampled_objects:
             return True
         return any(group.identity.resource for group in self.groups)
 
     def read(self, keys: Sequence[bytes]) -> Iterator[KubernetesObject]:
-        """The objects of `keys`, which must be sorted. No other objects are decoded; the values of Secrets are redacted."""
+        """Decode and yield only the objects stored under `keys`, which must be sorted. Secret values are redacted
+        unless `show_secrets` is set.
+        """
         return (self.shown(self.objects.decode(item)) for item in self.items(keys))
 
     def items(self, keys: Sequence[bytes]) -> Iterator[KeyValue]:
-        """The values of `keys`, which must be sorted."""
+        """Return the key-value records for `keys`, which must be sorted."""
         return self.objects.source.items_of(keys, self.objects.settings.at)
 
     def shown(self, obj: KubernetesObject) -> KubernetesObject:
-        """The object as pages may show it."""
+        """Return the object for display, with Secret values redacted unless `show_secrets` is set."""
         return obj if self.show_secrets else redact(obj)
 
     def close(self) -> None:
-        """Close the source."""
-        with suppress(errors.BackstayError):  # a file that was changed reports that when it is closed
+        with suppress(errors.BackstayError):  # Closing raises an error if the file was modified while it was open.
             self._opened.close()
 
 
 class StateCache:
-    """The opened states of a site."""
+    """An LRU cache of the states that the console has opened."""
 
     def __init__(self, site: Site) -> None:
         self._site = site
@@ -157,7 +167,9 @@ class StateCache:
         self._remembered: OrderedDict[tuple[str | int, ...], Any] = OrderedDict()
 
     def remembered[Result](self, name: tuple[str | int, ...], compute: Callable[[], Result]) -> Result:
-        """The result of a long computation, which is done only once. The last `REMEMBERED` results are kept."""
+        """Return the cached result for `name`, calling `compute` on a cache miss. The `REMEMBERED` most recently used
+        results are kept.
+        """
         with self._lock:
             if name in self._remembered:
                 self._remembered.move_to_end(name)
@@ -172,11 +184,11 @@ class StateCache:
 
     @contextmanager
     def state(self, dataset: Dataset, at: str = "", revision: int = 0) -> Iterator[State]:
-        """The state of a dataset, for one page. Raises the errors of opening it."""
+        """Open and lock a state of a dataset for one request. Errors from opening the source are propagated."""
         name = dataset.name, dataset.source_of(at), at, revision
         with self._lock:
             opening = self._opening.setdefault(name, threading.Lock())
-        with opening:  # a second page waits for the first page instead of opening the same source again
+        with opening:  # Concurrent requests wait here so that the same source is not opened twice.
             state = self._taken(name)
             if state is None or self._is_outdated(state, dataset, revision):
                 if state is not None:
@@ -186,21 +198,22 @@ class StateCache:
             with state.lock:
                 yield state
         except errors.BackstayError as problem:
-            if errors.is_refusal(problem):  # the next page opens the storage with the credentials of that time
+            # Evict the state so that the next request reopens the storage with current credentials.
+            if errors.is_refusal(problem):
                 self._retire(name)
             raise
         finally:
             self._put_back(state)
 
     def close(self) -> None:
-        """Close all states that no page reads."""
+        """Evict all states. States that are still in use are closed when their last request finishes."""
         with self._lock:
             names = list(self._states)
         for name in names:
             self._retire(name)
 
     def _is_outdated(self, state: State, dataset: Dataset, revision: int) -> bool:
-        """Whether a file or the newest revision of a running etcd has changed since it was opened."""
+        """Check whether a file, or the latest revision of a running etcd, has changed since the state was opened."""
         age = self._site.clock.monotonic() - state.opened_at
         if dataset.is_repository or (dataset.is_live and revision) or not (state.is_small or age > LIVE_SECONDS):
             return False
@@ -240,7 +253,8 @@ class StateCache:
         with ExitStack() as opened:
             objects = opened.enter_context(self._site.objects(dataset, at, revision))
             if dataset.is_live and not revision:
-                objects = objects.at(objects.revision)  # etcd keeps changing, but a list and its details must agree
+                # Pin the revision so that a list and its details stay consistent while etcd keeps changing.
+                objects = objects.at(objects.revision)
             now = self._site.clock.monotonic()
             state = State(objects, opened.pop_all(), now, show_secrets=self._site.show_secrets)
         state.users, state.file = 1, file
@@ -255,7 +269,9 @@ class StateCache:
 
 
 def _file_of(dataset: Dataset) -> tuple[int, ...]:
-    """Identifies the snapshot file or the database of a data directory. A file that was changed or replaced has another result."""
+    """Return the inode, size and modification time of a snapshot file or a data directory's database, to detect when
+    the file is modified or replaced.
+    """
     if dataset.is_repository or dataset.is_live:
         return ()
     path = Path(dataset.source)

@@ -1,4 +1,4 @@
-"""The columns of one kind of objects, as `kubectl get` prints them, and the order of their cells."""
+"""Tables of objects with the same columns as `kubectl get`, and the sort order of their cells."""
 
 import re
 from collections.abc import Iterator, Sequence
@@ -26,7 +26,9 @@ _LABELS = Column(
 
 
 class Table(NamedTuple):
-    """The table of `resource`. Ages count from `now`; None means the present. With `is_wide`, it has the columns of `-o wide`."""
+    """The table for `resource`. Ages are relative to `now`, which defaults to the current time. `is_wide` adds the
+    columns of `-o wide`.
+    """
 
     state: State
     resource: Resource
@@ -35,7 +37,7 @@ class Table(NamedTuple):
     with_namespace: bool = False
 
     def cells(self, rows: Sequence[int]) -> Iterator[tuple[int, dict[str, str]]]:
-        """Each of these rows of the index with its cells by their titles, in no special order."""
+        """Yield each of the given index rows with its cells keyed by column title, in no particular order."""
         state, ordered, context = self.state, sorted(rows), Context(self.now or SystemClock().now())
         for first in range(0, len(ordered), _AT_ONCE):
             part = ordered[first : first + _AT_ONCE]
@@ -60,15 +62,18 @@ class Table(NamedTuple):
 
 
 def is_number(cell: str) -> bool:
-    """Whether a cell is a number or an age."""
+    """Check whether a cell contains a number or an age."""
     return _NUMBER.fullmatch(cell) is not None or _AGE.fullmatch(cell) is not None
 
 
 def cell_order(cell: str) -> tuple[int, float, str]:
-    """The sort key of a cell: ages, numbers and quantities by their size, and texts so that `web-2` comes before `web-10`."""
+    """Return the sort key of a cell. Ages, numbers and quantities sort by value, and text sorts naturally (`web-2`
+    before `web-10`).
+    """
     if _AGE.fullmatch(cell):
         return 0, sum(int(number) * _SECONDS[unit] for number, unit in re.findall(r"([0-9]+)(.)", cell)), ""
-    size = quantity(cell.partition(" (")[0]) if cell[:1].isdigit() else None  # restarts are written `3 (5m ago)`
+    # Restart counts have the form `3 (5m ago)`.
+    size = quantity(cell.partition(" (")[0]) if cell[:1].isdigit() else None
     if size is not None:
         return 0, float(size), ""
     return 1, 0, _DIGITS.sub(lambda found: found[0].zfill(20), cell.lower())

@@ -1,4 +1,4 @@
-"""Fills the templates of `files/`. Every text is escaped, and an unknown name is an error."""
+"""Render the Jinja templates in `files/`. Output is escaped automatically, and undefined variables raise an error."""
 
 import functools
 from collections.abc import Sequence
@@ -17,29 +17,29 @@ from backstay.text.values import size_text
 
 
 def static(name: str) -> str:
-    """A file of `files/` as text."""
+    """Return the contents of a file in `files/` as text."""
     return files("backstay.console").joinpath("files", name).read_text()
 
 
 def filled(template: str, values: dict[str, Any]) -> bytes:
-    """A template with its values."""
+    """Render a template with the given variables and return it as UTF-8."""
     return _environment().get_template(template).render(values).encode("utf-8", "replace")
 
 
 def compile_templates() -> None:
-    """Compile all templates now, so that no visitor waits for that."""
+    """Compile all templates in advance so that requests do not have to wait for compilation."""
     for path in files("backstay.console").joinpath("files").iterdir():
         if path.name.endswith(".html"):
             _environment().get_template(path.name)
 
 
 def command_text(words: Sequence[str]) -> str:
-    """A command as people paste it into a shell."""
+    """Format a command with shell quoting so that it can be pasted into a terminal."""
     return " ".join(word if isinstance(word, Command) else quoted(word) for word in (*current_shell().launcher, *words))
 
 
 def _style() -> Markup:
-    """The style sheet, to be written into a page that people save as a single file."""
+    """Return the style sheet for inlining into a page that is saved as a single file."""
     return Markup(static("console.css"))
 
 

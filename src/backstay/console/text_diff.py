@@ -1,17 +1,21 @@
-"""Two texts side by side, line by line, with the changed part of each line marked, and long equal parts folded."""
+"""Side-by-side line diffs, with the changed part of each line highlighted and long unchanged sections collapsed."""
 
 from collections.abc import Iterator, Sequence
 from itertools import zip_longest
 from typing import NamedTuple
 
 CONTEXT = 9
-"""How many equal lines stay visible around a change."""
+"""The number of unchanged context lines shown around a change."""
 _MOST_STEPS = 2_000_000
-"""The work after which the search is abandoned. It allows about 2,000 moved or repeated lines that differ."""
+"""The maximum number of steps before the diff algorithm gives up. This allows for about 2,000 differences among moved
+or repeated lines.
+"""
 
 
 class Side(NamedTuple):
-    """A line on one side: its number, and its text in three parts, of which only `changed` differs. Number 0 means: no line."""
+    """One side of a diff row: the line number and the text split into common prefix, changed part and common suffix.
+    Line number 0 means that this side has no line.
+    """
 
     number: int = 0
     begin: str = ""
@@ -20,7 +24,7 @@ class Side(NamedTuple):
 
 
 class Pair(NamedTuple):
-    """A row of the difference. If `folded` is not 0, the row replaces this number of equal lines."""
+    """A row of a side-by-side diff. If `folded` is not 0, the row is a placeholder for that many unchanged lines."""
 
     old: Side
     new: Side
@@ -29,7 +33,7 @@ class Pair(NamedTuple):
 
 
 def side_by_side(before: Sequence[str], after: Sequence[str], *, whole: bool = False) -> list[Pair]:
-    """The rows of the difference. With `whole`, nothing is folded."""
+    """Return the rows of a side-by-side diff. If `whole` is true, unchanged lines are not collapsed."""
     pairs: list[Pair] = []
     next_old = next_new = 0
     for old, new in (*common_lines(before, after), (len(before), len(after))):
@@ -41,7 +45,7 @@ def side_by_side(before: Sequence[str], after: Sequence[str], *, whole: bool = F
 
 
 def parts(old: str, new: str) -> tuple[str, str, str, str]:
-    """The common beginning of two texts, the part that differs in each, and the common end. No word is split."""
+    """Split two strings at word boundaries into their common prefix, the differing part of each, and their common suffix."""
     start = common_length(old, new)
     while start and start < max(len(old), len(new)) and (old[start - 1].isalnum() or old[start - 1] == "."):
         start -= 1
@@ -88,7 +92,8 @@ def _folded(pairs: Sequence[Pair]) -> Iterator[Pair]:
 
 
 def common_lines(before: Sequence[str], after: Sequence[str]) -> list[tuple[int, int]]:
-    """Return the indexes of a longest common subsequence, in order. The result is empty if the search would take too long.
+    """Return the index pairs of a longest common subsequence, in order, or an empty list if the search would take too
+    long.
 
     This is Myers' O(ND) difference algorithm.
     """
@@ -100,7 +105,7 @@ def common_lines(before: Sequence[str], after: Sequence[str]) -> list[tuple[int,
 
 
 def _matches(before: Sequence[str], after: Sequence[str]) -> list[tuple[int, int]]:
-    # For each number of edits, the furthest index in `before` on each diagonal (old index minus new index).
+    # For each edit distance, the furthest index reached in `before` on each diagonal (old index minus new index).
     rounds: list[dict[int, int]] = [{1: 0}]
     steps = 0
     while steps <= _MOST_STEPS + len(before):
@@ -121,7 +126,9 @@ def _matches(before: Sequence[str], after: Sequence[str]) -> list[tuple[int, int
 
 
 def _origin(previous: dict[int, int], diagonal: int) -> tuple[int, int]:
-    """Return the diagonal from which one edit gets furthest on `diagonal`, and the old index after that edit."""
+    """Return the neighbouring diagonal from which a single edit reaches furthest along `diagonal`, and the old index
+    after that edit.
+    """
     inserted = previous.get(diagonal + 1, -1)
     deleted = previous.get(diagonal - 1, -2) + 1
     return (diagonal + 1, inserted) if inserted >= deleted else (diagonal - 1, deleted)

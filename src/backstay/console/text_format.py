@@ -1,4 +1,4 @@
-"""Numbers, times and durations as the pages write them. All times are in UTC."""
+"""Format numbers, times and durations for console pages. All times are in UTC."""
 
 import re
 from datetime import UTC, datetime, timedelta
@@ -14,29 +14,31 @@ _HIDDEN = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u200b-\u200f\u2028-\u202e\u20
 
 
 def visible(value: Any) -> Any:
-    """Text in which control characters, and characters that change the direction of writing, are written like `\\x1b`."""
+    r"""Replace control characters and bidirectional formatting characters in a string with escapes such as `\x1b`."""
     if not isinstance(value, str) or isinstance(value, Markup):
         return value
     return _HIDDEN.sub(lambda found: found[0].encode("unicode_escape", "surrogatepass").decode(), value)
 
 
 def exact(key: str) -> str:
-    """A key in which spaces that a browser would not show are written `\\x20`, as commands accept them too."""
+    r"""Escape the spaces in a key that a browser would not display as `\x20`, a form that commands also accept."""
     return _LOST_SPACE.sub(r"\\x20", key)
 
 
 def number(value: int) -> str:
-    """A number with commas, such as `1,159`."""
+    """Format a number with thousands separators, such as `1,159`."""
     return f"{value:,}"
 
 
 def counted(count: int, one: str, several: str = "") -> str:
-    """A number with its noun, such as `1 backup` or `1,159 keys`."""
+    """Format a count with a singular or plural noun, such as `1 backup` or `1,159 keys`."""
     return f"{count:,} {plural(count, one, several)}"
 
 
 def moment(time: datetime, now: datetime | None = None, beside: datetime | None = None) -> str:
-    """A time such as `24 Dec 02:00`, with the year if `now` is in another year, and with seconds if they tell it from `beside`."""
+    """Format a time like `24 Dec 02:00`. The year is included if `now` is in a different year, and seconds are included
+    if they are needed to distinguish the time from `beside`.
+    """
     return moment_text(time, now or time, seconds=_needs_seconds(time, beside))
 
 
@@ -49,7 +51,9 @@ def _clock(time: datetime, beside: datetime | None) -> str:
 
 
 def estimate(after: str, before: str) -> str:
-    """Describes a time that is not stored, but is between `after` and `before` (in Kubernetes' format; one may be empty)."""
+    """Describe a time that is only known to lie between `after` and `before`. Both are Kubernetes timestamps, and
+    either may be empty.
+    """
     first, last = read_stamp(after), read_stamp(before)
     if first is None or last is None:
         known = first or last
@@ -65,7 +69,7 @@ def estimate(after: str, before: str) -> str:
 
 
 def ago(time: datetime, now: datetime) -> str:
-    """How long ago a time was, such as `35 min ago`, `8 h ago` or `3 days ago`."""
+    """Format a time relative to `now`, such as `35 min ago`, `8 h ago` or `3 days ago`."""
     age = now - time
     if age < -timedelta(minutes=1):
         return f"{span(-age)} in the future"
@@ -73,27 +77,27 @@ def ago(time: datetime, now: datetime) -> str:
 
 
 def short_moment(time: datetime, beside: datetime) -> str:
-    """A time such as `14:00`, with the day if `beside` is on another day."""
+    """Format a time like `14:00`, adding the date if `beside` is on a different day."""
     return _clock(time, beside) if time.date() == beside.date() else moment(time, beside)
 
 
 def full_moment(time: datetime, beside: datetime | None = None) -> str:
-    """A time such as `Wed 23 Dec 2026, 12:00 UTC`, with seconds if they tell it from `beside`."""
+    """Format a time like `Wed 23 Dec 2026, 12:00 UTC`, adding seconds if they are needed to distinguish it from `beside`."""
     return f"{time:%a} {time.day} {time:%b %Y}, {_clock(time, beside)} UTC"
 
 
 def day(time: datetime) -> str:
-    """A date such as `23 December`."""
+    """Format a date like `23 December`."""
     return f"{time.day} {time:%B}"
 
 
 def stamp(time: datetime) -> str:
-    """A time as addresses and `--at` write it."""
+    """Format a time as the RFC 3339 timestamp used in URLs and for `--at`."""
     return f"{time.astimezone(UTC):%Y-%m-%dT%H:%M:%S}Z"
 
 
 def read_stamp(text: str) -> datetime | None:
-    """The time in Kubernetes' format; None for other text."""
+    """Parse a Kubernetes timestamp. Return None if the text is not a valid timestamp."""
     try:
         return datetime.fromisoformat(text).astimezone(UTC) if text else None
     except ValueError:
@@ -101,7 +105,7 @@ def read_stamp(text: str) -> datetime | None:
 
 
 def span(length: timedelta) -> str:
-    """A duration such as `0.3 s`, `12 min`, `2 h 11 min`, `36 h` or `9 days`."""
+    """Format a duration, such as `0.3 s`, `12 min`, `2 h 11 min`, `36 h` or `9 days`."""
     seconds = max(0.0, length.total_seconds())
     if seconds < 10:
         return f"{max(0.1, seconds):.1f} s"

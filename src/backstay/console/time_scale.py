@@ -1,4 +1,4 @@
-"""The scale above a page: the moments on it, and the address to which a moved moment leads."""
+"""The timeline at the top of a page: its markers, and the URL to load when the user moves a marker."""
 
 from collections.abc import Sequence
 
@@ -10,9 +10,9 @@ from backstay.console.text_format import full_moment
 
 
 def ruler_of(visit: Visit, state: State, *moments: Moment, names: Sequence[str] = ()) -> Ruler:
-    """The ruler with the given moments, or with the moment of this visit.
+    """Build the timeline with a marker for each of `moments`, or for the request's point in time if none are given.
 
-    `names` are the names of the moments in the address. Visitors can only move moments that have a name.
+    `names` are the URL parameters that correspond to the markers. Only markers with a name can be moved.
     """
     flags = moments or (visit.moment,)
     names = names or (() if moments else ("at" if visit.dataset.is_repository else "rev",))
@@ -30,9 +30,10 @@ def ruler_of(visit: Visit, state: State, *moments: Moment, names: Sequence[str] 
 
 
 def moved(visit: Visit) -> str:
-    """The address of this page after the visitor has moved a moment on the ruler.
+    """Return the URL of the current page after the user has moved a marker on the timeline.
 
-    `move` in the query is the name of the moment. `place` is the new position from 0 to 1, or `prev` or `next`.
+    The query parameter `move` identifies the marker, and `place` is its new position: a number from 0 to 1, `prev` or
+    `next`.
     """
     name, position = visit.given("move"), visit.given("place")
     query: dict[str, str | int | None] = {"move": None, "place": None, "after": None}
@@ -50,7 +51,7 @@ def moved(visit: Visit) -> str:
         shown = visit.moment if name == "at" else visit.moment_of(name)
         number = next((number for number, backup in enumerate(backups) if backup == shown.backup), len(backups) - 1)
         if not shown.is_backup and shown.is_after_backup == (step < 0):
-            step = 0  # the nearest backup in that direction is the one that the state is based on
+            step = 0  # The nearest backup in that direction is the one that the state is based on.
         query[name] = backups[min(len(backups) - 1, max(0, number + step))].at
     elif backups:
         scale = Scale.of([backup.time for backup in backups])
@@ -59,13 +60,13 @@ def moved(visit: Visit) -> str:
 
 
 def _revisions(state: State) -> tuple[int, int]:
-    """The first and the last revision on the ruler of a source without times."""
+    """Return the first and last revision on the timeline of a source without timestamps."""
     source = state.objects.source
     return max(1, source.compact_revision), source.revision
 
 
 def _share(text: str) -> float:
-    """A position on the ruler. Raises `Usage`."""
+    """Parse a timeline position and clamp it to the range 0 to 1. Raise `Usage` if it is not a number."""
     try:
         return min(1.0, max(0.0, float(text)))
     except ValueError:

@@ -1,4 +1,4 @@
-"""Values of keys as the pages show them: JSON with line breaks, text, or bytes in hexadecimal."""
+"""Format etcd values for display as indented JSON, plain text or a hex dump."""
 
 import base64
 import json
@@ -17,13 +17,15 @@ HIDDEN = "(Secret value hidden)"
 _PREVIEW = 80
 MOST_LINES = 5000
 _MOST_CHARACTERS = 1 << 20
-"""A page shows only the beginning of a longer value, because browsers render it slowly. The download has the whole value."""
+"""The maximum number of characters displayed. Longer values are truncated because browsers render them slowly, but
+downloads contain the whole value.
+"""
 _DEEPEST_INDENT = 40
 _JSON_TOKEN = re.compile(r'"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}\[\],:]|[^\s{}\[\],:"]+')
 
 
 class Value(NamedTuple):
-    """A value as lines. `form` is `JSON`, `text`, `binary` or `hidden`."""
+    """A value split into lines for display. `form` is `JSON`, `text`, `binary` or `hidden`."""
 
     form: str
     lines: list[str]
@@ -31,7 +33,9 @@ class Value(NamedTuple):
 
 
 def value_of(item: KeyValue, objects: Objects, *, show_secrets: bool, form: str = "") -> Value:
-    """The value of a key. `form` is `text`, `hex`, or empty for the most readable form. The value of a Secret is hidden."""
+    """Format a key's value for display. `form` is `text`, `hex`, or empty to select the most readable format. Secret
+    values are hidden unless `show_secrets` is true.
+    """
     obj = objects.decode(item)
     if not show_secrets and redact(obj) is not obj:
         return Value("hidden", [HIDDEN])
@@ -43,13 +47,14 @@ def value_of(item: KeyValue, objects: Objects, *, show_secrets: bool, form: str 
         text = None
     if form != "text" and text is not None and _is_json(text):
         return Value("JSON", _indented(text))
-    if form != "text" and obj.json is not None:  # a Kubernetes object that is stored as protobuf, or encrypted
+    # The value is a Kubernetes object that is stored as protobuf or encrypted.
+    if form != "text" and obj.json is not None:
         return Value("JSON", json.dumps(obj.json, indent=2, ensure_ascii=False).split("\n"))
     return Value("binary", hex_lines(item.value)) if text is None else Value("text", text.split("\n"))
 
 
 def shortened(value: Value) -> Value:
-    """Return as much of `value` as a page displays."""
+    """Truncate `value` to the number of lines and characters that a page displays."""
     lines: list[str] = []
     room = _MOST_CHARACTERS
     for line in value.lines[:MOST_LINES]:
@@ -61,7 +66,7 @@ def shortened(value: Value) -> Value:
 
 
 def preview(item: KeyValue, objects: Objects, *, show_secrets: bool) -> str:
-    """The beginning of a value on one line; for an object of Kubernetes, its kind and version."""
+    """Return a one-line preview of a value. For a Kubernetes object, the preview is its kind and API version."""
     obj = objects.decode(item)
     if not show_secrets and redact(obj) is not obj:
         return HIDDEN
@@ -72,13 +77,13 @@ def preview(item: KeyValue, objects: Objects, *, show_secrets: bool) -> str:
 
 
 def is_secret(item: KeyValue, objects: Objects) -> bool:
-    """Whether the value of a key is hidden."""
+    """Check whether a key's value contains secret data that must be redacted."""
     obj = objects.decode(item)
     return redact(obj) is not obj
 
 
 def decoded_data(item: JsonObject) -> list[tuple[str, list[str]]]:
-    """The name and the lines of each value in a Secret, decoded from base64. Values that are not text are left out."""
+    """Return the name and base64-decoded lines of each value in a Secret, skipping values that are not text."""
     found = []
     for name, value in mapping(item, "data").items():
         with suppress(ValueError):
@@ -97,7 +102,9 @@ def _is_json(text: str) -> bool:
 
 
 def _indented(text: str) -> list[str]:
-    """Indent valid JSON by changing only the whitespace between its tokens, so that numbers, escapes and repeated names survive."""
+    """Indent valid JSON by changing only the whitespace between tokens, so that numbers, escapes and duplicate keys are
+    preserved.
+    """
     lines, depth = [""], 0
     for token in _JSON_TOKEN.findall(text):
         if token in ("}", "]"):

@@ -1,6 +1,7 @@
-"""Encrypts files in the formats of age and OpenPGP, seals the objects of repositories, and signs their documents.
+"""Cryptography for backstay: age and OpenPGP file encryption, encryption of repository objects, and signing of
+repository documents.
 
-The package works with bytes and keys only.
+This package operates only on bytes and keys.
 """
 
 lazy from backstay.crypto.recipients import Recipients, is_for_age, read_recipients

@@ -1,6 +1,6 @@
-"""Decrypts files of age and gpg as streams, as `recipients` encrypts them.
+"""Streaming decryption of the age and gpg files produced by the `recipients` module.
 
-Memory use does not depend on the size of a file. `gpg` uses the keyring of the current user, and never asks for a passphrase.
+Memory use is independent of the file size. `gpg` uses the current user's keyring and never prompts for a passphrase.
 """
 
 import os
@@ -17,11 +17,13 @@ lazy from backstay.crypto.pyrage_import import pyrage
 
 _CHUNK_BYTES = 1 << 20
 _WITHOUT_KEY = ("no matching keys", "no secret key", "pinentry", "no passphrase")
-"""How age and gpg say that a key or its passphrase is missing."""
+"""Phrases in age and gpg error messages that indicate a missing key or passphrase."""
 
 
 def open_age(source: BinaryIO, target: BinaryIO, identities: Sequence[Any], where: str) -> None:
-    """Decrypt the age file `source` to `target`. Raises `DecryptionFailed`, and passes on errors of `target`."""
+    """Decrypt the age file `source` to `target`. Raise `DecryptionFailed` on failure; errors from writing to `target`
+    are propagated.
+    """
     if not identities:
         raise errors.DecryptionFailed(
             "the file is encrypted with age, but no identity (private key) was specified",
@@ -31,7 +33,7 @@ def open_age(source: BinaryIO, target: BinaryIO, identities: Sequence[Any], wher
     noted = _ErrorKeeper(target)
     try:
         pyrage.decrypt_io(source, noted, list(identities))
-    except (pyrage.DecryptError, OSError) as problem:  # damage after the header is an `OSError`
+    except (pyrage.DecryptError, OSError) as problem:  # Corruption after the header is reported as `OSError`.
         if noted.failure is not None:
             raise noted.failure from None
         raise errors.DecryptionFailed(
@@ -40,16 +42,16 @@ def open_age(source: BinaryIO, target: BinaryIO, identities: Sequence[Any], wher
 
 
 def open_gpg(source: BinaryIO, target: BinaryIO, environment: Mapping[str, str], where: str) -> None:
-    """Decrypt an OpenPGP file with the program `gpg`. `source` must be a real file, and is read from its beginning.
+    """Decrypt an OpenPGP file using the `gpg` binary. `source` must be a real file and is read from the beginning.
 
-    Raises `GpgMissing` and `DecryptionFailed`, and passes on errors of `target`.
+    Raise `GpgMissing` or `DecryptionFailed` on failure; errors from writing to `target` are propagated.
     """
     program = shutil.which("gpg", path=environment.get("PATH", ""))
     if program is None:
         raise errors.GpgMissing("the file is encrypted with gpg", where=where, why="the `gpg` binary was not found",
                                        next_step="install gnupg")  # fmt: skip
     command = [program, "--batch", "--no-tty", "--quiet", "--pinentry-mode", "error", "--decrypt", "--output", "-"]
-    os.lseek(source.fileno(), 0, os.SEEK_SET)  # gpg reads from the position of the descriptor
+    os.lseek(source.fileno(), 0, os.SEEK_SET)  # gpg reads from the file descriptor's current offset.
     with tempfile.TemporaryFile() as messages:
         process = subprocess.Popen(
             command, stdin=source, stdout=subprocess.PIPE, stderr=messages, env=gpg_environment(environment)
@@ -73,14 +75,16 @@ def open_gpg(source: BinaryIO, target: BinaryIO, environment: Mapping[str, str],
 
 
 def lacks_key(problem: errors.BackstayError | None) -> bool:
-    """Whether a file stayed closed only for want of a key. Any other failure to decrypt may be damage."""
+    """Check whether decryption failed only because a key, passphrase or the `gpg` binary is missing. Any other failure
+    may indicate corruption.
+    """
     if isinstance(problem, errors.DecryptionFailed):
         return not problem.why or any(phrase in problem.why.lower() for phrase in _WITHOUT_KEY)
     return isinstance(problem, errors.GpgMissing)
 
 
 def _about_gpg(message: str, file: str) -> str:
-    """The next step for a message of gpg; empty if it is not about a key."""
+    """Return the suggested next step for a gpg error message, or an empty string if the error is not about a key."""
     if "No secret key" in message:
         return (
             "import the private key as the current user with `gpg --import KEY-FILE`; --identity only accepts age "
@@ -95,7 +99,9 @@ def _about_gpg(message: str, file: str) -> str:
 
 
 class _ErrorKeeper:
-    """Keeps an error of the target. pyrage passes on only its text, but the caller must recognise errors such as a full disk."""
+    """A writer wrapper that saves the exception raised by the target. pyrage preserves only the message, but the caller
+    needs to recognise errors such as a full disk.
+    """
 
     def __init__(self, target: BinaryIO) -> None:
         self._target = target

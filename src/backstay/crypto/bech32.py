@@ -1,8 +1,9 @@
-"""Encodes age's keys in Bech32: five bits a character, a prefix, and a checksum that finds mistyped letters.
+"""Bech32 encoding of age keys: a prefix, five bits per character, and a checksum that detects typos.
 
     AGE-SECRET-KEY-1 QYQSZQGPQYQSZQGPQYQSZQGPQYQSZQGPQYQSZQGPQYQSZQGPQYQSQ8S0Q2     32 bytes, all 01
 
-This module supports only identities: 32 bytes with the prefix `age-secret-key-`. It follows BIP 173, but without the length limit.
+Only identities (32 bytes with the prefix `age-secret-key-`) are supported. The encoding follows BIP 173, without the
+length limit.
 """
 
 from collections.abc import Iterable
@@ -13,7 +14,7 @@ _CHECKSUM_LENGTH = 6
 
 
 def encode(prefix: str, data: bytes) -> str:
-    """The text for `data` with `prefix`, in lower case."""
+    """Encode `data` as a lower-case Bech32 string with the given prefix."""
     values = _regroup(data, 8, 5)
     checksum = _polymod([*_expanded(prefix), *values, *([0] * _CHECKSUM_LENGTH)]) ^ 1
     values += [checksum >> 5 * (_CHECKSUM_LENGTH - 1 - index) & 31 for index in range(_CHECKSUM_LENGTH)]
@@ -36,7 +37,7 @@ def _polymod(values: Iterable[int]) -> int:
 
 
 def _regroup(data: Iterable[int], size: int, wanted: int) -> list[int]:
-    """Divide the bits of `data`, whose numbers have `size` bits, into numbers of `wanted` bits."""
+    """Convert a sequence of `size`-bit values into `wanted`-bit values, padding the last one with zeros."""
     held = bits = 0
     groups: list[int] = []
     for value in data:

@@ -1,7 +1,8 @@
-"""Reads files with identities for age: secret keys of age, and SSH keys. For other keys, the error names the kind of the key.
+"""Read identity files that contain age or SSH private keys. If a file contains another kind of key, the error reports
+which kind it is. The supported formats are:
 
-AGE-SECRET-KEY-1...                     as age-keygen writes it, also with comments
------BEGIN OPENSSH PRIVATE KEY-----     ed25519 and RSA; also the older RSA PRIVATE KEY and PRIVATE KEY
+* `AGE-SECRET-KEY-1...`, as written by age-keygen, optionally with comments
+* `-----BEGIN OPENSSH PRIVATE KEY-----` (ed25519 and RSA), and the older `RSA PRIVATE KEY` and `PRIVATE KEY` formats
 """
 
 from collections.abc import Sequence
@@ -26,7 +27,7 @@ _BY_HAND = "decrypt the backup with `age -d -i IDENTITY` and specify the decrypt
 
 
 def read_age_identities(texts: Sequence[tuple[str, str]]) -> list[Any]:
-    """The identities in files, given as (name, content). Raises `IdentityInvalid`."""
+    """Parse the identities in files given as (name, content) pairs. Raise `IdentityInvalid` if a file has no usable identity."""
     found: list[Any] = []
     for where, text in texts:
         if key := ssh_key_in(text):
@@ -44,12 +45,12 @@ def read_age_identities(texts: Sequence[tuple[str, str]]) -> list[Any]:
 
 
 def is_ssh_key(text: str) -> bool:
-    """Whether a file holds an SSH key. Such a key can decrypt files, but cannot open a repository."""
+    """Check whether the text contains an SSH private key. SSH keys can decrypt files but cannot open a repository."""
     return bool(ssh_key_in(text))
 
 
 def mistyped(secret: str, where: str) -> errors.BackstayError:
-    """The error for a key of age with a wrong letter, or with a wrong number of letters."""
+    """Return the error for an age key with an incorrect character or length."""
     length, wanted = len(secret), len(AGE_IDENTITY) + AGE_LETTERS
     why = (
         f"the key has {length} characters, expected {wanted}"
@@ -60,7 +61,7 @@ def mistyped(secret: str, where: str) -> errors.BackstayError:
 
 
 def no_identity(text: str, where: str) -> errors.BackstayError:
-    """The error for a file without a supported identity."""
+    """Return the error for a file that does not contain a supported identity."""
     if text.lstrip().startswith(_AGE_FILE):
         return errors.IdentityInvalid(
             "the identity file is itself encrypted",
@@ -103,7 +104,7 @@ def _ssh_identity(content: bytes, where: str) -> Any:
         key = serialization.load_pem_private_key(content, None)
         written = key.private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption())
         return pyrage.ssh.Identity.from_buffer(written)
-    except TypeError:  # how cryptography reports a missing password
+    except TypeError:  # The cryptography library raises `TypeError` when a password is required.
         why = "the key is protected by a passphrase"
     except ValueError, UnsupportedAlgorithm, pyrage.IdentityError:
         pass

@@ -1,12 +1,13 @@
-"""Key slots: epoch keys, each wrapped (encrypted) to one recipient, and the identities, which are the secret keys that unwrap them.
+"""Key slots and identities. A key slot is an epoch key wrapped (encrypted) for one recipient, and an identity is the
+private key that unwraps it.
 
-Every recipient has its own slot, `keys/<epoch>/<recipient>.<type>`, and any one slot opens the epoch. This module implements
-the type `age`; `key_services` implements `vault-transit` and `aws-kms`. A slot holds the key in hex and a newline, so that
-`age -d -i identity.txt SLOT` opens an age slot by hand. A key service also gets the `SlotContext`, and unwraps a slot only in the
-same context.
+Each recipient has its own slot, `keys/<epoch>/<recipient>.<type>`, and any one slot is enough to recover the epoch key.
+This module implements the `age` type; `key_services` implements `vault-transit` and `aws-kms`. A slot contains the key
+in hex followed by a newline, so an age slot can be decrypted manually with `age -d -i identity.txt SLOT`. A key
+management service also receives the `SlotContext` and unwraps a slot only in the same context.
 
-A writer needs only the public keys. A passphrase is an age identity too: Argon2id derives it from the passphrase and a salt in
-the trust document.
+Writers need only the public keys. A passphrase also acts as an age identity, which is derived with Argon2id from the
+passphrase and a salt in the trust document.
 """
 
 import hashlib
@@ -34,59 +35,64 @@ _ONLY_AGE = (
 
 
 class SlotContext(NamedTuple):
-    """The repository and the epoch of a wrapped key. A key service refuses to unwrap a slot in any other context."""
+    """The repository and epoch to which a wrapped key is bound. A key management service refuses to unwrap the key in
+    any other context.
+    """
 
     repository: str
     epoch: EpochId
 
 
 class SlotRecipient(Protocol):
-    """A public key to which epoch keys are wrapped."""
+    """A public key for which epoch keys are wrapped."""
 
     @property
     def type(self) -> str:
-        """The type of its slots, which is also the suffix of their names."""
+        """The key slot type for this recipient, which is also the slot's file extension."""
         ...
 
     @property
     def public(self) -> str:
-        """The public key as trust documents write it."""
+        """The public key in the format used in trust documents."""
         ...
 
     def wrap(self, secret: bytes, context: SlotContext) -> bytes:
-        """A slot that holds `secret`. A key service may raise `KeyServiceFailed` and `KeyServiceDenied`."""
+        """Encrypt `secret` and return the key slot. A key management service may raise `KeyServiceFailed` or
+        `KeyServiceDenied`.
+        """
         ...
 
 
 class SlotIdentity(Protocol):
-    """A secret key that unwraps slots."""
+    """A private key that unwraps key slots."""
 
     @property
     def type(self) -> str:
-        """The type of the slots that it opens."""
+        """The type of key slot that this identity can unwrap."""
         ...
 
     @property
     def public(self) -> str:
-        """The public key of this identity, as trust documents write it."""
+        """The identity's public key in the format used in trust documents."""
         ...
 
     def unwrap(self, slot: bytes, context: SlotContext) -> bytes | None:
-        """The content of the slot; None if it is for another recipient or is damaged.
+        """Decrypt a key slot. Return None if the slot is corrupt or belongs to another recipient.
 
-        A key service may raise `KeyServiceFailed` and `KeyServiceDenied`. The caller should then try the other slots.
+        A key management service may raise `KeyServiceFailed` or `KeyServiceDenied`, in which case the caller should try
+        the other slots.
         """
         ...
 
 
 def recipient_id(public: str) -> str:
-    """The id of a recipient in the names of its slots: 16 hex digits."""
+    """Return the recipient ID (16 hex digits) that is used in the file names of its key slots."""
     return hashlib.sha256(public.encode()).hexdigest()[:16]
 
 
 @dataclass(frozen=True, slots=True)
 class AgeRecipient:
-    """An X25519 public key of age. Raises `RecipientInvalid` for any other text."""
+    """An age X25519 public key. The constructor raises `RecipientInvalid` if the key is not valid."""
 
     public: str
     type = AGE
@@ -95,7 +101,7 @@ class AgeRecipient:
         self._key()
 
     def wrap(self, secret: bytes, context: SlotContext) -> bytes:
-        """The slot, which is an age file."""
+        """Encrypt `secret` and return the key slot as an age file."""
         return bytes(pyrage.encrypt(secret, [self._key()]))
 
     def _key(self) -> Any:
@@ -109,21 +115,21 @@ class AgeRecipient:
 
 @dataclass(frozen=True, slots=True)
 class AgeIdentity:
-    """An X25519 identity of age."""
+    """An age X25519 identity (private key)."""
 
     secret: str = field(repr=False)
     type = AGE
 
     @property
     def public(self) -> str:
-        """The recipient whose slots it opens."""
+        """The public key that corresponds to this identity."""
         return str(self._key().to_public())
 
     def unwrap(self, slot: bytes, context: SlotContext) -> bytes | None:
         return self.decrypt(slot)
 
     def decrypt(self, sealed: bytes) -> bytes | None:
-        """The content of an age file; None if it is for another recipient or is damaged."""
+        """Decrypt an age file. Return None if the file is corrupt or was encrypted for another recipient."""
         try:
             return bytes(pyrage.decrypt(sealed, [self._key()]))
         except pyrage.DecryptError:
@@ -137,12 +143,14 @@ class AgeIdentity:
 
 
 def identity_of(secret: bytes) -> AgeIdentity:
-    """The identity whose X25519 secret is these 32 bytes."""
+    """Create an age identity from a 32-byte X25519 secret."""
     return AgeIdentity(bech32.encode("age-secret-key-", secret).upper())
 
 
 def read_identities(text: str, where: str) -> tuple[AgeIdentity, ...]:
-    """The identities in the text of a key file, which may be pasted or quoted (see `pasted_keys`). Raises `IdentityInvalid`."""
+    """Parse the age identities in a key file, which may be pasted or quoted text (see `pasted_keys`). Raise
+    `IdentityInvalid` if a key is mistyped or none is found.
+    """
     found = []
     for secret, line in age_identities_in(text):
         identity = AgeIdentity(secret)
@@ -158,7 +166,7 @@ def read_identities(text: str, where: str) -> tuple[AgeIdentity, ...]:
 
 @dataclass(frozen=True, slots=True)
 class PassphraseRule:
-    """The parameters that derive an identity from a passphrase. They are part of the trust document."""
+    """The Argon2id parameters for deriving an identity from a passphrase. They are stored in the trust document."""
 
     salt: bytes
     iterations: int = 3
@@ -166,7 +174,7 @@ class PassphraseRule:
     memory_kib: int = 256 << 10
 
     def __post_init__(self) -> None:
-        # A trust document may come from an attacker. Without these limits, it could make this process use all memory.
+        # Limit the parameters, because a malicious trust document could otherwise exhaust this process's memory.
         if not (8 <= len(self.salt) <= 64 and 1 <= self.iterations <= 64 and 1 <= self.lanes <= 64):
             raise ValueError(
                 "the Argon2id passphrase parameters contain an invalid salt, iteration count or lane count"
@@ -177,7 +185,7 @@ class PassphraseRule:
             )
 
     def identity(self, passphrase: str) -> AgeIdentity:
-        """The identity that is derived from `passphrase`."""
+        """Derive an age identity from `passphrase`."""
         derived = Argon2id(
             salt=self.salt, length=32, iterations=self.iterations, lanes=self.lanes, memory_cost=self.memory_kib
         ).derive(passphrase.encode())
@@ -185,22 +193,23 @@ class PassphraseRule:
 
 
 def wrap_epoch(key: EpochKey, recipient: SlotRecipient, repository: str) -> bytes:
-    """The slot of an epoch key for one recipient. Raises the errors of `recipient.wrap`."""
+    """Wrap an epoch key for one recipient and return the key slot. Errors from `recipient.wrap` are propagated."""
     return recipient.wrap(key.secret.hex().encode() + b"\n", SlotContext(repository, key.id))
 
 
 def open_epoch(
     epoch: EpochId, slots: Iterable[tuple[str, bytes]], identities: Sequence[SlotIdentity], repository: str
 ) -> EpochKey | None:
-    """The epoch key from the first slot that an identity opens; None if no slot can be opened. A slot is (type, bytes).
+    """Return the epoch key from the first slot that one of `identities` can unwrap, or None. Each slot is a (type,
+    content) pair.
 
-    Raises `KeyServiceFailed` or `KeyServiceDenied` only if no other identity opens the epoch.
+    `KeyServiceFailed` or `KeyServiceDenied` is raised only if no other identity can unwrap the key.
     """
     failure: errors.BackstayError | None = None
     held = list(slots)
     for identity in sorted(
         identities, key=lambda slot_identity: slot_identity.type != AGE
-    ):  # age first: it needs no network
+    ):  # Try age identities first because they do not need network access.
         for kind, slot in held:
             if identity.type != kind:
                 continue
@@ -214,7 +223,7 @@ def open_epoch(
             try:
                 return EpochKey(epoch, bytes.fromhex(content.decode("ascii")))
             except ValueError:
-                continue  # an age file for this recipient that does not hold a key
+                continue  # The slot was decrypted but does not contain a valid key.
     if failure is not None:
         raise failure
     return None

@@ -1,12 +1,13 @@
-"""Sealed objects: frames in AES-256-GCM with one key per object, and a commitment to that key (docs/formats/repository.md, 4).
+"""Encryption of repository objects: AES-256-GCM frames with a per-object key and a key commitment
+(docs/formats/repository.md, section 4).
 
     off  size  meaning
     0    5     "BSTY1"
     5    1     class (`ObjectClass`)
     6    1     suite (`Suite`)
     7    1     0
-    8    4     epoch: its day as the number yyyymmdd, 0 without a key
-    12   8     epoch: its random half
+    8    4     epoch: date as the number yyyymmdd, or 0 if unencrypted
+    12   8     epoch: random part
     20   4     0
     24   32    salt
     56   7     nonce prefix
@@ -15,15 +16,16 @@
     96         frames: length of what follows (4), ciphertext and tag (16)
     end  20    trailer: offset of the last frame (8), its length (4), its number (4), "BSTY"
 
-    42535459 31 01 01 00 01352904 3132333435363738 ...   a base under AES-256-GCM, epoch 20261124-3132333435363738
+    42535459 31 01 01 00 01352904 3132333435363738 ...   class BASE, AES-256-GCM, epoch 20261124-3132333435363738
 
     object key 32, nonce prefix 7, commitment 32 = HKDF-SHA256(epoch key, salt, "backstay/v1 object REPOSITORY CLASS")
     nonce of frame n                             = prefix, n (4), 1 for the last frame, else 0
     associated data                              = header, n (4)
 
-The functions are pure, and the caller provides the salt. Each object has its own key, so no nonce is used twice. The nonce of the
-last frame has a flag, so a truncated object is detected. GCM does not commit to a key, so the header contains a commitment.
-Without a key (suite `PLAINTEXT`) the tag is a SHA-256, which detects damage but does not stop an attacker.
+The functions are pure; the caller provides the salt. Each object has its own key, so nonces are never reused. A flag in
+the nonce of the last frame allows truncation to be detected. The header contains a key commitment because GCM is not
+key-committing. In unencrypted objects (suite `PLAINTEXT`), the tag is a truncated SHA-256 hash, which detects
+corruption but not deliberate tampering.
 """
 
 import hashlib
@@ -49,7 +51,9 @@ TAG_SIZE = 16
 SALT_SIZE = 32
 LENGTH_SIZE = 4
 LARGEST_FRAME = 80 << 20
-"""The greatest size of a stored frame in bytes. An object with a larger frame is damaged, and no memory is allocated for it."""
+"""The maximum size of a stored frame in bytes. An object with a larger frame is rejected as corrupt before memory is
+allocated for the frame.
+"""
 
 _HEADER = struct.Struct(">5sBBxI8s4x32s7sx32s")
 _TRAILER = struct.Struct(">QII4s")
@@ -58,7 +62,9 @@ _SECRET_SIZE = 32
 
 
 class ObjectClass(IntEnum):
-    """The kind of content of a sealed object. Each class has its own keys, so no object can replace an object of another class."""
+    """The type of content in an encrypted repository object. Keys are derived separately for each class, so an object
+    cannot be substituted for one of another class.
+    """
 
     BASE = 1
     STATE = 2
@@ -69,21 +75,21 @@ class ObjectClass(IntEnum):
     MANIFEST = 7
     COMPANIONS = 8
 
-    @cached_property  # a list of backups reads the label a million times
+    @cached_property  # Cached because listing backups can read the label a million times.
     def label(self) -> str:
-        """The name of the class in object names and documents."""
+        """The name of the class as used in object names and signed documents."""
         return self.name.lower()
 
 
 class Suite(IntEnum):
-    """The encryption of the frames."""
+    """The cipher suite used for an object's frames."""
 
     PLAINTEXT = 0
     AES_256_GCM = 1
 
 
 class EpochId(NamedTuple):
-    """The id of an epoch: its first day as the number yyyymmdd, and eight random bytes."""
+    """The ID of a key epoch: its start date as the number yyyymmdd, and eight random bytes."""
 
     day: int
     random: bytes
@@ -93,12 +99,12 @@ class EpochId(NamedTuple):
 
 
 PLAIN_EPOCH = EpochId(0, bytes(8))
-"""The epoch in the header of an object without a key."""
+"""The epoch ID stored in the header of an unencrypted object."""
 
 
 @dataclass(frozen=True, slots=True)
 class EpochKey:
-    """The key of one epoch: 32 bytes. Only the state directory of the writer has the unwrapped key, for one day."""
+    """The 32-byte encryption key for one epoch. The unwrapped key is stored only in the writer's state directory, for one day."""
 
     id: EpochId
     secret: bytes = field(repr=False)
@@ -109,7 +115,7 @@ class EpochKey:
 
 
 class Header(NamedTuple):
-    """The decoded header of an object; `image` has its 96 bytes."""
+    """The decoded header of a repository object. `image` contains the raw 96 bytes."""
 
     kind: ObjectClass
     suite: Suite
@@ -121,7 +127,7 @@ class Header(NamedTuple):
 
 
 class Trailer(NamedTuple):
-    """The place of the last frame: the offset of its length field, its length and its number."""
+    """The location of an object's last frame: the offset of its length field, its length and its frame number."""
 
     offset: int
     length: int
@@ -129,7 +135,9 @@ class Trailer(NamedTuple):
 
 
 def decode_header(data: bytes, where: str) -> Header:
-    """The header in the first bytes of an object. Raises `ObjectDamaged`, `RepositoryNewer`."""
+    """Decode the header at the start of an object. Raise `ObjectDamaged` if it is invalid, or `RepositoryNewer` if its
+    format is not supported.
+    """
     if len(data) < HEADER_SIZE:
         raise damaged(where, f"it is only {len(data)} bytes long, but the header alone requires {HEADER_SIZE}")
     image = bytes(data[:HEADER_SIZE])
@@ -150,7 +158,7 @@ def decode_header(data: bytes, where: str) -> Header:
 
 
 def decode_trailer(data: bytes, size: int, where: str) -> Trailer:
-    """The trailer in the last 20 bytes of an object of `size` bytes. Raises `ObjectDamaged`."""
+    """Decode the trailer in the last 20 bytes of an object of `size` bytes. Raise `ObjectDamaged` if it is invalid."""
     if len(data) != TRAILER_SIZE or size < HEADER_SIZE + LENGTH_SIZE + TAG_SIZE + TRAILER_SIZE:
         raise damaged(where, f"it is only {size} bytes long, which is too short to be a valid repository file")
     offset, length, number, magic = _TRAILER.unpack(data)
@@ -162,7 +170,9 @@ def decode_trailer(data: bytes, size: int, where: str) -> Trailer:
 
 
 class SealWriter:
-    """Seals one object. Write `header`, then the result of each `frame`, then the result of `finish`."""
+    """An encryptor for one repository object. The caller writes `header`, then the result of each `frame` call, and
+    finally the result of `finish`.
+    """
 
     def __init__(self, kind: ObjectClass, repository: str, epoch: EpochKey | None, salt: bytes) -> None:
         if len(salt) != SALT_SIZE:
@@ -175,14 +185,14 @@ class SealWriter:
         self._sealer = _Sealer(suite, key, prefix, self.header)
         self._number = 0
         self.size = HEADER_SIZE
-        """The number of bytes so far, with the header."""
+        """The number of bytes produced so far, including the header."""
 
     def frame(self, content: bytes) -> bytes:
-        """Seal a frame. For the last frame, call `finish` instead."""
+        """Encrypt a frame. Use `finish` instead for the last frame."""
         return self._seal(content, is_last=False)
 
     def finish(self, content: bytes) -> bytes:
-        """Seal the last frame, and add the trailer."""
+        """Encrypt the last frame and append the trailer."""
         offset, number = self.size, self._number
         last = self._seal(content, is_last=True)
         self.size += TRAILER_SIZE
@@ -200,11 +210,14 @@ class SealWriter:
 
 
 class SealReader:
-    """Opens the frames of one object. Raises `ObjectDamaged` if `epoch` is not its key."""
+    """A decryptor for the frames of one repository object. The constructor raises `ObjectDamaged` if `epoch` is not the
+    object's key.
+    """
 
     def __init__(self, header: Header, repository: str, epoch: EpochKey | None, where: str) -> None:
         if (header.suite is Suite.PLAINTEXT) != (epoch is None):
-            # An attacker without keys could write a plaintext object into a sealed repository.
+            # Check the suite, because an attacker without keys could write a plaintext object to an encrypted
+            # repository.
             raise damaged(where, f"its encryption method is {header.suite.name}, which this repository does not allow")
         key, prefix, commitment = _derive(epoch, header.salt, repository, header.kind)
         if not hmac.compare_digest(commitment, header.commitment) or prefix != header.prefix:
@@ -216,7 +229,7 @@ class SealReader:
         self._where = where
 
     def open(self, number: int, sealed: bytes | memoryview, *, is_last: bool = False) -> bytes:
-        """The content of frame `number`; `sealed` are its bytes without the length. Raises `ObjectDamaged`."""
+        """Decrypt frame `number`, given as `sealed` without its length prefix. Raise `ObjectDamaged` if authentication fails."""
         content = self._opener.open(number, sealed, is_last) if len(sealed) >= TAG_SIZE else None
         if content is None:
             raise damaged(
@@ -226,12 +239,12 @@ class SealReader:
 
 
 def damaged(where: str, why: str) -> errors.BackstayError:
-    """The error for an object that differs from what was written."""
+    """Return the error for a corrupt repository object."""
     return errors.ObjectDamaged(f"`{where}` is corrupt", where=where, why=why)
 
 
 def _derive(epoch: EpochKey | None, salt: bytes, repository: str, kind: ObjectClass) -> tuple[bytes, bytes, bytes]:
-    """The key, nonce prefix and key commitment of an object; zeros without a key."""
+    """Derive an object's key, nonce prefix and key commitment. All three are zeros for an unencrypted object."""
     if epoch is None:
         return bytes(_SECRET_SIZE), bytes(_PREFIX_SIZE), bytes(32)
     info = f"backstay/v1 object {repository} {kind.label}".encode()
@@ -240,7 +253,7 @@ def _derive(epoch: EpochKey | None, salt: bytes, repository: str, kind: ObjectCl
 
 
 class _Sealer:
-    """Encrypts and decrypts the frames of one object."""
+    """The cipher that encrypts and decrypts the frames of one object."""
 
     def __init__(self, suite: Suite, key: bytes, prefix: bytes, header: bytes) -> None:
         self._cipher = AESGCM(key) if suite is Suite.AES_256_GCM else None

@@ -1,9 +1,9 @@
-"""Finds keys in text that people have pasted, quoted, printed or typed from paper.
+"""Extract keys from text that has been pasted, quoted or retyped from a printout.
 
-    > AGE-SECRET-KEY-1QQQS YQCYQ      quoted in a mail, in groups, over several lines
-      `age-secret-key-1qqqsyqcy...`       indented, between backticks, in lower case
+    > AGE-SECRET-KEY-1QQQS YQCYQ      quoted in an email, split into groups or across lines
+      `age-secret-key-1qqqsyqcy...`       indented, in backticks, in lower case
 
-A line that begins with `#` is a comment. A key with too few or too many letters is returned too, so that the caller can report it.
+Lines that start with `#` are comments. Keys of the wrong length are also returned so that the caller can report them.
 """
 
 import re
@@ -19,14 +19,16 @@ _PEM = re.compile(r"-----BEGIN (?:[A-Z0-9]+ )*PRIVATE KEY-----(?:.*?-----END [A-
 
 
 class Pasted(NamedTuple):
-    """The letters of a key after a beginning such as `AGE-SECRET-KEY-1`, and the number of the line with this beginning."""
+    """The characters of a key after a prefix such as `AGE-SECRET-KEY-1`, and the line number of the prefix."""
 
     letters: str
     line: int
 
 
 def keys_in(text: str, beginning: str, length: int) -> Iterator[Pasted]:
-    """Every key that begins with `beginning`, in capitals or not, and should have `length` more letters."""
+    """Yield each key in `text` that starts with the case-insensitive prefix `beginning`. `length` is the expected
+    number of characters after the prefix.
+    """
     text = text.replace("\r\n", "\n").replace("\r", "\n")
     for found in re.finditer(re.escape(beginning), text, re.IGNORECASE):
         line_start = text.rfind("\n", 0, found.start()) + 1
@@ -35,19 +37,23 @@ def keys_in(text: str, beginning: str, length: int) -> Iterator[Pasted]:
 
 
 def age_identities_in(text: str) -> Iterator[tuple[str, int]]:
-    """Every secret key of age as age writes it, with its line."""
+    """Yield each age private key in `text` in canonical form, with its line number."""
     for letters, line in keys_in(text, AGE_IDENTITY, AGE_LETTERS):
         yield f"{AGE_IDENTITY}{letters.upper()}", line
 
 
 def ssh_key_in(text: str) -> str:
-    """The private key in PEM, without the text around it and without quotation marks before its lines; empty if there is none."""
+    """Extract a PEM private key from `text`, removing indentation and email quote markers. Return an empty string if
+    there is none.
+    """
     found = _PEM.search(text)
     return "" if found is None else "".join(f"{line.strip(_BEFORE_LINES)}\n" for line in found[0].splitlines())
 
 
 def _letters(text: str, position: int, length: int) -> str:
-    """The first `length` letters and digits from `position` on, even with gaps, and more of them if they follow without a gap."""
+    """Read `length` alphanumeric characters starting at `position`, skipping separators. Any further characters that
+    follow without a separator are included.
+    """
     letters = ""
     while position < len(text):
         letter = text[position]

@@ -1,7 +1,7 @@
-"""Imports pyrage, the age library, without an interruption by signals.
+"""Import pyrage, the age library, with signal handling deferred.
 
-A signal that ends the import early makes the Rust part of pyrage panic, and the user gets a stack trace. So signals are
-handled after the import.
+If a signal interrupts the import, pyrage's Rust extension panics and prints a stack trace, so signals are handled only
+after the import has finished.
 """
 
 import signal
@@ -14,7 +14,9 @@ SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 @contextmanager
 def signals_wait() -> Iterator[None]:
-    """Delay signals until the end of the block. Only the main thread gets signals, so other threads need not do this."""
+    """Defer signals until the end of the block. This is a no-op outside the main thread, because only the main thread
+    handles signals.
+    """
     if threading.current_thread() is not threading.main_thread():
         yield
         return

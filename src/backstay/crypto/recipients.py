@@ -1,11 +1,12 @@
-"""Reads recipients, and encrypts files to them as streams: with age, or with the program `gpg`.
+"""Parse recipients and encrypt files to them in streaming mode, using age or the `gpg` binary.
 
-    age1...                          an X25519 key of age
-    ssh-ed25519 AAAA... [comment]    an SSH key, which age also supports; the same for ssh-rsa
-    anything else                    a key in gpg's keyring: a fingerprint, a key id, a mail address
+    age1...                          an age X25519 key
+    ssh-ed25519 AAAA... [comment]    an SSH key, which age also supports (as well as ssh-rsa)
+    anything else                    a key in the gpg keyring: a fingerprint, key ID or email address
 
-Memory use does not depend on the size of a file. Recipients are checked when they are read, before anything is saved. A name that
-matches several keys of the keyring is refused, because the owner of the wrong key could read all Secrets of the cluster.
+Memory use is independent of the file size. Recipients are validated when they are parsed, before anything is written. A
+name that matches several keys in the keyring is rejected, because the owner of the wrong key could read all of the
+cluster's Secrets.
 """
 
 import contextlib
@@ -30,36 +31,39 @@ _GPG_SECONDS = 60.0
 
 
 class Readable(Protocol):
-    """The source of an encryption; it is read to its end."""
+    """An input stream for encryption, which is read until EOF."""
 
     def read(self, size: int = -1, /) -> bytes: ...
 
 
 class Recipients(Protocol):
-    """Recipients that share one format."""
+    """A set of recipients that use the same encryption format."""
 
     @property
     def suffix(self) -> str:
-        """The suffix of file names in this format."""
+        """The file name extension for this format."""
         ...
 
     @property
     def labels(self) -> tuple[str, ...]:
-        """The recipients as texts, for the record of a backup."""
+        """The recipients as strings, for recording with a backup."""
         ...
 
     def encrypt(self, source: Readable, target: BinaryIO) -> None:
         """Encrypt `source` to `target`, which must be a real file.
 
-        Raises `EncryptionFailed`, and passes on errors of `source` and `target`, such as the `OSError` of a full disk.
+        Raise `EncryptionFailed` on failure. Errors from `source` and `target`, such as an `OSError` for a full disk,
+        are propagated.
         """
         ...
 
 
 def read_recipients(texts: Sequence[str], environment: Mapping[str, str]) -> Recipients | None:
-    """The recipients in `texts`; None if `texts` is empty. `environment` has the PATH for finding `gpg`, and the settings of `gpg`.
+    """Parse the recipients in `texts`, or return None if `texts` is empty. `environment` provides the PATH and settings
+    for `gpg`.
 
-    Raises `RecipientInvalid`, `GpgMissing`, and `Usage` for a mixture of both formats.
+    Raise `RecipientInvalid` for an unusable recipient, `GpgMissing` if `gpg` is needed but not installed, and `Usage`
+    if age and gpg recipients are mixed.
     """
     if not texts:
         return None
@@ -84,16 +88,16 @@ def read_recipients(texts: Sequence[str], environment: Mapping[str, str]) -> Rec
 
 
 def is_for_age(text: str) -> bool:
-    """Whether this is a public key of age or SSH, and not a name in gpg's keyring."""
+    """Check whether `text` is an age or SSH public key rather than a name in the gpg keyring."""
     return _AGE.match(text) is not None or text.startswith(_SSH)
 
 
 @dataclass(frozen=True, slots=True)
 class AgeRecipients:
-    """Recipients that age supports: keys of age, and SSH keys."""
+    """Recipients for age encryption: age keys and SSH keys."""
 
     texts: tuple[str, ...]
-    keys: tuple[Any, ...] = field(repr=False)  # pyrage is not typed
+    keys: tuple[Any, ...] = field(repr=False)  # pyrage has no type annotations.
 
     suffix = ".age"
 
@@ -111,7 +115,7 @@ class AgeRecipients:
             raise errors.EncryptionFailed("cannot encrypt with age", why=str(problem)) from problem
 
     def encrypt_bytes(self, content: bytes) -> bytes:
-        """Encrypt a small content to an age file. Raises `EncryptionFailed`."""
+        """Encrypt a small amount of data in memory to the age format. Raise `EncryptionFailed` on failure."""
         try:
             return bytes(pyrage.encrypt(content, list(self.keys)))
         except pyrage.EncryptError as problem:
@@ -119,9 +123,10 @@ class AgeRecipients:
 
 
 class _ErrorKeeper:
-    """Keeps an error of the source or the target.
+    """A stream wrapper that saves the exception raised by the source or target.
 
-    pyrage passes on only the text of the error, but the caller needs the error itself, for example to recognise a full disk.
+    pyrage preserves only the error message, but the caller needs the original exception, for example to recognise a
+    full disk.
     """
 
     def __init__(self, source: Readable, target: BinaryIO) -> None:
@@ -148,7 +153,7 @@ class _ErrorKeeper:
 
 @dataclass(frozen=True, slots=True)
 class GpgRecipients:
-    """Keys of gpg's keyring, by their fingerprints."""
+    """Recipients in the gpg keyring, identified by their fingerprints."""
 
     program: str
     fingerprints: tuple[str, ...]
@@ -161,7 +166,7 @@ class GpgRecipients:
         return self.fingerprints
 
     def encrypt(self, source: Readable, target: BinaryIO) -> None:
-        # The user has named the key, so it counts as trusted; the keyring of root usually has no trust settings.
+        # Trust the key because the user specified it explicitly. root's keyring usually has no trust settings.
         command = [self.program, "--batch", "--no-tty", "--quiet", "--trust-model", "always", "--compress-algo", "none"]
         for fingerprint in self.fingerprints:
             command += ["--recipient", fingerprint]
@@ -173,7 +178,7 @@ class GpgRecipients:
             assert process.stdin is not None
             copying = thread.submit(_copy_output, process, target)
             try:
-                with contextlib.suppress(BrokenPipeError):  # the message of gpg is raised below
+                with contextlib.suppress(BrokenPipeError):  # gpg's own error message is raised below.
                     while chunk := source.read(_CHUNK_BYTES):
                         process.stdin.write(chunk)
                     process.stdin.close()
@@ -192,7 +197,9 @@ class GpgRecipients:
 
 
 def _copy_output(process: subprocess.Popen[bytes], target: BinaryIO) -> None:
-    """gpg does not write to `target` itself, because it would not ask for room. After an error, the closed pipe ends gpg."""
+    """Copy gpg's output to `target`. gpg does not write to `target` directly because that would bypass the disk space
+    checks. On error, closing the pipe terminates gpg.
+    """
     assert process.stdout is not None
     with process.stdout as output:
         shutil.copyfileobj(output, target, _CHUNK_BYTES)
@@ -207,7 +214,7 @@ def _age_recipient(text: str) -> Any:
 
 
 def gpg_environment(environment: Mapping[str, str]) -> dict[str, str]:
-    """The environment in which gpg finds its keys and its agent, and answers in English."""
+    """Return the environment for running gpg, with the settings for its keyring and agent and with English messages."""
     return environment_for("GNUPGHOME", "GPG_*", environment=environment) | {"LC_ALL": "C"}
 
 
@@ -220,7 +227,7 @@ def _gpg_recipients(texts: Sequence[str], environment: Mapping[str, str]) -> Gpg
 
 
 def _fingerprint(program: str, text: str, environment: Mapping[str, str]) -> str:
-    """The fingerprint of the key that `text` matches."""
+    """Return the fingerprint of the single usable gpg key that matches `text`."""
     command = [program, "--batch", "--no-tty", "--with-colons", "--fixed-list-mode", "--list-keys", "--", text]
     try:
         answer = subprocess.run(
@@ -234,7 +241,7 @@ def _fingerprint(program: str, text: str, environment: Mapping[str, str]) -> str
     except (OSError, subprocess.TimeoutExpired) as problem:
         raise errors.EncryptionFailed("cannot run gpg", where=program, why=str(problem)) from problem
     lines = [line.split(":") for line in answer.stdout.decode(errors="replace").splitlines()]
-    keys: list[tuple[str, str]] = []  # abilities and fingerprint
+    keys: list[tuple[str, str]] = []  # (capabilities, fingerprint)
     for number, line in enumerate(lines):
         if line[0] == "pub" and len(line) > 11:
             fingerprint = next((fields[9] for fields in lines[number:] if fields[0] == "fpr" and len(fields) > 9), "")
@@ -263,7 +270,7 @@ def _invalid(text: str, why: str) -> errors.BackstayError:
 
 
 def _short(text: str) -> str:
-    """The beginning of a recipient. A secret key that was given by mistake is not shown."""
+    """Shorten a recipient for display, masking it if it is an age private key that was given by mistake."""
     if text.upper().startswith("AGE-SECRET-KEY"):
         return "AGE-SECRET-KEY-..."
     return text if len(text) <= 60 else f"{text[:57]}..."

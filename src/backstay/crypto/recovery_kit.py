@@ -1,4 +1,4 @@
-"""The keys of a recovery kit: a root key, and an identity that opens the backups."""
+"""The keys in a recovery kit: a root key and an identity that can decrypt the backups."""
 
 import hmac
 from collections.abc import Callable
@@ -15,26 +15,29 @@ _REPLACEMENT = b"backstay identity of a replacement kit 1"
 
 @dataclass(frozen=True, slots=True)
 class RecoveryKit:
-    """A kit has no identity if its repository is not encrypted, or if the owner has named other offline recipients."""
+    """The keys in a recovery kit. `identities` is empty if the repository is not encrypted or the owner specified other
+    offline recipients.
+    """
 
     root: SigningKey
     identities: tuple[AgeIdentity, ...] = ()
 
     @property
     def is_replacement(self) -> bool:
-        """Whether the kit has replaced another one. Then it must refuse a repository that does not know its root key."""
+        """Whether this kit replaces an earlier one. A replacement kit must reject repositories that do not know its root key."""
         return _derived_identity(self.root) in self.identities
 
 
 def new_kit(entropy: Callable[[int], bytes]) -> RecoveryKit:
-    """The first kit of a set-up."""
+    """Generate the initial recovery kit for an installation."""
     return RecoveryKit(SigningKey(entropy(SEED_SIZE)), (identity_of(entropy(32)),))
 
 
 def new_replacement_kit(entropy: Callable[[int], bytes]) -> RecoveryKit:
-    """A kit that replaces another one.
+    """Generate a recovery kit that replaces an earlier one.
 
-    Its identity is derived from its root key. So the two keys alone show what the kit is, even if they were typed from paper.
+    The identity is derived from the root key, so a replacement kit can be recognised from its two keys alone, even if
+    they were retyped from a printout.
     """
     root = SigningKey(entropy(SEED_SIZE))
     return RecoveryKit(root, (_derived_identity(root),))
@@ -45,13 +48,17 @@ def _derived_identity(root: SigningKey) -> AgeIdentity:
 
 
 def read_kit(text: str, where: str) -> RecoveryKit:
-    """The kit in `text`. Raises `SigningKeyInvalid`. A mistyped identity is left out, because the root key works without it."""
+    """Parse a recovery kit, raising `SigningKeyInvalid` if the root key is missing or invalid. A mistyped identity is
+    ignored because the root key can be used without it.
+    """
     root = read_signing_key(text, where, if_none="specify this repository's recovery kit with --root-key FILE")
     return RecoveryKit(root, _identities_in(text))
 
 
 def kits_in(text: str) -> list[RecoveryKit]:
-    """The kits in the text of an identity file: none in most, and several if a person has joined files."""
+    """Return the recovery kits in the text of an identity file. Most files contain none, but concatenated files may
+    contain several.
+    """
     with suppress(errors.SigningKeyInvalid):
         return [RecoveryKit(root, _identities_in(text)) for root in read_signing_keys(text, "--identity")]
     return []

@@ -1,10 +1,12 @@
-"""Writes and reads signed documents: a line with a JSON object, and a line with its signature (docs/formats/repository.md, 3).
+"""Write and read signed documents, which consist of a line with a JSON object and a line with its signature
+(docs/formats/repository.md, section 3).
 
     {"document":"manifest","format":1,...}
     {"key":"<ed25519 public key, hex>","signature":"<base64>"}
 
-The signature is Ed25519 over `backstay signed document 1`, a newline, and the first line. It is checked before the first
-line is parsed. The caller decides whether the key may sign such a document, and interprets the fields.
+The Ed25519 signature covers the string `backstay signed document 1`, a newline and the first line. It is verified
+before the first line is parsed. The caller is responsible for checking that the key is authorised to sign the document,
+and for interpreting the fields.
 """
 
 import base64
@@ -23,9 +25,11 @@ from backstay import errors
 from backstay.crypto.pasted_keys import SIGNING_DIGITS, SIGNING_KEY, keys_in
 
 LARGEST_DOCUMENT = 16 << 20
-"""The greatest size of a document in bytes."""
+"""The maximum size of a signed document in bytes."""
 MOST_CONTAINERS = 2_000_000
-"""More than any real document has. An empty JSON object takes three bytes in a document, but about 80 bytes of memory."""
+"""The maximum number of JSON objects and arrays in a document, which exceeds what any real document needs. This limits
+memory use: an empty object takes three bytes in a document but about 80 bytes in memory.
+"""
 
 SEED_SIZE = 32
 _DOMAIN = b"backstay signed document 1\n"
@@ -36,21 +40,21 @@ _KEY_PLACE = slice(len('{"key":"'), len('{"key":"') + 64)
 
 @dataclass(frozen=True, slots=True)
 class SigningKey:
-    """An Ed25519 key that signs documents."""
+    """An Ed25519 private key for signing documents."""
 
     seed: bytes = field(repr=False)
 
     @property
     def public(self) -> str:
-        """The public key as 64 hex digits, as in documents."""
+        """The public key as 64 hex digits, the format used in signed documents."""
         return self._key().public_key().public_bytes_raw().hex()
 
     def as_text(self) -> str:
-        """The secret key as text, for a file or for paper."""
+        """Return the private key as text, for saving to a file or printing."""
         return f"{SIGNING_KEY}{self.seed.hex()}"
 
     def sign(self, message: bytes) -> bytes:
-        """The signature of `message`: 64 bytes."""
+        """Return the 64-byte signature of `message`."""
         return self._key().sign(message)
 
     def _key(self) -> Ed25519PrivateKey:
@@ -58,9 +62,11 @@ class SigningKey:
 
 
 def read_signing_keys(text: str, where: str, *, if_none: str = "") -> tuple[SigningKey, ...]:
-    """The signing keys in a text such as a recovery kit. They may be quoted, indented or split over lines (`pasted_keys`).
+    """Parse the signing keys in a text such as a recovery kit. Keys may be quoted, indented or split across lines (see
+    `pasted_keys`).
 
-    Raises `SigningKeyInvalid`, also if the text has no signing key. `if_none` is the next step for that case.
+    Raise `SigningKeyInvalid` if a key is mistyped or none is found. In the latter case, `if_none` is the suggested next
+    step.
     """
     found = []
     for digits, line in keys_in(text, SIGNING_KEY, SIGNING_DIGITS):
@@ -86,7 +92,7 @@ def read_signing_keys(text: str, where: str, *, if_none: str = "") -> tuple[Sign
 
 
 def read_signing_key(text: str, where: str, *, if_none: str = "") -> SigningKey:
-    """The only key in a text. Raises as `read_signing_keys` does."""
+    """Parse a text that contains exactly one signing key. Otherwise raise `SigningKeyInvalid`."""
     keys = read_signing_keys(text, where, if_none=if_none)
     if len(keys) > 1:
         raise errors.SigningKeyInvalid(
@@ -100,14 +106,16 @@ def read_signing_key(text: str, where: str, *, if_none: str = "") -> SigningKey:
 
 @dataclass(frozen=True, slots=True)
 class SignedDocument:
-    """The fields of a document with a valid signature, and the key that signed it."""
+    """The fields of a document whose signature is valid, and the public key that signed it."""
 
     fields: Mapping[str, Any]
     key: str
 
 
 def sign_document(fields: Mapping[str, Any], key: SigningKey) -> bytes:
-    """The bytes of a document. The same fields and key always give the same bytes. Raises `DocumentTooLarge`."""
+    """Serialise and sign a document. The output is deterministic for the same fields and key. Raise `DocumentTooLarge`
+    if it exceeds the size limit.
+    """
     body = _body(fields)
     document = body + b"\n" + _signature_line(key.public, key.sign(_DOMAIN + body)) + b"\n"
     if len(document) > LARGEST_DOCUMENT:
@@ -119,12 +127,12 @@ def sign_document(fields: Mapping[str, Any], key: SigningKey) -> bytes:
 
 
 def countersignature(fields: Mapping[str, Any], key: SigningKey) -> str:
-    """The signature of a second key over `fields`, for a field of the same document: 128 hex digits."""
+    """Sign `fields` with a second key and return the signature as 128 hex digits, for embedding in the same document."""
     return key.sign(_COUNTERSIGNED + _body(fields)).hex()
 
 
 def is_countersigned(fields: Mapping[str, Any], key: str, signature: str) -> bool:
-    """Whether `signature` is the `countersignature` of `fields` by the owner of the public `key`."""
+    """Check whether `signature` is a valid countersignature of `fields` for the public key `key`."""
     try:
         _public_key(key).verify(bytes.fromhex(signature), _COUNTERSIGNED + _body(fields))
     except InvalidSignature, ValueError:
@@ -143,10 +151,11 @@ def read_document(
     parse: Callable[[bytes, str], Mapping[str, Any]] | None = None,
     is_checked: bool = False,
 ) -> SignedDocument:
-    """Read a document. Raises `SignatureWrong`, and `ObjectDamaged` if `data` is not a signed document.
+    """Verify and parse a signed document. Raise `SignatureWrong` if the signature is invalid, or `ObjectDamaged` if
+    `data` is not a signed document.
 
-    `parse` replaces `parse_object` for the first line. `is_checked` is for exactly the same bytes that this function has accepted
-    before: then the signature is not checked again.
+    `parse` replaces `parse_object` as the parser for the first line. `is_checked` skips signature verification, and
+    must be set only for exactly the same bytes that this function has already accepted.
     """
     lines = data.split(b"\n")
     if len(data) > LARGEST_DOCUMENT or len(lines) != 3 or lines[2]:
@@ -162,7 +171,7 @@ def read_document(
 
 
 def _signature_in(line: bytes, where: str) -> tuple[str, bytes]:
-    """The public key and the signature in the second line of a document. Raises `ObjectDamaged`."""
+    """Parse the public key and signature from the second line of a document. Raise `ObjectDamaged` if the line is malformed."""
     signed = parse_object(line, where)
     key, signature = signed.get("key"), signed.get("signature")
     if set(signed) != {"key", "signature"} or not isinstance(key, str) or not isinstance(signature, str):
@@ -173,7 +182,8 @@ def _signature_in(line: bytes, where: str) -> tuple[str, bytes]:
         raw = base64.b64decode(signature, validate=True)
     except binascii.Error, ValueError:
         raise _damaged(where, "its signature is not valid base64") from None
-    # The line must be exactly as `sign_document` writes it. Otherwise base64 or JSON could be changed without an error.
+    # Require exactly the encoding that `sign_document` produces. Otherwise the base64 or JSON encoding could be altered
+    # without detection.
     if line != _signature_line(key, raw):
         raise _damaged(where, "its second line is not in canonical form")
     return key, raw
@@ -185,12 +195,12 @@ def _signature_line(key: str, signature: bytes) -> bytes:
 
 @lru_cache
 def _public_key(key: str) -> Ed25519PublicKey:
-    """Raises `ValueError` if `key` is not a public key."""
+    """Parse a hex-encoded Ed25519 public key, raising `ValueError` if it is invalid."""
     return Ed25519PublicKey.from_public_bytes(bytes.fromhex(key))
 
 
 def parse_object(data: bytes, where: str) -> dict[str, Any]:
-    """Parse a JSON object. Raises `ObjectDamaged`, also for repeated fields, NaN, and objects that are nested too deeply."""
+    """Parse a JSON object. Raise `ObjectDamaged` if it is invalid, contains duplicate fields or NaN, or is nested too deeply."""
     if len(data) > MOST_CONTAINERS and data.count(b"{") + data.count(b"[") > MOST_CONTAINERS:
         raise _damaged(where, f"it contains more than {MOST_CONTAINERS:,} objects and arrays")
     try:

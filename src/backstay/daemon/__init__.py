@@ -1,11 +1,12 @@
-"""The process behind `backstay run`: it starts `backups.agent` with the settings of backstay.toml, under a lock.
+"""The process behind `backstay run`, which runs `backups.agent` with the settings from backstay.toml while holding a
+lock.
 
-single_run       the phases of a run, in their order; `service` repeats them every minute
-agent_run        the phases of an agent, which makes backups. `backups.agent.due` says when one is due
-maintainer_run   the phases of a maintainer, which tests, merges and deletes them
-base_run         what both share
-alerts           sends the messages of a run
-verdict          renews what `status` shows
-etcd_watch       looks at the health of etcd
-archive_threads  keeps the archives of a service running
+* `single_run` runs the phases of one scheduled run in order, and `service` repeats them every minute.
+* `agent_run` contains the phases of an agent, which takes backups. `backups.agent.due` decides when a backup is due.
+* `maintainer_run` contains the phases of a maintenance host, which tests, merges and deletes backups.
+* `base_run` contains the code shared by both roles.
+* `alerts` sends a run's notifications.
+* `verdict` updates the health assessment shown by `status`.
+* `etcd_watch` checks etcd's health.
+* `archive_threads` keeps a service's change archives running.
 """

@@ -1,4 +1,4 @@
-"""The run of an agent, which makes the backups. It needs no key that decrypts them."""
+"""A scheduled run on an agent host, which takes the backups. The agent does not need a private key that can decrypt them."""
 
 import functools
 from collections.abc import Collection, Iterable, Iterator, Mapping
@@ -76,7 +76,7 @@ _REFUSALS = (
 
 
 class AgentRun(BaseRun):
-    """The phases that `single_run` puts in order."""
+    """The phases of an agent's scheduled run, which `single_run` calls in order."""
 
     role = AGENT
 
@@ -92,7 +92,7 @@ class AgentRun(BaseRun):
         self._alerts_in_heartbeat: list[str] | None = None
 
     def plan(self) -> AgentPlan:
-        """The backups that are due. Changes nothing."""
+        """Return the backups that are due, without changing anything."""
         self._check()
         unsaved = unsaved_deletions(self._deletions, self._copies, self._clock.now()) if self._has_checked else []
         is_extra_due = any(one.massive_at or one.restored or not self._is_archiving() for one in unsaved)
@@ -100,7 +100,9 @@ class AgentRun(BaseRun):
 
     @contextmanager
     def keeping_changes(self) -> Iterator[None]:
-        """With `keep_changes`, store the changes since the last run, and go on with that during the block."""
+        """If `keep_changes` is set, archive the changes since the previous run and continue archiving for the duration
+        of the block.
+        """
         if self._timer_archive is None:
             yield
             return
@@ -109,13 +111,15 @@ class AgentRun(BaseRun):
             yield
 
     def resume_changes(self, report: AgentReport) -> AgentReport:
-        """Let the changes follow the new backups. Where they need one, make an extra backup, and add it to `report`."""
+        """Resume change archiving after the new backups. If a repository needs a backup to restart its change archive,
+        take an extra backup and add it to `report`.
+        """
         archive = self._timer_archive
         if archive is None:
             return report
         tried = {*report.due, *(copy.name for copy in report.extra)}
         working = working_copies({name: self._memory.of(name) for name in self._cluster.places if name not in tried})
-        # While a static pod is being restarted, a backup would lack its manifest, and cause an alert.
+        # A backup taken while a static pod is restarting would be missing the pod's manifest and trigger an alert.
         if archive.has_ended and not report.turn_of and not lacks_manifest(self._copies[0].settings):
             report = replace(report, restarts=archive.restart(working, lambda: self._read_cluster(self._connect())))
         if any(copy.stored for copy in (*report.outcomes, *report.extra, *report.restarts)):
@@ -123,15 +127,18 @@ class AgentRun(BaseRun):
         return replace(report, with_new_changes=tuple(name for name in report.copies if name in archive.extended))
 
     def check_deletions(self) -> None:
-        """Find what was deleted since the last run, and whether the archive has its last state."""
+        """Detect deletions since the previous run, and check whether the change archive contains the state before each
+        deletion.
+        """
         self._check()
         if self._has_checked:
             self._extra_backups().find_in_archive()
 
     def save_deleted(self, report: AgentReport, *, has_backed_up: bool = False) -> AgentReport:
-        """Save the state before these deletions, and send their notice. Returns `report` with the extra backup.
+        """Back up the state before the detected deletions and send a notification. Return `report` with the extra
+        backup added.
 
-        `has_backed_up` says that the backups of `report` were made after the look.
+        `has_backed_up` indicates that the backups in `report` were taken after the deletions were detected.
         """
         if not self._has_checked:
             return report
@@ -141,13 +148,14 @@ class AgentRun(BaseRun):
         report = replace(report, extra=(*report.extra, *extra.save()))
         report = name_last_states(self._deletions, report)
         with self._as_warning("this host could not save the list of namespaces: "):
-            self._deletions.store()  # first: on a full disk, every run would send the notice again
+            # Save before notifying. Otherwise, if the disk is full, every run would resend the notification.
+            self._deletions.store()
             send_notices(extra, self._cluster, self._access, self._alerts, report)
             self._deletions.store()
         return report
 
     def back_up(self) -> AgentReport:
-        """Make the backups that are due, unless it is another host's turn, and remember them."""
+        """Take the backups that are due, unless it is another host's turn, and save the results in the agent's state."""
         self._previous_backup = self._memory.newest_backup
         at_once = self._options.is_manual or self._journal.is_requested
         if self._defragmentation is not None:
@@ -165,7 +173,9 @@ class AgentRun(BaseRun):
         return report
 
     def alert_about_backups(self, report: AgentReport) -> None:
-        """Tell about failed and missed backups, lost data and silent hosts, unless another host has done so."""
+        """Send alerts about failed or missed backups, data loss and hosts that have stopped reporting, unless another
+        host has already sent them.
+        """
         self._read_heartbeats(copy.name for copy in report.outcomes if copy.failure is None)
         self._alerts.is_restart_likely = self._notice_restart(report)
         self._alerts.alert_backups(report, self._missed_since(report.started))
@@ -173,21 +183,27 @@ class AgentRun(BaseRun):
         self._alerts.alert_silent_hosts(self._turns.silent_hosts(self._clock.now()), shared, has_turn=report.has_saved)
 
     def put_heartbeats(self, report: AgentReport) -> None:
-        """Tell the other hosts about this run and its alerts, unless they know all of that."""
+        """Write heartbeats that inform the other hosts of this run and its alerts, unless the heartbeats are already up
+        to date.
+        """
         sent = sent_alerts(self._state, self._cluster.name)
         if report.turn_of or sent == self._alerts_in_heartbeat:
             return
-        # Nobody may expect the next run of a person, or of a pod, which can start on any node.
+        # Other hosts must not expect regular heartbeats from a manual run, or from a pod, which can be scheduled on any
+        # node.
         is_pod = "KUBERNETES_SERVICE_HOST" in self._access.environment
         is_regular = not (self._options.is_manual or is_pod)
         self._turns.put_heartbeats(report.memory, sent, self._clock.now(), may_join=is_regular)
         self._alerts_in_heartbeat = sent
 
     def drill_and_delete(self, report: AgentReport) -> AgentReport:
-        """With `maintain = true`, drill the new backups and delete expired ones. Returns `report` with the results."""
+        """If `maintain = true`, run drills on the new backups and delete expired backups. Return `report` with the
+        results added.
+        """
         if not self._promise.maintains or not any(map(is_due, report.outcomes)):
             return report
-        # From here on, a killed run has made its backups, and is a trouble of the checks.
+        # The backups are complete, so if the run is killed after this point, it is reported as a failed check rather
+        # than a failed backup.
         self._alerts.expect_maintenance(report)
         self._journal.end_attempt(self.role)
         copies = _repositories(self._copies_with_drill(self._note_restore))
@@ -201,21 +217,23 @@ class AgentRun(BaseRun):
         return replace(maintained, memory=ended)
 
     def alert_about_checks(self, report: AgentReport) -> None:
-        """Tell about failed verifications, drills and deletions, and about what the new backups lack."""
+        """Send alerts about failed verifications, drills and deletions, and about anything missing from the new backups."""
         self._alerts.alert_results(report, self._promise)
 
     def defragment(self, report: AgentReport) -> None:
-        """Carry out the scheduled defragmentation that `back_up` has claimed, and send the alert that is due."""
+        """Run the scheduled defragmentation that `back_up` claimed, and send any resulting alert."""
         if self._cluster.defragment is None:
             self._alerts.end_switched_off(DEFRAGMENTATION)
         elif self._defragmentation is not None:
-            self._journal.end_attempt(self.role)  # a run that is killed from here on has made its backups
+            # If the run is killed after this point, its backups are already complete.
+            self._journal.end_attempt(self.role)
             self._defragmentation.carry_out(report)
             self._verdict.add_to_record(self._defragmentation.entries)
 
     def renew_verdict(self, report: AgentReport) -> None:
-        """Reach the verdict that `status` shows, and tell the troubles that no other alert covers."""
-        self._journal.end_attempt(self.role)  # the work is done and reported, even if the run is killed now
+        """Update the health assessment that `status` shows, and send alerts for problems that no other alert covers."""
+        # The work is complete and reported, even if the run is killed after this point.
+        self._journal.end_attempt(self.role)
         ask_other_hosts = functools.partial(self._read_heartbeats, self._cluster.places)
         now = self._clock.now()
         renew = functools.partial(self._verdict.renew, report, self._etcd_answer, self._wiring, now, ask_other_hosts)
@@ -227,7 +245,9 @@ class AgentRun(BaseRun):
                 self._note_corruption({copy.name: copy.state for copy in status.copies if copy.state is not None})
 
     def keep_archives(self, archives: Archives | None) -> None:
-        """Start the `archives` of a service, and tell if the archive has stopped, whichever process keeps it."""
+        """Start the service's change `archives`, and send an alert if archiving has stalled, regardless of which
+        process performs it.
+        """
         if not self._promise.has_archive:
             self._alerts.resolve_archive_alerts(keeps_changes=self._promise.changes_kept is not None)
             return
@@ -239,11 +259,11 @@ class AgentRun(BaseRun):
         self._alerts.alert_stalled_archive(lambda: stalled_archives(self._state, name, copies, self._clock.now()))
 
     def result(self, report: AgentReport) -> RunResult:
-        """What the command shows."""
+        """Return the result of the run for the command's output."""
         return RunResult(report=report, role=self.role, restored=self._restored, status=self._status_of(report))
 
     def watch_etcd(self) -> None:
-        """Look at the health of etcd, if it is time, or if etcd has not answered. This never asks for a password."""
+        """Check etcd's health if a check is due or etcd did not respond. This never prompts for a password."""
         if self._options.is_backup:
             return
         begun = self._clock.monotonic()
@@ -273,13 +293,15 @@ class AgentRun(BaseRun):
             measured += silence_samples(name, current_silence(self._cluster, self._access, self._clock.now()))
         if file := self._metrics_file():
             self._write_metrics(file, exposition(measured))
-        # The gateway must keep the time of a last backup that this run does not know.
+        # If this run does not know a repository's last backup time, the Pushgateway must keep its existing value.
         known = sum(sample.metric is LAST_SUCCESS for sample in measured)
         self._push_metrics(measured, replaces_group=known == len(self._cluster.places))
 
     @functools.cached_property
     def _etcd_answer(self) -> EtcdAnswer:
-        """What etcd answers after the work of this run. It counts once."""
+        """etcd's response to a probe made after this run's work. The result is cached so that an outage is counted only
+        once per run.
+        """
         answer = self._ask_etcd()
         return answer._replace(failed_runs=count_run(self._state, self._cluster.name, is_outage=answer.is_outage))
 
@@ -290,14 +312,18 @@ class AgentRun(BaseRun):
         return reach(password_required(self._connection()), root=host_root(self._access.environment)).options
 
     def _has_reported_outage(self) -> bool:
-        """Whether the last backup has failed because of etcd, so that its alert has the error."""
+        """Check whether the last backup failed because etcd was unreachable or refused access, in which case the backup
+        alert already reports the error.
+        """
         kind = errors.catalogue().get(self._memory.source_problem)
         return kind is not None and (
             kind.exit_status is errors.EndpointUnreachable.kind.exit_status or kind in _REFUSALS
         )
 
     def _needs_retest(self) -> bool:
-        """Whether to make a backup for the end of an alert. A fault that follows each backup must not load etcd."""
+        """Check whether to take a backup so that an open alert can be resolved. Retests are rate-limited so that a
+        fault that recurs after every backup does not overload etcd.
+        """
         last = self._memory.last_retest
         if not self._alerts.has_failed_run or (last is not None and abs(self._clock.now() - last) < _BETWEEN_RETESTS):
             return False
@@ -314,12 +340,12 @@ class AgentRun(BaseRun):
         states = watch.changed_states(self._working_repositories(), self._memory, now, at_once=at_once)
         self._note_corruption(states)
         for name, state in states.items():
-            if state.points == 0 and self._memory.of(name).last_good is not None:  # it has been created again
+            if state.points == 0 and self._memory.of(name).last_good is not None:  # The repository has been recreated.
                 emptied = replace(self._memory.of(name), runs=(), own=None, points=None)
                 self._save_memory(self._memory.with_copy(name, emptied), before=self._memory)
 
     def _note_corruption(self, states: Mapping[str, CopyState]) -> None:
-        """Treat the runs of corrupt backups as failed, so that the backups are replaced."""
+        """Mark the runs that produced corrupt backups as failed, so that those backups are replaced."""
         memory = self._memory
         for name, state in states.items():
             memory = memory.with_copy(name, memory.of(name).without_corrupt(state.newest, state.corrupt_times))
@@ -353,7 +379,9 @@ class AgentRun(BaseRun):
         )
 
     def _is_archiving(self) -> bool:
-        """Whether a service keeps the archive, or the runs of some host do so without a pause."""
+        """Check whether changes are being archived, either by a service or by the scheduled runs of a host on which
+        archiving is not paused.
+        """
         copies = archiving_copies(self._promise, _repositories(self._copies))
         if self._promise.changes_kept is None:
             return bool(copies)
@@ -367,10 +395,12 @@ class AgentRun(BaseRun):
         super()._report_killed_run()
 
     def _pause_after_killed_run(self, began: datetime) -> None:
-        """Count it as a failure. Whatever has killed it, such as a lack of memory, would else happen every minute."""
+        """Count a killed run as a failure so that the retry is delayed. Otherwise the cause, such as running out of
+        memory, would recur every minute.
+        """
         copies = {name: self._memory.of(name).after_killed_run(began, RUN_KILLED.code) for name in self._cluster.places}
         self._save_memory(replace(self._memory, copies=copies), before=self._memory)
-        if not working_copies(copies):  # the retry takes the place of the request
+        if not working_copies(copies):  # The scheduled retry replaces the pending backup request.
             self._journal.clear_attempted_request(self.role)
 
     def _finish_failed_run(self) -> None:
@@ -385,7 +415,8 @@ class AgentRun(BaseRun):
     def _timer_archive(self) -> TimerArchive | None:
         if self._promise.changes_kept is None:
             return None
-        quiet = replace(self._wiring, reporter=SilentReporter())  # in cron, every line becomes a mail
+        # Suppress output, because cron would send it as email.
+        quiet = replace(self._wiring, reporter=SilentReporter())
         return TimerArchive(
             promised=self._promise,
             copies=_repositories(quiet.copies(self._cluster, self._promise)),
@@ -413,7 +444,9 @@ class AgentRun(BaseRun):
         return Turns(self._promise, _repositories(self._copies), ThreadedWorkers(), failing)
 
     def _agent(self, turns: Turns | None = None, drilled: Collection[str] = ()) -> Agent[ReadCluster]:
-        """The maker of the backups. The copies in `drilled` leave the reading of their new backup to the drill."""
+        """Create the `Agent` that takes the backups. For the repositories in `drilled`, reading back the new backup is
+        left to the drill.
+        """
         return Agent(
             self._promise,
             [_prepared(copy, self._memory.of(copy.name), is_drilled=copy.name in drilled) for copy in self._copies],
@@ -432,9 +465,11 @@ class AgentRun(BaseRun):
         self._lacked_manifest = lacks_manifest(self._copies[0].settings)
 
     def _notice_restart(self, report: AgentReport) -> bool:
-        """Whether a person may be restarting a static pod as kubeadm's manual says: by moving its manifest away for a moment.
+        """Check whether an operator may be restarting a static pod by temporarily moving its manifest, as the kubeadm
+        documentation recommends.
 
-        This lasts beyond the return of the manifest, because the pod has to start, and the backup has to be repeated.
+        The result stays true for a while after the manifest is back, because the pod has to start and the backup has to
+        be retried.
         """
         now = self._clock.now()
         since = self._memory.manifest_missed
@@ -446,11 +481,11 @@ class AgentRun(BaseRun):
         missed = (since or now) if is_away else None
         if missed != since:
             self._save_memory(replace(self._memory, manifest_missed=missed), before=self._memory)
-        # If a full disk has refused the note, each run would begin to wait anew.
+        # Check that the timestamp was saved. If the disk is full, every run would otherwise start a new grace period.
         return since is None and self._journal.load().manifest_missed is not None
 
     def _find_triggers(self, names: Collection[str]) -> Triggers:
-        """Look at the host and at etcd for what has outdated the last backups in these copies."""
+        """Check the host and etcd for changes that make the latest backups in the repositories `names` outdated."""
         return Triggers(
             changed_files=[
                 copy.name for copy in self._copies if copy.name in names and has_better_files(copy.settings)
@@ -487,7 +522,8 @@ class AgentRun(BaseRun):
     def _test_restore(self, source: ReadCluster) -> None:
         try:
             self._note_restore(restore_as_test(source, self._wiring.tools))
-        except (errors.TargetFull, errors.StorageFull) as problem:  # that must not cost the backup
+        except (errors.TargetFull, errors.StorageFull) as problem:
+            # Insufficient disk space for the restore test must not fail the backup.
             self._reporter.warn(
                 f"the restore test was skipped: {problem}; {MOVE_SCRATCH}", code=errors.TargetFull.kind.code
             )
@@ -498,15 +534,16 @@ class AgentRun(BaseRun):
             self._restored = restored
 
     def _read_heartbeats(self, copies: Iterable[str]) -> None:
-        """Learn which alerts the other hosts have sent."""
+        """Read the other hosts' heartbeats to find out which alerts they have sent."""
         self._turns.read(copies)
         self._alerts.sent_elsewhere = self._turns.alerts_of_others(self._clock.now())
 
     def _missed_since(self, now: datetime) -> datetime | None:
-        """The time of the previous backup, if it is so old that at least one later backup was missed."""
+        """Return the time of the previous backup if at least one scheduled backup has been missed since then, otherwise None."""
         last = self._previous_backup
         allowed = self._promise.rpo + self._promise.interval / 2
-        if self._verdict.earlier_rpo - self._promise.rpo >= timedelta(seconds=1):  # the promise of that time counts
+        # Use the RPO that was configured at the time of the previous backup.
+        if self._verdict.earlier_rpo - self._promise.rpo >= timedelta(seconds=1):
             allowed = self._verdict.earlier_rpo * 1.5
         return last if last is not None and now - last > allowed else None
 

@@ -1,6 +1,7 @@
-"""Sends a message about the end of a run, or about an archive, to the address `alert` in backstay.toml.
+"""Send alerts about the outcome of a run or the state of a change archive to the receivers configured as `alert` in
+backstay.toml.
 
-If sending fails, the run only warns.
+A delivery failure produces a warning but does not fail the run.
 """
 
 import functools
@@ -66,13 +67,16 @@ _STRING_OR_COMMENT = r""""(?:[^"\\\n]|\\.)*"|'[^'\n]*'|#.*"""
 _HOST_SETTING = re.compile(
     rf"^\s*(alert|state_dir)\s*=[ \t]*(\[(?:{_STRING_OR_COMMENT}|[\s,])*|[^\r\n]*)", re.MULTILINE
 )
-"""A setting of the host in backstay.toml, and its value: the rest of the line, or a list up to its end or a mistake."""
+"""Matches the `alert` or `state_dir` setting in backstay.toml and its value, which is either the rest of the line or a
+list up to its end or first syntax error.
+"""
 
 
 def chosen_receivers(configuration: Configuration, environment: Mapping[str, str]) -> tuple[Receiver, ...]:
-    """Return the receiver in the environment variable, or else those in backstay.toml. Raises `Usage`.
+    """Return the alert receiver set in the environment, falling back to the receivers in backstay.toml. Raise `Usage`
+    if a receiver is invalid.
 
-    A reference that cannot be resolved is skipped, so that it does not stop a backup. `status` reports it.
+    A reference that cannot be resolved is skipped so that it does not block a backup; `status` reports it.
     """
     text = environment.get(VARIABLE, "")
     try:
@@ -84,7 +88,7 @@ def chosen_receivers(configuration: Configuration, environment: Mapping[str, str
 
 
 def send_test(receiver: Receiver, cluster: str, access: Access, reporter: Reporter) -> bool:
-    """Send a test message. Returns whether it was sent."""
+    """Send a test alert and return whether it was delivered."""
     text = f"This is a test alert. You will be notified here when backups of {cluster} fail and when they recover.\n"
     try:
         send(
@@ -104,7 +108,7 @@ def send_test(receiver: Receiver, cluster: str, access: Access, reporter: Report
 def archive_alarm(
     configuration: Configuration, cluster: str, access: Access, reporter: Reporter
 ) -> Callable[[ProblemSet], None]:
-    """The function that sends the due alert about the archives of `cluster`. Raises `Usage`."""
+    """Return a callback that sends alerts about the change archives of `cluster`. Raise `Usage` if a receiver is invalid."""
 
     def notify(problem_set: ProblemSet) -> None:
         Alerts(configuration, cluster, access, reporter).send(ARCHIVE, problem_set)
@@ -116,7 +120,7 @@ def archive_alarm(
 def alert_invalid_configuration(
     file: Path, problem: errors.BackstayError, cluster: str, access: Access, reporter: Reporter
 ) -> None:
-    """Send the alert about a backstay.toml with a mistake, with the settings of those lines that can still be read."""
+    """Send an alert about an invalid backstay.toml, using whichever `alert` and `state_dir` settings can still be parsed."""
     with suppress(OSError, ValueError, errors.BackstayError):
         text = file.read_bytes().decode("utf-8-sig", "replace")
         settings = dict(_HOST_SETTING.findall(text))
@@ -124,7 +128,8 @@ def alert_invalid_configuration(
         alert = tuple(_valid_receivers(settings.get("alert", "")))
         configuration = Configuration(clusters={}, repositories={}, tiers={}, state_dir=state, alert=alert)
         access = access.of(configuration)
-        # Only clusters that this host has backed up: a mistake in a first draft needs no alert.
+        # Alert only for clusters that this host has already backed up, because an error in a first draft does not need
+        # an alert.
         for directory in sorted(StateDirectory(access.state_directory).clusters.iterdir()):
             if directory.name == cluster or (not cluster and directory.name in text):
                 Alerts(configuration, directory.name, access, reporter).alert_error(problem)
@@ -135,7 +140,9 @@ def _toml_text(value: str) -> str:
 
 
 def _valid_receivers(value: str) -> Iterator[str]:
-    """The receivers in the value of `alert`. A mistake in one of them must not keep the alert from the others."""
+    """Yield the valid receivers in the `alert` setting. Invalid ones are skipped so that the remaining receivers are
+    still alerted.
+    """
     for written in re.findall(_STRING_OR_COMMENT, value) if value.startswith("[") else (value,):
         with suppress(ValueError):
             setting = _toml_text(written)
@@ -144,7 +151,9 @@ def _valid_receivers(value: str) -> Iterator[str]:
 
 
 class Alerts:
-    """Sends the alerts of one run. If a message cannot be sent, `status` is `WARNINGS`, and that receiver gets no more."""
+    """The alert sender for one run. If delivery to a receiver fails, `status` is set to `WARNINGS` and that receiver is
+    skipped for the rest of the run.
+    """
 
     def __init__(
         self,
@@ -171,12 +180,16 @@ class Alerts:
         self._is_expecting = False
         self.status = ExitStatus.OK
         self.is_restart_likely = False
-        """While set, a new trouble that a restart may explain is only noted. A later run tells it, if it has lasted."""
+        """If true, new problems that a restart could explain are recorded without an alert. A later run sends the alert
+        if they persist.
+        """
         self.sent_elsewhere: frozenset[str] = frozenset()
-        """The alerts that other hosts of the cluster have sent."""
+        """The alerts that the cluster's other hosts have already sent."""
 
     def alert_killed_run(self, began: datetime | None) -> bool:
-        """Tell that the last run was killed, if it was. `began` is the time of its unfinished attempt. Call this with the lock."""
+        """Send an alert if the previous run was killed. `began` is the start time of its unfinished attempt. The caller
+        must hold the run lock.
+        """
         if began is not None:
             finding = RUN_KILLED.at(self._cluster, f"the run that started at {began:%Y-%m-%d %H:%M} UTC was killed")
             self.send(self._of_errors, run_problems.of_failed_run(finding, self._copies))
@@ -187,30 +200,32 @@ class Alerts:
         return False
 
     def alert_failed_unit(self, reason: str) -> None:
-        """Tell that systemd has given up on a run that had no chance to say so."""
+        """Send an alert that the systemd unit failed before the run could report the failure itself."""
         self.send(self._of_errors, run_problems.of_failed_run(UNIT_FAILED.at(self._cluster, reason), self._copies))
 
     @property
     def has_sent_error(self) -> bool:
-        """Whether the last run has reported a failure itself."""
+        """Whether the previous run reported its own failure."""
         return bool(set(self._present_codes(self._of_errors)) - {UNIT_FAILED.code})
 
     @property
     def has_failed_run(self) -> bool:
-        """Whether a whole run has failed, and no backup has followed."""
+        """Whether an entire run has failed and no backup has succeeded since."""
         alarm = self._alarm(BACKUPS)
         return alarm is not None and any(not problem.copy for problem in alarm.last.present.problems)
 
     def alert_error(self, problem: errors.BackstayError) -> None:
-        """Tell that an error has ended the run."""
+        """Send an alert for an error that aborted the run."""
         self.send(self._of_errors, run_problems.of_error(problem))
 
     def alert_backups(self, report: AgentReport, missed_since: datetime | None) -> None:
-        """Tell whether the backups were made. `missed_since` is the time of the backup before, if that is older than the RPO."""
+        """Send or resolve alerts about the outcome of the backups. `missed_since` is the time of the previous backup if
+        it is older than the RPO.
+        """
         self.send(BREAKS, run_problems.of_breaks(report))
         is_reported = self.send(BACKUPS, run_problems.of_backups(report))
         if missed_since is not None and report.has_saved and not is_reported:
-            # Nobody was told, so no run has failed: none was started.
+            # No alert was sent, so the backups were missed because no run started, not because a run failed.
             text = (
                 f"{socket.gethostname()} did not take a backup for {span_text(report.started - missed_since)} because "
                 "the host was down or its timer did not run. A new backup has now been taken.\n"
@@ -218,17 +233,19 @@ class Alerts:
             self._send_good_news(f"Backups of {self._cluster} have resumed after missed runs", text, self._receivers)
 
     def expect_maintenance(self, report: AgentReport) -> None:
-        """Note a trouble that the next run tells, unless this one lives to call `tell_results`."""
+        """Record a provisional problem that the next run will report if this run is killed before it calls `alert_results`."""
         for alarm in self._alarms(CHECKS).values():
             self._is_expecting = True
             alarm.note(run_problems.of_interruption(report.copies), SystemClock().now())
 
     def alert_maintenance(self, report: MaintenanceReport) -> None:
-        """Tell how the work of a maintainer has ended."""
+        """Send or resolve alerts about the outcome of a maintenance run."""
         self.send(MAINTENANCE, run_problems.of_maintenance(report))
 
     def alert_results(self, report: AgentReport, promised: Promised) -> None:
-        """Tell how verification and maintenance have ended. Healthchecks also gets a message after each good backup."""
+        """Send or resolve alerts about verification and maintenance results. Healthchecks receivers are also pinged
+        after each successful backup.
+        """
         checks = run_problems.of_checks(report)
         self.send(CHECKS, ProblemSet(unchecked=report.copies) if checks is None and self._is_expecting else checks)
         self.send(PROMISES, run_problems.of_promises(report, promised))
@@ -238,12 +255,16 @@ class Alerts:
             self._send_good_news(f"Backup of {self._cluster} completed", "", healthchecks)
 
     def alert_silent_hosts(self, silent: Sequence[Heartbeat] | None, shared: Sequence[str], *, has_turn: bool) -> None:
-        """Tell that hosts have fallen silent. All others notice that at once, so it is left to the one that has the turn."""
+        """Send an alert about hosts that have stopped sending heartbeats. All remaining hosts detect this at the same
+        time, so only the host whose turn it is sends the alert.
+        """
         is_news = silent is not None and (has_turn or not silent)
         self.send(HOSTS, run_problems.of_silent_hosts(silent or (), shared) if is_news else None)
 
     def alert_stalled_archive(self, check: Callable[[], ProblemSet]) -> None:
-        """Tell whether the archives have stopped. `look` may ask the storages, so most runs do not call it."""
+        """Send or resolve the alert about stalled change archives. `look` may access the storage, so it is called only
+        when a check is due.
+        """
         if (alarm := self._alarm(STALLED_ARCHIVE)) is not None:
             checked = alarm.last.checked
             now = SystemClock().now()
@@ -251,27 +272,32 @@ class Alerts:
             self.send(STALLED_ARCHIVE, check() if is_due else None)
 
     def resolve_archive_alerts(self, *, keeps_changes: bool) -> None:
-        """End the troubles of an archive that backstay.toml no longer asks for. If the timer `keeps_changes`, its own stays."""
+        """Resolve the alerts for a change archive that is no longer configured. If `keeps_changes` is true, alerts
+        about timer-based archiving stay open.
+        """
         if present_problems(self._state, self._cluster, SystemClock().now()):
-            return  # somebody runs `backstay archive` all the same
+            return  # `backstay archive` is running even though it is not configured.
         for topic in (ARCHIVE, STALLED_ARCHIVE):
             codes = self._present_codes(topic)
             is_of_timer = keeps_changes and CHANGES_UNSAVED.code in codes
             self.send(topic, ProblemSet(is_switched_off=True) if codes and not is_of_timer else None)
 
     def open_topics(self) -> list[Topic]:
-        """The topics with a trouble on this host, or with an alert from another one."""
+        """Return the alert topics that have an open problem on this host or an alert from another host."""
         elsewhere = {alert.partition(" ")[0] for alert in self.sent_elsewhere}
         return [topic for topic in TOPICS if topic.name in elsewhere or self._present_codes(topic)]
 
     def send(self, topic: Topic, problem_set: ProblemSet | None) -> bool:
-        """Send the message that is due about `topic`. Returns whether one was due. `trouble` is None if there is no news."""
+        """Send any message that is due for `topic`, and return whether one was due. `trouble` is None if there is no
+        new information.
+        """
         now = SystemClock().now()
         was_due = False
         is_silenced = functools.cache(self.is_silenced)
         for receiver, alarm in self._alarms(topic).items():
             is_early = self.is_restart_likely and topic in (BACKUPS, PROMISES, VERDICT) and not alarm.last.codes
-            if is_early or receiver in self._failed:  # each failed attempt can take half a minute
+            # Skip receivers that have already failed, because each attempt can take 30 seconds.
+            if is_early or receiver in self._failed:
                 if problem_set is not None:
                     alarm.note(problem_set, now)
                 continue
@@ -295,22 +321,22 @@ class Alerts:
         return was_due
 
     def is_silenced(self) -> bool:
-        """Ask the repositories whether a silence is active."""
+        """Check the repositories for an active alert silence."""
         now = SystemClock().now()
         silence = None if self._configured is None else current_silence(self._configured, self._access, now)
         return silence is not None and silence.is_active(now)
 
     def end_switched_off(self, topic: Topic) -> None:
-        """Resolve the alert about work that backstay.toml no longer asks for."""
+        """Resolve the alert for a feature that has been disabled in backstay.toml."""
         self.send(topic, ProblemSet(is_switched_off=True) if self._present_codes(topic) else None)
 
     @property
     def receivers(self) -> Sequence[Receiver]:
-        """Those who get the alerts."""
+        """The configured alert receivers."""
         return self._receivers
 
     def send_once(self, receiver: Receiver, message: Message) -> bool:
-        """Send a message that belongs to no trouble. Returns whether it was sent."""
+        """Send a one-off notification that is not tied to an open alert, and return whether it was delivered."""
         try:
             if receiver not in self._failed:
                 send(receiver, message, self._environment)
@@ -321,17 +347,19 @@ class Alerts:
 
     @contextmanager
     def guarding(self) -> Iterator[None]:
-        """Send an alert if an error ends the `with` block, unless the error is that another run is active."""
+        """Send an alert if the `with` block raises an exception, unless the cause is that another run is active."""
         try:
             yield
-        except Exception as defect:  # any error, because perhaps nobody reads the log of this run
+        except Exception as defect:  # Alert on any exception, because the log of an unattended run may never be read.
             problem = defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
             if not isinstance(problem, errors.RunAtWork):
                 self.alert_error(problem)
             raise
 
     def _alarms(self, topic: Topic) -> dict[Receiver | None, Alarm]:
-        """One for each receiver. The first also keeps the state for `status`, so it exists even if nobody receives alerts."""
+        """Return an `Alarm` for each receiver. The first one also stores the state that `status` reads, so it exists
+        even if no receivers are configured.
+        """
         if self._is_silent:
             return {}
         first, *further = self._receivers or (None,)
@@ -348,7 +376,9 @@ class Alerts:
         return () if alarm is None else alarm.last.present.codes
 
     def _is_alone(self) -> bool:
-        """Whether no other cluster has a trouble. At Healthchecks, all clusters share one check, which good news would reset."""
+        """Check that no other cluster has an open problem. All clusters share one Healthchecks check, which a success
+        message would reset.
+        """
         return not any(has_open_problem(self._state, name) for name in self._other_clusters)
 
     def _send_good_news(self, subject: str, text: str, receivers: Sequence[Receiver]) -> None:

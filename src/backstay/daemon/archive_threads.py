@@ -1,4 +1,4 @@
-"""Stores every change in etcd for `backstay run` and `backstay archive`. Each cluster has one thread for each repository."""
+"""Continuous archiving of etcd changes for `backstay run` and `backstay archive`, with one thread per cluster and repository."""
 
 import contextlib
 import os
@@ -29,9 +29,11 @@ _RETRY_SECONDS = 60.0
 _REPORT_SECONDS = 10.0
 _STOP_SECONDS = 30.0
 _ALERT_SECONDS = 10.0
-"""A problem causes an alert when it has lasted this long."""
+"""How long a problem must persist before it triggers an alert."""
 _RESTART_SECONDS = 90.0
-"""The same while etcd does not answer: its manifest is away for 20 seconds, the kubelet looks every 20, and etcd must start."""
+"""The alert delay while etcd is not responding. It allows for a static pod restart: the manifest is removed for 20
+seconds, the kubelet polls every 20 seconds, and etcd has to start.
+"""
 _OF_RESTART = (
     errors.EndpointUnreachable,
     errors.NoHealthyEndpoint,
@@ -50,7 +52,9 @@ class _ArchiveThread(NamedTuple):
 
 
 class Archives(Closing):
-    """One thread for each archive, until `close`. If an archive fails, its thread reports the error and retries after a minute."""
+    """A set of threads, one per change archive, that run until `close` is called. If archiving fails, the thread
+    reports the error and retries after one minute.
+    """
 
     def __init__(self, reporter: Reporter, clock: Clock, *, scale: float = 1.0) -> None:
         self._reporter = reporter
@@ -61,7 +65,7 @@ class Archives(Closing):
         self._reports: dict[str, list[_Reports]] = {}
         self._snapshots: dict[str, SharedSnapshot] = {}
         self._notify: dict[str, Callable[[ProblemSet], None]] = {}
-        # Alerts have their own thread, because a slow receiver must not delay a follower.
+        # Send alerts from a separate thread so that a slow receiver does not delay archiving.
         self._alerting = threading.Thread(target=self._alert, name="archive-alerts", daemon=True)
         self._alerting.start()
 
@@ -73,11 +77,11 @@ class Archives(Closing):
         state: Path,
         notify: Callable[[ProblemSet], None],
     ) -> None:
-        """Start an archive of `cluster` in each of `copies` that is a repository, unless that archive is already running.
+        """Start archiving `cluster` to each repository in `copies` for which archiving is not already running.
 
-        If a repository has moved, its archive restarts at the new location.
+        If a repository has moved, archiving restarts at the new location.
 
-        `state` is the state directory of this host. `tell` sends the alert that is due, if any.
+        `state` is this host's state directory, and `tell` is the callback that sends alerts.
         """
         self._notify[cluster] = notify
         repositories = [copy for copy in copies if isinstance(copy, RepositoryCopy)]
@@ -98,19 +102,19 @@ class Archives(Closing):
         if running is None or running.location == copy.location:
             return
         running.is_stopped.set()
-        running.thread.join(_STOP_SECONDS)  # the old storage may hang
+        running.thread.join(_STOP_SECONDS)  # Use a timeout because the old storage may be unresponsive.
         del self._threads[cluster, copy.name]
         self._reports[cluster] = [reports for reports in self._reports[cluster] if reports is not running.reports]
 
     def require_trusted(self) -> None:
-        """Raise `WriterRevoked` if every archive has stopped because the key of this host was revoked."""
+        """Raise `WriterRevoked` if every change archive has stopped because this host's signing key was revoked."""
         problems = [reports.problem for own in self._reports.values() for reports in own]
         if problems and all(isinstance(problem, errors.WriterRevoked) for problem in problems):
             assert problems[0] is not None
             raise problems[0]
 
     def close(self) -> None:
-        """End all threads, and wait for them."""
+        """Stop all threads and wait for them to exit."""
         self._is_over.set()
         for running in self._threads.values():
             running.is_stopped.set()
@@ -118,7 +122,9 @@ class Archives(Closing):
             thread.join()
 
     def _alert(self) -> None:
-        """Tell each change of trouble at once, and repeat it every minute: the last message may have failed, or be a day old."""
+        """Pass on problems as soon as they change, and again every minute, because the last delivery may have failed or
+        a daily reminder may be due.
+        """
         reported: dict[str, tuple[tuple[str, ...], float]] = {}
         is_over = False
         while not is_over:
@@ -162,14 +168,17 @@ class Archives(Closing):
                     backed_up=reports.backup,
                     began=reports.first_backup,
                 )
-            except Exception as defect:  # any error: the other archives and the backups must continue
+            except Exception as defect:
+                # Catch every exception so that the other change archives and the backups continue.
                 problem = defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
                 reports.stopped(problem)
                 is_stopped.wait(_RETRY_SECONDS / self._scale)
 
 
 def _problem_set_of(archives: Sequence[_Reports], now: float, scale: float) -> ProblemSet | None:
-    """The problems that have lasted long enough. None if there are none, but not every archive is known to work."""
+    """Return the archiving problems that have persisted long enough for an alert. Return None if there are none but
+    some archive is not yet known to be working.
+    """
     failing = [reports for reports in archives if (now - reports.failing_since) * scale >= reports.grace_period]
     found = [
         Problem(
@@ -187,7 +196,9 @@ def _problem_set_of(archives: Sequence[_Reports], now: float, scale: float) -> P
 
 
 class _Reports:
-    """Reports one archive: problems to the user, and the state to the file for metrics and `status`."""
+    """The status reporter for one change archive. It warns the user about problems and writes the state file used by
+    the metrics and `status`.
+    """
 
     def __init__(self, cluster: str, copy: str, state: Path, reporter: Reporter, clock: Clock) -> None:
         self._cluster = cluster
@@ -196,30 +207,32 @@ class _Reports:
         self._reporter = reporter
         self._clock = clock
         self._reported = set[str]()
-        """The problems since the archive last worked. With several members, they alternate."""
+        """The problems already reported since archiving last worked. A set is needed because errors from different
+        members can alternate.
+        """
         self._put: tuple[float, str] = (float("-inf"), "")
-        """When the last report was written, and the problem in it."""
+        """The time at which the last report was written, and the problem it contained."""
         before = read_reports(state, cluster).get(copy)
         self._last = before or ArchiveReport()
         self._holes = self._last.holes
         self._status: FollowerStatus | None = None
         self.problem: errors.BackstayError | None = None
         self.failing_since = float("inf")
-        """When the present problems began, by the monotonic clock."""
+        """The monotonic time at which the current problems began."""
         self.is_working = False
-        """Whether the archive has no problem, and has stored a batch."""
+        """Whether archiving has no current problem and has stored at least one batch."""
 
     @property
     def grace_period(self) -> float:
-        """For how many seconds the present problem causes no alert."""
+        """The number of seconds for which the current problem must persist before it triggers an alert."""
         return _RESTART_SECONDS if isinstance(self.problem, _OF_RESTART) else _ALERT_SECONDS
 
     def first_backup(self, point: str) -> None:
-        """Report the backup with which the archive begins."""
+        """Report the backup from which the change archive starts."""
         self._reporter.note(f"started archiving {self._cluster} to repository {self.copy} from backup {point}")
 
     def backup(self, point: str) -> None:
-        """Report a new backup, which was needed because the archive could not continue."""
+        """Report that a new backup was taken because the change archive could not be continued."""
         self._holes += 1
         self._reporter.note(
             f"continuous archiving of {self._cluster} to repository {self.copy} has resumed, starting from the new "
@@ -227,7 +240,7 @@ class _Reports:
         )
 
     def status(self, status: FollowerStatus) -> None:
-        """Warn of each new problem once, and write a report every ten seconds."""
+        """Warn once about each new problem, and write the status report every ten seconds."""
         if resent := resent_text(self._status, status):
             self._reporter.warn(f"{self._cluster} (copy {self.copy}): {resent}", code=errors.ObjectMissing.kind.code)
         self._status = status
@@ -250,7 +263,7 @@ class _Reports:
             self._put_report()
 
     def stopped(self, problem: errors.BackstayError) -> None:
-        """Warn that the archive has stopped. It is started again after a minute."""
+        """Warn that archiving has stopped and will restart in one minute."""
         what = f"archiving of {self._cluster} to repository {self.copy} stopped and will restart in one minute"
         self._reporter.warn(f"{what}: {problem}", code=problem.kind.code)
         self.problem = problem
@@ -260,5 +273,5 @@ class _Reports:
         self._put_report()
 
     def _put_report(self) -> None:
-        with contextlib.suppress(errors.BackstayError):  # a report must not end the archive
+        with contextlib.suppress(errors.BackstayError):  # A failure to write the report must not stop archiving.
             put_report(self._state, self._cluster, self.copy, self._last)

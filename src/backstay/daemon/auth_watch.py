@@ -1,6 +1,8 @@
-"""Asks etcd for the revision of its users and roles, and decides whether this host takes a backup to save a change.
+"""Detect changes to etcd's users and roles through the auth revision, and decide whether this host should take a backup
+to capture them.
 
-The hosts of a cluster agree through claims in their repositories, so that one of them takes the backup, at most once an hour.
+The hosts of a cluster coordinate through claims in their repositories, so that only one of them takes the backup, at
+most once per hour.
 """
 
 import json
@@ -36,12 +38,16 @@ _ASK_SECONDS = 5.0
 _WAIT_SECONDS = 20.0
 _CLOCKS_DIFFER = timedelta(seconds=10)
 _WITH_AUTH_STATUS = (3, 5)
-"""AuthStatus goes through raft, and crashes an older member that has to apply it, as during a rolling upgrade from 3.4."""
+"""The first etcd version that supports AuthStatus. The request goes through Raft and crashes any older member that has
+to apply it, for example during a rolling upgrade from 3.4.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AuthWatch:
-    """The check of one run. `copies` are the repositories whose last backup has not failed. No method raises an error."""
+    """The check for changes to etcd's users and roles during one run. `copies` are the repositories whose last backup
+    did not fail. The methods do not raise errors.
+    """
 
     cluster: str
     state: Path
@@ -50,7 +56,9 @@ class AuthWatch:
     clock: Clock
 
     def is_backup_due(self, newest: datetime | None, *, is_requested: bool) -> bool:
-        """Check etcd, and return whether this host has to take a backup. `newest` is the last backup that it knows of."""
+        """Check etcd's auth revision and return whether this host must take a backup. `newest` is the time of the
+        latest backup known to this host.
+        """
         state = outcome(lambda: auth_state(self.connect()))
         if not isinstance(state, str):
             _log.info("could not determine the etcd auth revision: %s", state)
@@ -69,15 +77,18 @@ class AuthWatch:
         if memory.noticed is None:
             return memory, False
         if memory.claimed is not None and abs(now - memory.claimed) < BETWEEN_BACKUPS:
-            return memory, newest is None or newest < memory.claimed  # the run that made the claim may have been killed
-        # One repository after the other, so that two hosts cannot each win in one of them.
+            # The run that made the claim may have been killed before taking the backup.
+            return memory, newest is None or newest < memory.claimed
+        # Claim the repositories sequentially so that two hosts cannot each win the claim in a different repository.
         for copy in self.copies:
             if self._in_each([copy], partial(_claim, lambda notes, key: notes.claim_auth_backup(now, key))):
                 return memory, False
         return replace(memory, claimed=now), True
 
     def _first_sighting(self, state: str, before: AuthMemory | None, now: datetime) -> datetime:
-        """Return when any host first saw `state`. After a restore, a claim may be about an earlier use of the same revision."""
+        """Return the time at which any host first observed the auth state `state`. Old claims are ignored, because a
+        restore can cause the same revision to be reused.
+        """
         claims = self._in_each(self.copies, partial(_claim, lambda notes, key: notes.claim_auth_state(state, now, key)))
         times = (claim.time for claim in claims if before is None or claim.time > before.checked - _CLOCKS_DIFFER)
         return min([now, *times])
@@ -93,7 +104,9 @@ class AuthWatch:
     def _in_each[Result](
         copies: Sequence[RepositoryCopy], work: Callable[[RepositoryCopy], Result | None]
     ) -> list[Result]:
-        """Return the results of the repositories that respond. If none does, this host acts alone."""
+        """Run `work` for each repository in parallel and return the successful results. If no repository responds, this
+        host proceeds without coordination.
+        """
         results = ThreadedWorkers().work({copy.name: partial(work, copy) for copy in copies}, _WAIT_SECONDS)
         return [one for one in results.values() if one is not None and not isinstance(one, errors.BackstayError)]
 
@@ -104,7 +117,7 @@ def _claim(claim: Callable[[TurnNotes, SigningKey], Claim | None], copy: Reposit
 
 
 def auth_state(options: ConnectionOptions) -> str | None:
-    """Return a text that changes with every change to users and roles, or None if etcd does not report their revision."""
+    """Return a string that changes whenever etcd's users or roles change, or None if etcd does not report the auth revision."""
     options = replace(options, dial_timeout_seconds=_ASK_SECONDS, command_timeout_seconds=_ASK_SECONDS)
     values = (outcome(partial(read_metric, options, one, "etcd_debugging_auth_revision")) for one in options.endpoints)
     revision = max((value for value in values if isinstance(value, float)), default=None)
@@ -123,7 +136,7 @@ def auth_state(options: ConnectionOptions) -> str | None:
 
 
 def _cluster_version(options: ConnectionOptions) -> tuple[int, ...]:
-    """Return the minor version of the oldest member, or an empty tuple if no endpoint reports it."""
+    """Return the (major, minor) version of the oldest member, or an empty tuple if no endpoint reports it."""
     for endpoint in options.endpoints:
         with suppress(errors.BackstayError, ValueError, KeyError, TypeError):
             return _minor_version(json.loads(read_page(options, endpoint, "/version"))["etcdcluster"])

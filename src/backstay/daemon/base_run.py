@@ -1,4 +1,4 @@
-"""What the runs of an agent and of a maintainer share: the lock, the reports of failed runs, and the export of metrics."""
+"""Code shared by agent and maintenance runs: locking, reporting of failed runs and metrics export."""
 
 import functools
 import os
@@ -52,7 +52,7 @@ lazy from backstay.resolve.etcd_program import etcd_for_drills
 
 
 class BaseRun(ABC):
-    """One run for one cluster of the `configuration` in `file`."""
+    """The base class for a single run for one cluster. `configuration` was loaded from `file`."""
 
     role: ClassVar[str]
 
@@ -73,27 +73,30 @@ class BaseRun(ABC):
         self._memory = self._journal.load()
         self._has_warned = False
         self.watch_seconds = 0.0
-        """How long the look at etcd has taken. A service shortens its pause by that."""
+        """The duration of the etcd health check in seconds. A service subtracts it from the interval before the next run."""
 
     @contextmanager
     def reporting_errors(self) -> Iterator[None]:
-        """Send an alert about an error that ends the block, and then show that trouble in the metrics."""
+        """If the block raises an exception, send an alert and then publish the failure in the metrics."""
         try:
             with self._alerts.guarding():
                 yield
         except errors.RunAtWork:
             raise
-        except Exception:  # a defect too must leave the look at etcd, which may explain it
+        except Exception:
+            # Check etcd's health even after an unexpected exception, because the result may explain the failure.
             self._finish_failed_run()
             raise
 
     @contextmanager
     def attempt(self) -> Iterator[None]:
-        """Hold the lock, and first deal with what a killed run has left. Raises `RunAtWork`."""
+        """Hold the run lock for the duration of the block, after reporting and cleaning up any killed run. Raise
+        `RunAtWork` if another run is active.
+        """
         progress = self._wiring.tools.progress
         with self._lock(waits=self._options.is_test or self._options.is_backup):
             self._require_unmoved()
-            # Before any work, because this run may be killed at the same step.
+            # Report the killed run before doing any work, because this run may be killed at the same step.
             self._report_killed_run()
             self._publish_start()
             is_terminated = False
@@ -101,7 +104,8 @@ class BaseRun(ABC):
                 self._remove_leftovers()
                 yield
             except Terminated:
-                # The run took too long, so its attempt stays for the next one to report. Ctrl-C is a person's decision.
+                # The run timed out, so leave the attempt open for the next run to report. Ctrl-C is deliberate and is
+                # not reported.
                 is_terminated = True
                 raise
             finally:
@@ -110,7 +114,9 @@ class BaseRun(ABC):
                 progress.finish()
 
     def report_failed_unit(self) -> ExitStatus:
-        """Send the alert about a failed unit, unless its run has sent one. Variables describe the failure."""
+        """Send an alert about a failed systemd unit, unless the run already sent one. The details of the failure are
+        read from environment variables.
+        """
         result = UnitResult.of(self._access.environment)
         if result.needs_no_alert:
             return ExitStatus.OK
@@ -120,20 +126,22 @@ class BaseRun(ABC):
                 directories = (self._state, temporary_directory(), scratch_place(self._access.environment))
                 host = LocalHost(self._access.root)
                 self._alerts.alert_failed_unit(explain_failure(result, self._cluster.name, directories, host))
-        if has_crashed:  # that run has looked at etcd
+        if has_crashed:  # The crashed run has already checked etcd's health.
             self.publish_metrics()
         else:
             self._finish_failed_run()
         return self._alerts.status
 
     def exit_status(self, report: AgentReport | MaintenanceReport) -> ExitStatus:
-        """The status of the work. If that has succeeded, an alert that could not be sent is a warning."""
+        """Return the exit status of the run. An otherwise successful run exits with a warning status if an alert could
+        not be delivered.
+        """
         status = self._status_of(report)
         return self._alerts.status if status is ExitStatus.OK else status
 
     @abstractmethod
     def publish_metrics(self) -> None:
-        """Write the metrics file, and push to the Pushgateway. A failure is only a warning."""
+        """Write the metrics file and push the metrics to the Pushgateway. Failures are reported as warnings."""
 
     def _status_of(self, report: AgentReport | MaintenanceReport) -> ExitStatus:
         if report.exit_status is ExitStatus.OK and self._has_warned:
@@ -151,14 +159,15 @@ class BaseRun(ABC):
                     raise
                 self._reporter.note("waiting for another run on this host to finish")
                 stack.enter_context(lock(waits=True))
-            self._memory = self._journal.load()  # the last holder of the lock may have changed it
+            # Reload, because the previous lock holder may have changed the saved state.
+            self._memory = self._journal.load()
             yield
 
     def _require_unmoved(self) -> None:
         """Raise `RunAtWork` if `copy --switch` has moved a repository since this run read backstay.toml."""
         try:
             entries = load(self._file).repositories
-        except errors.BackstayError:  # the next run reports an invalid file
+        except errors.BackstayError:  # The next run will report the invalid configuration file.
             return
         for name, location in self._cluster.places.items():
             if name in entries and entries[name].location != location:
@@ -211,7 +220,9 @@ class BaseRun(ABC):
         return Sample(REPORT_DEADLINE, (self._cluster.name, self.role), (self._clock.now() + allowed).timestamp())
 
     def _publish_start(self) -> None:
-        """Extend the deadline for this run, and keep all other metrics. A failure is reported when the run ends."""
+        """Extend the report deadline metric for this run, leaving all other metrics unchanged. Errors are ignored here
+        and reported at the end of the run.
+        """
         if file := self._metrics_file():
             with suppress(errors.BackstayError):
                 update_textfile(LocalDisk(), file, lambda text: with_sample(text, self._deadline(is_running=True)))
@@ -244,7 +255,9 @@ class BaseRun(ABC):
 
     @contextmanager
     def _as_warning(self, introduction: str = "") -> Iterator[None]:
-        """For the steps after the backups, which exist even if the step fails."""
+        """Downgrade errors in the block to warnings. This is used for steps after the backups, which remain valid even
+        if the step fails.
+        """
         try:
             yield
         except errors.BackstayError as problem:
@@ -255,14 +268,14 @@ class BaseRun(ABC):
 def _drill_with(
     etcd: Path | None, cluster: Cluster, access: Access, tools: Tools, on_restored: Callable[[RestoredPoint], None]
 ) -> Drill | None:
-    """The function that drills a backup with a real etcd; None if no etcd program was found.
+    """Return a function that tests a backup by restoring it into a real etcd, or None if no etcd binary was found.
 
-    If the program `etcd` does not work, the drill fails.
+    If the `etcd` binary does not work, the drill fails.
     """
     if etcd is None and etcd_for_drills(None, access.environment) is None:
         return None
     served: dict[Hashable, DrillReport] = {}
-    # The agent runs for months, and an upgrade replaces etcd's image. So each drill looks for the program again.
+    # Locate the binary again for each drill, because the agent runs for months and an upgrade replaces the etcd image.
     return lambda point: drill_point(
         point,
         etcd_for_drills(etcd, access.environment),

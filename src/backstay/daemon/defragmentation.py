@@ -1,4 +1,6 @@
-"""The scheduled defragmentation of one run: it claims the round in etcd, waits for a verified backup, and reports the result."""
+"""Scheduled defragmentation within a run: claim the round in etcd, wait for a verified backup, defragment the members
+and report the result.
+"""
 
 from collections.abc import Callable
 from contextlib import suppress
@@ -33,7 +35,9 @@ lazy from backstay.findings.backups import DEFRAGMENTATION_FAILED, DEFRAGMENTATI
 
 
 class ScheduledDefragmentation:
-    """Call `prepare` before the backups of a run and `carry_out` after them, with the lock of the run. Neither raises an error."""
+    """The scheduled defragmentation for one run. Call `prepare` before the backups and `carry_out` after them, while
+    holding the run lock. Neither method raises errors.
+    """
 
     def __init__(
         self,
@@ -52,13 +56,15 @@ class ScheduledDefragmentation:
         self._clock = clock
         self._has_claim = False
         self._waiting: datetime | None = None
-        """The scheduled time of the round that waits for its backup."""
+        """The scheduled start time of the defragmentation round that is waiting for its backup."""
         self._problem_set: ProblemSet | None = None
         self.entries: list[Entry] = []
-        """What belongs in the audit log."""
+        """The entries to add to the operations record."""
 
     def prepare(self, *, may_wait: bool) -> bool:
-        """Claim the round that is due, and return whether it needs a backup. With `may_wait`, another run follows soon."""
+        """Claim the defragmentation round that is due, and return whether it needs a backup first. `may_wait` indicates
+        that another run will follow soon.
+        """
         last = read_last_defragmentation(self._state, self._cluster.name)
         if last.is_unfinished and last.start is not None:
             self._has_claim = True
@@ -66,7 +72,8 @@ class ScheduledDefragmentation:
             return False
         assert self._cluster.defragment is not None
         start = due_start(self._cluster.defragment, last.start, self._clock.now())
-        # During planned maintenance, an operator may stop one member while the round blocks another.
+        # Skip the round while alerts are silenced: during planned maintenance, an operator may stop one member while
+        # defragmentation blocks another.
         if start is None or self._alerts.is_silenced():
             return False
         try:
@@ -76,11 +83,11 @@ class ScheduledDefragmentation:
             return False
 
     def carry_out(self, report: AgentReport) -> None:
-        """Run the claimed round if `report` has a verified backup, and send the alert that is due."""
+        """Run the claimed defragmentation round if `report` contains a verified backup, and send any resulting alert."""
         if self._waiting is not None:
             self._run(self._waiting, report)
         if self._problem_set is None and not open_problems(self._state, self._cluster.name, (DEFRAGMENTATION,)):
-            self._problem_set = ProblemSet()  # `backstay defragment` may have resolved it
+            self._problem_set = ProblemSet()  # A manual `backstay defragment` may have resolved the problem.
         self._alerts.send(DEFRAGMENTATION, self._problem_set)
 
     @property
@@ -110,7 +117,7 @@ class ScheduledDefragmentation:
     def _waits_for_leader(self, start: datetime) -> bool:
         try:
             planned = plan_round(self._connect(), self._clock)
-        except errors.DefragmentRefused:  # only the host that claims the round reports this
+        except errors.DefragmentRefused:  # Only the host that claims the round reports this error.
             return False
         spaces = [disk_space(turn, self._root) for turn in planned.turns]
         has_local_member = any(space is not DiskSpace.UNKNOWN for space in spaces)
@@ -158,8 +165,9 @@ class ScheduledDefragmentation:
         evidence = f"the defragmentation scheduled for {start:%Y-%m-%d %H:%M} UTC failed: {problem}"
         remedy = problem.next_step if isinstance(problem, errors.DefragmentRefused) else DEFRAGMENTATION_FAILED.remedy
         self._problem_set = ProblemSet.of([Problem(code=DEFRAGMENTATION_FAILED.code, evidence=evidence, remedy=remedy)])
-        self._alerts.send(DEFRAGMENTATION, self._problem_set)  # first, because this run may be killed too
-        # Without the claim, the next run tries again, or learns that another host has succeeded.
+        # Send the alert first, because this run may also be killed.
+        self._alerts.send(DEFRAGMENTATION, self._problem_set)
+        # If this host has no claim, the next run either retries or finds that another host has succeeded.
         if self._has_claim:
             self._store(start, "failed")
             now = self._clock.now()

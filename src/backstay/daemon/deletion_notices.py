@@ -1,4 +1,6 @@
-"""Sends the one notice about a deleted namespace or definition. It is no trouble: it has no reminder and no end."""
+"""Send a one-time notification about a deleted namespace or CRD. Unlike an alert, the notification is neither repeated
+nor resolved.
+"""
 
 import socket
 from collections import Counter
@@ -26,7 +28,9 @@ lazy from backstay.history.events import find_events
 
 
 def name_last_states(watch: DeletionWatch, report: AgentReport) -> AgentReport:
-    """`report` with the last state of each mass deletion. Its record stays for as long as new backups find its hold."""
+    """Return `report` with each mass deletion annotated with the last state saved before it. A deletion is kept in the
+    log for as long as new backups find its retention hold.
+    """
     deletions = watch.log.deletions
     stored = [outcome.stored for outcome in (*report.outcomes, *report.extra) if outcome.stored is not None]
     if not deletions or not stored:
@@ -45,12 +49,13 @@ def name_last_states(watch: DeletionWatch, report: AgentReport) -> AgentReport:
 
 
 def send_notices(extra: ExtraBackups, cluster: Cluster, access: Access, alerts: Alerts, report: AgentReport) -> None:
-    """Tell each receiver about the deletions that it has not heard of. One that fails gets its notice from a later run."""
+    """Notify each receiver of the deletions that have not been reported to it yet. If delivery fails, a later run retries."""
     watch = extra.watch
     if not watch.log.deletions:
         return
     now = extra.clock.now()
-    # One event gets one message. The notice is still claimed, so that no other host sends it.
+    # Skip deletions that an alert already covers, so that each event produces one message. They are still claimed so
+    # that no other host reports them.
     events = find_events(finding for outcome in (*report.outcomes, *report.extra) for finding in outcome.findings)
     in_warning = {name for event in events for name in event.namespaces}
     for receiver in alerts.receivers:
@@ -66,7 +71,9 @@ def send_notices(extra: ExtraBackups, cluster: Cluster, access: Access, alerts: 
 
 
 def _is_due(deletion: Deletion, receiver: Receiver, now: datetime) -> bool:
-    """The notice says where the last state is, so it waits for another host. It does not wait after a failure."""
+    """Check whether `receiver` should be notified of a deletion now. The notification includes the location of the last
+    saved state, so it waits for a pending backup by another host, unless the backup has failed.
+    """
     is_waiting = deletion.needs_backup and not deletion.has_failed
     is_over = deletion.is_back and now - as_time(deletion.noticed) > DAY
     return deletion.deserves_notice and not is_waiting and not is_over and receiver.digest not in deletion.told

@@ -1,6 +1,7 @@
-"""Looks at etcd after the backups of a run, and sends the alert that is due: every five minutes, and whenever etcd does not serve.
+"""Check etcd's health after the backups of a run and send any resulting alert. The check runs every five minutes, and
+whenever etcd is not accepting requests.
 
-It holds no lock, has a deadline, and raises nothing, so that no backup waits for it or fails because of it.
+It does not hold a lock, has a deadline and does not raise errors, so it cannot delay a backup or cause one to fail.
 """
 
 import contextlib
@@ -41,18 +42,24 @@ lazy from backstay.text.typed_json import to_json
 _log = logging.getLogger(__name__)
 
 INTERVAL = timedelta(minutes=4, seconds=30)
-"""A little less than five minutes, so that a timer with that period never comes too early."""
+"""The interval between health checks. It is slightly less than five minutes so that a five-minute timer always finds a
+check due.
+"""
 SHORT_INTERVAL = timedelta(seconds=45)
 DEADLINE_SECONDS = 30.0
 HASHES_SHOW = (timedelta(minutes=10), timedelta(minutes=20))
-"""After a backup, Kubernetes takes up to 10 minutes to compact its newest write, and 5 more until the hashes can be compared."""
+"""The period after a backup in which the members' hashes are expected to become comparable. Kubernetes takes up to 10
+minutes to compact the backup's latest write, and the hashes can be compared up to 5 minutes after that.
+"""
 _WITHOUT_CAUSE = (*ABSENCES, "etcd-unstable", "etcd-crashes", "process-starved", "slow-disk", "slow-network")
 _MOST_FACTS = 6
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EtcdWatch:
-    """`root` is that of the host. `alerts` are its own, because an unsent one must not change the exit status of the run."""
+    """The periodic etcd health check. `root` is the host's root directory. `alerts` is separate from the run's own
+    instance so that a delivery failure does not affect the run's exit status.
+    """
 
     cluster: Cluster
     reach: Callable[[], ConnectionOptions]
@@ -62,9 +69,9 @@ class EtcdWatch:
     clock: Clock
 
     def keep(self, answer: EtcdAnswer, *, at_once: bool, is_outage_alerted: bool, last_backup: datetime | None) -> None:
-        """Look if it is time, or if etcd's `answer` to this run is news.
+        """Check etcd's health if a check is due or if this run's probe result (`answer`) indicates a problem.
 
-        `is_outage_told`: a failed backup has already said that etcd cannot be read.
+        `is_outage_alerted` is true if a failed backup has already reported that etcd is unreachable.
         """
         last = read_etcd_health(self.state, self.cluster.name)
         had_outage = last is not None and last.has_outage
@@ -119,9 +126,11 @@ class EtcdWatch:
 def with_answer(
     problem_set: ProblemSet, answer: EtcdAnswer, reported: Sequence[Problem], *, is_outage_alerted: bool
 ) -> ProblemSet:
-    """`trouble` after etcd's `answer` to this run, which counts even if the look has failed.
+    """Merge this run's etcd probe result into `trouble`. The probe is taken into account even if the health check
+    failed.
 
-    An outage is told when it has lasted, or together with a problem that was not `told` yet: that may be its cause.
+    An outage is reported once it has persisted, or immediately if there is also a new problem (one not in `told`) that
+    may be its cause.
     """
     if answer.serves_here or any(problem.code in ABSENCES for problem in problem_set.problems):
         return problem_set
@@ -143,9 +152,11 @@ def _silence(answer: EtcdAnswer) -> Problem:
 
 
 def check_interval(*, has_open_problem: bool, backup_age: timedelta | None) -> timedelta:
-    """The time between two looks. `backup_age` is that of the last backup, if the cluster has members to compare.
+    """Return the interval between etcd health checks. `backup_age` is the age of the latest backup, or None if there
+    are no members to compare.
 
-    With the usual interval, a timer of two minutes looks every six, and may miss the compaction that covers this backup.
+    The interval is shortened while waiting for hashes. Otherwise a two-minute timer would check only every six minutes
+    and could miss the compaction that covers the backup.
     """
     earliest, latest = HASHES_SHOW
     awaits_hashes = backup_age is not None and earliest <= backup_age < latest
@@ -153,7 +164,9 @@ def check_interval(*, has_open_problem: bool, backup_age: timedelta | None) -> t
 
 
 def _after_failed_check(error: errors.BackstayError, last: EtcdHealth | None) -> ProblemSet:
-    """The `last` look must not pass for the present state. An etcd that is too slow for two looks in a row deserves an alert."""
+    """Return the problems to report after a failed health check, so that the `last` result is not mistaken for the
+    current state. Two consecutive timeouts trigger an alert.
+    """
     is_late = isinstance(error, errors.CopyLate)
     why = f"it timed out after {DEADLINE_SECONDS:g} seconds" if is_late else str(error)
     failure = Problem(code="checks-unfinished", evidence=f"the etcd health check could not be completed: {why}")
@@ -165,9 +178,11 @@ def _after_failed_check(error: errors.BackstayError, last: EtcdHealth | None) ->
 
 
 def _problems_of(findings: Sequence[Finding], marked: Sequence[tuple[str, str]]) -> Iterator[Problem]:
-    """One problem for all findings of a kind: the certificates of a host usually end on the same day.
+    """Yield one problem per finding code. Findings are grouped because, for example, a host's certificates usually
+    expire on the same day.
 
-    `marked` are the unusual facts of doctor's sheet, with their places. They follow each finding that names no cause.
+    `marked` lists the unusual values from the `doctor` report and their locations. They are appended to findings that
+    do not identify a cause.
     """
     for code in dict.fromkeys(finding.code for finding in findings):
         first, *others = (finding for finding in findings if finding.code == code)

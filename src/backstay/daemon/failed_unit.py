@@ -1,4 +1,4 @@
-"""Finds out why systemd has given up on a run, for the unit that sends the alert about it."""
+"""Determine why a run's systemd unit failed, for use by the unit that sends the alert."""
 
 import re
 import shutil
@@ -13,7 +13,7 @@ from backstay.host import Host
 from backstay.text.values import size_text
 
 _FIRST_OF_SYSTEMD = 200
-"""From this exit status on, systemd could not start the program (systemd.exec(5))."""
+"""Exit statuses from this value upwards mean that systemd could not start the process (see systemd.exec(5))."""
 _STEPS = {
     "203": "could not execute backstay",
     "226": "could not set up the unit's sandbox",
@@ -34,19 +34,21 @@ _FULL_BYTES = 1 << 20
 
 
 class UnitResult(NamedTuple):
-    """How the last run of a unit has ended, in the words of `systemctl show`."""
+    """The result and exit status of a unit's last run, as reported by `systemctl show`."""
 
     result: str
     status: str
 
     @classmethod
     def of(cls, environment: Mapping[str, str]) -> UnitResult:
-        """The result in the variables that the alert's unit sets."""
+        """Read the result from the environment variables set by the alert unit."""
         return cls(environment.get("SERVICE_RESULT", "unknown"), environment.get("EXIT_STATUS", ""))
 
     @property
     def needs_no_alert(self) -> bool:
-        """Whether the run has reported its own error. After a success, the next run has begun, and reports a killed one itself."""
+        """Whether no alert is needed, either because the run reported its own error or because the result is `success`.
+        The latter means that the next run has started and will report a killed run itself.
+        """
         is_own = self.status.isdecimal() and ExitStatus.USAGE <= int(self.status) < _FIRST_OF_SYSTEMD
         return self.result == "success" or (self.result == "exit-code" and is_own)
 
@@ -58,7 +60,9 @@ class UnitResult(NamedTuple):
 
 
 def explain_failure(result: UnitResult, cluster: str, directories: Iterable[Path], host: Host) -> str:
-    """`result` with the error in the unit's journal, and with those of the `directories` whose disk is full."""
+    """Describe a unit failure, including the last error in the unit's journal and any of the `directories` that are on
+    a full disk.
+    """
     units = (f"{deployment_name(cluster)}.service", f"backstay@{cluster}.service")
     journal = next(filter(None, (host.journal(unit, _JOURNAL_LINES) for unit in units)), ())
     parts = [str(result)]
@@ -68,7 +72,7 @@ def explain_failure(result: UnitResult, cluster: str, directories: Iterable[Path
 
 
 def last_error(journal: Sequence[str]) -> str:
-    """The newest error of the last run in `journal`; empty if it has none."""
+    """Return the most recent error from the last run in `journal`, or an empty string if there is none."""
     for line in reversed(journal):
         if found := _FAILURE.search(line):
             return found[0]

@@ -1,4 +1,6 @@
-"""The run of a maintainer, which has a key that decrypts backups. It tests, merges and deletes them, and makes none."""
+"""A scheduled run on a maintenance host, which has a private key that can decrypt backups. It tests, merges and deletes
+backups but does not take any.
+"""
 
 from dataclasses import replace
 
@@ -19,18 +21,18 @@ lazy from backstay.resolve.etcd_program import etcd_for_drills
 
 
 class MaintainerRun(BaseRun):
-    """The phases that `single_run` puts in order."""
+    """The phases of a maintenance run, which `single_run` calls in order."""
 
     role = MAINTAINER
 
     def plan(self) -> dict[str, bool]:
-        """For each copy, whether the run would rebuild its newest backup."""
+        """Return, for each repository, whether the run would perform a test restore of its latest backup."""
         self.check_options()
         now = self._clock.now()
         return {name: wants_rebuild(self._promise, self._memory.of(name), now) for name in self._cluster.places}
 
     def check_options(self) -> None:
-        """Refuse an invalid identity, and the options that ask for a backup."""
+        """Raise an error if the identity is invalid or if an option requests a backup."""
         self._access.identities()
         if self._options.is_manual:
             option = "--test" if self._options.is_test else "--now"
@@ -44,9 +46,9 @@ class MaintainerRun(BaseRun):
         _report_role(self._access, self._reporter)
 
     def maintain(self) -> MaintenanceReport:
-        """Verify, drill, merge and delete in every copy."""
+        """Verify, drill, merge and delete backups in every repository."""
         if self._options.etcd is not None:
-            etcd_for_drills(self._options.etcd, self._access.environment)  # refuse a wrong --etcd at once
+            etcd_for_drills(self._options.etcd, self._access.environment)  # Fail early if --etcd is invalid.
         now = self._clock.now()
         if (end := pause_end(self._memory, now)) is not None:
             self._reporter.warn(
@@ -70,28 +72,32 @@ class MaintainerRun(BaseRun):
         return is_still_due and report.exit_status is errors.ExitStatus.VERIFICATION_FAILED
 
     def alert_about_checks(self, report: MaintenanceReport) -> None:
-        """Tell what the maintenance has found, or could not do. A pause ends no trouble."""
+        """Send alerts about the findings and failures of the maintenance run. A postponed run does not resolve any alerts."""
         if report.outcomes:
             self._alerts.alert_maintenance(report)
 
     def result(self, report: MaintenanceReport) -> RunResult:
-        """What the command shows."""
+        """Return the result of the run for the command's output."""
         return RunResult(report=report, role=self.role, restored=None, status=self._status_of(report))
 
     def publish_metrics(self) -> None:
-        # A maintainer reaches no verdict. That of the agent has what it finds in the repositories.
+        # A maintenance run does not assess backup health. The agent's assessment covers what it finds in the
+        # repositories.
         problems = open_problems(self._state, self._cluster.name, (MAINTENANCE,))
         measured = self._samples(archives={})
         measured += problem_samples(self._cluster.name, ((problem.copy, problem.code) for problem in problems))
         if file := self._metrics_file():
-            # The agent runs more often, so its numbers are newer where both have a series.
+            # Omit the series that the agent also writes, because the agent runs more often and has newer values.
             self._write_metrics(file, exposition(measured, without=series_beside(file)))
-        # A maintainer may never know a last backup. Its group must be replaced, or a trouble would never end.
+        # Always replace the group. A maintenance host may never know the last backup time, and a resolved problem would
+        # otherwise stay in the metrics.
         self._push_metrics(measured, replaces_group=True)
 
 
 def _report_role(access: Access, reporter: Reporter) -> None:
-    """Tell that a run makes no backup because of a variable, which may have been set for another command."""
+    """Inform the user if the run will not take backups because of an environment variable, which may have been set for
+    a different command.
+    """
     names = ("BACKSTAY_IDENTITY", "BACKSTAY_PASSPHRASE")
     if not access.identity_files and (given := next((name for name in names if access.environment.get(name)), "")):
         reporter.note(

@@ -1,4 +1,4 @@
-"""What the command line gives to a run, and what it gets back."""
+"""The options that the CLI passes to a run, and the result that the run returns."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -11,7 +11,7 @@ from backstay.resolve.repositories import Access
 lazy from backstay.backups.agent.maintainer import MaintenanceReport
 lazy from backstay.backups.restore.restore import RestoredPoint
 
-# A dataclass resolves the lazy imports in its annotations, but not those behind an alias.
+# A dataclass resolves lazy imports in its annotations, but not imports hidden behind a type alias.
 type _Restored = RestoredPoint | None
 
 
@@ -33,21 +33,23 @@ class RunOptions:
     is_dry_run: bool
     ask_password: Callable[[ConnectionSettings], ConnectionSettings]
     keep_log: Callable[[Path, str], None]
-    """Begins a log file in the state directory, which is known only once backstay.toml has been read."""
+    """A callback that opens a log file in the state directory, which is known only after backstay.toml has been read."""
     is_backup: bool = False
-    """Whether the command is `backstay backup`. It waits for another run, and leaves the checks to the next one."""
+    """Whether the command is `backstay backup`, which waits for any active run to finish and defers verification to the
+    next run.
+    """
     is_service: bool = False
     """Whether the command keeps running and starts the next run itself."""
 
     @property
     def is_manual(self) -> bool:
-        """Whether a person has asked for this run, with --now, --test or `backstay backup`."""
+        """Whether the user requested this run with `--now`, `--test` or `backstay backup`."""
         return self.is_test or self.is_requested
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunResult:
-    """What a run has done. `restored` is the restore of `run --test`."""
+    """The outcome of a run. `restored` is the result of the test restore performed by `run --test`."""
 
     report: AgentReport | MaintenanceReport
     role: str
@@ -56,5 +58,5 @@ class RunResult:
 
     @property
     def has_worked(self) -> bool:
-        """Whether anything was due."""
+        """Whether any work was due in this run."""
         return not isinstance(self.report, AgentReport) or bool(self.report.due or self.report.extra)

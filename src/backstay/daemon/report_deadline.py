@@ -1,4 +1,6 @@
-"""Computes when a role must publish its metrics again, so that Prometheus can detect a dead timer from a stale file."""
+"""Compute the deadline by which an agent or maintenance host must publish its metrics again, so that Prometheus can
+detect a stopped timer from a stale metrics file.
+"""
 
 import re
 from contextlib import suppress
@@ -15,7 +17,7 @@ from backstay.text.cron import longest_pause, read_schedule
 
 SERVICE_PAUSE = timedelta(minutes=1)
 LONGEST_SERVICE_PAUSE = timedelta(hours=1)
-"""The longest pause of a maintenance service, which equals the period of a maintenance timer."""
+"""The maximum interval between runs of a maintenance service, which equals the period of the maintenance timer."""
 _CLOCK_CHANGE = timedelta(hours=1)
 _EVERY_FEW_MINUTES = re.compile(r"\*(?:/([1-5]?[0-9]))? \* \* \* \*")
 
@@ -23,9 +25,9 @@ _EVERY_FEW_MINUTES = re.compile(r"\*(?:/([1-5]?[0-9]))? \* \* \* \*")
 def time_to_next_run(
     cluster: Cluster, promised: Promised, access: Access, *, is_maintainer: bool, is_service: bool
 ) -> timedelta:
-    """Return the longest time from the end of a run to the start of the next one.
+    """Return the maximum time between the end of one run and the start of the next.
 
-    If it is unknown what starts the runs, return the longest pause that backstay.toml allows.
+    If the scheduler is unknown, return the longest interval that backstay.toml allows.
     """
     if is_service:
         return LONGEST_SERVICE_PAUSE if is_maintainer else SERVICE_PAUSE
@@ -39,15 +41,16 @@ def time_to_next_run(
 
 
 def time_limit(promised: Promised, *, is_maintainer: bool) -> timedelta:
-    """Return how long a run may take before its unit or CronJob stops it."""
+    """Return the maximum duration of a run before its systemd unit or CronJob stops it."""
     if is_maintainer:
         return LONGEST_MAINTENANCE
     return longest_run(promised.rpo, None if promised.schedule is None else promised.schedule.cron)
 
 
 def _pause_of(schedule: str) -> timedelta | None:
-    """Return the longest pause of a cron schedule whose time zone is unknown, or None if it is invalid."""
-    if found := _EVERY_FEW_MINUTES.fullmatch(schedule):  # enumerating a year of such starts would be slow
+    """Return the longest interval between runs of a cron schedule in an unknown time zone, or None if the schedule is invalid."""
+    # Shortcut, because enumerating a year of such frequent runs would be slow.
+    if found := _EVERY_FEW_MINUTES.fullmatch(schedule):
         return timedelta(minutes=int(found[1] or 1))
     with suppress(ValueError):
         pause = longest_pause(read_schedule(schedule))

@@ -1,4 +1,6 @@
-"""`backstay run` as a service: it checks every minute, and keeps the archives, until it gets SIGTERM."""
+"""Run `backstay run` as a service, which checks for due work every minute and archives changes continuously until it
+receives SIGTERM.
+"""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -26,7 +28,9 @@ _LONGEST_PAUSE_SECONDS = LONGEST_SERVICE_PAUSE.total_seconds()
 
 
 def serve(options: RunOptions, show: Callable[[RunResult], None], reporter: Reporter, clock: Clock) -> None:
-    """Make a run every minute. Shows the first, and those with work. Raises `RunAtWork`, and the errors of the first run."""
+    """Perform a run every minute, showing the result of the first run and of later runs that did work. Raise
+    `RunAtWork` if a service is already running; errors from the first run are propagated.
+    """
     resolve_lazy_imports()
     options = replace(options, is_service=True)
     pause = _POLL_SECONDS
@@ -46,18 +50,20 @@ def serve(options: RunOptions, show: Callable[[RunResult], None], reporter: Repo
                 try:
                     run = load_run(options, reporter)
                     run_once(run, show_work, archives)
-                except Exception as defect:  # any error: the command must survive one failed check
+                except Exception as defect:  # Catch every exception so that the service survives a failed run.
                     pause = _POLL_SECONDS
                     problem = defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
                     reporter.warn(
                         f"the run failed and will be retried in one minute: {problem}", code=problem.kind.code
                     )
-    except Terminated:  # the usual end of a service, and not an error
+    except Terminated:  # SIGTERM is the normal way to stop a service, not an error.
         reporter.note("stopped by SIGTERM")
 
 
 def _pause_after(result: RunResult, last_pause: float) -> float:
-    """A maintainer repeats a failed drill in each run, so it waits longer each time. An agent's runs keep their own pauses."""
+    """Return the delay before the next run. Failed maintenance runs back off exponentially because each one repeats the
+    failed drill. Agent runs handle their own backoff.
+    """
     if isinstance(result.report, MaintenanceReport) and result.report.exit_status is not errors.ExitStatus.OK:
         return min(2 * last_pause, _LONGEST_PAUSE_SECONDS)
     return _POLL_SECONDS
@@ -65,7 +71,9 @@ def _pause_after(result: RunResult, last_pause: float) -> float:
 
 @contextmanager
 def _only_one(cluster: str, access: Access) -> Iterator[None]:
-    """Let one process on this host stay and make the backups: cron would start one more each time. Raises `RunAtWork`."""
+    """Ensure that only one service process runs on this host, because cron would otherwise start another one each time.
+    Raise `RunAtWork` if one is already running.
+    """
     file = access.configuration_file()
     configuration = load(file)
     configured = named_cluster(configuration, cluster, file)

@@ -1,6 +1,7 @@
-"""One run: it reads backstay.toml, does what is due, and reports that in its output, in alerts and in metrics.
+"""A single scheduled run, which reads backstay.toml, performs the work that is due and reports the result through its
+output, alerts and metrics.
 
-This module has the order of the phases. A run can be killed between any two of them.
+This module defines the order of the phases. A run can be killed between any two phases.
 """
 
 from collections.abc import Callable
@@ -21,7 +22,7 @@ Show = Callable[[RunResult], None]
 
 
 def run_once(run: AgentRun | MaintainerRun, show: Show, archives: Archives | None = None) -> ExitStatus:
-    """Do what is due. `archives` are those of a command that keeps running."""
+    """Perform the work that is due. `archives` holds the archiving threads when running as a service."""
     with run.reporting_errors():
         if isinstance(run, MaintainerRun):
             return _run_maintainer(run, show)
@@ -29,11 +30,12 @@ def run_once(run: AgentRun | MaintainerRun, show: Show, archives: Archives | Non
 
 
 def back_up_now(options: RunOptions, reporter: Reporter) -> AgentReport:
-    """The run of `backstay backup`, which prints its own result."""
+    """Perform a run for `backstay backup` and return the report for the command to print."""
     results: list[RunResult] = []
     try:
         run_once(load_run(options, reporter), results.append)
-    except errors.RunAtWork:  # this run waited for `copy --switch`, and must use the new location
+    except errors.RunAtWork:
+        # This run waited for `copy --switch` and must be repeated with the new repository location.
         run_once(load_run(options, reporter), results.append)
     report = results[0].report
     assert isinstance(report, AgentReport)
@@ -41,26 +43,30 @@ def back_up_now(options: RunOptions, reporter: Reporter) -> AgentReport:
 
 
 def _run_agent(run: AgentRun, show: Show, archives: Archives | None) -> ExitStatus:
-    with run.attempt(), run.keeping_changes():  # first, and then every 90 seconds: etcd soon forgets them
-        run.check_deletions()  # while this host knows the keys of the previous backup
+    # Archive changes first and then every 90 seconds, before etcd compacts them.
+    with run.attempt(), run.keeping_changes():
+        run.check_deletions()  # Detect deletions first, while this host still has the key list of the previous backup.
         report = run.back_up()
         report = run.save_deleted(report, has_backed_up=True)
-        # A drill can take long, or be killed. So people, and then the other hosts, learn about the backups first.
+        # A drill can take a long time or be killed, so report the backup results first: to the operators, and then to
+        # the other hosts.
         run.alert_about_backups(report)
         run.put_heartbeats(report)
         report = run.resume_changes(report)
         report = run.drill_and_delete(report)
-        if report.has_saved:  # no timer has started another run meanwhile
+        if report.has_saved:  # Check again, because no other scheduled run could start while this one was working.
             run.check_deletions()
             report = run.save_deleted(report)
         run.alert_about_checks(report)
-        run.defragment(report)  # after the backup that it needs has been verified
-        run.renew_verdict(report)  # after the alerts, because it tells only the troubles that they do not cover
-        run.put_heartbeats(report)  # again, so that no other host repeats the later alerts
-    run.keep_archives(archives)  # after the backup, on which an archive builds
+        run.defragment(report)  # Defragment only after the required backup has been verified.
+        # This follows the alerts because it reports only the problems that they do not cover.
+        run.renew_verdict(report)
+        run.put_heartbeats(report)  # Update the heartbeats again so that other hosts do not repeat the later alerts.
+    run.keep_archives(archives)  # This follows the backup because a change archive starts from a backup.
     show(run.result(report))
-    run.watch_etcd()  # late, and without the lock: a sick etcd must delay no backup and no result
-    run.publish_metrics()  # last, because they count the troubles of all phases
+    # This runs late and without the lock so that an unhealthy etcd cannot delay a backup or its result.
+    run.watch_etcd()
+    run.publish_metrics()  # Metrics are published last because they include the problems from all phases.
     return run.exit_status(report)
 
 
@@ -75,7 +81,9 @@ def _run_maintainer(run: MaintainerRun, show: Show) -> ExitStatus:
 
 
 def load_run(options: RunOptions, reporter: Reporter) -> AgentRun | MaintainerRun:
-    """A run with the present backstay.toml, credentials and storages. Raises the errors of reading that file."""
+    """Create a run from the current backstay.toml, credentials and storage settings. Errors from reading the
+    configuration are propagated.
+    """
     file = options.access.configuration_file()
     try:
         configuration = load(file)
@@ -91,4 +99,4 @@ def _is_maintainer(access: Access) -> bool:
     try:
         return bool(access.identities() or access.passphrase or access.asks_services)
     except errors.BackstayError:
-        return True  # its run refuses the identity, with an alert
+        return True  # The maintenance run will reject the invalid identity and send an alert.

@@ -1,6 +1,8 @@
-"""Reaches the verdict that `status` shows, and passes it on to the alerts, the metrics and the record.
+"""Compute the backup health assessment that `status` shows, and pass it on to the alerts, metrics and operations
+record.
 
-A run that has worked always asks the repositories. Any other run does so only every few hours, or when something has changed.
+A run that did work always queries the repositories. Other runs do so only every few hours, or when something has
+changed.
 """
 
 import hashlib
@@ -44,11 +46,11 @@ lazy from backstay.backups.agent.record_spool import RecordSpool, entries_of_kil
 lazy from backstay.findings.catalogue import route_of
 
 _SILENT = (errors.CopyLate, errors.StorageUnreachable)
-"""A storage with such an error is not asked again in the same run, which would wait once more."""
+"""Errors after which a repository is not queried again in the same run, to avoid a second timeout."""
 
 
 class RunVerdict:
-    """The verdict of one run on `cluster`, whose configuration is the file `config`."""
+    """The backup health assessment for one run on `cluster`. `config` is the path of the configuration file."""
 
     def __init__(self, cluster: Cluster, promise: Promised, config: Path, state: Path, alerts: Alerts) -> None:
         self._cluster = cluster
@@ -61,23 +63,25 @@ class RunVerdict:
 
     @property
     def earlier_rpo(self) -> timedelta:
-        """The RPO at the last verdict, which may be from before a change of backstay.toml."""
+        """The RPO at the time of the last health assessment, which may predate a change to backstay.toml."""
         promise = None if self._last is None else self._last.recorded.promise
         return self._promise.rpo if promise is None else promise.rpo
 
     def note_killed_run(self, began: datetime) -> None:
-        """Keep the entries about a killed run for the record. Call this with the lock."""
+        """Queue the operations record entries for a killed run. The caller must hold the run lock."""
         self._spool().add(entries_of_killed_run(began, self._cluster.places))
 
     def add_to_record(self, entries: Sequence[Entry]) -> None:
-        """Keep `entries` for the record, so that `renew` sends them. Call this with the lock."""
+        """Queue `entries` so that `renew` writes them to the operations record. The caller must hold the run lock."""
         if entries:
             self._spool().add(entries)
 
     def renew(
         self, report: AgentReport, etcd: EtcdAnswer, wiring: Wiring, now: datetime, ask_other_hosts: Callable[[], None]
     ) -> ClusterStatus | None:
-        """Reach and return a new verdict if one is due, send its alert, and add the run to the record. Call this with the lock."""
+        """Compute and return a new health assessment if one is due, send the resulting alerts, and add the run to the
+        operations record. The caller must hold the run lock.
+        """
         has_news = bool(report.due) or any(outcome.findings for outcome in (*report.extra, *report.restarts))
         if not has_news and (
             report.turn_of or not is_outdated(self._last, self._basis(etcd, report.memory, now), self._promise, now)
@@ -85,7 +89,8 @@ class RunVerdict:
             return None
         spool = self._spool()
         spool.add(entries_of_run(report, self._cluster.plain_copies))
-        if report.turn_of:  # until that host has made its backup, the shared repositories are behind the other copies
+        # Until the other host has taken its backup, the shared repositories lag behind the remaining ones.
+        if report.turn_of:
             return None
         wiring = replace(wiring, reporter=SilentReporter(), reads_only_new=True)
         silent = {outcome.name: outcome.failure for outcome in report.outcomes if isinstance(outcome.failure, _SILENT)}
@@ -112,7 +117,9 @@ class RunVerdict:
         return status
 
     def problem_labels(self, memory: RunMemory) -> Sequence[tuple[str, str]]:
-        """The troubles of the last verdict, and the problems of a run that has ended before it could reach a new one."""
+        """Return the metric labels for the problems in the last health assessment, and for the problems of a run that
+        exited before it could make a new assessment.
+        """
         own = problems_of_host(self._cluster, self._state, memory, is_running=False)
         labels = ((problem.copy, code) for problem in own for code in (PROBLEM_OPEN.code, problem.code))
         return [*(self._last.troubles if self._last is not None else ()), *labels]
@@ -121,7 +128,9 @@ class RunVerdict:
         self._alerts.send(BREAKS, run_problems.of_held_breaks(status))
         reported = [problem.key for problem in open_problems(self._state, self._cluster.name, (VERDICT,))]
         problem_set = run_problems.of_verdict(status, self._alerts.open_topics(), reported)
-        if not has_worked:  # between two backups, a storage may be restarted without an alert
+        # Between backups, alert only on persistent or urgent problems so that a storage restart does not trigger an
+        # alert.
+        if not has_worked:
             seen = self._last.troubles if self._last is not None else ()
             lasting = [
                 problem
@@ -132,7 +141,9 @@ class RunVerdict:
         self._alerts.send(VERDICT, problem_set)
 
     def _alert_unsaved_changes(self, status: ClusterStatus, report: AgentReport, etcd: EtcdAnswer) -> None:
-        """A host that was off gets one run to catch up. A dead etcd, and backups that all fail, have their own alerts."""
+        """Send an alert if changes are not being archived. A host that was powered off gets one run to catch up, and no
+        alert is sent if etcd is down or all backups are failing, because those have their own alerts.
+        """
         if self._promise.changes_kept is None:
             return
         problem_set = run_problems.of_unsaved_changes(status)
@@ -147,7 +158,9 @@ class RunVerdict:
         self._alerts.send(STALLED_ARCHIVE, problem_set)
 
     def _basis(self, etcd: EtcdAnswer, memory: RunMemory, now: datetime) -> str:
-        """A digest of all that can change the verdict, and that this host sees without a request."""
+        """Return a digest of the locally known inputs to the health assessment, so that changes can be detected without
+        querying the repositories.
+        """
         name = self._cluster.name
         problems = open_problems(self._state, name, (topic for topic in TOPICS if topic is not VERDICT))
         archives = read_reports(self._state, name).items() if self._promise.changes_kept is None else ()

@@ -1,6 +1,10 @@
-"""Frees unused space in the database files of a running cluster, or of a stopped member.
+"""Reclaim unused space in the database files of a running cluster or a stopped member.
 
-`plan` plans the order of the members, or refuses; `online` defragments them; `rules` and `claim` restrict a scheduled round;
-`offline` handles a stopped member; `urgency` decides whether a compaction can wait.
-Called by `backstay defragment`, `run` and `doctor --fix`.
+* `plan` determines the order of the members, or refuses to proceed.
+* `online` defragments running members.
+* `rules` and `claim` restrict scheduled rounds.
+* `offline` defragments a stopped member.
+* `urgency` decides whether a compaction can wait.
+
+This package is used by `backstay defragment`, `run` and `doctor --fix`.
 """

@@ -1,6 +1,7 @@
-"""The etcd key with which exactly one host claims a scheduled round, and tells the other hosts that it has succeeded.
+"""Coordinate scheduled defragmentation through an etcd key, with which exactly one host claims a round and signals
+success to the other hosts.
 
-The key has a lease, so that it disappears after the period in which the round may start.
+The key is attached to a lease so that it expires after the window in which the round may start.
 """
 
 from datetime import datetime, timedelta
@@ -15,16 +16,16 @@ _DONE = b"done"
 
 
 class Claim(Enum):
-    """The result of an attempt to claim a round."""
+    """The result of an attempt to claim a defragmentation round."""
 
     OWN = auto()
     TAKEN = auto()
-    """Another host is running the round, or has failed."""
+    """Another host has claimed the round and is either still running it or has failed."""
     DONE = auto()
 
 
 def claim_round(client: Client, start: datetime, lifetime: timedelta) -> Claim:
-    """Claim the round that is scheduled for `start`. Raises the errors of the client."""
+    """Try to claim the defragmentation round scheduled for `start`. Client errors are propagated."""
     key = _key(start)
     if found := client.kv.range(key).items:
         return Claim.DONE if found[0].value == _DONE else Claim.TAKEN
@@ -36,7 +37,7 @@ def claim_round(client: Client, start: datetime, lifetime: timedelta) -> Claim:
 
 
 def mark_done(client: Client, start: datetime) -> None:
-    """Record that the round has succeeded, unless its claim has expired. Raises the errors of the client."""
+    """Record that the defragmentation round succeeded, unless the claim has expired. Client errors are propagated."""
     key = _key(start)
     client.kv.txn((Compare.version(key, ">", 0),), (Operation.put(key, _DONE, ignore_lease=True),))
 

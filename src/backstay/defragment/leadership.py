@@ -1,4 +1,4 @@
-"""Transfers the leadership away from a member that is about to be defragmented, at a moment when no write is likely to be lost."""
+"""Transfer leadership away from a member that is about to be defragmented, at a time when writes are unlikely to be lost."""
 
 from backstay.defragment.plan import Round, Turn
 from backstay.defragment.rules import transfers_leadership
@@ -13,7 +13,9 @@ _POLL_SECONDS = 0.001
 
 
 def hand_over(options: ConnectionOptions, planned: Round, leader: Turn, clock: Clock, *, must_follow: bool) -> str:
-    """Transfer the leadership to another member of `planned`, and return its name, or an empty string if the leader stays."""
+    """Transfer leadership to another member in `planned`. Return the new leader's name, or an empty string if
+    leadership was not transferred.
+    """
     successor = next((turn for turn in planned.turns if not turn.is_leader), None)
     if successor is None or successor.member_id is None or planned.has_no_space:
         return ""
@@ -23,7 +25,7 @@ def hand_over(options: ConnectionOptions, planned: Round, leader: Turn, clock: C
         last = client.maintenance.status().raft_index
         if not transfers_leadership((last - first) / _SAMPLE_SECONDS, must_follow=must_follow):
             return ""
-        # A client that writes at intervals is idle right after a commit.
+        # Wait for the next commit, because a client that writes periodically is idle immediately afterwards.
         for _ in poll(clock, timeout=_IDLE_SECONDS, interval=_POLL_SECONDS):
             if client.maintenance.status().raft_index != last:
                 break

@@ -1,7 +1,7 @@
-"""Rewrites the database of a stopped member without its free pages, as `etcdutl defrag` does.
+"""Defragment the database of a stopped member by rewriting it without its free pages, as `etcdutl defrag` does.
 
-The new file is written beside the old one, compared with it, and then replaces it. Meanwhile the old file has etcd's own lock, so
-no member can start on it.
+The new file is written next to the old one, verified against it and then renamed over it. The old file is locked with
+the same lock that etcd uses, so the member cannot start in the meantime.
 """
 
 import contextlib
@@ -37,7 +37,7 @@ _METAS = 2
 
 @dataclass(frozen=True, slots=True)
 class Rewritten:
-    """The database, and its sizes in bytes."""
+    """The path of a defragmented database, and its size in bytes before and after."""
 
     path: Path
     before: int
@@ -45,7 +45,7 @@ class Rewritten:
 
 
 def database_of(directory: Path) -> Path:
-    """The database of a data directory. Raises `SourceNotFound` if there is none."""
+    """Return the path of the database in a data directory. Raise `SourceNotFound` if it does not exist."""
     path = directory / DATABASE
     if not file_status.is_file(path):
         raise errors.SourceNotFound(
@@ -59,9 +59,10 @@ def database_of(directory: Path) -> Path:
 
 
 def defragment_directory(directory: Path, disk: Disk) -> Rewritten:
-    """Rewrite the database.
+    """Defragment the database in a data directory.
 
-    Raises `DirectoryInUse` while a member runs on it, and `TargetFull` if there is no space for a copy.
+    Raise `DirectoryInUse` if a member is running on it, or `TargetFull` if there is not enough disk space for the new
+    file.
     """
     path = database_of(directory)
     with translated(path):
@@ -89,7 +90,7 @@ def defragment_directory(directory: Path, disk: Disk) -> Rewritten:
 
 @contextlib.contextmanager
 def _locked(path: Path) -> Iterator[os.stat_result]:
-    """Hold etcd's own lock on the file at `path`."""
+    """Hold the same exclusive file lock on `path` that etcd uses."""
     descriptor = os.open(path, os.O_RDWR | os.O_CLOEXEC)
     try:
         try:
@@ -114,13 +115,17 @@ def _locked(path: Path) -> Iterator[os.stat_result]:
 
 
 def _content(database: Database) -> Callable[[], Buckets]:
-    """A function that gives the buckets to copy. Compacted records with version gaps are left out: etcd would miscount."""
+    """Return a function that yields the buckets to copy. Compacted key-value records are omitted if they have gaps in
+    their versions, because etcd would otherwise compute incorrect version numbers.
+    """
     gap = last_version_gap(database)
     return partial(compacted_buckets if gap and not is_miscounted(database, gap) else _buckets, database)
 
 
 def _write(buckets: Buckets, page_size: int, file: DurableFile) -> None:
-    """Copy all buckets and items. The meta pages are written last: without them, a partial file cannot be opened."""
+    """Write all buckets and items to the new file. The meta pages are written last so that a partially written file
+    cannot be opened.
+    """
     file.write([bytes(_METAS * page_size)])
     built = build(buckets, file.write, page_size=page_size)
     file.sync()
@@ -136,7 +141,7 @@ def _buckets(database: Database) -> Buckets:
 
 
 def _compare(buckets: Buckets, path: Path) -> None:
-    """Raise `RestoreUnproven` unless the new file has exactly these buckets and items."""
+    """Raise `RestoreUnproven` unless the file at `path` contains exactly the given buckets and items."""
     with contextlib.closing(MappedFile(path, refuse_in_use=False)) as mapped:
         new = open_database(mapped.buffer)
         is_same = all(

@@ -1,8 +1,9 @@
-"""Defragments a running cluster, one member after the other.
+"""Defragment a running cluster, one member at a time.
 
-A server continues to defragment after its client has timed out. So the next member begins only when the previous one has reported
-success and answers reads again; after a time-out, the round ends. Two rounds at once would make two members unavailable. A key
-with a lease, `LOCK`, prevents that. If the store has no space left, the key cannot be written, and the round runs without it.
+etcd keeps defragmenting even after its client has timed out. The next member therefore starts only after the previous
+one has reported success and is serving reads again, and a timeout aborts the round. Concurrent rounds would make two
+members unavailable, so they are prevented by a lock key with a lease (`LOCK`). If etcd is out of space, the key cannot
+be written and the round runs without the lock.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -34,12 +35,14 @@ _READ_KEY = b"health"
 _UNKNOWN_OUTCOMES = (errors.DeadlineExceeded, errors.StreamBroken, errors.EndpointUnreachable)
 
 SaveHistory = Callable[[ConnectionOptions, int], None]
-"""Saves the changes up to a revision, which a compaction would drop for good. Raises `CompactionRefused` if that fails."""
+"""A callback that saves the changes up to a revision before a compaction discards them permanently. It raises
+`CompactionRefused` on failure.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Defragmented:
-    """The result of one member: its size before and after, in bytes, and how long it was unavailable."""
+    """The result of defragmenting one member: its database size in bytes before and after, and how long it was unavailable."""
 
     name: str
     endpoint: str
@@ -47,17 +50,19 @@ class Defragmented:
     after: int
     seconds: float
     new_leader: str = ""
-    """The member to which it transferred the leadership beforehand, if any."""
+    """The member to which leadership was transferred before defragmenting, if any."""
 
 
 def plan_round(options: ConnectionOptions, clock: Clock) -> Round:
-    """Plan a round over all members of the cluster. Raises `DefragmentRefused`, and the errors of the connection."""
+    """Plan a defragmentation round over all members of the cluster. Raise `DefragmentRefused` if a member is unhealthy;
+    connection errors are propagated.
+    """
     with Client(options, clock=clock) as client:
         try:
             members = client.cluster.members().members
         except errors.BackstayError as problem:
             if isinstance(problem, WITHOUT_LEADER):
-                # `_planned` raises a better error, which names the unhealthy member.
+                # `_planned` raises a more helpful error that identifies the unhealthy member.
                 _planned(client.cluster.members(linearizable=False).members, options, clock)
             raise
     return _planned(members, options, clock)
@@ -78,22 +83,27 @@ def _planned(members: Sequence[Member], options: ConnectionOptions, clock: Clock
 
 
 def require_permission(options: ConnectionOptions, planned: Round, clock: Clock) -> None:
-    """Raise `PermissionDenied` unless this user may defragment. Any user may compact, but HashKV needs the role root too."""
+    """Raise `PermissionDenied` unless the user is allowed to defragment. Any user can compact, so HashKV is used as the
+    test because it also requires the root role.
+    """
     with Client(options.only(planned.turns[0].endpoint), clock=clock) as client:
         client.maintenance.hash_kv()
 
 
 def compact(options: ConnectionOptions, revision: int, clock: Clock, save_history: SaveHistory) -> None:
-    """Compact the history before `revision`. Keys keep their present values. Does nothing if that history was compacted already."""
+    """Compact the revision history before `revision`, which does not affect the current values of keys. It is not an
+    error if the history has already been compacted.
+    """
     save_history(options, revision)
     with Client(options, clock=clock) as client, suppress(errors.RevisionCompacted):
         client.kv.compact(revision, physical=True)
 
 
 def take_turn(options: ConnectionOptions, turn: Turn, clock: Clock) -> Defragmented:
-    """Defragment one member without the lock, after checking all members again.
+    """Recheck all members and then defragment one member, without taking the cluster-wide lock.
 
-    Raises `DefragmentRefused` if a member is no longer healthy, and `DefragmentUnfinished`.
+    Raise `DefragmentRefused` if a member is no longer healthy, or `DefragmentUnfinished` if the member does not
+    recover.
     """
     present = _wait_for_all(options, clock)
     return _turn_of(options, present, _same_member(present, turn), clock, must_follow=False, require_lock=lambda: None)
@@ -109,7 +119,9 @@ def _turn_of(
     require_lock: Callable[[], None],
     rules: Rules | None = None,
 ) -> Defragmented:
-    """Defragment a member of a round that has just been planned. The leader first hands over, always if it `must_follow`."""
+    """Defragment one member of a newly planned round. A leader first transfers leadership if the write rate allows it,
+    or unconditionally if `must_follow` is true.
+    """
     require_lock()
     successor = hand_over(options, planned, turn, clock, must_follow=must_follow) if turn.is_leader else ""
     if successor:
@@ -128,7 +140,7 @@ def _same_member(planned: Round, turn: Turn) -> Turn:
 
 
 def _defragment(options: ConnectionOptions, turn: Turn, clock: Clock, *, must_follow: bool) -> Defragmented:
-    """Defragment one member, and wait until it serves again. Raises `DefragmentUnfinished` if it does not."""
+    """Defragment one member and wait until it serves reads again. Raise `DefragmentUnfinished` if it does not recover."""
     begun = clock.monotonic()
     with Client(replace(options.only(turn.endpoint), long_timeout_seconds=WAIT_SECONDS), clock=clock) as client:
         status = client.maintenance.status()
@@ -153,7 +165,8 @@ def _defragment(options: ConnectionOptions, turn: Turn, clock: Clock, *, must_fo
             after = _size_when_serving(client)
             if after is not None:
                 return Defragmented(turn.name, str(turn.endpoint), turn.size, after, clock.monotonic() - begun)
-            # Only a member that is catching up gets the long wait, during which this host takes no backups and sends no alerts.
+            # Keep waiting only while the member responds to status requests, because this host cannot take backups or
+            # send alerts during the wait.
             with suppress(errors.BackstayError):
                 client.maintenance.status()
                 last_response = clock.monotonic()
@@ -163,7 +176,9 @@ def _defragment(options: ConnectionOptions, turn: Turn, clock: Clock, *, must_fo
 
 
 def _wait_for_all(options: ConnectionOptions, clock: Clock) -> Round:
-    """Wait until all members are healthy, and return their state. The one that was just defragmented may have to catch up."""
+    """Wait until all members are healthy and return their current state. A member that was just defragmented may need
+    time to catch up.
+    """
     return retry(
         lambda: plan_round(options, clock),
         clock,
@@ -190,7 +205,7 @@ def _size_when_serving(client: Client) -> int | None:
 
 
 def disarm(options: ConnectionOptions, clock: Clock) -> int:
-    """Disarm the NOSPACE alarms, so that the cluster accepts writes again. Returns how many there were."""
+    """Disarm the NOSPACE alarms so that the cluster accepts writes again, and return the number of alarms."""
     with Client(options, clock=clock) as client:
         raised = client.maintenance.alarms(AlarmType.NOSPACE)
         for alarm in raised:
@@ -209,11 +224,11 @@ def run_round(
     rules: Rules | None = None,
     skip: Callable[[Turn, Skip], None] = lambda turn, why: None,
 ) -> int:
-    """Defragment the members, and call `report` after each. Returns how many alarms were disarmed.
+    """Defragment the members, calling `report` after each one, and return the number of alarms that were disarmed.
 
-    With `save_history`, the round begins with a compaction. `root` is that of this host, whose members must have room. A scheduled
-    round has `rules`, and calls `skip` for each member that they exclude. Raises `ClusterBusy`, `CompactionRefused`, `TargetFull`,
-    and the errors of `take_turn`.
+    If `save_history` is given, the round starts with a compaction. `root` is this host's root directory, used to check
+    the disk space of local members. Scheduled rounds pass `rules`, and `skip` is called for each member that the rules
+    exclude. Raise `ClusterBusy`, `CompactionRefused`, `TargetFull` or the same errors as `take_turn`.
     """
     if rules is not None:
         require_safe(planned, rules)
@@ -224,7 +239,7 @@ def run_round(
         waiting = {turn.member_id for turn in planned.turns}
         without_space: set[int | None] = set()
         while waiting:
-            # The leader may have changed, and still comes last.
+            # Plan again so that the leader is still defragmented last if leadership has changed.
             present = _wait_for_all(options, clock)
             turn = next((turn for turn in present.turns if turn.member_id in waiting), None)
             if turn is None:
@@ -255,11 +270,11 @@ def run_round(
 
 @contextmanager
 def _alone(options: ConnectionOptions, planned: Round, clock: Clock) -> Iterator[Callable[[], None]]:
-    """Hold the lock. Yields a function that raises `DefragmentRefused` if the lock has been lost."""
+    """Hold the cluster-wide defragmentation lock. Yield a function that raises `DefragmentRefused` if the lock has been lost."""
     if planned.has_no_space:
         yield lambda: None
         return
-    # The lease must be renewed through another member while one is blocked.
+    # Connect to all members so that the lease can be renewed while one member is blocked.
     every_member = replace(options, endpoints=tuple(turn.endpoint for turn in planned.turns))
     with Client(every_member, clock=clock) as client, Session(client, ttl_seconds=_LEASE_SECONDS) as session:
         free = Compare.version(LOCK, "=", 0)

@@ -1,7 +1,7 @@
-"""Plans the order in which the members of a cluster are defragmented: followers first, the leader last.
+"""Plan the order in which a cluster's members are defragmented: followers first, then the leader.
 
-A member is unavailable while its database is rewritten. If one of three members were down already, the cluster would lose its
-quorum. So all members must be healthy.
+All members must be healthy. A member is unavailable while its database is being rewritten, so a three-member cluster
+with one member already down would lose quorum.
 """
 
 from collections.abc import Sequence
@@ -15,7 +15,9 @@ from backstay.etcd.messages.results import AlarmType, Member
 
 @dataclass(frozen=True, slots=True)
 class Turn:
-    """One member. `size` is that of its database in bytes, `in_use` the expected size afterwards."""
+    """One member in a defragmentation round. `size` is its database size in bytes, and `in_use` is the expected size
+    after defragmentation.
+    """
 
     endpoint: Endpoint
     name: str
@@ -27,7 +29,9 @@ class Turn:
 
 @dataclass(frozen=True, slots=True)
 class Round:
-    """All turns in order. Every member has reached `revision`. With `has_no_space`, the cluster refuses writes."""
+    """A defragmentation plan that lists the members in order. Every member has reached `revision`. `has_no_space` means
+    that the cluster is rejecting writes because of a NOSPACE alarm.
+    """
 
     turns: tuple[Turn, ...]
     revision: int
@@ -36,7 +40,9 @@ class Round:
 
 
 def round_of(members: Sequence[Member], healths: Sequence[EndpointHealth]) -> Round:
-    """Plan the round. `healths` are in the order of `members`. Raises `DefragmentRefused` unless all of them are healthy."""
+    """Plan a defragmentation round. `healths` must be in the same order as `members`. Raise `DefragmentRefused` if any
+    member is unhealthy.
+    """
     for member, health in zip(members, healths, strict=True):
         if health.status is None:
             raise _refused(member, f"it is not responding: {health.problem}")

@@ -1,4 +1,4 @@
-"""The room for a defragmentation. etcd writes a copy of its database, and may end if that fills the disk."""
+"""Disk space checks for defragmentation. etcd writes a temporary copy of its database and may exit if that fills the disk."""
 
 import socket
 from pathlib import Path
@@ -18,19 +18,23 @@ _EVERY_ADDRESS = ("0.0.0.0", "::")
 
 
 def require_room_for_copy(member: Client, root: Path) -> None:
-    """Raise `TargetFull` if the only endpoint of `member` is on this host, and lacks the room. Other disks are unknown."""
+    """Raise `TargetFull` if `member` runs on this host and does not have enough disk space for a copy of its database.
+    The disks of remote members cannot be checked.
+    """
     (endpoint,) = member.options.endpoints
     if (directory := local_directory(endpoint, root)) is None:
         return
     status = member.maintenance.status()
     if any("NOSPACE" in alarm for alarm in status.errors):
-        return  # all writes fail already, and this is the remedy
+        return  # Writes are already failing, and defragmentation is the remedy.
     what = f"the temporary database copy of the member at {endpoint}"
     require_room(directory, status.database_in_use_bytes, what, next_step="free up space on this disk first")
 
 
 def disk_space(turn: Turn, root: Path) -> DiskSpace:
-    """Check whether a member's disk has space for the copy. That is known only for a member on this host."""
+    """Check whether a member's disk has enough space for a copy of its database. This can be determined only for
+    members on this host.
+    """
     if (directory := local_directory(turn.endpoint, root)) is None:
         return DiskSpace.UNKNOWN
     try:
@@ -53,7 +57,9 @@ def _configured_directory(endpoint: Endpoint, root: Path) -> Path | None:
 
 
 def _directory_of_listener(endpoint: Endpoint) -> Path | None:
-    """The directory of the open database, as for an etcd that was started by hand."""
+    """Find the directory of the database that is held open by the process listening on `endpoint`. This also works for
+    an etcd that was started manually.
+    """
     try:
         named = {str(found[4][0]) for found in socket.getaddrinfo(endpoint.host, endpoint.port)}
         if not named.isdisjoint(procfs.addresses(_PROC)):
@@ -67,7 +73,8 @@ def _directory_of_listener(endpoint: Endpoint) -> Path | None:
         if owner is None:
             return None
         for link, name in procfs.descriptors(_PROC, owner):
-            if name.endswith(_DATABASE) and Path(name).samefile(link):  # a container has other names
+            # A path inside a container may refer to a different file on the host.
+            if name.endswith(_DATABASE) and Path(name).samefile(link):
                 return Path(name).parent
     except OSError:
         return None

@@ -1,4 +1,6 @@
-"""Decides when a scheduled defragmentation starts, which members it skips, and whether the leader hands over first. Pure."""
+"""Pure functions that decide when a scheduled defragmentation starts, which members it skips, and whether leadership is
+transferred first.
+"""
 
 from datetime import timedelta
 from enum import Enum
@@ -9,21 +11,21 @@ from backstay.defragment.plan import Round, Turn
 from backstay.errors.suggest import advice
 
 HEAD_START = timedelta(minutes=5)
-"""How long the other hosts leave a round to the leader's host, which is the only one that knows the leader's disk."""
+"""How long other hosts wait for the leader's host to claim a round, because only that host can check the leader's disk space."""
 LEAST_RECLAIMED_BYTES = 10_000_000
 BUSY_WRITES_PER_SECOND = 30
 _QUORUM_WITHOUT_ONE = 3
 
 
 class Rules(NamedTuple):
-    """The settings of a scheduled round. `threshold` is the share of a database that must be unused."""
+    """The settings for scheduled defragmentation. `threshold` is the minimum fraction of a database that must be unused."""
 
     threshold: float
     accepts_pause: bool
 
 
 class DiskSpace(Enum):
-    """Whether a member's disk has space for the copy of its database."""
+    """Whether a member's disk has enough space for a temporary copy of its database."""
 
     ENOUGH = "enough"
     LACKING = "lacking"
@@ -31,7 +33,7 @@ class DiskSpace(Enum):
 
 
 class Skip(Enum):
-    """The reason why a scheduled round skips a member."""
+    """The reason why a scheduled defragmentation skips a member."""
 
     LITTLE_TO_RECLAIM = "it has little reclaimable space"
     NO_SPACE = "its disk does not have enough space for a copy of its database"
@@ -42,7 +44,9 @@ class Skip(Enum):
 
 
 def require_safe(planned: Round, rules: Rules) -> None:
-    """Raise `DefragmentRefused` if an unattended round could cost the quorum. `round_of` has checked the members' health."""
+    """Raise `DefragmentRefused` if an unattended defragmentation could cause a loss of quorum or if an alarm is active.
+    Member health has already been checked by `round_of`.
+    """
     if planned.has_alarm:
         raise errors.DefragmentRefused(
             "scheduled defragmentation cannot run while etcd has an active alarm",
@@ -57,12 +61,14 @@ def require_safe(planned: Round, rules: Rules) -> None:
 
 
 def is_worthwhile(turn: Turn, rules: Rules) -> bool:
-    """Check whether a member has enough reclaimable space to justify its pause."""
+    """Check whether a member has enough reclaimable space to justify the downtime."""
     return turn.size - turn.in_use >= max(LEAST_RECLAIMED_BYTES, rules.threshold * turn.size)
 
 
 def reason_to_skip(turn: Turn, space: DiskSpace, rules: Rules, *, members: int) -> Skip | None:
-    """Return why a scheduled round skips a member of a cluster with this number of `members`, or None if it does not."""
+    """Return the reason to skip a member in a scheduled defragmentation, or None if it should be defragmented.
+    `members` is the cluster size.
+    """
     if not is_worthwhile(turn, rules):
         return Skip.LITTLE_TO_RECLAIM
     if space is DiskSpace.LACKING:
@@ -73,14 +79,17 @@ def reason_to_skip(turn: Turn, space: DiskSpace, rules: Rules, *, members: int) 
 
 
 def transfers_leadership(writes_per_second: float, *, must_follow: bool) -> bool:
-    """Check whether the leader hands over before its turn.
+    """Decide whether the leader should transfer leadership before it is defragmented.
 
-    During a transfer, raft drops the writes that followers forward, and their clients time out. That is likely in a busy cluster,
-    whereas a leader that is being defragmented still replicates those writes. So a busy leader stays, unless it `must_follow`.
+    During a transfer, Raft drops writes forwarded by followers, and their clients time out. This is likely in a busy
+    cluster, whereas a leader that is being defragmented still replicates those writes. A busy leader therefore keeps
+    its role unless `must_follow` is true.
     """
     return must_follow or writes_per_second <= BUSY_WRITES_PER_SECOND
 
 
 def waits_for_leader(age: timedelta, *, leader: DiskSpace, has_local_member: bool) -> bool:
-    """Check whether this host leaves a round that became due `age` ago to the leader's host for now."""
+    """Check whether this host should still wait for the leader's host to claim a defragmentation round that became due
+    `age` ago.
+    """
     return has_local_member and leader is DiskSpace.UNKNOWN and age < HEAD_START

@@ -1,4 +1,4 @@
-"""Decides whether etcd needs a compaction so urgently that it must not wait for an unavailable repository."""
+"""Decide whether etcd needs a compaction so urgently that it cannot wait for an unavailable repository."""
 
 import logging
 import os
@@ -24,7 +24,7 @@ _FREE_DISK_PERCENT = 10
 
 
 class MemberSpace(NamedTuple):
-    """The storage use of one member, in bytes. A quota or a disk size of 0 is unknown."""
+    """The storage usage of one member, in bytes. A quota or disk size of 0 means unknown."""
 
     endpoint: str
     database: int
@@ -46,7 +46,9 @@ def urgency_of(members: Iterable[MemberSpace], *, has_no_space: bool) -> str:
 
 
 def find_urgency(options: ConnectionOptions, clock: Clock, root: Path) -> str:
-    """Return `urgency_of` the members that respond. Disk space is known only for members on this host, whose root is `root`."""
+    """Query the reachable members and return the reason why a compaction cannot wait, or an empty string. Disk space is
+    checked only for members on this host, whose root directory is `root`.
+    """
     has_no_space = False
     spaces: list[MemberSpace] = []
     try:
@@ -55,7 +57,7 @@ def find_urgency(options: ConnectionOptions, clock: Clock, root: Path) -> str:
             members = client.cluster.members(linearizable=False).members
         for health in locate_members(members, options, clock).values():
             if (status := health.status) is not None:
-                # etcd reports its quota in the status only since 3.6.
+                # etcd includes the quota in its status response only since 3.6.
                 quota = status.quota_bytes or read_metric(options, health.endpoint, "etcd_server_quota_backend_bytes")
                 disk = _disk_of(health.endpoint, root)
                 spaces.append(MemberSpace(str(health.endpoint), status.database_size_bytes, int(quota or 0), *disk))
@@ -65,7 +67,7 @@ def find_urgency(options: ConnectionOptions, clock: Clock, root: Path) -> str:
 
 
 def _disk_of(endpoint: Endpoint, root: Path) -> tuple[int, int]:
-    """Return the size and the free bytes of a member's disk, or zeros if they are unknown."""
+    """Return the total and free bytes of a member's disk, or zeros if they are unknown."""
     with suppress(OSError):
         if (directory := local_directory(endpoint, root)) is not None:
             disk = os.statvfs(directory)

@@ -1,16 +1,17 @@
-"""Finds out what is wrong with the etcd of this host, names one cause and one next step, and repairs what it can undo.
+"""Diagnose this host's etcd, report one root cause and one next step, and apply repairs that can be undone.
 
-    probes/      read the host, the files and the members, each with a deadline; the result is one value, `facts`
-    subjects/    one subject a file: its findings, the checks that report them, and its rules with their advice
-    vitals/      the metrics and the recent log of an etcd that serves, and the rules that say why it is slow
-    signatures   the messages in logs that prove a finding; `backstay explain` reads the same table
-    rules        all rules, by link, and the faults that they find
-    chain        the links that a request needs, and the walk down to the cause; `link_states` shows them
-    diagnosis    that cause with its advice; an all-clear also needs the verdict on the cluster
-    recovery     that verdict as advice; `cluster_state` turns the facts into its input
-    repairs/     repairs as data, and the executor of `--fix` and `--undo`
+    probes/      read the host, files and members, each with a deadline, into a single `facts` value
+    subjects/    one file per subject, with its findings, the checks that report them, and its rules and advice
+    vitals/      the metrics and recent log of a running etcd, and the rules that explain why it is slow
+    signatures   log messages that confirm a finding; `backstay explain` uses the same table
+    rules        all rules, grouped by dependency layer, and the faults that they detect
+    chain        the layers that a request depends on, and the root cause search; `link_states` displays them
+    diagnosis    the root cause and its advice; a healthy result also requires the cluster health assessment
+    recovery     turns the health assessment into advice; `cluster_state` converts the facts into its input
+    repairs/     repairs described as data, and the executor for `--fix` and `--undo`
 
-Works while etcd and the API server are down. docs/guide/doctor.md has the five rules that all advice follows.
+The diagnosis works even when etcd and the API server are down. docs/guide/doctor.md lists the five rules that all
+advice follows.
 """
 
 __all__: list[str] = []

@@ -1,4 +1,4 @@
-"""The warnings that a person has accepted, with `accept_warnings` in backstay.toml or with `doctor --skip CODE`."""
+"""Suppression of warnings with `accept_warnings` in backstay.toml or with `doctor --skip CODE`."""
 
 from collections.abc import Collection
 
@@ -24,13 +24,13 @@ NEVER_ACCEPTED = {
         "mount-silent",
     ),
 }
-"""The codes that are no errors, but still forbid an all-clear, by their reason."""
+"""Finding codes that cannot be suppressed even though they are not errors, grouped by reason."""
 
 
 def why_not_acceptable(code: str) -> str:
-    """The reason why findings with `code` are always shown; empty if they can be accepted.
+    """Return the reason why findings with `code` cannot be suppressed, or an empty string if they can.
 
-    The declared severity counts, because doctor shows the errors of the backups as warnings.
+    The declared severity is used because `doctor` displays backup errors as warnings.
     """
     kind = catalogue().get(code)
     if kind is None:
@@ -41,10 +41,10 @@ def why_not_acceptable(code: str) -> str:
 
 
 def acceptable(codes: Collection[str]) -> set[str]:
-    """Those of `codes` that have an effect."""
+    """Return the subset of `codes` that can be suppressed."""
     return {code for code in codes if not why_not_acceptable(code)}
 
 
 def is_accepted(finding: Finding, codes: Collection[str]) -> bool:
-    """Whether `finding` is left out for a person who accepts `codes`."""
+    """Check whether `finding` is suppressed by the user's accepted `codes`."""
     return finding.severity is not Severity.ERROR and finding.code in acceptable(codes)

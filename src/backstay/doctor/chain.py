@@ -1,8 +1,8 @@
-"""What a request needs, link by link, and the walk down these links to the cause of an outage. Pure.
+"""The chain of dependencies of a request, and the pure logic that follows it to the root cause of an outage.
 
     kubectl -> API server -> quorum -> member -> its process -> its disk and host
 
-The same walk chooses among the faults of one host, and among the causes that several hosts have found.
+The same logic selects the root cause among the faults of one host and among the causes found by several hosts.
 """
 
 from collections.abc import Iterable
@@ -11,38 +11,38 @@ from enum import Enum, IntEnum, auto
 
 
 class Link(IntEnum):
-    """Each link needs those with a higher number."""
+    """A layer in the dependency chain of a request. Each layer depends on the layers with higher values."""
 
     KUBECTL = auto()
     API_SERVER = auto()
     QUORUM = auto()
     MEMBER = auto()
-    """Its data, its place in the cluster, and its connections to the other members."""
+    """The member's data, its cluster membership and its connections to its peers."""
     PROCESS = auto()
-    """etcd's program, with its settings, its certificates, and whatever starts it."""
+    """The etcd process, including its settings, its certificates and the supervisor that starts it."""
     HOST = auto()
 
 
 class Role(Enum):
-    """What a fault proves about its link."""
+    """What a fault implies about its layer in the dependency chain."""
 
     URGENT = auto()
-    """Work was begun, or a restart would lose data. Any other advice could do harm."""
+    """An operation is unfinished, or a restart would lose data. This takes priority because any other advice could cause harm."""
     CAUSE = auto()
-    """The link is broken, and this is why."""
+    """The layer is broken, and this fault is the reason."""
     SYMPTOM = auto()
-    """The link is broken, for an unknown reason."""
+    """The layer is broken for an unknown reason."""
     TIMEOUT = auto()
-    """The link answers too late, for an unknown reason."""
+    """The layer timed out for an unknown reason."""
     DELAY = auto()
-    """The link works, but slowly. That explains a timeout, and nothing else."""
+    """The layer works but is slow. This can explain a timeout but no other failure."""
     RISK = auto()
-    """Requests still pass, but the next failure or restart will stop them."""
+    """Requests still succeed, but the next failure or restart will cause an outage."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Fault:
-    """Something that is wrong in one link. `rank` orders the faults of the same link."""
+    """A problem in one layer of the dependency chain. `rank` orders the faults within a layer."""
 
     link: Link
     role: Role
@@ -51,7 +51,9 @@ class Fault:
 
 
 def find_cause[F: Fault](faults: Iterable[F]) -> F | None:
-    """The fault in the deepest broken link that explains those above it; without a broken link, the first risk or delay."""
+    """Return the root cause: the fault in the deepest broken layer that explains the faults above it. Urgent faults
+    take priority, and if no layer is broken, a risk or delay is returned.
+    """
     ordered = sorted(faults, key=lambda fault: (fault.link, fault.rank))
 
     def having(*roles: Role) -> list[F]:
@@ -76,10 +78,12 @@ def _explains(lower: Fault, upper: Fault) -> bool:
         return lower.role is Role.CAUSE and upper.role is not Role.CAUSE
     if upper.role is not Role.CAUSE:
         return True
-    if lower.role is Role.TIMEOUT:  # a missed deadline is no measurement
+    if lower.role is Role.TIMEOUT:  # A timeout is not conclusive evidence.
         return False
     is_above_etcd = upper.link < Link.QUORUM
     if lower.host != upper.host:
-        return not is_above_etcd  # that host's own walk has found that etcd serves its API server
-    # etcd ends, or opens no port, while it lacks its data or a quorum. So a dead process does not explain those.
+        # The other host's own diagnosis has already found that etcd is serving its API server.
+        return not is_above_etcd
+    # etcd exits or does not open its port when it has no data or no quorum, so a dead process is not the cause of those
+    # faults.
     return lower.role is Role.CAUSE or is_above_etcd

@@ -1,4 +1,6 @@
-"""All checks, ordered by urgency for somebody whose cluster is down. Their names are the values of --only and --skip."""
+"""The list of all `doctor` checks, ordered by urgency during an outage. Their names are the values accepted by `--only`
+and `--skip`.
+"""
 
 from backstay.doctor.rule import Check
 from backstay.doctor.subjects import (

@@ -1,4 +1,4 @@
-"""doctor's facts as the verdict takes them: one host is a cluster seen from one place. Pure."""
+"""Pure conversion of the facts collected by `doctor` on one host into the cluster state used for the health assessment."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -13,9 +13,9 @@ from backstay.verdict.state import HERE, ClusterState, Data, MemberState, RaftLo
 
 
 def state_of(facts: Facts) -> ClusterState:
-    """The cluster as doctor has seen it. This host's member comes first.
+    """Return the cluster state as observed by `doctor`, with this host's member first.
 
-    The data is known only if the probe has compared it, or by the revision of an answer.
+    A member's data is known only if the probe compared it, or from the revision in the member's response.
     """
     members = _as_listed(members_of(facts))
     compared = facts.compared if isinstance(facts.compared, ClusterState) else ClusterState(members=())
@@ -33,7 +33,9 @@ def state_of(facts: Facts) -> ClusterState:
 
 
 def members_of(facts: Facts) -> list[MemberState]:
-    """This host's member, those that were asked with it, and the peers. A member with two addresses counts once."""
+    """Return this host's member, the other members that were queried, and its peers. A member with two addresses is
+    included only once.
+    """
     own, live = _own_member(facts), facts.live
     others = {_address(peer.url) or peer.name: _of_peer(peer) for peer in facts.peers}
     answers = {_address(answer.url): answer for answer in live.answers} if live is not None else {}
@@ -59,10 +61,11 @@ def members_of(facts: Facts) -> list[MemberState]:
 
 
 def _as_listed(members: list[MemberState]) -> list[MemberState]:
-    """If the first of `members` serves: an entry for each member of its list, even one that nobody could ask.
+    """Reconcile `members` with the member list of the first member, if that member is healthy. Listed members that
+    could not be queried are added.
 
-    A silent host that it does not list is no member, although an old setting may name it. After a loss of data, the list proves
-    nothing.
+    An unreachable host that is not in the list is dropped, even if an old setting mentions it. The exception is after
+    data loss, when the list cannot be trusted.
     """
     own, *others = members
     if not own.serves or not own.lists:
@@ -145,7 +148,9 @@ def _with_answer(member: MemberState, answer: Answer) -> MemberState:
 
 
 def _with_common_revision(members: list[MemberState], read: Mapping[str, MemberState]) -> dict[str, MemberState]:
-    """The probe hashes one member of each cluster again, at this host's revision. Its equals need the same hash, to stay equal."""
+    """Propagate recomputed hashes. The probe rehashes one member of each cluster at this host's revision, so members
+    with identical data need the new hash too in order to still compare as equal.
+    """
     serving = [member for member in members if member.serves and member.host in read]
     rehashed = [member for member in serving if read[member.host].hash != member.hash]
     return {
@@ -157,7 +162,9 @@ def _with_common_revision(members: list[MemberState], read: Mapping[str, MemberS
 
 
 def _as_read(member: MemberState, read: MemberState | None, own: MemberState) -> MemberState:
-    """With what the probe has found. If this host has lost its data, so has a host that began alone at the same time."""
+    """Merge the probe's results into a member's state. If this host has lost its data, a member that started as a new
+    single-member cluster at the same time is assumed to have lost its data too.
+    """
     if read is not None:
         member = replace(member, hash=read.hash, log=read.log, revision=read.revision or member.revision)
         member = replace(member, open_break=member.open_break or read.open_break, blocked_links=read.blocked_links)
@@ -166,7 +173,9 @@ def _as_read(member: MemberState, read: MemberState | None, own: MemberState) ->
 
 
 def _are_one(member: MemberState, other: MemberState) -> bool:
-    """Hosts that each restored a backup have equal ids, and differ only in the name that they list."""
+    """Check whether two entries describe the same member. Names are also compared, because hosts that each restored a
+    backup have identical IDs and differ only in the names in their member lists.
+    """
     has_same_names = not (member.lists and other.lists) or {m.name for m in member.lists} == {
         m.name for m in other.lists
     }

@@ -1,6 +1,8 @@
-"""Derives one cause and one next step from many findings: `rules` turns them into faults, and `chain` chooses one.
+"""Derive one root cause and one next step from the findings: `rules` converts the findings into faults, and `chain`
+selects one.
 
-The rules find a cause on this machine. Whether the cluster is healthy is decided by `verdict` alone, so an all-clear needs both.
+The rules find causes on this host, while only `verdict` decides whether the cluster is healthy. Both must pass for
+`doctor` to report that there are no problems.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -75,10 +77,11 @@ _MEMBER_LIST = suggest(OWN, "sudo backstay ctl member list -w table")
 
 @dataclass(frozen=True, slots=True)
 class Diagnosis:
-    """`cause` is a short, stable name. `summary` and `proof` are for people, and `next_command` is what to type now.
+    """The result of a diagnosis. `cause` is a short, stable identifier, `summary` and `proof` are shown to the user,
+    and `next_command` is the command to run next.
 
-    `decision` is what a person must decide or do; then `next_command` only reads. `explains` has the codes of the findings that
-    follow from the cause.
+    `decision` describes what the operator must decide or do; if it is set, `next_command` is read-only. `explains`
+    lists the codes of the findings that result from the cause.
     """
 
     cause: str
@@ -91,25 +94,27 @@ class Diagnosis:
     explains: tuple[str, ...] = ()
     unknowns: tuple[Unknown, ...] = ()
     own_summary: str = ""
-    """If `summary` says that the state of other hosts is unknown: the rest of it, for a caller that sees those hosts."""
+    """The summary without its note that the state of other hosts is unknown, for callers that can see those hosts.
+    Empty if there is no such note.
+    """
     background: Background = field(default_factory=Background)
     is_unfinished: bool = False
-    """Whether a probe of this host has given no result, on which the cause or the advice depends."""
+    """Whether the cause or advice depends on a probe of this host that returned no result."""
     accepted: tuple[Finding, ...] = ()
-    """The warnings that a person has accepted. They are not among the `findings`."""
+    """The warnings that the user has suppressed. They are not included in `findings`."""
     fault: Fault | None = None
-    """The place of the cause in the chain; None without a cause."""
+    """The position of the cause in the dependency chain, or None if there is no cause."""
     links: tuple[LinkState, ...] = ()
     sheet: FactSheet = field(default_factory=FactSheet)
 
     @property
     def sentence(self) -> str:
-        """The summary with its proof."""
+        """The summary followed by its supporting evidence."""
         return f"{self.summary} ({self.proof.sentence})" if self.proof is not None else self.summary
 
 
 def run_checks(checks: Iterable[Check], facts: Facts) -> tuple[Finding, ...]:
-    """All findings of `checks`, the most severe first. Findings of equal severity stay in the order of the checks."""
+    """Run `checks` and return their findings, most severe first. Findings of equal severity keep the order of the checks."""
     checks = (disk.mounts,) if facts.blocked is not None else checks
     with _known_files(facts):
         found = dict.fromkeys(finding for check in checks for finding in check.examine(facts))
@@ -117,15 +122,16 @@ def run_checks(checks: Iterable[Check], facts: Facts) -> tuple[Finding, ...]:
 
 
 def diagnose_with(checks: Sequence[Check], facts: Facts, skipped: Collection[str] = (), host: str = "") -> Diagnosis:
-    """Run `checks`, and find the cause. The `skipped` codes are accepted, like those of backstay.toml.
+    """Run `checks` and determine the root cause. The `skipped` codes are suppressed in addition to those in
+    backstay.toml.
 
-    `host` is the name under which the user knows the examined host.
+    `host` is the name by which the user refers to the examined host.
     """
     findings = run_checks(checks, facts)
     diagnosis = diagnose(findings, facts, checks_members=quorum.members in checks)
     codes = {*skipped, *(() if facts.upgrade_to else facts.accepted_codes)}
     if any(finding.severity is Severity.ERROR for finding in diagnosis.findings):
-        codes -= set(diagnosis.explains)  # an accepted warning may be the cause of this outage
+        codes -= set(diagnosis.explains)  # Do not suppress a warning that may be the cause of this outage.
     if accepted := tuple(finding for finding in findings if is_accepted(finding, codes)):
         others = (finding for finding in findings if finding not in accepted)
         diagnosis = replace(diagnose(others, facts, checks_members=quorum.members in checks), accepted=accepted)
@@ -137,13 +143,13 @@ def diagnose_with(checks: Sequence[Check], facts: Facts, skipped: Collection[str
 
 
 def of_checks(sheet: FactSheet, checks: Collection[Check]) -> FactSheet:
-    """If no check has found a fault, a mark on a subject that the user has left out would only confuse."""
+    """Remove the highlighting from rows whose checks the user skipped, because it would be confusing when no fault was found."""
     left_out = {row for row, check in _CHECK_OF_ROW.items() if check not in checks}
     return FactSheet(tuple(replace(one, is_marked=False) if one.row in left_out else one for one in sheet.cells))
 
 
 def beside_sheet(summary: str, sheet: FactSheet) -> str:
-    """An unusual fact forbids an all-clear, even if no rule knows it."""
+    """Replace a "no problems" summary if the fact sheet contains unusual readings, even if no rule covers them."""
     is_all_clear = summary in (_ALL_CLEAR, _ONLY_WARNINGS)
     return "etcd is accepting requests, but some readings are unusual." if is_all_clear and sheet.marked else summary
 
@@ -151,7 +157,9 @@ def beside_sheet(summary: str, sheet: FactSheet) -> str:
 def background_for(
     cause: str, sentence: str, members: Sequence[Vitals], traces: Sequence[Traces], fine: Sequence[str]
 ) -> Background:
-    """What to show beside a `cause` and its `sentence`. `fine` is what the checks have found sound."""
+    """Return the background information to show with a `cause` and its `sentence`. `fine` lists the subjects that
+    passed their checks.
+    """
     background = Background() if cause == NONE else evidence_beside(sentence, members, traces)
     if cause in (UNKNOWN, quorum.slow.cause):
         disks = ["disk speed"] if members and all(map(has_fast_disk, members)) else []
@@ -160,11 +168,13 @@ def background_for(
     if cause in (NONE, *(cause.value for cause in stalls.KINDS)):
         local = [member for member in members if member.is_local]
         return replace(background, recent=past_of(members), unread=tuple(unread_of(members, local or members)))
-    return background  # an outage has had stalls too, which are no news
+    return background  # Omit past stalls, because they are expected during an outage.
 
 
 def diagnose(findings: Iterable[Finding], facts: Facts, *, checks_members: bool = True) -> Diagnosis:
-    """Find the cause; it is `none` if nothing is broken. Unless the user `checks_members`, their state is no finding."""
+    """Determine the root cause, which is `none` if nothing is broken. If `checks_members` is false, the state of the
+    members does not produce a finding.
+    """
     with _known_files(facts):
         diagnosis = _diagnose(tuple(findings), facts, checks_members=checks_members)
     return replace(diagnosis, unknowns=tuple(dict.fromkeys((*diagnosis.unknowns, *facts.unknowns))))
@@ -178,7 +188,8 @@ def _known_files(facts: Facts) -> Iterator[None]:
 
 def _diagnose(findings: tuple[Finding, ...], facts: Facts, *, checks_members: bool) -> Diagnosis:
     codes = {finding.code for finding in findings}
-    if facts.survivors:  # the user gave lines of `recover --look`, so most members are lost
+    # The user supplied output from `recover --look`, which implies that a majority of members is lost.
+    if facts.survivors:
         summary, given = recovery.from_survivors(facts)
         return _advised(
             Diagnosis("quorum-lost", summary, findings), recovery.checked(given, facts), codes & CONSEQUENCES
@@ -194,12 +205,14 @@ def _diagnose(findings: tuple[Finding, ...], facts: Facts, *, checks_members: bo
 
 
 def _obstacles_to_resume(faults: Sequence[ProvenFault], facts: Facts) -> list[ProvenFault]:
-    """The faults outside the data that keep the programs of an unfinished recovery from starting. `--resume` would only fail."""
+    """Return the faults, other than data problems, that prevent the components of an unfinished recovery from starting.
+    `--resume` would fail until they are fixed.
+    """
     if facts.open_recovery != "--resume" or facts.open_repair:
         return []
     blocking = (*_BLOCK_A_RECOVERY, *(_BLOCK_A_START if facts.revision else ()))
     obstacles = [fault for fault in faults if fault.rule.cause in blocking]
-    if api_server.is_started_in_vain(facts):  # one that the recovery has not started yet is no obstacle
+    if api_server.is_started_in_vain(facts):  # An API server that the recovery has not started yet is not an obstacle.
         obstacles += filter(_blocks_api_server, faults)
     return obstacles
 
@@ -213,7 +226,8 @@ def _by_chain(
     faults: Sequence[ProvenFault], findings: tuple[Finding, ...], facts: Facts, *, checks_members: bool
 ) -> Diagnosis:
     unexplained = None
-    if all(fault.role is Role.DELAY for fault in faults):  # then no rule has found an outage, but there may be one
+    # No rule has detected an outage, but there may still be one.
+    if all(fault.role is Role.DELAY for fault in faults):
         unexplained = _of_error_without_rule(findings)
         if unexplained is None and checks_members:
             unexplained = next(_unhealthy_clusters(findings, facts), None)
@@ -225,7 +239,9 @@ def _by_chain(
 
 
 def _of_error_without_rule(findings: tuple[Finding, ...]) -> Diagnosis | None:
-    """Such an error, like a damaged backup, stops no request."""
+    """Return a diagnosis for the most important error that no rule covers, if any. These errors, such as a corrupt
+    backup, do not block requests.
+    """
     worst = max(findings, key=_importance, default=None)
     if worst is None or worst.severity is not Severity.ERROR:
         return None
@@ -257,7 +273,9 @@ def _against(warning: Finding, facts: Facts) -> Command:
 
 
 def all_clear(findings: Sequence[Finding]) -> str:
-    """The answer for a healthy cluster. The past never justifies a recovery, but it forbids a bare all-clear."""
+    """Return the summary for a healthy cluster. Past problems never justify a recovery, but they are mentioned instead
+    of reporting "No problems found".
+    """
     if main_warning(findings) is not None:
         return _ONLY_WARNINGS
     if any(finding.code == RECENT_STALL.code for finding in findings):
@@ -266,12 +284,12 @@ def all_clear(findings: Sequence[Finding]) -> str:
 
 
 def main_warning(findings: Iterable[Finding]) -> Finding | None:
-    """The warning that a person should read first."""
+    """Return the most important warning, or None if there are no warnings."""
     return max((finding for finding in findings if finding.severity is Severity.WARNING), key=_importance, default=None)
 
 
 def healthy_subjects(checks: Collection[Check], facts: Facts) -> tuple[str, ...]:
-    """The usual suspects that were looked at, and about which there is no finding."""
+    """Return the common causes of problems (disk space, quota, certificates, clock) that were checked and produced no findings."""
     suspects = (
         ("disk space", disk.space, bool(facts.disks)),
         ("quota", quota.quota, quota.is_known(facts)),
@@ -292,12 +310,12 @@ def _explain(finding: Finding) -> Command:
 
 
 def _has_verdict(facts: Facts) -> bool:
-    """Files alone do not show whether a cluster is healthy."""
+    """Check whether the facts are sufficient to assess the cluster's health, which is not possible from files alone."""
     return facts.installation is not None or facts.live is not None
 
 
 def _unhealthy_clusters(findings: tuple[Finding, ...], facts: Facts) -> Iterator[Diagnosis]:
-    """An answer for each etcd of this host whose verdict is not "healthy", although no rule has found a cause."""
+    """Yield a diagnosis for each etcd on this host that is assessed as unhealthy even though no rule found a cause."""
 
     def answer(cause: str, summary: str, proof: Finding, given: Decision) -> Diagnosis:
         is_late = cause == UNKNOWN and proof.severity is Severity.WARNING and _are_all_up(facts)
@@ -330,24 +348,25 @@ def _unhealthy_clusters(findings: tuple[Finding, ...], facts: Facts) -> Iterator
         else:
             yield answer(UNKNOWN, UNKNOWN, found, Decision(task, _MEMBER_LIST))
     for other in () if isinstance(facts.other_etcds, Unknown) else facts.other_etcds:
-        if _severity_of(other.verdict) is not None:  # it may have been stopped on purpose, so this is only a warning
+        # This is only a warning because the other etcd may have been stopped intentionally.
+        if _severity_of(other.verdict) is not None:
             found = NOT_HEALTHY.at(f"etcd with data in {other.installation.data_dir}", describe(other.verdict))
             found, given = replace(found, severity=Severity.WARNING), recovery.examine_other_etcd(other.installation)
             yield answer(found.code, "Another etcd on this host is unhealthy", found, given)
 
 
 def _are_all_up(facts: Facts) -> bool:
-    """Whether all members answer and have a leader. Then one that seems not to serve has only missed a deadline."""
+    """Check whether all members respond and have a leader. If so, a member that appears unhealthy has only missed a deadline."""
     return facts.live is not None and len(facts.vitals) >= len(facts.live.members)
 
 
 def _severity_of(verdict: verdicts.Verdict) -> Severity | None:
-    """None for a healthy cluster."""
+    """Return the severity of a cluster health assessment, or None if the cluster is healthy."""
     match verdict:
         case verdicts.Healthy():
             return None
         case verdicts.Start(otherwise=verdicts.Healthy()):
-            return Severity.WARNING  # the missing members may only be out of this host's reach
+            return Severity.WARNING  # The missing members may just be unreachable from this host.
         case verdicts.Start() | verdicts.Finish() | verdicts.Repair() | verdicts.Reconnect() | verdicts.Refusing():
             return Severity.ERROR
         case verdicts.Choose() | verdicts.Join() | verdicts.Bootstrap() | verdicts.Stranger():
@@ -359,9 +378,12 @@ def _severity_of(verdict: verdicts.Verdict) -> Severity | None:
 
 
 def repair_for(diagnosis: Diagnosis, facts: Facts, *, cause: str, is_unattended: bool) -> Repair | None:
-    """What `--fix` does. If `cause` is named, only its repair. Without it, and without a person, only the safe repairs."""
+    """Return the repair that `--fix` should apply. If `cause` is given, only the repair for that cause is considered.
+    Otherwise, unattended runs apply only safe repairs.
+    """
     own = diagnosis.repair
-    if cause == members.default_address.cause != diagnosis.cause:  # nobody can join it before, so it cannot wait
+    # Allow this repair even if it is not the main cause, because no member can join until the address is fixed.
+    if cause == members.default_address.cause != diagnosis.cause:
         return members.address_repair(facts)
     if cause:
         return own if cause == diagnosis.cause else None
@@ -385,12 +407,14 @@ def _by_rule(fault: ProvenFault, findings: tuple[Finding, ...], facts: Facts) ->
     summary = rule.summary(facts) if rule.summary is not None else kind.headline
     if facts.open_recovery == "--resume" and rule is not installation.recovery_open:
         summary += advice(". Afterwards, run `sudo backstay recover --resume`")
-    place = Fault(link=fault.link, role=fault.role, rank=fault.rank)  # without the rule, it can travel between hosts
+    # Drop the reference to the rule so that the fault can be sent between hosts.
+    place = Fault(link=fault.link, role=fault.role, rank=fault.rank)
     diagnosis = Diagnosis(rule.cause, summary, findings, proof, fault=place)
     explained = {kind.code for kind in (*rule.proven_by, *rule.needs, *rule.explains)} | CONSEQUENCES
     try:
         given = recovery.checked(rule.advise(facts, proof), facts)
-    except (OSError, ValueError) as problem:  # a file that the repair would change is gone, or closed to this user
+    except (OSError, ValueError) as problem:
+        # A file that the repair would change is missing or not accessible to this user.
         given = Decision(proof.remedy, unknown=Unknown("whether doctor can repair this", str(problem)))
     return _advised(diagnosis, given, explained & {finding.code for finding in findings})
 
@@ -419,7 +443,9 @@ def _of_upgrade(findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
 
 
 def _advised(diagnosis: Diagnosis, given: Advice, explained: set[str]) -> Diagnosis:
-    """Add the advice. It replaces the general remedies of the findings that it explains, which might contradict it."""
+    """Add the advice to a diagnosis. It replaces the generic remedies of the findings that it explains, because they
+    might contradict it.
+    """
     if isinstance(given, Unknown):
         diagnosis = replace(diagnosis, is_unfinished=not given.is_of_peers)
         given = Decision(

@@ -1,4 +1,6 @@
-"""What an answer shows beside its cause. No rule filters it, so a person can see what the rules have missed. Pure."""
+"""Pure functions that collect the supporting evidence shown with a diagnosis. The evidence is not filtered by the
+rules, so the operator can spot what the rules missed.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -16,26 +18,28 @@ from backstay.host.logs import Log
 from backstay.text.plural import counted
 
 _FIRST_LINE_SECONDS = 60
-"""A process has logged something this long after its start."""
+"""The time after startup within which a process is expected to have logged its first line."""
 _QUOTED = 40
-"""An answer with so many characters of a line has quoted it."""
+"""A log line is considered already quoted if the diagnosis contains this many of its trailing characters."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Traces:
-    """What the host of a member shows, also if that member does not answer."""
+    """Evidence collected from a member's host, which is available even if the member does not respond."""
 
     member: str
     fatal: Complaint | None = None
     complaint: Complaint | None = None
     losses: tuple[str, ...] = ()
     changed: tuple[str, ...] = ()
-    """The names of the files that have changed since its process began."""
+    """The names of the files that have been modified since the etcd process started."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Background:
-    """What an answer adds to its cause. `seen` has the present symptoms, and `recent` those that are over."""
+    """Background information shown with a diagnosis. `seen` describes the current symptoms, and `recent` lists problems
+    that have ended.
+    """
 
     seen: str = ""
     log: str = ""
@@ -46,7 +50,7 @@ class Background:
 
 
 def traces_of(facts: Facts) -> Traces:
-    """The traces on the examined host."""
+    """Collect the log messages, packet loss and modified files observed on the examined host."""
     lines = facts.log.dated if isinstance(facts.log, Log) else []
     return Traces(
         member=(facts.installation.name if facts.installation is not None else "") or "this host",
@@ -58,21 +62,26 @@ def traces_of(facts: Facts) -> Traces:
 
 
 def evidence_beside(answer: str, members: Sequence[Vitals], traces: Sequence[Traces]) -> Background:
-    """The symptoms, the most telling line of the logs, and the changed files, unless the `answer` has them already."""
+    """Return the current symptoms, the most relevant log line and the modified files, omitting symptoms and log lines
+    that `answer` already mentions.
+    """
     symptoms = [one for one in find_symptoms(members) if one.course is not Course.OVER and one.fact not in answer]
     logs = [
         *traces,
         *(Traces(member=one.name, fatal=one.log.fatal, complaint=one.log.complaint) for one in members if one.log),
     ]
     changes = "; ".join(f"{', '.join(one.changed)} on {one.member}" for one in traces if one.changed)
-    losses = max((one.losses for one in traces), key=len, default=())  # both ends of a link report it
+    # Both ends of a connection report the same packet loss.
+    losses = max((one.losses for one in traces), key=len, default=())
     unreported = [loss for loss in losses if loss not in answer]
     seen = "; ".join(filter(None, (*unreported, symptoms_text(symptoms))))
     return Background(seen=seen, log=_most_relevant_line(logs, answer + seen), changed=changes)
 
 
 def past_of(members: Sequence[Vitals]) -> tuple[str, ...]:
-    """The troubles that are over. Without any, the restarts of the last minutes, which may have been planned."""
+    """Describe the problems that have ended. If there are none, list the restarts in the last few minutes, which may
+    have been intentional.
+    """
     past = (one for one in diagnose_causes(members) if one.course is Course.OVER)
     problems = tuple(finding_of(one).sentence if one.member else one.evidence for one in past)
     restarts = {member.name: quick_restarts(member) for member in members}
@@ -82,7 +91,7 @@ def past_of(members: Sequence[Vitals]) -> tuple[str, ...]:
 
 
 def _most_relevant_line(logs: Sequence[Traces], shown: str) -> str:
-    """The newest fatal line, else the commonest complaint."""
+    """Describe the most recent fatal log line, or otherwise the most frequent warning or error."""
     if fatal := [(one.fatal, one.member) for one in logs if one.fatal]:
         line, member = max(fatal, key=lambda pair: pair[0].last)
     elif complaints := [(one.complaint, one.member) for one in logs if one.complaint]:
@@ -95,7 +104,7 @@ def _most_relevant_line(logs: Sequence[Traces], shown: str) -> str:
 
 
 def has_fast_disk(member: Vitals) -> bool:
-    """Whether its counters show that hardly any sync was slow."""
+    """Check whether a member's metrics show that almost none of its fsync calls were slow."""
     if member.reading is None:
         return False
     life = member.reading.counters
@@ -103,7 +112,9 @@ def has_fast_disk(member: Vitals) -> bool:
 
 
 def unread_of(members: Sequence[Vitals], with_logs: Sequence[Vitals]) -> Iterator[str]:
-    """The metrics of `members` that could not be read, and the logs of those `with_logs`."""
+    """Yield descriptions of the data that could not be read: the metrics of `members` and the logs of the members in
+    `with_logs`.
+    """
     if names := [member.name for member in members if member.reading is None]:
         yield f"the metrics of {recovery.listed(names)}"
     if names := [member.name for member in with_logs if member.log is None]:

@@ -1,6 +1,7 @@
-"""All facts that checks and rules use, as one value. `probes/` gathers it.
+"""The facts that `doctor`'s checks and rules operate on, collected by `probes/` into a single value.
 
-None means that a fact does not apply to this host, or was not needed. A fact that a probe may fail to get has the type `Maybe`.
+None means that a fact does not apply to this host or was not needed. Facts that a probe can fail to determine have the
+type `Maybe`.
 """
 
 from collections.abc import Mapping
@@ -59,7 +60,9 @@ _WITHOUT_KUBERNETES = (
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """What a member reports about itself and its cluster. `serves`: it answers linearizable reads, which need a quorum."""
+    """A member's response about itself and its cluster. `serves` is true if the member can serve linearizable reads,
+    which require quorum.
+    """
 
     name: str
     url: str
@@ -70,27 +73,31 @@ class Answer:
     members: tuple[Member, ...]
     member_id: int = 0
     is_proxy: bool = False
-    """Whether a proxy has passed the questions on. It does not tell which members there are."""
+    """Whether the requests went through a proxy, which does not reveal the cluster's actual members."""
 
     @property
     def ids(self) -> frozenset[int]:
-        """The ids of all members of its cluster."""
+        """The IDs of all members of the cluster."""
         return frozenset(member.member_id for member in self.members)
 
     @property
     def names(self) -> tuple[str, ...]:
-        """The names of all members, as --gone takes them."""
+        """The names of all members, in the form accepted by `--gone`."""
         return tuple(member.name or hex_id(member.member_id) for member in self.members)
 
     @property
     def is_restored(self) -> bool:
-        """Whether the cluster began with a restore: every other revision needs an entry in the raft log."""
+        """Whether the cluster was created by a restore. Otherwise the revision cannot exceed the Raft index, because
+        each revision requires a Raft log entry.
+        """
         return self.raft_index < self.revision
 
 
 @dataclass(frozen=True, slots=True)
 class Peer:
-    """A member on another host. `listens`: one of its ports accepts connections. `url` is "" if it serves only its own host."""
+    """An etcd member on another host. `listens` is true if one of its ports accepts connections. `url` is empty if the
+    member accepts only local clients.
+    """
 
     name: str
     host: str
@@ -103,21 +110,21 @@ class Peer:
 
 @dataclass(frozen=True, slots=True)
 class LiveFacts:
-    """The health of each member, and the answers of the endpoints that were specified or found on this host."""
+    """The health of each member, and the responses from the endpoints that were specified or discovered on this host."""
 
     healths: tuple[EndpointHealth, ...]
     answers: tuple[Answer, ...] = ()
     was_late: bool = False
-    """Whether all have answered, but only after seconds."""
+    """Whether all members responded, but only after several seconds."""
 
     @property
     def statuses(self) -> list[tuple[EndpointHealth, MemberStatus]]:
-        """The members that have sent their status."""
+        """The members that returned a status."""
         return [(health, health.status) for health in self.healths if health.status is not None]
 
     @property
     def members(self) -> tuple[Member, ...]:
-        """The cluster's list of members; empty if nobody has sent one."""
+        """The cluster's member list, or an empty tuple if no endpoint returned one."""
         return self.answers[0].members if self.answers else ()
 
     @property
@@ -127,13 +134,15 @@ class LiveFacts:
 
     @property
     def cut_off(self) -> list[EndpointHealth]:
-        """The voters without a leader, in a cluster that serves."""
+        """The voting members that have no leader while the rest of the cluster is serving requests."""
         voters = ((health, status) for health, status in self.statuses if not status.is_learner)
         return [health for health, status in voters if not status.leader] if self.serves else []
 
 
 class Part(Enum):
-    """The part of a member's files that a restore can use. A log that begins with its first entry has all data."""
+    """The part of a member's files from which a restore is possible. A WAL that starts at the first Raft entry contains
+    all of the data.
+    """
 
     ALL = auto()
     DATABASE = auto()
@@ -141,7 +150,7 @@ class Part(Enum):
 
 
 class RestoreSource(NamedTuple):
-    """A backup or a member's files, and the revision that a restore of them reaches."""
+    """A backup or a member's files, and the revision that restoring them would reach."""
 
     path: Path
     revision: int
@@ -150,9 +159,11 @@ class RestoreSource(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class StoredFacts:
-    """A snapshot, or the files of a member that does not serve. If the database could not be opened, `problem` has the reason.
+    """Facts about a snapshot, or about the files of a member that is not serving requests. If the database could not be
+    opened, `problem` contains the error.
 
-    `source` is the part of the files that a restore can use. `other_log` is a newer log of this member in another directory.
+    `source` is the part of the files that can be restored. `other_log` is a newer WAL for this member in another
+    directory.
     """
 
     path: Path
@@ -166,31 +177,33 @@ class StoredFacts:
 
     @property
     def is_damaged(self) -> bool:
-        """Whether damage prevents etcd from starting with these files. False while etcd writes to them."""
+        """Whether corruption prevents etcd from starting with these files. False while the files are in use by etcd."""
         if self.problem is not None:
             return not isinstance(self.problem, errors.DirectoryInUse)
         return worst((*self.findings, *self.log_findings)) is Severity.ERROR
 
     @property
     def revision(self) -> int | None:
-        """The revision of the database; 0 if there is no database, and None if it cannot be read."""
+        """The revision of the database: 0 if there is no database, or None if it cannot be read."""
         if self.inspection is not None:
             return self.inspection.current_revision if worst(self.findings) is not Severity.ERROR else None
         return 0 if self.problem is not None and isinstance(self.problem, errors.SourceNotFound) else None
 
     @property
     def members(self) -> tuple[StoredMember, ...]:
-        """The members in the database."""
+        """The members recorded in the database."""
         return tuple(self.inspection.contents.members) if self.inspection is not None else ()
 
     @property
     def removed_members(self) -> tuple[int, ...]:
-        """The ids of the members that have left the cluster for good."""
+        """The IDs of the members that have been permanently removed from the cluster."""
         return tuple(self.inspection.contents.removed_members) if self.inspection is not None else ()
 
 
 class History(NamedTuple):
-    """Content of the data that other releases of etcd may refuse. `old_entry` is the index of an entry in the format of 3.5."""
+    """Properties of the stored data that other etcd versions may reject. `old_entry` is the index of a WAL entry in the
+    3.5 format.
+    """
 
     storage_version: str = ""
     cluster_version: str = ""
@@ -198,15 +211,17 @@ class History(NamedTuple):
     old_entry: int = 0
     learners: tuple[str, ...] = ()
     v2_entry: int = 0
-    """The index of the newest request of a client of the v2 API that etcd would replay."""
+    """The index of the latest v2 API client request that etcd would replay."""
     unread: str = ""
-    """Why a part of what etcd reads at its start was not checked."""
+    """The reason why some of the data that etcd reads at startup was not checked."""
     members: tuple[StoredMember, ...] = ()
-    """The list in the database, which etcd uses from 3.6 on."""
+    """The member list in the database, which etcd uses from 3.6 onwards."""
 
 
 class OtherStore(NamedTuple):
-    """A data directory that no etcd uses. `is_restored`: a restore has raised its revision, which says nothing about its data."""
+    """A data directory that no etcd is using. `is_restored` means that a restore bumped its revision, so the revision
+    does not indicate how recent the data is.
+    """
 
     directory: Path
     revision: int
@@ -215,24 +230,28 @@ class OtherStore(NamedTuple):
 
 
 class EarlierHistory(NamedTuple):
-    """A backup that the running cluster does not continue, or whose keys it has lost. `why` has the evidence."""
+    """A backup whose revision history the running cluster does not continue, or whose keys the cluster has lost. `why`
+    describes the evidence.
+    """
 
     revision: int
     source: Path | str
     why: str
     suspected: str = ""
-    """The backup as --from takes it, if only the number of keys has fallen. That is no proof of a loss."""
+    """The backup as a `--from` argument, set if the only evidence is a drop in key count, which does not prove data loss."""
 
 
 class OtherEtcd(NamedTuple):
-    """A further etcd of this host, and the verdict on its cluster."""
+    """Another etcd instance on this host, and the health assessment of its cluster."""
 
     installation: Installation
     verdict: Verdict
 
 
 class MissingFile(NamedTuple):
-    """A control-plane file that this host has lost, and the `programs` that need it. `path` is as the host sees it."""
+    """A control-plane file that is missing from this host, and the components (`programs`) that need it. `path` is the
+    path as seen from the host.
+    """
 
     path: str
     is_manifest: bool
@@ -241,7 +260,9 @@ class MissingFile(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LostKeys:
-    """The values that the EncryptionConfiguration at `path` cannot decrypt. `path` is empty if the API server has none."""
+    """The values that the EncryptionConfiguration at `path` cannot decrypt. `path` is empty if the API server has no
+    EncryptionConfiguration.
+    """
 
     path: str
     etcd_prefix: str
@@ -250,23 +271,25 @@ class LostKeys:
     backup: Maybe[SavedBackup] | None = None
     """The backup that contains the missing keys, or that probably contains them if it cannot be decrypted."""
     text: str = field(default="", repr=False)
-    """The current configuration with the keys from the backups."""
+    """The current EncryptionConfiguration with the missing keys added from the backups."""
     still_unreadable: tuple[ValueGroup, ...] = ()
     has_same_names: bool = False
     """Whether two aescbc keys in `text` have the same name."""
     shadowed: int = 0
-    """If no key is missing, the number of values that the API server decrypts with the wrong one of two such keys."""
+    """The number of values that the API server decrypts with the wrong one of two identically named keys. Set only if
+    no key is missing.
+    """
 
 
 class Refusal(NamedTuple):
-    """Why `recover` would refuse this host, and what it would advise."""
+    """The reason why `recover` would refuse to run on this host, and its suggested next step."""
 
     why: str
     next_step: str
 
 
 class LargeKey(NamedTuple):
-    """A key with the size of its value, and the file in which it was found."""
+    """An etcd key, the size of its value and the file in which it was found."""
 
     key: str
     size: int
@@ -274,7 +297,9 @@ class LargeKey(NamedTuple):
 
 
 class PrivatePath(NamedTuple):
-    """A file or directory that only its owner should read. It `is_shielded` if other users gain nothing from its mode."""
+    """A file or directory that should be readable only by its owner. `is_shielded` is true if its mode does not
+    effectively give other users access.
+    """
 
     path: Path
     what: str
@@ -283,7 +308,9 @@ class PrivatePath(NamedTuple):
 
 
 class ClosedPath(NamedTuple):
-    """A file or directory that etcd's user cannot use. A parent only has to be passed, so its owner stays."""
+    """A file or directory that the etcd user cannot access. Parent directories only need to be traversable, so their
+    ownership is left unchanged.
+    """
 
     path: Path
     uid: int
@@ -295,10 +322,11 @@ class ClosedPath(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ApiServerFacts:
-    """The API server of this host. `settings` are its flags for etcd, or the reason why they cannot be read.
+    """Facts about this host's API server. `settings` contains its etcd-related flags, or the reason why they could not
+    be read.
 
-    `ready` is the HTTP status of /readyz, None without an answer. `trusts_etcd`: its CA has signed the certificate of this host's
-    etcd; None if one of the two files is missing.
+    `ready` is the HTTP status of /readyz, or None if there was no response. `trusts_etcd` indicates whether the API
+    server's etcd CA signed the certificate of this host's etcd, and is None if either file is missing.
     """
 
     manifest: Path
@@ -308,22 +336,22 @@ class ApiServerFacts:
     unit: str = ""
     trusts_etcd: bool | None = None
     failed_checks: tuple[str, ...] = ()
-    """The checks that /readyz names as failed."""
+    """The checks that /readyz reports as failed."""
     log: Log | None = None
-    """The end of its log, unless it works."""
+    """The tail of the API server's log, read only if the API server is unhealthy."""
     starter: UnitState | None = None
-    """The state of its unit or of the kubelet, if it does not run."""
+    """The state of the API server's systemd unit or of the kubelet, set only if the API server is not running."""
     kubectl: KubectlResult | None = None
 
     @property
     def why_kubectl_fails(self) -> str:
-        """Empty if kubectl works, or was not tried."""
+        """The reason why kubectl fails, or an empty string if it works or was not tried."""
         return self.kubectl.problem if self.kubectl is not None else ""
 
 
 @dataclass(frozen=True, slots=True)
 class Facts:
-    """The facts about a host, a data directory or a snapshot. Times are UTC."""
+    """The facts collected about a host, data directory or snapshot. Times are in UTC."""
 
     now: datetime
     root: Path = Path("/")
@@ -332,56 +360,56 @@ class Facts:
     upgrade_to: str = ""
     host_names: tuple[str, ...] = ()
     hosts_with_setup: tuple[str, ...] = ()
-    """With --hosts: their names, and those that have backstay.toml."""
+    """The hosts given with `--hosts` that have a backstay.toml."""
     examined_hosts: int = 1
-    """How many hosts this command examines."""
+    """The number of hosts that this command examines."""
     silent_mounts: tuple[Mount, ...] = ()
     blocked: Unknown | None = None
-    """Set if the host itself could not be read in time. Then there are no other facts."""
+    """Set if reading the host timed out, in which case no other facts are available."""
 
-    # The installation
+    # etcd installation
     discovery: EtcdHost | None = None
     installation: Installation | None = None
     data_dir: Path | None = None
     release: str = ""
     changed: datetime | None = None
-    """When somebody last changed etcd's settings, its certificates, its program or the owner of its data."""
+    """The time of the last change to etcd's settings, certificates, binary or data directory ownership."""
     changed_file: Path | None = None
     unresolved_names: tuple[str, ...] = ()
-    """The names in --advertise-client-urls that this host cannot resolve."""
+    """The host names in `--advertise-client-urls` that this host cannot resolve."""
     newer_files: tuple[Path, ...] = ()
-    """The settings and certificates that have changed since etcd's process began."""
+    """The configuration and certificate files that have been modified since the etcd process started."""
     program_problem: str = ""
     masked_unit: Path | None = None
     moved_manifest: Path | None = None
     moved_api_manifest: Path | None = None
     differing_manifests: Mapping[str, tuple[Path, ...]] = field(default_factory=dict)
-    """By program: its moved manifests, if they have different contents."""
+    """The moved manifests of each component, if there are several with different contents."""
     missing_files: tuple[MissingFile, ...] = ()
     backup_with_files: Maybe[SavedBackup] | None = None
-    """This host's newest backup that contains the `missing_files`."""
+    """This host's latest backup that contains the `missing_files`."""
     open_recovery: str = ""
-    """The option of `recover` that finishes an unfinished recovery."""
+    """The `recover` option that completes an unfinished recovery."""
     lacks_saved_pki: bool = False
-    """Whether a recovery has left the keys of a new installation in place."""
+    """Whether a recovery kept the PKI keys of a fresh installation instead of restoring the backed-up ones."""
     is_pki_half_changed: bool = False
     open_repair: str = ""
-    """The title of an unfinished repair."""
+    """The title of an unfinished repair, if there is one."""
     api_server: ApiServerFacts | None = None
     lost_keys: Maybe[LostKeys] | None = None
     certificates: tuple[CertificateFile, ...] = ()
     expired_kubelet_certificate: ClientCertificate | None = None
     outdated_pods: tuple[str, ...] = ()
-    """The static pods that have started before their certificates were renewed."""
+    """The static pods that were started before their certificates were renewed."""
 
     refusal: Refusal | None = None
-    """What `recover` says about this host. It is asked only if the cluster is not healthy."""
+    """The reason why `recover` would refuse to run on this host. This is checked only if the cluster is unhealthy."""
 
-    # The machine
+    # Host and processes
     machine: str = ""
     processes: tuple[Process, ...] = ()
     strangers: frozenset[int] = frozenset()
-    """The PIDs of other etcds on this host, which do not use `data_dir`."""
+    """The PIDs of other etcd processes on this host that do not use `data_dir`."""
     listeners: tuple[Listener, ...] = ()
     connections: tuple[Connection, ...] = ()
     addresses: frozenset[str] = frozenset()
@@ -392,93 +420,101 @@ class Facts:
     images: Maybe[ImageState] | None = None
     has_other_cgroup_driver: bool = False
 
-    # The disks
+    # Disks and file permissions
     data_disk: DiskSpace | None = None
     wal_disk: DiskSpace | None = None
     unmounted: Path | None = None
-    """A mount point of /etc/fstab or of a unit, at or above the data directory, where nothing is mounted."""
+    """A mount point from /etc/fstab or a systemd unit, at or above the data directory, on which nothing is mounted."""
     is_log_mounted: bool = False
     is_system_disk: bool = False
     disk_error: str = ""
     forbids_writing: str = ""
-    """A line in etcd's unit or container that makes directories read-only."""
+    """A setting in etcd's systemd unit or container definition that makes directories read-only."""
     sync_seconds: Maybe[tuple[float, ...]] = ()
     private_paths: tuple[PrivatePath, ...] = ()
     closed: tuple[ClosedPath, ...] = ()
     lacks_credentials: bool = False
-    """Whether a certificate of `options` does not exist."""
+    """Whether a certificate file referenced by `options` is missing."""
     unreadable: tuple[Path, ...] = ()
-    """Manifests and data that doctor's own user may not read."""
+    """The manifests and data files that the user running `doctor` does not have permission to read."""
     lock: LockHolder | None = None
     removed_file: RemovedFile | None = None
     uncovered_entries: Maybe[range] = range(0)
-    """The raft entries between the newest raft snapshot and the beginning of the log, while etcd serves."""
+    """The Raft entries missing between the latest Raft snapshot and the start of the WAL. Checked only while etcd is
+    serving requests.
+    """
 
-    # The data
+    # Stored data and backups
     stored: Maybe[StoredFacts] | None = None
     history: Maybe[History] = field(default_factory=History)
     other_stores: Maybe[tuple[OtherStore, ...]] = ()
     large_keys: Maybe[tuple[LargeKey, ...]] = ()
     backups: Maybe[tuple[BackupFacts, ...]] = ()
     named_backups: tuple[Path, ...] = ()
-    """The directories of --backups, which `recover` does not search."""
+    """The directories given with `--backups`, which `recover` does not search."""
     accepted_codes: tuple[str, ...] = ()
     named_files: Maybe[tuple[tuple[Path, Survey], ...]] = ()
-    """The verification of each file in these directories."""
+    """The verification results for the files in the `--backups` directories."""
     backup_problems: Maybe[tuple[Finding, ...]] = ()
-    """The troubles that `backstay status` shows for the cluster of this etcd."""
+    """The backup problems that `backstay status` reports for this etcd's cluster."""
     repositories: tuple[str, ...] = ()
     earlier: Maybe[EarlierHistory | None] = None
     is_empty: Maybe[bool] | None = None
-    """Whether an etcd whose data is not mounted has only what a control plane writes by itself."""
+    """Whether etcd contains only the keys that a control plane creates by itself. Checked only if etcd's data directory
+    is not mounted from the host.
+    """
     last_backups: tuple[LastBackup, ...] = ()
-    """The newest backup that this host has made of its etcd, for each destination."""
+    """This host's latest backup of its etcd at each destination."""
     former_members: frozenset[str] = frozenset()
-    """The names of those `remembered_members` that have left the cluster."""
+    """The names of the `remembered_members` that have since left the cluster."""
     remembered_members: tuple[StoredMember, ...] = ()
     breaks: Maybe[tuple[Finding, ...]] = ()
-    """The breaks in the backups about which nobody has decided."""
+    """The history breaks in the backups that an operator has not yet reviewed."""
 
-    # The members
+    # Cluster members
     live: LiveFacts | None = None
     hashes: Maybe[Mapping[str, DataHash]] = field(default_factory=dict)
     peers: tuple[Peer, ...] = ()
     wrong_certificates: tuple[FailedHandshake, ...] = ()
     """The connections to other members that fail because of their peer certificates."""
     unused_peer_port: int | None = None
-    """The port on which this host's etcd serves the other members, if nobody is connected to it."""
+    """The peer port of this host's etcd, set only if no other member is connected to it."""
     dropping_rule: str = ""
-    """The rule of this host's firewall against new connections from the other members. Only the fact sheet shows it."""
+    """A firewall rule on this host that blocks new connections from the other members. It is shown only on the fact sheet."""
     lost_connections: Maybe[Mapping[str, int]] = field(default_factory=dict)
-    """By the name of a member: how many of doctor's attempts to connect were lost, although others succeeded."""
+    """The number of failed connection attempts to each member, by name, for members that are only intermittently reachable."""
     compared: Maybe[ClusterState] | None = None
-    """The data of this host's member and of the others, if they serve without it."""
+    """A comparison of this host's member with the other members, made if they are serving requests without it."""
     saved: Maybe[ClusterState] | None = None
-    """The files of a member that does not serve and its newest backup, if doctor has to name one of them."""
+    """The state of the files and latest backup of a member that is not serving requests, collected if `doctor` has to
+    recommend one of them.
+    """
     other_etcds: Maybe[tuple[OtherEtcd, ...]] = ()
     survivors: tuple[Survivor, ...] = ()
-    """This host's member, and those in the lines of --seen. Empty without such lines."""
+    """This host's member and the members described by the `--seen` lines. Empty if `--seen` was not given."""
     vitals: tuple[Vitals, ...] = ()
-    """The vital signs of the members that have answered."""
+    """The health metrics and recent log events of the members that responded."""
     backup_times: tuple[float, ...] | None = None
-    """When the recent backups began; None if the cluster has no change archive."""
+    """The start times of recent backups, or None if the cluster has no change archive."""
     samples: tuple[Sample, ...] = ()
-    """What `run` has measured earlier, oldest first."""
+    """Earlier measurements taken by `backstay run`, oldest first."""
 
-    # The logs
+    # Logs
     log: Maybe[Log] | None = None
     kubelet_log: Maybe[Log] | None = None
     server_log: Maybe[Log] | None = None
     probe_failure: str = ""
-    """The kubelet's Event about the probe for which it has just ended etcd."""
+    """The message of the kubelet Event for the failed probe that has just caused etcd to be killed."""
     last_exit: ContainerExit | None = None
-    """How etcd's container has last ended. It is read only if etcd does not serve, or has restarted in the last hour."""
+    """The last exit of etcd's container. This is read only if etcd is not serving requests or has restarted within the
+    last hour.
+    """
     has_no_container: bool = False
-    """Whether other pods have logs on this host, but etcd has none."""
+    """Whether this host has logs for other pods but none for etcd."""
 
     @property
     def unknowns(self) -> list[Unknown]:
-        """The probes that have given no result."""
+        """The facts that could not be determined because their probes returned no result."""
         values = (getattr(self, name) for name in self.__dataclass_fields__ if name != "blocked")
         return [value for value in values if isinstance(value, Unknown)]
 
@@ -494,24 +530,26 @@ class Facts:
 
     @property
     def flags(self) -> Mapping[str, str]:
-        """etcd's settings."""
+        """etcd's configuration flags."""
         return self.installation.flags if self.installation is not None else {}
 
     @property
     def server(self) -> KubernetesServer | None:
-        """The k3s or RKE2 of this host."""
+        """The k3s or RKE2 server on this host, if any."""
         return self.discovery.server if self.discovery is not None else None
 
     @property
     def selected_dir(self) -> Path | None:
-        """On a host with several etcds, the data directory of the examined one. The journals of the others do not count."""
+        """The data directory of the examined etcd if the host has several, so that the journals of the other instances
+        can be ignored.
+        """
         if self.kind is InstallationKind.MANUAL:
             return self.data_dir
         return self.data_dir if self.discovery is not None and self.discovery.selector else None
 
     @property
     def has_several_etcds(self) -> bool:
-        """Whether `recover` needs --data-dir on this host."""
+        """Whether this host has several etcd instances, so that `recover` requires `--data-dir`."""
         found = self.discovery.found if self.discovery is not None else ()
         return sum(etcd.data_dir is not None for etcd in found) > 1
 
@@ -522,16 +560,18 @@ class Facts:
 
     @property
     def is_recoverable(self) -> bool:
-        """Whether `recover` works with an installation of this kind. `refusal` says whether it accepts the host now."""
+        """Whether `recover` supports this kind of installation. `refusal` indicates whether it would accept the host in
+        its current state.
+        """
         etcd = self.installation
         if etcd is None or (etcd.kind is InstallationKind.MANUAL and (etcd.member_count > 1 or self.peers)):
             return False
-        # A host that stands by has no manifest.
+        # A host that is standing by during a recovery has no etcd manifest.
         return can_replace_data(etcd) or etcd.kind is InstallationKind.KUBEADM_FILES
 
     @property
     def lacks_api_server(self) -> bool:
-        """Whether etcd is a static pod as with kubeadm, and no API server runs or is installed beside it."""
+        """Whether etcd is a kubeadm-style static pod on a host where no API server is running or installed."""
         if self.kind is not InstallationKind.STATIC_POD or self.discovery is None or self.api_server is not None:
             return False
         return not self.discovery.pods_running(API_SERVER) and not self.processes_of(API_SERVER)
@@ -543,32 +583,32 @@ class Facts:
 
     @property
     def etcd_processes(self) -> tuple[Process, ...]:
-        """The processes of the examined etcd. k3s runs etcd inside its own process."""
+        """The processes of the examined etcd. With k3s, this is the k3s process, which embeds etcd."""
         found = self.processes_of("etcd", "k3s", "k3s-server")
         return tuple(process for process in found if process.pid not in self.strangers)
 
     @property
     def server_runs(self) -> bool:
-        """Whether k3s or RKE2 runs."""
+        """Whether k3s or RKE2 is running."""
         return bool(self.processes_of("k3s", "k3s-server", "rke2"))
 
     @property
     def kubelet_runs(self) -> bool:
-        """Whether a kubelet runs, also as a subcommand of another program."""
+        """Whether a kubelet is running, either standalone or as a subcommand of another binary."""
         return bool(self.processes_of("kubelet")) or any("kubelet" in found.arguments[1:2] for found in self.processes)
 
     def processes_of(self, *programs: str) -> tuple[Process, ...]:
-        """The processes of these programs, without those in users' pods."""
+        """Return the processes that run one of the given binaries, excluding processes in user pods."""
         return tuple(process for process in self.processes if process.runs(*programs))
 
     @property
     def disks(self) -> tuple[DiskSpace, ...]:
-        """The disks under the data and under the log."""
+        """The disks that contain the data directory and the WAL."""
         return tuple(dict.fromkeys(disk for disk in (self.data_disk, self.wal_disk) if disk is not None))
 
     @property
     def sample(self) -> Sample:
-        """The measurements of this moment, as `run` keeps them."""
+        """The current measurements, in the form in which `backstay run` stores them."""
         return Sample(
             time=self.now.timestamp(),
             readings={member.id: member.reading for member in self.vitals if member.reading is not None},
@@ -577,88 +617,96 @@ class Facts:
 
     @property
     def lines(self) -> tuple[str, ...]:
-        """The known lines of etcd's log since it last served."""
+        """The available lines of etcd's log since it last served requests."""
         return self.log.lines if isinstance(self.log, Log) else ()
 
     @property
     def serves(self) -> bool:
-        """Whether a member that was asked serves linearizable reads."""
+        """Whether any queried member serves linearizable reads."""
         return self.live is not None and self.live.serves
 
     @property
     def is_start_pending(self) -> bool:
-        """Whether etcd serves, but systemd does not count its unit as started. systemd then ends it at the start timeout."""
+        """Whether etcd is serving requests while systemd still considers its unit to be starting. systemd will kill it
+        when the start timeout expires.
+        """
         unit = self.installation.unit if self.installation is not None and self.kind is InstallationKind.SYSTEMD else ""
         return self.serves and not isinstance(self.units, Unknown) and self.units.get(unit) is UnitState.CHANGING
 
     @property
     def own_answer(self) -> Answer | None:
-        """The answer of this host's member, or of the first endpoint that the user has specified."""
+        """The response from this host's member, or from the first endpoint that the user specified."""
         return self.live.answers[0] if self.live is not None and self.live.answers else None
 
     @property
     def peer_answers(self) -> list[Answer]:
-        """The answers of the members on other hosts. Nothing is known about the data of a member without an answer."""
+        """The responses from members on other hosts. Members that did not respond are omitted, and the state of their
+        data is unknown.
+        """
         return [peer.answer for peer in self.peers if isinstance(peer.answer, Answer)]
 
     @property
     def serving_peers(self) -> list[Answer]:
-        """The members on other hosts that have a quorum."""
+        """The responses from members on other hosts that have quorum."""
         return [answer for answer in self.peer_answers if answer.serves]
 
     @property
     def is_of_snapshot(self) -> bool:
-        """Whether these are the facts about a snapshot alone."""
+        """Whether these facts describe only a snapshot file."""
         return self.stored is not None and self.data_dir is None
 
     @property
     def identity(self) -> Metadata:
-        """The ids of this member and its cluster, from its log; both are 0 if the log was not read."""
+        """The member ID and cluster ID from the WAL. Both are 0 if the WAL was not read."""
         return (self.stored.log if isinstance(self.stored, StoredFacts) else NO_LOG).owner
 
     @property
     def revision(self) -> int | None:
-        """The newest revision, from the answers or else from the database; None if neither has one."""
+        """The latest revision reported by the members, falling back to the database's revision. None if neither is available."""
         if self.live is not None and self.live.statuses:
             return max(status.header.revision for _, status in self.live.statuses)
         return self.stored.revision if isinstance(self.stored, StoredFacts) else None
 
     @property
     def has_no_data(self) -> bool:
-        """Whether etcd is known to have neither a log nor a key, so that it would start as a new member."""
+        """Whether etcd is known to have no WAL and no keys, so that it would start as a new member."""
         if not isinstance(self.stored, StoredFacts) or self.identity.node_id:
             return False
         return self.stored.revision is not None and self.stored.revision <= FIRST_REVISION
 
     @property
     def is_new(self) -> bool:
-        """Whether etcd has never run here: there is no trace of earlier data. On a Kubernetes host, the data was rather lost."""
+        """Whether etcd has never run on this host, judging by the absence of earlier data. Always false on a Kubernetes
+        host, where missing data is more likely to have been lost.
+        """
         if isinstance(self.backups, Unknown) or isinstance(self.other_stores, Unknown):
             return False
         return self.kind in _WITHOUT_KUBERNETES and self.has_no_data and not self.has_trace_of_data
 
     @property
     def has_trace_of_data(self) -> bool:
-        """Whether something outside etcd's directory shows that its cluster has had data."""
+        """Whether there is evidence outside etcd's data directory that the cluster has had data."""
         has_served = isinstance(self.log, Log) and self.log.has_served
         stores = known(self.other_stores)
         return bool(has_served or self.serving_peers or self.own_backups or self.repositories or stores)
 
     @property
     def has_no_log(self) -> bool:
-        """Whether etcd is known to have no write-ahead log. It then begins a new cluster, even beside an old database."""
+        """Whether etcd is known to have no WAL. In that case it bootstraps a new cluster, even if an old database exists."""
         return isinstance(self.stored, StoredFacts) and not self.identity.node_id
 
     @property
     def is_api_server_down(self) -> bool:
-        """Whether this host has an API server that does not work. What etcd serves has then not reached the nodes."""
+        """Whether this host's API server is down or unhealthy, in which case etcd's current data has not been
+        propagated to the nodes.
+        """
         if self.api_server is None:
             return self.moved_api_manifest is not None
         return not is_working(self.api_server.ready)
 
     @property
     def own_backups(self) -> list[BackupFile]:
-        """The known backups, oldest first, without those whose record names another cluster."""
+        """The known backup files, oldest first, excluding backups whose metadata identifies another cluster."""
         cluster_id = self.own_answer.cluster_id if self.own_answer is not None else self.identity.cluster_id
         files = (file for directory in known(self.backups) for file in directory.files)
         own = (file for file in files if not cluster_id or file.cluster in ("", hex_id(cluster_id)))
@@ -667,5 +715,5 @@ class Facts:
 
     @property
     def newest_backup(self) -> BackupFile | None:
-        """The newest of `own_backups` that has passed the quick check."""
+        """The latest backup in `own_backups` that passed the quick integrity check."""
         return next((file for file in reversed(self.own_backups) if not file.problem), None)

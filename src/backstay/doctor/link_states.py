@@ -1,4 +1,6 @@
-"""The state of each link of the chain, for the screen: a person who sees the broken links can disagree with the cause. Pure."""
+"""Pure functions that compute the state of each layer in the dependency chain for display, so that the operator can
+check the diagnosed cause against the broken layers.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -16,7 +18,9 @@ from backstay.host.logs import Log
 
 
 class State(StrEnum):
-    """A link is unknown if doctor could not see it, or if this host has none."""
+    """The state of a layer in the dependency chain. It is unknown if `doctor` could not observe the layer or the layer
+    does not exist on this host.
+    """
 
     SOUND = "sound"
     BROKEN = "broken"
@@ -25,7 +29,9 @@ class State(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LinkState:
-    """`fact` is what was seen of a broken link. If several hosts were examined, `hosts` are those that have seen it."""
+    """The observed state of one layer in the dependency chain. `fact` describes what was observed if the layer is
+    broken. If several hosts were examined, `hosts` lists the ones that made this observation.
+    """
 
     link: Link
     state: State
@@ -34,12 +40,14 @@ class LinkState:
 
 
 def link_states(faults: Sequence[ProvenFault], facts: Facts) -> tuple[LinkState, ...]:
-    """All links, from kubectl down."""
+    """Return the state of every layer in the dependency chain, from kubectl down to the host."""
     return tuple(_state_of(link, faults, facts) for link in Link)
 
 
 def merge_links(by_host: Mapping[str, Sequence[LinkState]]) -> tuple[LinkState, ...]:
-    """The links of several hosts, from kubectl down. Hosts that have seen the same share an entry."""
+    """Merge the layer states of several hosts, ordered from kubectl downwards. Hosts with identical observations share
+    an entry.
+    """
     hosts: dict[LinkState, list[str]] = {}
     for host, links in by_host.items():
         broken = {one.link for one in links if one.state is State.BROKEN}
@@ -56,7 +64,9 @@ def _state_of(link: Link, faults: Sequence[ProvenFault], facts: Facts) -> LinkSt
 
 
 def _why_broken(link: Link, faults: Sequence[ProvenFault], facts: Facts) -> str:
-    """What was observed, rather than what a rule concludes from it. Empty if the link has no fault that stops requests."""
+    """Describe the observed failure of a layer, rather than a rule's conclusion about it. Return an empty string if the
+    layer has no fault that blocks requests.
+    """
     server = facts.api_server
     rules = [fault.rule for fault in faults]
     if (
@@ -72,16 +82,19 @@ def _why_broken(link: Link, faults: Sequence[ProvenFault], facts: Facts) -> str:
         return describe_down(facts.log, "the kubelet is stopped" if is_kubelet_down else "")
     if link is Link.PROCESS and installation.server_not_running in rules:
         return describe_down(facts.server_log)
-    if process.not_running in rules:  # the line of the process says more than the silence of its member
+    if process.not_running in rules:  # The stopped process is more informative than the resulting unreachable member.
         faults = [fault for fault in faults if fault.rule is not quorum.unreachable]
     return next((_fact_of(fault, facts) for fault in faults if fault.link is link and _is_breaking(fault)), "")
 
 
 def _fact_of(fault: ProvenFault, facts: Facts) -> str:
-    """The subject of a proof is a file or a log, unless it names one of several members."""
+    """Describe a fault in one line. The finding's subject is usually just a file or log, so it is included only if it
+    identifies one of several members.
+    """
     if fault.role is Role.DELAY or fault.rule.cause == quorum.unreachable.cause:
         return fault.proof.sentence
-    if fault.link is Link.MEMBER and fault.rule.summary is not None:  # the evidence of damage is too technical
+    # Use the summary, because the detailed evidence of corruption is too technical.
+    if fault.link is Link.MEMBER and fault.rule.summary is not None:
         return fault.rule.summary(facts)
     return fault.proof.evidence
 
@@ -91,7 +104,7 @@ def _is_breaking(fault: ProvenFault) -> bool:
 
 
 def describe_down(log: Maybe[Log] | None, reason: str = "") -> str:
-    """The fact about a process that is down. `reason` is used if its log does not show how it ended."""
+    """Describe a process that is down. `reason` is used if its log does not show why it exited."""
     ending = log.ending if isinstance(log, Log) else ""
     return f"down; {ending or reason or 'no exit reason found'}"
 

@@ -1,4 +1,4 @@
-"""Lists and checks the certificates in a directory with kubeadm's layout, for `backstay pki show`."""
+"""List and check the certificates in a directory with kubeadm's layout, for `backstay pki show`."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
@@ -19,7 +19,9 @@ KEY_MODE = 0o600
 
 @dataclass(frozen=True, slots=True)
 class ShownCertificate:
-    """One certificate. `days_left` is negative if the certificate has expired, and None if the file cannot be read."""
+    """The details of one certificate for display. `days_left` is negative if the certificate has expired, and None if
+    the file cannot be read.
+    """
 
     name: str
     purpose: str
@@ -34,7 +36,9 @@ class ShownCertificate:
 
 
 def check_directory(directory: Path, now: datetime) -> tuple[list[ShownCertificate], list[Finding]]:
-    """The certificates in `directory`, and what is wrong with them. Raises `SourceNotFound` if it has none."""
+    """Return the certificates in `directory` and any problems found with them. Raise `SourceNotFound` if there are no
+    certificates.
+    """
     if file_status.is_file(directory):
         raise errors.SourceNotFound(
             f"`{directory}` is a file, but this command expects a directory of certificates",

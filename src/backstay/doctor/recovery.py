@@ -1,6 +1,8 @@
-"""The verdict on the cluster as advice for this host: where a member whose data is the problem gets it back from.
+"""Turn the cluster health assessment into recovery advice for this host, explaining from where a member with lost or
+corrupt data can be restored.
 
-`verdict` has every rule about data. This module chooses the words, and the command that fits the way in which etcd is installed.
+All decisions about data are made in `verdict`. This module selects the wording and the command that suits the way etcd
+is installed.
 """
 
 from collections.abc import Iterable, Sequence
@@ -44,7 +46,7 @@ _STAND_BY = suggest(OWN, "sudo backstay recover --stand-by")
 
 
 def restore(facts: Facts) -> Advice:
-    """The advice for a cause that lies in the data."""
+    """Return the advice for a problem with etcd's data."""
     if facts.is_of_snapshot and isinstance(facts.stored, StoredFacts):
         inspect_command = suggest(OWN, "backstay snapshot verify {}", typed(facts.stored.path))
         return Decision("restore a different backup instead of this file", inspect_command)
@@ -73,7 +75,9 @@ def restore(facts: Facts) -> Advice:
 
 
 def checked(given: Advice, facts: Facts) -> Advice:
-    """`given`, unless it begins a recovery that `recover` would refuse; then the step that `recover` needs first."""
+    """Return the advice `given`, unless it starts a recovery that `recover` would refuse. In that case, return the
+    prerequisite step instead.
+    """
     command = given.inspect_command if isinstance(given, Decision) else given
     if facts.refusal is None or not isinstance(command, Command) or not _begins_recovery(command):
         return given
@@ -84,12 +88,14 @@ def checked(given: Advice, facts: Facts) -> Advice:
 
 
 def before_recovery(refusal: Refusal) -> str:
-    """The task for a person whose host `recover` would refuse."""
+    """Describe what the operator must do before `recover` will accept this host."""
     return advice("recovery cannot start yet: {}. First, {}", refusal.why, refusal.next_step)
 
 
 def _begins_recovery(command: Command) -> bool:
-    """On this host. Looking, standing by, and ending earlier work need no start of etcd."""
+    """Check whether `command` starts a recovery on this host. Inspecting, standing by and finishing an earlier recovery
+    do not count, because they do not require etcd to be started.
+    """
     names = command.option_names
     only_stands_by = "--stand-by" in names and names.isdisjoint(("--from", "--gone"))
     is_other_work = only_stands_by or not names.isdisjoint(("--look", "--leave", "--resume", "--rollback"))
@@ -97,7 +103,9 @@ def _begins_recovery(command: Command) -> bool:
 
 
 def _start_kubelet(facts: Facts) -> Advice | None:
-    """The kubelet starts etcd too, which must neither create an empty cluster, nor serve the data of another history."""
+    """Return the advice for starting the kubelet, or None if that is unsafe. The kubelet also starts etcd, which must
+    not create an empty cluster or serve data from a diverged history.
+    """
     if (guard := forbid_new_cluster(facts)) is not None:
         return guard
     if facts.has_no_log or _is_damaged(facts):
@@ -111,7 +119,9 @@ def _start_kubelet(facts: Facts) -> Advice | None:
 
 
 def _choose_data(own: MemberState, state: ClusterState, facts: Facts) -> Advice:
-    """The advice if this host cannot simply join. doctor has not compared the backups, so `recover` makes the choice."""
+    """Return the advice for a host that cannot just rejoin the cluster. `doctor` has not compared the backups, so the
+    choice of backup is left to `recover`.
+    """
     way, other = choose_member_recovery(state, [peer.name for peer in facts.peers])
     match way:
         case MemberRecovery.CHOOSE_SIDE:
@@ -150,7 +160,9 @@ def _choose_data(own: MemberState, state: ClusterState, facts: Facts) -> Advice:
 
 
 def _choose_side(own: MemberState, other: MemberState, facts: Facts) -> Decision:
-    """The advice for a person who has to choose between two sides. A higher revision is not more data."""
+    """Return the advice for an operator who must choose between two diverged sets of data. A higher revision does not
+    necessarily mean more data.
+    """
     joining = suggest(OWN, "sudo backstay recover --join {} --cluster-name {}", join_url_of(other), own.name)
     task = advice(
         "{}choose which copy of the data to keep, because keys that exist only in the discarded copy will be lost.{} "
@@ -170,7 +182,7 @@ def _choose_side(own: MemberState, other: MemberState, facts: Facts) -> Decision
 
 
 def _certificates(facts: Facts) -> Command:
-    """The options with which doctor has connected. A command finds them by itself only for the etcd of this host."""
+    """Return the TLS options that `doctor` used to connect. Commands discover these automatically only for this host's etcd."""
     if facts.options is None:
         return NO_COMMAND
     used = facts.options.credentials
@@ -179,13 +191,17 @@ def _certificates(facts: Facts) -> Command:
 
 
 def doctor_first(facts: Facts) -> str:
-    """The beginning of advice to look at other hosts; empty if --hosts cannot reach them, or already lists as many."""
+    """Return an introductory sentence that suggests running `doctor --hosts`. It is empty if `--hosts` cannot reach the
+    other hosts or already covers all of them.
+    """
     everywhere = doctor_on_all_hosts(facts)
     return advice("run `{}` to check all hosts. Without SSH, ", everywhere) if everywhere else ""
 
 
 def doctor_on_all_hosts(facts: Facts) -> Command:
-    """No command if --hosts cannot reach the other hosts, or already lists as many."""
+    """Return the `doctor --hosts` command for the whole cluster, or `NO_COMMAND` if `--hosts` cannot reach the other
+    hosts or already covers all of them.
+    """
     hosts = all_hosts(facts) if facts.examined_hosts <= len(facts.peers) else ""
     return suggest(OWN, "backstay doctor --hosts {}", hosts) if hosts else NO_COMMAND
 
@@ -195,7 +211,7 @@ def _recover_first(facts: Facts) -> str:
 
 
 def all_hosts(facts: Facts) -> str:
-    """The value of --hosts; empty for pods, and for members that share this host."""
+    """Return the `--hosts` value that covers all members, or an empty string if the members are pods or share a host."""
     own = [host_of(url) for url in urls_of(facts.flags, ADVERTISED)[:1]]
     hosts = sorted({*own, *(peer.host for peer in facts.peers)} - {"", "localhost"})
     is_apart = len(hosts) > len(facts.peers) > 0 and not any(map(is_pod_address, hosts))
@@ -203,13 +219,15 @@ def all_hosts(facts: Facts) -> str:
 
 
 def other_etcd_first(facts: Facts) -> Decision | None:
-    """The advice if a silent member is another etcd of this host, which ssh would not reach."""
+    """Return the advice to examine an unreachable member that is another etcd instance on this host, for which SSH
+    would not help. Return None if there is no such member.
+    """
     silent = {peer.name for peer in facts.peers if not peer.listens}
     return next((examine_other_etcd(etcd) for etcd in _members_on_this_host(facts) if etcd.name in silent), None)
 
 
 def examine_other_etcd(etcd: Installation) -> Decision:
-    """The advice to look at a further etcd of this host."""
+    """Return the advice to examine another etcd instance on this host."""
     inspect_command = suggest(OWN, "sudo backstay doctor --data-dir {}", etcd.data_dir or "DIR")
     return Decision(f"check the etcd instance `{etcd.name}`, which is also on this host", inspect_command)
 
@@ -234,7 +252,7 @@ def _host_of(member: MemberState, facts: Facts) -> str:
 
 
 def join(facts: Facts, member: MemberState) -> Advice:
-    """Copy all data from a member that has a quorum."""
+    """Return the advice to rejoin the cluster and resynchronise all data from a member that has quorum."""
     distribution = distribution_of(facts.discovery) if facts.discovery is not None else None
     if not facts.is_recoverable and distribution in (None, Distribution.OPENSHIFT):
         steps = (
@@ -257,7 +275,8 @@ def join(facts: Facts, member: MemberState) -> Advice:
             "before it can join"
         )
         return Decision(task, _doctor_on(member, facts))
-    # A replacement host has another name and address than the member that it replaces, which the cluster still lists.
+    # A replacement host has a different name and address from the member it replaces, which is still in the member
+    # list.
     own = {
         facts.installation.name if facts.installation else "",
         *(urls_of(facts.flags, ADVERTISED) or [DEFAULT_PEER_URL]),
@@ -270,7 +289,9 @@ def join(facts: Facts, member: MemberState) -> Advice:
 
 
 def join_server(facts: Facts) -> Command:
-    """Copy all data from the k3s or RKE2 server that this one joins. A reset would create a second cluster."""
+    """Return the command that resynchronises from the k3s or RKE2 server that this server is configured to join. A
+    cluster reset would create a second cluster instead.
+    """
     host = (host_of(facts.server.joins) if facts.server is not None else "") or "HOST"
     why = advice(
         "do not restore this server unless all other servers are lost; in that case, run `sudo backstay recover "
@@ -282,7 +303,7 @@ def join_server(facts: Facts) -> Command:
 
 
 def restore_alone(facts: Facts) -> Advice:
-    """Create the cluster again on this host, from its own files or from a backup."""
+    """Return the advice to recreate the cluster on this host from its own files or from a backup."""
     source = _best_source(facts)
     distribution = distribution_of(facts.discovery) if facts.discovery is not None else None
     if distribution is None and facts.is_recoverable and source is None and not _may_have_source(facts):
@@ -308,26 +329,30 @@ def restore_alone(facts: Facts) -> Advice:
     if distribution is None or source is None:
         return _restore_beside(facts, source, is_in_use=is_in_use)
     if facts.kind is InstallationKind.OPENSHIFT and facts.newest_backup is not None:
-        source = RestoreSource(facts.newest_backup.path, 0)  # its script restores only its own backups
+        source = RestoreSource(facts.newest_backup.path, 0)  # OpenShift's restore script accepts only its own backups.
     why = f"this prepares the {distribution.title} restore and prints the steps to follow"
     prepare = suggest(OWN, "sudo backstay recover --from {}", _with_options(source), note=why)
     return fragment("{} && {}", stop_command(distribution, facts.root), prepare) if is_in_use else prepare
 
 
 def _or_start_empty(task: str, facts: Facts) -> str:
-    """Add the advice for an interrupted first start, unless the log shows that this member has worked."""
+    """Append the advice for an interrupted first start, unless the WAL shows that this member has been in use."""
     has_no_log = isinstance(facts.stored, StoredFacts) and facts.stored.log.last == NO_LOG.last
     return advice("{}. {}", task, IF_NEVER_USED) if has_no_log else task
 
 
 def _may_have_source(facts: Facts) -> bool:
-    """Whether `recover` may find what doctor does not read: a repository, or the readable pages of a damaged database."""
+    """Check whether `recover` might find a source that `doctor` does not read, such as a repository or the readable
+    pages of a corrupt database.
+    """
     has_pages = isinstance(facts.stored, StoredFacts) and facts.stored.inspection is not None
     return bool(facts.repositories or facts.last_backups or facts.newest_backup or has_pages)
 
 
 def _restore_beside(facts: Facts, source: RestoreSource | None, *, is_in_use: bool) -> Advice:
-    """`recover` cannot stop and start this etcd. So write a new directory, and let a person switch to it."""
+    """Return the advice to restore into a new directory and switch to it manually, for an etcd that `recover` cannot
+    stop and start.
+    """
     target = Path(f"{facts.data_dir or 'etcd'}.restored")
     if file_status.exists(target):
         task = (
@@ -341,7 +366,8 @@ def _restore_beside(facts: Facts, source: RestoreSource | None, *, is_in_use: bo
             etcd_log(facts),
         )
     why = "this writes a new directory and leaves the old one unchanged"
-    if facts.own_answer is not None and _held_before_losses(facts):  # the newest file has only what etcd serves anyway
+    # The latest backup file contains only what etcd is already serving.
+    if facts.own_answer is not None and _held_before_losses(facts):
         return _restore_from_repository(facts, target, why)
     if source is None and facts.newest_backup is not None:
         task = (
@@ -370,7 +396,9 @@ def _restore_beside(facts: Facts, source: RestoreSource | None, *, is_in_use: bo
 
 
 def _restore_from_repository(facts: Facts, target: Path, note: str) -> Advice:
-    """After a loss, the newest backup may be that of the emptied etcd. The data is in the backup that the loss has held."""
+    """Return the command that restores from a repository. After data loss, the backup protected by the retention hold
+    is used, because the latest backup may be of the wiped etcd.
+    """
     if isinstance(facts.breaks, Unknown):
         return facts.breaks
     held = _held_before_losses(facts)
@@ -388,7 +416,9 @@ def _held_before_losses(facts: Facts) -> list[KeptBackup]:
 
 
 def ask_the_others(facts: Facts) -> Decision:
-    """Look at the members that do not answer. Starting them loses nothing, and only a person can know that they are lost."""
+    """Return the advice to check the members that are not responding. Starting them cannot lose data, and only the
+    operator can know whether they are permanently lost.
+    """
     if (here := other_etcd_first(facts)) is not None:
         return here
     if facts.is_recoverable and facts.peers and all(_was_on_this_host(peer, facts) for peer in facts.peers):
@@ -425,7 +455,8 @@ def ask_the_others(facts: Facts) -> Decision:
     )
     if not _is_damaged(facts) or first.listens or facts.installation is None or not facts.is_recoverable:
         return Decision(task, doctor_on(first.host, facts), unknown)
-    # Each damaged host names the next one in the alphabet, so that the advice does not go in a circle.
+    # Each host with corrupt data refers to the next host in alphabetical order, so that the advice cannot become
+    # circular.
     task = advice(
         "{}run doctor on {} and follow its advice to start etcd. If the data there is also corrupt, run `sudo "
         "backstay recover --look` on each host. Then pass each output line to doctor on this host with --seen LINE "
@@ -439,12 +470,16 @@ def ask_the_others(facts: Facts) -> Decision:
 
 
 def _was_on_this_host(peer: Peer, facts: Facts) -> bool:
-    """Whether nothing listens at the address of `peer`, which is one of this host. A loopback address may be a tunnel."""
+    """Check whether `peer` has an address of this host on which nothing is listening. Loopback addresses are excluded
+    because they may be tunnels.
+    """
     return not peer.listens and peer.host in facts.addresses and not is_loopback(peer.host)
 
 
 def _go_on_without_peers(facts: Facts) -> Decision:
-    """There is no other host to ask. An installer may have run a temporary member here."""
+    """Return the advice for missing members that were all on this host, so that there is no other host to check. An
+    installer may have run a temporary member here.
+    """
     names = [peer.name for peer in facts.peers]
     task = advice(
         "member {} is registered with an address on this host, but nothing is listening there. Start that member if "
@@ -460,7 +495,9 @@ def _is_damaged(facts: Facts) -> bool:
 
 
 def from_survivors(facts: Facts) -> tuple[str, Advice]:
-    """With the lines of --seen: a summary, and the next step to create the cluster again on the host with the newest data."""
+    """Use the `--seen` lines to return a summary and the next step towards recreating the cluster on the host with the
+    most recent data.
+    """
     lines: dict[str, Survivor] = {}
     for line in facts.survivors:
         lines.setdefault(line.name, line)
@@ -473,7 +510,7 @@ def from_survivors(facts: Facts) -> tuple[str, Advice]:
         first = _next_to_stop(
             [*running, *(one for one in members if lacks_data(one) and not lines[one.name].stands_by)]
         )
-        # A vote for another host is binding, so it names a founder only if no other member can have data.
+        # A vote for another host is binding, so specify a founding member only if no other member can have data.
         has_rival = first not in running and sum(not lacks_data(member) for member in members) > 1
         return summary, _stand_by(lines[first.name], "" if has_rival else running[0].name, facts)
     empty = (Source.of_member(one.host, at_revision(one.revision)) for one in members if one.revision == FIRST_REVISION)
@@ -497,18 +534,22 @@ def from_survivors(facts: Facts) -> tuple[str, Advice]:
 
 
 def _bootstrap_by_hand(chosen: Survivor, lines: Sequence[Survivor], facts: Facts) -> tuple[str, Advice]:
-    """The next step to create the cluster on the host of `chosen`: the vote of another host, or the recovery itself."""
+    """Return the next step towards creating the cluster on the host of `chosen`: either a vote from another host or the
+    recovery itself.
+    """
     host = "this host" if chosen is facts.survivors[0] else chosen.name
     summary = f"The cluster has lost quorum. The best surviving copy of the data is on {host}"
     if not chosen.is_whole:
         summary = "None of the members has intact data, so the cluster must be restored from a backup"
     others = {line.name: line for line in lines if line is not chosen}
-    undecided = [line for line in others.values() if not line.founder]  # a founder can use only one such vote
+    # The founding member can use at most one vote that does not specify a founder.
+    undecided = [line for line in others.values() if not line.founder]
     free = [line for line in others.values() if not line.stands_by or line in undecided[1:]]
     if free:
         return summary, _stand_by(others[_next_to_stop(line.member for line in free).name], chosen.name, facts)
     gone = options("--gone", sorted({peer.name for peer in facts.peers} - {chosen.name, *others}))
-    own_dir = facts.data_dir if chosen is facts.survivors[0] else None  # another host may have another path
+    # The data directory may have a different path on another host.
+    own_dir = facts.data_dir if chosen is facts.survivors[0] else None
     is_best = is_best_source(chosen.member, tuple(line.member for line in lines))
     source = options("--from", [own_dir] if is_best and own_dir is not None else [])
     then = "when the recovery finishes, it prints the command to run on the other hosts"
@@ -531,19 +572,21 @@ def _stand_by(line: Survivor, founder: str, facts: Facts) -> Command:
 
 
 def continue_alone(facts: Facts, gone: Iterable[str], note: str = "") -> Command:
-    """Stop this host's etcd, and let it continue with its own data, without the members that are `gone`."""
+    """Return the command that stops this host's etcd and restarts it with its own data, without the members in `gone`."""
     source = options("--from", [facts.data_dir] if facts.data_dir is not None else [])
     return suggest(OWN, "{} && sudo backstay recover{}{}", _STAND_BY, source, options("--gone", gone), note=note)
 
 
 def listed(names: Iterable[str]) -> str:
-    """`a, b and c`."""
+    """Join names in the form `a, b and c`."""
     *first, last = names
     return f"{', '.join(first)} and {last}" if first else last
 
 
 def _continue_on(facts: Facts, other: MemberState) -> Command:
-    """One of two members is not a majority. So the `other` one continues alone with its data, and then this host joins it."""
+    """Return the command that restarts `other` as a single-member cluster for this host to join later. This is needed
+    because one of two members is not a majority.
+    """
     stand_by = suggest(OWN, "sudo backstay recover --stand-by --for {}", other.name)
     gone = options("--gone", [name for name in map(name_of, other.lists) if name != other.name])
     why = advice(
@@ -557,7 +600,9 @@ def _continue_on(facts: Facts, other: MemberState) -> Command:
 
 
 def _best_source(facts: Facts) -> RestoreSource | None:
-    """The member's own files or the newest backup, whichever contains the other. None if there is none, or if that is unknown."""
+    """Return the member's own files or the latest backup, whichever contains all of the other's data. Return None if
+    neither does or this cannot be determined.
+    """
     own, backup = facts.stored.source if isinstance(facts.stored, StoredFacts) else None, facts.newest_backup
     if backup is None:
         return own
@@ -570,14 +615,18 @@ def _best_source(facts: Facts) -> RestoreSource | None:
 
 
 def _file_before_loss(facts: Facts, earlier: EarlierHistory) -> RestoreSource | None:
-    """The backup that proves a loss has the data. A newer file may have been saved from the emptied etcd."""
+    """Return the backup file that revealed the data loss, because it still contains the data. A newer file may have
+    been taken from the wiped etcd.
+    """
     intact = [file for file in facts.own_backups if not file.problem]
     proof = (file for file in reversed(intact) if file.path == earlier.source or file.revision == earlier.revision)
     return next((RestoreSource(file.path, earlier.revision) for file in proof), None)
 
 
 def _named_backup(facts: Facts, source: RestoreSource | None) -> Command:
-    """The options for a backup in a directory of --backups. The member's log has the writes since then."""
+    """Return the `recover` options for a backup in a `--backups` directory. `--roll-forward` is added if the member's
+    WAL can supply the later writes.
+    """
     if source is None or not any(source.path.is_relative_to(directory) for directory in facts.named_backups):
         return Command("")
     return fragment(" --from {}{}", source.path, Command(" --roll-forward" if facts.identity.node_id else ""))
@@ -588,7 +637,7 @@ def _with_options(source: RestoreSource) -> Command:
 
 
 def _which_etcd(facts: Facts) -> Command:
-    """The option that selects one of two etcds."""
+    """Return the `--data-dir` option if it is needed to select one of several etcd instances on this host."""
     return options("--data-dir", [facts.data_dir] if facts.has_several_etcds and facts.data_dir is not None else [])
 
 

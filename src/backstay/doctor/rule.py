@@ -1,11 +1,13 @@
-"""The types of a subject. A check turns facts into findings; a rule names a cause, its link in the chain, and the advice.
+"""The types used to define `doctor`'s checks and rules. A check turns facts into findings, and a rule defines a cause,
+its layer in the dependency chain and the advice.
 
-Advice has one of four forms, none of which can do harm if the diagnosis is wrong:
+Advice takes one of four forms, none of which can cause harm if the diagnosis is wrong:
 
-    Command     starts a service, is a distribution's documented step, or is a command of backstay with a plan and a way back
-    Repair      changes that `doctor --fix` shows, carries out, proves and can undo
-    Decision    what a person must decide or do, with a command that only reads
-    Unknown     the fact that decides could not be found out
+* `Command`: a command that starts a service, a step documented by the distribution, or a backstay command that shows a
+  plan and can be rolled back
+* `Repair`: changes that `doctor --fix` previews, applies, verifies and can undo
+* `Decision`: something the operator must decide or do, with a read-only command
+* `Unknown`: a deciding fact that could not be determined
 """
 
 from collections.abc import Callable, Iterable
@@ -23,7 +25,9 @@ type Examine = Callable[[Facts], Iterable[Finding]]
 
 
 class Check(NamedTuple):
-    """`name` is the value for --only and --skip. A check reports everything that it finds, and never raises."""
+    """A `doctor` check. `name` is the value accepted by `--only` and `--skip`. A check reports everything it finds and
+    never raises an exception.
+    """
 
     name: str
     subject: str
@@ -31,7 +35,9 @@ class Check(NamedTuple):
 
 
 class Decision(NamedTuple):
-    """What a person must do, and a command that shows what they need for it. `unknown` is a fact on which it depends."""
+    """A task for the operator, with a command that shows the information needed for it. `unknown` is an undetermined
+    fact on which the task depends.
+    """
 
     task: str
     inspect_command: Command = NO_COMMAND
@@ -44,9 +50,11 @@ type Adviser = Callable[[Facts, Finding], Advice]
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """A cause in one `link`, proven by one finding of `proven_by` together with all of `needs`, `when` the facts fit.
+    """A rule that identifies a cause in one layer (`link`). It applies if any finding in `proven_by` and all findings
+    in `needs` are present, and the `when` condition holds.
 
-    It also `explains` further findings. Without a `summary`, the first sentence of the finding's meaning is the summary.
+    `explains` lists additional findings that result from the cause. `summary` defaults to the first sentence of the
+    finding's description.
     """
 
     link: Link
@@ -72,12 +80,14 @@ class _Details(TypedDict, total=False):
 
 
 def check(name: str, subject: str) -> Callable[[Examine], Check]:
-    """Make a function a check."""
+    """Return a decorator that turns a function into a `Check`."""
     return lambda examine: Check(name, subject, examine)
 
 
 def rule(link: Link, cause: str, *proven_by: FindingKind, **details: Unpack[_Details]) -> Callable[[Adviser], Rule]:
-    """Make a function the advice of a rule. It gets the facts, and the finding that proves the cause."""
+    """Return a decorator that turns an advice function into a `Rule`. The function receives the facts and the finding
+    that confirms the cause.
+    """
     return lambda advise: Rule(link, cause, proven_by, advise, **details)
 
 
@@ -88,5 +98,5 @@ def manual(
     inspect_command: Callable[[Facts], Command],
     **details: Unpack[_Details],
 ) -> Rule:
-    """A rule whose advice is the remedy of its finding, which a person carries out."""
+    """Create a rule whose advice is for the operator to apply the finding's remedy manually."""
     return Rule(link, cause, proven_by, lambda facts, proof: Decision(proof.remedy, inspect_command(facts)), **details)

@@ -1,6 +1,8 @@
-"""All rules, and the faults that they find. Rules are ordered only within their link; `chain` chooses between the links.
+"""The list of all diagnosis rules, and the function that evaluates them. Rules are ordered only within their layer;
+`chain` chooses between layers.
 
-Within a link, the smaller step comes first: a start or a correction loses nothing, and a recovery needs both.
+Within a layer, less invasive fixes come first, because starting a service or correcting a setting cannot lose data and
+is also a prerequisite for a recovery.
 """
 
 from collections.abc import Sequence
@@ -54,7 +56,7 @@ _OF_QUORUM = (
     stalls.unstable,
 )
 _OF_MEMBER = (
-    # Its data
+    # Member data
     data.behind,
     settings.cannot_begin,
     members.old_server_address,
@@ -67,14 +69,14 @@ _OF_MEMBER = (
     members.removed,
     members.list_damaged,
     members.ahead,
-    # Its way to the others, without which it cannot join them
+    # Peer connectivity, which is required for joining the cluster
     network.peer_scheme,
     network.peer_port_local,
     network.name_unresolved,
     network.proxy,
     tls.of_peer,
     tls.refused,
-    # Its place in the cluster
+    # Cluster membership
     releases.release_apart,
     members.no_data,
     members.learner_waits,
@@ -85,7 +87,7 @@ _OF_MEMBER = (
     network.lossy,
     network.blocked,
     quorum.unreachable,
-    # While the cluster serves
+    # Problems that occur while the cluster is serving requests
     members.history_break,
     quorum.not_started,
     members.default_address,
@@ -94,7 +96,7 @@ _OF_MEMBER = (
     stalls.slow_network,
 )
 _OF_PROCESS = (
-    # Is there an etcd to examine?
+    # Missing or inaccessible etcd installation
     last_words.server_refuses,
     installation.masked,
     saved_files.control_plane_missing,
@@ -105,7 +107,7 @@ _OF_PROCESS = (
     installation.unit_unreadable,
     installation.manager_waits,
     installation.permission_missing,
-    # Its unit or manifest, and its settings
+    # systemd unit, manifest and settings
     kubelet.manifest_missing,
     process.dependency_failed,
     process.command_failed,
@@ -116,12 +118,12 @@ _OF_PROCESS = (
     disk.write_forbidden,
     settings.unreadable,
     settings.refused,
-    data.elsewhere,  # etcd is refused a directory that it should not use
+    data.elsewhere,  # etcd is denied access to a directory that it should not be using.
     disk.closed_to_etcd,
     disk.mode_refused,
     process.program_unusable,
     process.container_unusable,
-    # Its directories, its certificates, its ports and the lock of its database
+    # Directories, certificates, ports and the database lock
     data.data_unmounted,
     data.log_elsewhere,
     tls.expired,
@@ -132,7 +134,7 @@ _OF_PROCESS = (
     network.port_taken,
     network.address_not_here,
     process.locked,
-    # What keeps it running
+    # Supervisor and resource limits
     kubelet.fails,
     kubelet.image_missing,
     kubelet.pod_not_started,
@@ -141,7 +143,7 @@ _OF_PROCESS = (
     process.unsupported_processor,
     process.out_of_memory,
     members.never_started,
-    # No reason is known.
+    # Failures without a known cause
     kubelet.copy_in_the_way,
     kubelet.ended_from_outside,
     process.solved,
@@ -149,7 +151,7 @@ _OF_PROCESS = (
     process.not_running,
     installation.server_not_running,
     process.not_listening,
-    # While it serves
+    # Problems that occur while etcd is serving requests
     tls.not_loaded,
     kubelet.manifest_copy,
     settings.forced,
@@ -190,24 +192,24 @@ CONSEQUENCES = frozenset(
         LAST_ERROR,
     )
 )
-"""The findings that follow from any cause."""
+"""The codes of findings that can be a consequence of any cause."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ProvenFault(Fault):
-    """A `rule` that applies, and the finding that is its `proof`."""
+    """A fault detected by a `rule`, with the finding that confirms it (`proof`)."""
 
     rule: Rule
     proof: Finding
 
 
 def place_of(rule: Rule) -> Fault:
-    """The place of a `rule` in the chain, if it proves a cause."""
+    """Return the position that `rule` has in the dependency chain when it identifies a cause."""
     return Fault(link=rule.link, role=Role.CAUSE, rank=RULES.index(rule))
 
 
 def find_faults(findings: Sequence[Finding], facts: Facts) -> list[ProvenFault]:
-    """A fault for each rule that applies."""
+    """Evaluate all rules and return a fault for each one that applies."""
     codes = {finding.code for finding in findings}
     faults = []
     for rank, rule in enumerate(RULES):

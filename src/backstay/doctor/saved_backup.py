@@ -10,25 +10,25 @@ from backstay.repository.points.companions import CompanionFile
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SavedBackup:
-    """One backup in the configured `repository`, with its control-plane files."""
+    """A backup in the configured `repository`, with its control-plane files."""
 
     repository: str
     id: str
     time: datetime
     is_own: bool = True
-    """Whether this host took the backup. The backups of other hosts contain other certificates and addresses."""
+    """Whether this host took the backup. Backups from other hosts contain different certificates and addresses."""
     assessment: Assessment = NOT_ASSESSED
     files: tuple[CompanionFile, ...] | None = field(default=None, repr=False)
-    """None if no available identity decrypts the backup."""
+    """The backup's control-plane files, or None if no available private key can decrypt them."""
 
     def __str__(self) -> str:
         return f"{self.repository}@{self.id} from {self.time:%Y-%m-%d %H:%M} UTC"
 
 
 type ReadBackups = Callable[[], Generator[SavedBackup]]
-"""Yields one backup for each version of the control-plane files, newest first. Each backup is read only when it is needed."""
+"""A function that yields one backup for each version of the control-plane files, newest first. Backups are read lazily."""
 
 
 def no_backups() -> Generator[SavedBackup]:
-    """The `ReadBackups` of a host without backstay.toml."""
+    """Yield no backups. This is the `ReadBackups` implementation for a host without backstay.toml."""
     yield from ()

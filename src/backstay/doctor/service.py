@@ -1,4 +1,6 @@
-"""Advice about the program that runs etcd on this host: the kubelet, a unit or docker. The subjects build theirs from it."""
+"""Helpers that build advice involving the supervisor that runs etcd on this host: the kubelet, a systemd unit or
+Docker. They are used by the modules in `subjects`.
+"""
 
 import re
 from collections.abc import Callable
@@ -43,33 +45,36 @@ def repair(
     edit: Callable[[Draft], bool] = lambda draft: True,
     keys_from: Path | None = None,
 ) -> Advice:
-    """Change etcd's `settings`, `edit` its files, run `steps`, and restart etcd. If an edit is impossible, a person must make it.
+    """Build a repair that changes etcd's `settings`, applies `edit` to its files, runs `steps` and restarts etcd. If an
+    edit is not possible, return manual instructions instead.
 
-    An etcd that has lost its data would start as a new, empty cluster. So it also gets the flag that forbids that, unless the
-    repair gives it the data in `keys_from`.
+    An etcd that has lost its data would start as a new, empty cluster, so the repair also sets
+    `--initial-cluster-state=existing`, unless it provides the data in `keys_from`.
     """
     if isinstance(facts.stored, Unknown):
         return facts.stored
     etcd = facts.installation
-    if etcd is None or (etcd.start_command and not etcd.process):  # no repair could start that one
+    # A repair cannot start an etcd that is run manually.
+    if etcd is None or (etcd.start_command and not etcd.process):
         return by_hand(facts, proof)
-    # Several members in the settings may be waiting for their first start, unless the cluster has had backups.
+    # A multi-member configuration may be waiting for its first start, unless the cluster has been backed up before.
     is_first_start = facts.is_new or (etcd.member_count > 1 and not facts.remembered_members)
     would_bootstrap = facts.has_no_log and not is_first_start and keys_from is None
     draft = Draft(facts.root, etcd)
     is_possible = edit(draft) and (not settings or draft.change(settings))
     is_possible = is_possible and (not would_bootstrap or draft.change({STATE: EXISTING}))
     steps = (*steps, *draft.steps)
-    loses_data = bool(etcd.container and draft.steps) and "data-dir" in etcd.unmounted  # compose replaces the container
+    # Docker Compose would recreate the container and discard its data.
+    loses_data = bool(etcd.container and draft.steps) and "data-dir" in etcd.unmounted
     if not is_possible or not steps or loses_data:
         return by_hand(facts, proof)
     return Repair(title, (*steps, *restart_steps(facts, etcd, steps)), keys_from=keys_from)
 
 
 def forbid_new_cluster(facts: Facts) -> Advice | None:
-    """The step before any that lets the kubelet start an etcd which has lost its log; None if etcd needs no such step.
+    """Return the step to take before the kubelet starts an etcd that has lost its WAL, or None if no step is needed.
 
-    That etcd would create an empty cluster, whose API server tells the nodes to end their Pods.
+    Without it, etcd would create an empty cluster, and the API server would instruct the nodes to terminate their pods.
     """
     etcd = facts.installation
     if etcd is None or etcd.manifest is None or facts.server is not None or facts.etcd_processes:
@@ -85,7 +90,9 @@ def forbid_new_cluster(facts: Facts) -> Advice | None:
 
 
 def choose_manifest(program: str, facts: Facts) -> Decision | None:
-    """The advice if several moved manifests of `program` differ. An old one may name an older release."""
+    """Ask the operator to choose if several different manifests for `program` were found, because an old one may
+    specify an older version. Otherwise return None.
+    """
     if not (paths := facts.differing_manifests.get(program)):
         return None
     task = (
@@ -95,7 +102,7 @@ def choose_manifest(program: str, facts: Facts) -> Decision | None:
 
 
 def restart_steps(facts: Facts, etcd: Installation, changes: tuple[Step, ...]) -> tuple[Step, ...]:
-    """The step that restarts etcd after the `changes`; none if somebody has started it by hand."""
+    """Return the step that restarts etcd after `changes`, or an empty tuple if etcd was started manually."""
     if facts.server is not None:
         return (RestartUnit(facts.server.unit),)
     is_changed = any(isinstance(step, WriteFile) and step.path == etcd.found_in for step in changes)
@@ -112,7 +119,7 @@ def restart_api_server(server: ApiServerFacts, *, is_changed: bool = False) -> S
 
 
 def by_hand(facts: Facts, proof: Finding) -> Decision:
-    """The remedy of a finding, with a command that shows the files with etcd's settings."""
+    """Return a finding's remedy as a manual task, with a command that shows etcd's configuration files."""
     etcd = facts.installation
     if etcd is not None and etcd.container and etcd.found_in.suffix == ".json":
         inspect_command = suggest(
@@ -131,10 +138,12 @@ def by_hand(facts: Facts, proof: Finding) -> Decision:
 
 
 def start_etcd(facts: Facts) -> Advice:
-    """Start the service that runs etcd. If the service runs or has failed, its log says why etcd does not."""
+    """Return the advice to start the service that runs etcd. If the service is already running or has failed, refer the
+    operator to its log instead.
+    """
     etcd, name = facts.installation, KUBELET if facts.is_pod else unit_of(facts)
     if etcd is not None and etcd.start_command:
-        if known(facts.breaks) and facts.is_recoverable:  # its directory has the data from after a loss
+        if known(facts.breaks) and facts.is_recoverable:  # The data directory contains the state after a data loss.
             return suggest(OWN, "sudo backstay recover", note="a backup contains data that this etcd has lost")
         return Command(etcd.start_command)
     if etcd is not None and etcd.container:
@@ -170,7 +179,9 @@ def start_etcd(facts: Facts) -> Advice:
 
 
 def stopped_starter(facts: Facts) -> str:
-    """Return `the kubelet` or the name of etcd's unit if it is stopped, so that nothing starts etcd; otherwise return ""."""
+    """Return `the kubelet` or the name of etcd's unit if that supervisor is stopped and therefore cannot start etcd.
+    Otherwise return an empty string.
+    """
     if facts.server is not None:
         return ""
     if facts.is_pod:
@@ -181,7 +192,9 @@ def stopped_starter(facts: Facts) -> str:
 
 
 def restart(facts: Facts) -> Advice:
-    """Start an etcd whose problem is solved. The kubelet waits up to five minutes before it starts a failed container again."""
+    """Return the advice to start etcd after its problem has been fixed. For a static pod, the kubelet is restarted to
+    skip its restart backoff of up to five minutes.
+    """
     if facts.is_pod and facts.kubelet_runs:
         return fragment("{}", control(facts.services, "restart", _kubelet(facts)), note="running pods are not affected")
     if facts.kind is InstallationKind.SYSTEMD or facts.server is not None:
@@ -190,7 +203,7 @@ def restart(facts: Facts) -> Advice:
 
 
 def doctor_on(host: str, facts: Facts) -> Command:
-    """Run doctor on another host, or on the StatefulSet of a pod."""
+    """Return the command that runs `doctor` on another host, or on the StatefulSet if `host` is a pod's DNS name."""
     if pod := _POD_ADDRESS.fullmatch(host):
         return suggest(OWN, "backstay doctor --statefulset {}", f"{pod['namespace']}/{pod['statefulset']}")
     if not host or "ssh" in facts.missing_programs:
@@ -199,47 +212,49 @@ def doctor_on(host: str, facts: Facts) -> Command:
 
 
 def is_pod_address(host: str) -> bool:
-    """Whether `host` is the name of a StatefulSet's pod in the DNS of Kubernetes."""
+    """Check whether `host` is the cluster DNS name of a StatefulSet pod."""
     return _POD_ADDRESS.fullmatch(host) is not None
 
 
 def etcd_log(facts: Facts) -> Command:
-    """Show the end of etcd's log."""
+    """Return the command that shows the tail of etcd's log."""
     if facts.installation is not None and facts.installation.container:
         return suggest(READ_ONLY, "sudo docker logs --tail 50 {}", facts.installation.container)
     if isinstance(facts.log, Log) and facts.log.place.startswith("/"):
         return suggest(READ_ONLY, "sudo tail -n 30 {}", facts.log.place)
-    if facts.kind is InstallationKind.MANUAL:  # it logs to its terminal
+    if facts.kind is InstallationKind.MANUAL:  # A manually started etcd logs to its terminal.
         return NO_COMMAND
     return pod_log(facts, ETCD) if facts.is_pod else show_log(facts.services, unit_of(facts))
 
 
 def pod_log(facts: Facts, container: str) -> Command:
-    """Show the end of a static pod's log, or the kubelet's journal if the host has no crictl."""
+    """Return the command that shows the tail of a static pod's log, or the kubelet's journal if crictl is not installed."""
     if "crictl" in facts.missing_programs:
         return kubelet_log(facts)
     return suggest(READ_ONLY, "sudo crictl logs --tail 30 $(sudo crictl ps -a --name {} -q | head -1)", container)
 
 
 def kubelet_log(facts: Facts) -> Command:
-    """Show the end of the log of the kubelet, or of the server that contains it."""
+    """Return the command that shows the tail of the kubelet's log, or the log of the k3s or RKE2 server that runs the kubelet."""
     return show_log(facts.services, facts.server.unit if facts.server is not None else _kubelet(facts))
 
 
 def unit_of(facts: Facts) -> str:
-    """The service that runs etcd."""
+    """Return the name of the service unit that runs etcd."""
     if facts.server is not None:
         return facts.server.unit
     return (facts.installation.unit if facts.installation is not None else "") or "etcd.service"
 
 
 def has_no_service(facts: Facts) -> bool:
-    """Whether this host uses systemd and has a settings file of etcd, but no unit that starts etcd."""
+    """Check whether this host uses systemd and has an etcd configuration file but no unit that starts etcd."""
     return facts.kind is InstallationKind.SETTINGS_FILE and facts.services is ServiceManager.SYSTEMD
 
 
 def _completes_majority(facts: Facts) -> bool:
-    """Whether a majority runs once this member has started. Only then does etcd tell systemd that it is ready."""
+    """Check whether starting this member would result in a majority of running members. etcd notifies systemd that it
+    is ready only after that.
+    """
     return 2 * sum(peer.listens for peer in facts.peers) >= len(facts.peers)
 
 

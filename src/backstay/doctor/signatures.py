@@ -1,8 +1,10 @@
-"""The messages in the logs of etcd 3.4 to 3.7, systemd, the kubelet, k3s and RKE2 that prove a finding. Pure.
+"""Log messages from etcd 3.4 to 3.7, systemd, the kubelet, k3s and RKE2 that confirm a finding, and pure functions to
+match them.
 
-`doctor` searches logs for them, and `backstay explain` searches a pasted text. Case, quotes and
-log levels do not count, because etcd writes some reasons as warnings; ` ... ` stands for any text. The first row that matches
-counts. So problems of the host come first: etcd reports them with general words, such as `failed to open database`.
+`doctor` searches logs for these signatures, and `backstay explain` searches pasted text. Matching ignores case, quotes
+and log levels (etcd logs some causes as warnings), and ` ... ` matches any text. The first matching signature wins.
+Host problems are therefore listed first, because etcd reports them with generic messages such as
+`failed to open database`.
 """
 
 import re
@@ -83,11 +85,11 @@ from backstay.text.phrases import contains_phrase, normalized
 
 _OF_PEERS = ("rafthttp", "peer", "cluster response")
 _HARMLESS = ("failed to lock file ... file already locked",)
-"""A healthy etcd warns so when it tries to purge a file of the write-ahead log that it still uses."""
+"""Warnings that a healthy etcd logs when it tries to purge a WAL file that is still in use."""
 _STEP = re.compile(
     "^Starting |^Started |^Stopping |Main process exited|Control process exited|start operation timed out"
 )
-"""systemd's messages about the steps of a unit."""
+"""Matches systemd's messages about the lifecycle of a unit."""
 
 
 def _always(facts: Facts) -> bool:
@@ -96,12 +98,13 @@ def _always(facts: Facts) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Signature:
-    """A line that `says` one of these phrases `proves` a finding. A `remedy` replaces that of the finding.
+    """A log signature. A line that contains one of the phrases in `says` confirms the finding `proves`. If set,
+    `remedy` overrides the finding's remedy.
 
-    `beside`    one of these words must be in the line too
-    `applies`   whether the message has this meaning on this host; if not, later rows may match
-    `holds`     whether the problem still exists
-    `ended_by`  phrases of a later line that show that the problem is over
+    * `beside`: additional words, one of which must also appear in the line
+    * `applies`: whether the message has this meaning on this host; if not, later signatures can match
+    * `holds`: whether the problem still exists
+    * `ended_by`: phrases in a later line that show that the problem has been resolved
     """
 
     proves: FindingKind
@@ -115,12 +118,12 @@ class Signature:
 
     @property
     def is_general(self) -> bool:
-        """Whether the message has this meaning on every host."""
+        """Whether the signature applies on every host."""
         return self.applies is _always
 
     @property
     def is_about_network(self) -> bool:
-        """Whether the message says why members do not connect."""
+        """Whether the message explains why members cannot connect to each other."""
         return bool(self.beside) or self.proves in (
             NAME_UNRESOLVED,
             PROXY_BETWEEN_MEMBERS,
@@ -128,16 +131,16 @@ class Signature:
         )
 
     def is_ended_by(self, later_lines: Iterable[str]) -> bool:
-        """Whether one of the `later_lines` shows that the problem is over."""
+        """Check whether any of the `later_lines` shows that the problem has been resolved."""
         return bool(self.ended_by) and any(contains_phrase(self.ended_by, normalized(line)) for line in later_lines)
 
     def finding(self, place: str, line: str) -> Finding:
-        """The finding that `line` proves."""
+        """Create the finding that `line` confirms."""
         return self.proves.at(place, message_of(line), remedy=advice(self.remedy))
 
 
 def match(table: Iterable[Signature], line: str, facts: Facts) -> Signature | None:
-    """The first row of `table` that explains `line` on this host."""
+    """Return the first signature in `table` that matches `line` and applies to this host, or None."""
     text = normalized(line)
     if is_harmless(text):
         return None
@@ -150,7 +153,7 @@ def match(table: Iterable[Signature], line: str, facts: Facts) -> Signature | No
 
 
 def is_harmless(text: str) -> bool:
-    """Whether a normalized `text` is a warning of a healthy etcd that only looks like a signature."""
+    """Check whether the normalised `text` is a harmless etcd warning that only resembles a signature."""
     return contains_phrase(_HARMLESS, text)
 
 
@@ -188,13 +191,14 @@ def _has_served(facts: Facts) -> bool:
 
 
 def _has_failed_at_start(facts: Facts) -> bool:
-    """Whether a command has failed before etcd's newest start, or after etcd was ready, but before systemd called it started.
+    """Check whether one of the unit's commands failed before etcd's latest start, or after etcd was ready but before
+    systemd considered the unit started.
 
-    systemd reports a failed ExecStop= in the same words. A command that waits for an etcd without a leader
-    does not count as a cause either.
+    This excludes a failed `ExecStop=`, which systemd reports with the same message, and a command that was waiting for
+    an etcd without a leader.
     """
     steps = _steps(facts)
-    while steps[-1:] == ["Starting "]:  # systemd tries again
+    while steps[-1:] == ["Starting "]:  # Ignore systemd's retry attempts.
         steps.pop()
     is_unstarted = _has_served(facts) and any(line.startswith("Failed to start") for line in facts.lines)
     return steps[-2:] == ["Starting ", "Control process exited"] or (
@@ -211,7 +215,7 @@ _RESOLVED = ("resolved URL Host", "netutil: resolving ...  to ")
 _CGROUPS = ("find memory cgroup", "host using cgroup v1")
 
 OF_ETCD = (
-    # The host
+    # Host problems
     Signature(FILE_SYSTEM_UNSUITABLE, intact_data.LOCKED, applies=_is_shared),
     Signature(FILE_SYSTEM_UNSUITABLE, intact_data.UNSUPPORTED),
     Signature(FILE_SYSTEM_UNSUITABLE, intact_data.FAILED, beside=intact_data.OWN_FILES),
@@ -237,7 +241,7 @@ OF_ETCD = (
     Signature(PROGRAM_INCOMPATIBLE, ("GLIBC_ ... not found", "Fatal glibc error", "while loading shared libraries",
         "exec format error", "cannot execute binary")),
     Signature(CGROUPS_UNSUITABLE, _CGROUPS),
-    # The unit or the container
+    # systemd unit and container problems
     Signature(PROGRAM_UNUSABLE, ("Failed at step ... spawning", "Failed to load environment files",
         "Failed to set up mount namespacing", "exec / ... : permission denied")),
     Signature(CONTAINER_UNUSABLE, ("exec: ... : executable file not found", "exec: ... : stat ")),
@@ -250,7 +254,7 @@ OF_ETCD = (
         "choose a port above 1023, or allow the etcd user to bind to privileged ports"),
     Signature(CLOSED_TO_ETCD, ("/ ... : permission denied", ": operation not permitted"),
         holds=lambda facts: facts.installation is None or "data-dir" not in facts.installation.unmounted),
-    # The settings and the network
+    # Configuration and network problems
     Signature(FLAG_UNKNOWN, ("flag provided but not defined", "is not a valid flag")),
     Signature(FLAG_SET_TWICE, ("conflicting environment variable",)),
     Signature(SETTINGS_UNREADABLE, ("error converting YAML", "error unmarshaling JSON", "yaml: line",
@@ -288,7 +292,7 @@ OF_ETCD = (
         ".cert: no such file")),
     Signature(CERTIFICATE_NOT_YET_VALID, ("not yet valid: current time ... is before",), holds=_is_early),
     Signature(CERTIFICATE_EXPIRED, ("x509: ... expired",), holds=lambda facts: not tls.are_valid(facts)),
-    # The release, the members and the data
+    # Version, membership and data problems
     Signature(V2_CONTENT, ("disallowed custom content in v2store", "illegal v2store content")),
     Signature(V2_REQUESTS, ("disallowed v2 WAL",)),
     Signature(LOG_TOO_OLD, ("unmarshal should never fail",)),
@@ -323,7 +327,9 @@ ABOUT_FILES = (
     *(FEW_FILES, THREADS_REFUSED, PROGRAM_UNUSABLE, PROGRAM_INCOMPATIBLE),
     *(NOTICE_IGNORED, UNIT_COMMAND_FAILED, PROCESSOR_UNSUPPORTED),
 )
-"""If somebody has changed etcd's settings, certificates, program or owners since, an older message proves none of these."""
+"""Findings for which a log message is no longer evidence if etcd's settings, certificates, binary or file ownership
+have changed since it was logged.
+"""
 
 _FAILS = KUBELET_FAILS
 OF_KUBELET = (

@@ -1,6 +1,8 @@
-"""What `run` reports about etcd between the backups: those of doctor's findings that announce an outage. Pure.
+"""Select the doctor findings that `backstay run` alerts on between backups because they indicate an impending outage.
+This module does no I/O.
 
-Nobody has asked, so the watch is more patient than `doctor`. A reboot or one stall wakes nobody.
+These checks run unattended, so they wait longer than `doctor` before reporting a problem. A reboot or a single stall
+does not trigger an alert.
 """
 
 import math
@@ -41,11 +43,13 @@ from backstay.text.values import hex_id
 lazy from backstay.doctor.subjects import disk, process, quorum, quota, stalls, tls
 
 ABSENCE_SECONDS = 15 * 60
-"""Longer than a reboot."""
+"""How long a member must be unavailable before an alert is sent. This is longer than a reboot takes."""
 STALL_SECONDS = 4 * 60
-"""A stall that has not repeated itself must be there at two looks."""
+"""How long a stall that has not recurred must last before an alert is sent, so that two checks must detect it."""
 SETTLING_SECONDS = 6 * HOUR
-"""The free room moves up and down. Unless somebody makes room, a warning about it ends only after so long."""
+"""The delay before a low-space warning is resolved, because free space fluctuates. The warning is resolved sooner if
+significant space is freed.
+"""
 
 _MORE_ROOM = 1.1
 
@@ -54,7 +58,7 @@ def _codes(*kinds: FindingKind) -> frozenset[str]:
     return frozenset(kind.code for kind in kinds)
 
 
-# Not `disk-read-only`: the sandbox of the unit makes every disk look so.
+# `disk-read-only` is excluded because the unit's sandbox makes every disk appear read-only.
 _OF_HOST = _codes(
     *(DISK_LOW, DISK_FULL, INODES_LOW, INODES_GONE),
     *(CERTIFICATE_EXPIRES_SOON, CERTIFICATE_EXPIRES_NOW, CERTIFICATE_EXPIRED),
@@ -66,7 +70,10 @@ _OF_DATABASE = _codes(
 
 
 class WatchResult(NamedTuple):
-    """The `findings` that deserve an alert. What was reported with a code in `undecided` is not known to be over."""
+    """The result of one monitoring check.
+
+    `findings` should be alerted on. `undecided` contains the codes of problems that are not known to be resolved.
+    """
 
     findings: tuple[Finding, ...]
     undecided: frozenset[str]
@@ -76,7 +83,7 @@ class WatchResult(NamedTuple):
 
 
 def judge(facts: Facts, history: WatchHistory, hashes: HashHistory) -> WatchResult:
-    """The outcome of one look, after the looks in `history`."""
+    """Evaluate one monitoring check, taking the earlier checks in `history` into account."""
     now, sample = facts.now.timestamp(), facts.sample
     findings = []
     pending = []
@@ -97,7 +104,7 @@ def judge(facts: Facts, history: WatchHistory, hashes: HashHistory) -> WatchResu
         undecided |= _OF_DATABASE | _codes(MEMBER_UNREACHABLE, NO_LEADER, *stalls.KINDS.values())
         undecided |= (
             set() if facts.disks else _OF_HOST
-        )  # without etcd's manifest, its disk and certificates were not seen
+        )  # Without etcd's manifest, its disk and certificates could not be checked.
     if facts.live is None or not facts.live.members:
         undecided.add(HASHES_DIFFER.code)
     undecided -= acceptable(facts.accepted_codes)
@@ -110,7 +117,7 @@ def judge(facts: Facts, history: WatchHistory, hashes: HashHistory) -> WatchResu
 
 
 def _current_problems(facts: Facts, hashes: HashHistory) -> Iterator[tuple[Finding, float]]:
-    """Each finding, with the seconds for which it must last."""
+    """Yield each finding with the number of seconds that it must persist before an alert is sent."""
     for check in (disk.space, quota.quota, quota.alarms, tls.certificates):
         found = (finding for finding in check.examine(facts) if finding.severity is not Severity.NOTE)
         yield from ((finding, 0) for finding in found if finding.code in _OF_HOST | _OF_DATABASE)
@@ -123,7 +130,9 @@ def _current_problems(facts: Facts, hashes: HashHistory) -> Iterator[tuple[Findi
 
 
 def _absences(facts: Facts) -> Iterator[Finding]:
-    """A member that does not answer this host is away, unless the metrics of another show a connection to it."""
+    """Yield findings for unavailable members. A member that does not respond to this host is considered available if
+    another member's metrics show a connection to it.
+    """
     if facts.live is None:
         return
     answering = {hex_id(status.header.member_id) for _, status in facts.live.statuses}
@@ -148,7 +157,9 @@ def _absences(facts: Facts) -> Iterator[Finding]:
 
 
 def _failure_of(member: Member, live: LiveFacts) -> str:
-    """Return how this host's request to `member` failed, or an empty string if it was not asked or only refused access."""
+    """Describe how this host's request to `member` failed. Return an empty string if no request was sent or the member
+    only denied access.
+    """
     failed = [one for one in live.healths if one.problem and not isinstance(one.problem, process.REFUSALS)]
     own = [one.problem for one in failed if share_an_endpoint([str(one.endpoint)], member.client_urls)]
     if own and all(map(is_timeout, own)):
@@ -157,7 +168,9 @@ def _failure_of(member: Member, live: LiveFacts) -> str:
 
 
 def _other_cluster_at(member: Member, live: LiveFacts) -> str:
-    """The id of the cluster that answers at the address of `member`, if that is not the cluster of the listed members."""
+    """Return the ID of the cluster that responds at `member`'s address if it is a different cluster, or an empty string
+    otherwise.
+    """
     listed = {one.member_id for one in live.members}
     own = {status.header.cluster_id for _, status in live.statuses if status.header.member_id in listed}
     for health, status in live.statuses:
@@ -168,7 +181,11 @@ def _other_cluster_at(member: Member, live: LiveFacts) -> str:
 
 
 def _differences(facts: Facts, hashes: HashHistory) -> Iterator[Finding]:
-    """A member differs until it has agreed with others again, or was removed. A restart only makes it lose its hashes."""
+    """Yield a finding for each member whose last hash differed from the other members' hashes.
+
+    The finding persists until the hashes match again or the member is removed. A restart does not clear it, because a
+    restart only discards the member's hashes.
+    """
     listed = facts.live.members if facts.live is not None else ()
     if len(listed) == 1:
         return
@@ -182,7 +199,10 @@ def _differences(facts: Facts, hashes: HashHistory) -> Iterator[Finding]:
 
 
 def _refusals(facts: Facts) -> Iterator[tuple[Finding, float]]:
-    """If every member refuses us, etcd's health is unknown. A wrong password is left to the alert about the backups."""
+    """Yield findings if every member rejects our credentials, in which case etcd's health is unknown.
+
+    A wrong password does not trigger an alert here because the backup alert already covers it.
+    """
     if facts.live is None or facts.live.statuses:
         return
     for health in facts.live.healths:
@@ -192,7 +212,7 @@ def _refusals(facts: Facts) -> Iterator[tuple[Finding, float]]:
 
 
 def _settling(history: WatchHistory, sample: Sample) -> Iterator[tuple[str, Sighting]]:
-    """The recent warnings about room, if there is hardly more room now than at their time."""
+    """Yield the recent low-space warnings for which free space has not increased significantly since they were last seen."""
     for key, seen in history.sightings.items():
         room = _room(key.partition(" ")[0], sample)
         has_grown = any(free > _MORE_ROOM * seen.free_bytes.get(place, 0) for place, free in room.items())

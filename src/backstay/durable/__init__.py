@@ -1,23 +1,23 @@
-"""Durable writes to disk for all of backstay: temporary name, fsync, rename, fsync of the directory.
+"""Durable writes for all of backstay: write to a temporary name, fsync, rename, then fsync the directory.
 
-A file or directory appears under its final name complete or not at all, even if a process is killed. If several processes write
-the same target at once, the first one to finish succeeds, and the others get an error. An existing file is overwritten only if
-`replaces` is set. `Disk` is the interface for all durable steps.
+A file or directory appears under its final name complete or not at all, even if the process is killed. If several
+processes write the same target concurrently, the first to finish succeeds and the others get an error. An existing file
+is overwritten only if `replaces` is set. `Disk` is the interface for the underlying file system operations.
 
-    disk                    performs the single steps
-    atomic_write            writes whole files and directories with these steps
-    replacement             keeps links, owner and mode of a replaced file
+    disk                    individual file system operations
+    atomic_write            atomic writes of whole files and directories
+    replacement             preserves the links, owner and mode of a replaced file
     temporary               names for incomplete files
-    state_directory         the paths in the state directory of a host
-    notes                   small files that are kept even on a full disk, in `shared_memory`
-    os_errors               turns errors of the operating system into declared errors
-    unsupported_operations  warns if a file system does not support a step
-    room                    grants room to every writer; `etcd_disks` and `eviction` find the limits
-    free_space              asks for room before long work
-    pacing                  writes and deletes in small steps on etcd's disk
-    nameless_file           temporary files that no kill leaves behind
+    state_directory         paths in a host's state directory
+    notes                   small state files that fall back to `shared_memory` if the disk is full
+    os_errors               converts OS errors to backstay errors
+    unsupported_operations  warns if a file system does not support an operation
+    room                    enforces the space limits found by `etcd_disks` and `eviction`
+    free_space              checks free space before long operations
+    pacing                  throttles writes and deletions on etcd's disk
+    nameless_file           anonymous temporary files
     scratch                 the directory for large temporary files
-    writeback               syncs a large file while it is written
+    writeback               syncs a large file while it is being written
 """
 
 lazy from backstay.durable.atomic_write import (

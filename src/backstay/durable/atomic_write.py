@@ -1,6 +1,6 @@
-"""Writes files and directories that appear under their final name complete or not at all.
+"""Write files and directories atomically, so that they appear under their final name complete or not at all.
 
-If several processes write the same target at once, the first one to finish succeeds, and the others get an error.
+If several processes write the same target concurrently, the first to finish succeeds and the others get an error.
 """
 
 import contextlib
@@ -19,19 +19,19 @@ from backstay.runtime import file_status
 
 
 class DurableFile:
-    """A file being written under a temporary name; `durable_file` publishes or removes it."""
+    """A file that is being written under a temporary name. `durable_file` renames it on success and removes it on failure."""
 
     def __init__(self, disk: Disk, held: Held) -> None:
         self.path = held.path
-        """The temporary name, for callers that read the written data."""
+        """The temporary path, for callers that need to read back the data."""
         self.size = 0
         self.keeps_access = True
-        """False if the file replaces another one, but could not get its owner and group."""
+        """False if this file replaces another file whose owner and group could not be preserved."""
         self._disk = disk
         self._descriptor = held.descriptor
 
     def write(self, buffers: Buffers) -> None:
-        """Append `buffers`."""
+        """Append `buffers` to the file."""
         self._disk.write(self._descriptor, buffers)
         self.size += sum(map(len, buffers))
 
@@ -41,7 +41,7 @@ class DurableFile:
         self.size = max(self.size, offset + len(data))
 
     def truncate(self) -> None:
-        """Empty the file, to write it again."""
+        """Truncate the file to zero length so that it can be rewritten."""
         os.ftruncate(self._descriptor, 0)
         os.lseek(self._descriptor, 0, os.SEEK_SET)
         self.size = 0
@@ -58,11 +58,11 @@ class DurableFile:
 
 @contextlib.contextmanager
 def durable_file(disk: Disk, final: Path, *, mode: int = 0o600, replaces: bool = False) -> Iterator[DurableFile]:
-    """Write `final` under a temporary name beside it.
+    """Write the file `final` atomically, using a temporary name in the same directory.
 
-    If the block ends normally, the file gets its final name; after an exception it is removed. An existing file is replaced only if
-    `replaces` is set; it keeps its links, owner and mode (`replacement`). Raises `TargetExists`, `TargetFull`,
-    `TargetUnwritable` or `InputOutput` for errors of the operating system.
+    The file is renamed if the block completes normally, and removed if it raises an exception. An existing file is
+    replaced only if `replaces` is set, in which case its symlinks, owner and mode are preserved (see `replacement`). OS
+    errors are raised as `TargetExists`, `TargetFull`, `TargetUnwritable` or `InputOutput`.
     """
     with translated(final):
         if os.path.lexists(final) and not replaces:
@@ -92,7 +92,7 @@ def durable_file(disk: Disk, final: Path, *, mode: int = 0o600, replaces: bool =
 
 @contextlib.contextmanager
 def temporary_file(disk: Disk, directory: Path, mode: int) -> Iterator[DurableFile]:
-    """A file with a temporary name in `directory`. It is removed at the end, unless the caller has published it."""
+    """Create a temporary file in `directory`. The file is removed on exit unless the caller has renamed it."""
     with translated(directory):
         remove_leftovers(directory)
         held = hold_file(disk, directory, mode)
@@ -105,29 +105,31 @@ def temporary_file(disk: Disk, directory: Path, mode: int) -> Iterator[DurableFi
 
 
 PARENT_MODE = 0o755
-"""The mode of parent directories, even if the directory itself is private to its owner."""
+"""The mode for newly created parent directories, used even if the directory below them is private."""
 
 
 def make_parents(disk: Disk, path: Path) -> None:
-    """Create the missing directories above `path`. Raises declared errors."""
+    """Create the missing parent directories of `path`. OS errors are converted to backstay errors."""
     with translated(path):
         make_directories(disk, path.absolute().parent, PARENT_MODE)
 
 
 def make_directories(disk: Disk, directory: Path, mode: int) -> None:
-    """Create `directory` and its missing parents, each durably. Raises `OSError`."""
+    """Create `directory` and any missing parents, syncing each new directory entry. Raises `OSError` on failure."""
     missing = [parent for parent in (directory, *directory.parents) if not file_status.exists(parent)]
     for ancestor in reversed(missing):
         try:
             disk.make_directory(ancestor, mode)
-        except FileExistsError:  # another thread or process may have been faster
+        except FileExistsError:  # Another thread or process may have created the directory first.
             if not file_status.is_dir(ancestor):
                 raise
         disk.sync_directory(ancestor.parent)
 
 
 def rewrite(disk: Disk, path: Path, data: bytes, *, mode: int = 0o644) -> None:
-    """Replace a small file, keeping its links, owner and mode. A new file gets `mode`, and missing parents are created."""
+    """Atomically replace a small file, preserving its symlinks, owner and mode. A new file is created with `mode`,
+    along with any missing parent directories.
+    """
     make_parents(disk, path)
     is_there = file_status.exists(path)
     with durable_file(disk, path, mode=path.stat().st_mode & 0o777 if is_there else mode, replaces=is_there) as file:
@@ -142,9 +144,10 @@ def write_durable(disk: Disk, final: Path, data: bytes, *, mode: int = 0o600) ->
 
 @contextlib.contextmanager
 def durable_directory(disk: Disk, final: Path, *, mode: int = 0o700) -> Iterator[Path]:
-    """Fill a directory under a temporary name beside `final`; it appears complete or not at all.
+    """Create the directory `final` atomically, by populating it under a temporary name in the same parent directory.
 
-    The block gets the temporary path, and must sync everything that it writes there (`durable_file`, `Disk.sync_directory`).
+    The context manager yields the temporary path. The caller must sync everything that it writes there, using
+    `durable_file` or `Disk.sync_directory`.
     """
     with translated(final):
         refuse_occupied(final)
@@ -163,7 +166,9 @@ def durable_directory(disk: Disk, final: Path, *, mode: int = 0o700) -> Iterator
 
 
 def _tidy(final: Path) -> None:
-    """Remove leftovers of killed runs beside `final`. If the parent directory is itself incomplete, it has no leftovers."""
+    """Remove temporary files that killed processes left next to `final`. This is skipped if the parent directory is
+    itself temporary, because it cannot contain any.
+    """
     if not is_temporary(final.parent):
         remove_leftovers(final.parent)
 

@@ -1,6 +1,6 @@
-"""`Disk`, the interface for all durable steps, and `LocalDisk`, which performs these steps on this machine.
+"""The `Disk` interface for durable file system operations, and `LocalDisk`, its implementation for the local machine.
 
-Tests use another implementation, which can simulate an error or a crash at any step.
+Tests use another implementation that can simulate an error or a crash at any operation.
 """
 
 import contextlib
@@ -19,19 +19,22 @@ Buffers = Sequence[bytes | bytearray | memoryview]
 
 _LOSS = "so recently written files may be lost in a power failure"
 _PRIVATE = "enforce file permissions, so other users may be able to read the files that backstay writes there"
-_MOST_BUFFERS = 1000  # below IOV_MAX (1024 on Linux and macOS)
+_MOST_BUFFERS = 1000  # Must be below IOV_MAX (1024 on Linux and macOS).
 _PIECE_BYTES = 128 << 10
-"""Larger writes are slower, by up to a second for a gigabyte.
+"""The maximum size of a single write.
 
-For a larger write, Linux needs larger blocks of memory, so it can seldom use pages that were freed recently.
+Larger writes are up to one second per gigabyte slower, because Linux allocates larger blocks of memory for them and can
+rarely reuse recently freed pages.
 """
 
 
 class Disk(Protocol):
-    """The durable steps. Each method is one step, which can fail, or after which the machine can fail."""
+    """The file system operations needed for durable writes. Each method is a single operation that can fail or be
+    followed by a crash.
+    """
 
     def create(self, path: Path, mode: int) -> int:
-        """Create `path` for writing and reading; an existing file is an error. Returns a file descriptor."""
+        """Create `path` for reading and writing, and return its file descriptor. Fail if the file already exists."""
         ...
 
     def write(self, descriptor: int, buffers: Buffers) -> None:
@@ -43,41 +46,44 @@ class Disk(Protocol):
         ...
 
     def sync(self, descriptor: int) -> None:
-        """Wait until the file's bytes are on stable storage."""
+        """Wait until the file's data is on stable storage."""
         ...
 
     def make_directory(self, path: Path, mode: int) -> None:
-        """Create one directory."""
+        """Create a directory without creating its parents."""
         ...
 
     def publish(self, temporary: Path, final: Path) -> None:
-        """Give `temporary` its final name. It replaces nothing except an empty directory."""
+        """Rename `temporary` to `final`. Fail if `final` exists, unless it is an empty directory."""
         ...
 
     def replace(self, temporary: Path, final: Path) -> None:
-        """Give the file `temporary` its final name, atomically replacing an existing file."""
+        """Rename the file `temporary` to `final`, atomically replacing any existing file."""
         ...
 
     def sync_directory(self, path: Path) -> None:
-        """Wait until the names in `path` are on stable storage."""
+        """Wait until the directory entries in `path` are on stable storage."""
         ...
 
 
 _WITHOUT_LINKS = UNSUPPORTED | {errno.EPERM, errno.EACCES, errno.EXDEV, errno.EMLINK}
 _OWNED_BY_OTHERS = frozenset({errno.EPERM, errno.EACCES})
-"""On many shares, all files belong to the user of the mount, so other users cannot change the mode of files that they create."""
+"""Errors from `chmod` that are tolerated. On many network shares, all files are owned by the mounting user, so other
+users cannot change the mode of files that they create.
+"""
 
 
 class LocalDisk:
-    """The machine's own file systems. If a file system does not support a step, the step is skipped, with a warning.
+    """The `Disk` implementation for local file systems. Operations that a file system does not support are skipped with
+    a warning.
 
-    A growing file asks for its room step by step, and is paced on etcd's disk.
+    Free space is checked periodically as a file grows, and writes to etcd's disk are throttled.
     """
 
     def create(self, path: Path, mode: int) -> int:
         descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, mode)
         with _optional(path.parent, _PRIVATE, _OWNED_BY_OTHERS):
-            os.fchmod(descriptor, mode)  # the umask must not change the requested mode
+            os.fchmod(descriptor, mode)  # Apply the requested mode regardless of the umask.
         return descriptor
 
     def write(self, descriptor: int, buffers: Buffers) -> None:
@@ -108,14 +114,15 @@ class LocalDisk:
 
     def publish(self, temporary: Path, final: Path) -> None:
         if file_status.is_dir(temporary):
-            os.rename(temporary, final)  # POSIX: replaces an empty directory, refuses a full one
+            os.rename(temporary, final)  # On POSIX, this replaces an empty directory and fails for a non-empty one.
             return
         try:
-            os.link(temporary, final)  # atomic, and fails if the name exists
+            os.link(temporary, final)  # `link` is atomic and fails if the target exists.
         except OSError as problem:
             if problem.errno not in _WITHOUT_LINKS:
                 raise
-            if os.path.lexists(final):  # a file system without hard links: the check and the rename are two steps
+            # The file system does not support hard links, so fall back to a non-atomic check and rename.
+            if os.path.lexists(final):
                 raise FileExistsError(errno.EEXIST, os.strerror(errno.EEXIST), str(final)) from None
             os.rename(temporary, final)
             return
@@ -129,7 +136,7 @@ class LocalDisk:
     def sync_directory(self, path: Path) -> None:
         try:
             descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-        except PermissionError:  # a directory in which this user may write, but not read
+        except PermissionError:  # This user can write to the directory but cannot read it.
             lacks(path, f"sync directories for this user, {_LOSS}")
             return
         try:
@@ -140,7 +147,9 @@ class LocalDisk:
 
 
 def write_at_once(descriptor: int, buffers: Buffers) -> None:
-    """Append `buffers` without asking for room, and without pacing. This is for the store, which is the etcd of its disk."""
+    """Append `buffers` without free-space checks or throttling. The embedded server uses this because it is the etcd
+    that those limits protect.
+    """
     for batch, _ in _batches(buffers):
         _write_fully(descriptor, batch)
 
@@ -152,7 +161,9 @@ def _sync(descriptor: int) -> None:
 
 @contextlib.contextmanager
 def _optional(target: Path | int, what: str, also: frozenset[int] = frozenset()) -> Iterator[None]:
-    """Skip the step in the block, with a warning, if the file system does not support it. `also` has more errors that show this."""
+    """Log a warning instead of failing if the file system does not support the operation in the block. `also` lists
+    additional errno values to treat as unsupported.
+    """
     try:
         yield
     except OSError as problem:
@@ -162,7 +173,7 @@ def _optional(target: Path | int, what: str, also: frozenset[int] = frozenset())
 
 
 def _batches(buffers: Buffers) -> Iterator[tuple[list[bytes | bytearray | memoryview], int]]:
-    """The pieces for each system call, and their size."""
+    """Yield the list of buffers for each `writev` call, with their total size."""
     batch: list[bytes | bytearray | memoryview] = []
     size = 0
     for piece in _pieces(buffers):
@@ -176,7 +187,7 @@ def _batches(buffers: Buffers) -> Iterator[tuple[list[bytes | bytearray | memory
 
 
 def _pieces(buffers: Buffers) -> Iterator[bytes | bytearray | memoryview]:
-    """The same bytes in pieces of at most `_PIECE_BYTES`."""
+    """Split `buffers` into pieces of at most `_PIECE_BYTES`."""
     for buffer in buffers:
         if len(buffer) <= _PIECE_BYTES:
             yield buffer

@@ -1,8 +1,9 @@
-"""Finds the file systems on which an etcd is running, from the kernel's table of file locks.
+"""Find the file systems that a running etcd uses, based on the kernel's table of file locks.
 
-etcd locks its database and the files of its log, also inside k3s. Every user may read /proc/locks, so this needs neither etcd's
-settings nor the right to inspect its process, which our units lack. The locks of the log belong to no process, so even a pod
-sees them. If we mistake another program for etcd, we only leave it room too.
+etcd locks its database and WAL files, even when it is embedded in k3s. /proc/locks is world-readable, so this needs
+neither etcd's configuration nor permission to inspect its process, which backstay's units do not have. The WAL locks
+are not owned by a process, so they are visible even from a pod. A false positive is harmless because it only reserves
+disk space for another application.
 """
 
 import functools
@@ -20,22 +21,25 @@ _EXCLUSIVE_LOCK = re.compile(
     re.MULTILINE,
 )
 _LOCKS_OF_A_LOG = 2
-"""etcd locks at least the current file of its log, and the next one."""
+"""The minimum number of WAL locks that etcd holds: one on the current segment and one on the next."""
 _BORROWING = ("overlay", "zfs")
-"""These file systems take their room from a disk that they do not name, which may be etcd's."""
+"""File systems whose underlying device is not reported and may be etcd's disk."""
 _VALID_SECONDS = 5
-"""Reading the table takes milliseconds, in which no program can lock a file."""
+"""How long to cache /proc/locks. Reading it takes milliseconds and blocks all file locking in the meantime."""
 
 
 def is_etcd_disk(target: Path | int) -> bool:
-    """Whether a running etcd writes to the file system of `target`, which is a directory or a file descriptor."""
+    """Check whether a running etcd writes to the file system of `target`, which is a directory or a file descriptor."""
     devices = _devices(int(time.monotonic() / _VALID_SECONDS))
     mount = mount_of(target) if devices else None
     return mount is not None and (mount.device in devices or mount.file_system in _BORROWING)
 
 
 def etcd_devices(locks: str, is_server: Callable[[int], bool]) -> set[int]:
-    """The devices with a log or a database of etcd. `locks` is the text of /proc/locks, and `is_server` gets a process id."""
+    """Return the devices that hold an etcd WAL or database.
+
+    `locks` is the content of /proc/locks, and `is_server` checks whether a PID belongs to etcd.
+    """
     logs = Counter[int]()
     databases = set()
     for lock in _EXCLUSIVE_LOCK.finditer(locks):
@@ -56,7 +60,7 @@ def _devices(_period: int) -> set[int]:
 
 
 def _is_server(pid: int) -> bool:
-    """Whether the process is etcd or `backstay serve`."""
+    """Check whether the process is etcd or `backstay serve`."""
     try:
         words = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
     except OSError:

@@ -1,4 +1,4 @@
-"""The free space below which the kubelet evicts the pods of a node."""
+"""Determine the free disk space below which the kubelet evicts pods from a node."""
 
 import os
 import re
@@ -11,7 +11,7 @@ from backstay.runtime.kubelet_settings import KubeletSettings, read_kubelet_sett
 _USUAL_PERCENT = 15
 """The kubelet's default for `imagefs.available`, which is higher than that for `nodefs.available`."""
 _RANCHER_PERCENT = 5
-"""The default of k3s and RKE2."""
+"""The default eviction threshold of k3s and RKE2."""
 _RANCHER = ("var/lib/rancher/k3s/agent", "var/lib/rancher/rke2/agent")
 _KUBELETS = ("var/lib/kubelet", "var/lib/k0s/kubelet", "var/snap/microk8s/common/var/lib/kubelet")
 _IMAGES = ("var/lib/containerd", "var/lib/containers", "var/lib/docker", *_RANCHER)
@@ -21,9 +21,10 @@ _UNITS = {"Ki": 1 << 10, "Mi": 1 << 20, "Gi": 1 << 30, "Ti": 1 << 40, "k": 1e3, 
 
 
 def eviction_limit(directory: Path, total_bytes: int, root: Path, command_line: Mapping[str, str] | None = None) -> int:
-    """The limit in bytes for the file system of `directory`, on the host at `root`; 0 if no kubelet watches that file system.
+    """Return the kubelet's eviction threshold in bytes for the file system of `directory`, or 0 if no kubelet monitors
+    that file system.
 
-    `command_line` has the flags of the kubelet, if the caller knows them.
+    `root` is the host's root directory, and `command_line` contains the kubelet's flags, if known.
     """
     if not _is_watched(directory, root):
         return 0
@@ -33,17 +34,21 @@ def eviction_limit(directory: Path, total_bytes: int, root: Path, command_line: 
 
 
 def _limit_in(settings: KubeletSettings, total_bytes: int, default_percent: int) -> int:
-    """The highest threshold for a disk, hard or soft."""
+    """Return the highest hard or soft disk eviction threshold, in bytes."""
     hard = _thresholds(settings, "evictionHard", "eviction-hard", dict.fromkeys(_OF_DISKS, f"{default_percent}%"))
     soft = _thresholds(settings, "evictionSoft", "eviction-soft", {})
     sizes = (_bytes_of(str(named.get(signal)), total_bytes) for named in (hard, soft) for signal in _OF_DISKS)
-    return max((size for size in sizes if size < total_bytes), default=0)  # 100% turns it off
+    return max((size for size in sizes if size < total_bytes), default=0)  # A threshold of 100% disables eviction.
 
 
 def _thresholds(
     settings: KubeletSettings, field: str, flag: str, defaults: Mapping[str, object]
 ) -> Mapping[str, object]:
-    """A flag or a configuration replaces all thresholds of its kind, even those it does not name. A drop-in adds its own."""
+    """Return the effective hard or soft eviction thresholds.
+
+    A flag or configuration file replaces all thresholds of that kind, including those that it does not specify. Drop-in
+    files are merged instead.
+    """
     if flag in settings.flags:
         return dict(re.findall(r"([^,<]+)<([^,]+)", settings.flags[flag]))
     thresholds = defaults
@@ -65,7 +70,7 @@ def _is_watched(directory: Path, root: Path) -> bool:
     watched = []
     if any(os.path.isdir(root / path) for path in _KUBELETS):
         watched = [mount_of(root / path) for path in (*_KUBELETS, *_IMAGES)]
-    # A pod does not see those directories, but its /etc/hosts is a file in the kubelet's directory.
+    # These directories are not visible inside a pod, but the pod's /etc/hosts is mounted from the kubelet's directory.
     hosts = mount_of(root / "etc/hosts")
     if hosts is not None and hosts.source_path.endswith("/etc-hosts"):
         watched.append(hosts)

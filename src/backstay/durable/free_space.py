@@ -1,4 +1,4 @@
-"""Checks for free space before long work that would fail without it."""
+"""Check free disk space before starting a long operation that needs it."""
 
 import os
 import resource
@@ -14,14 +14,16 @@ from backstay.text.values import size_text
 
 
 def free_bytes(directory: Path) -> int | None:
-    """The free bytes in the file system of `directory`; None if the file system does not report them. Raises `OSError`."""
+    """Return the free bytes on the file system of `directory`, or `None` if the file system does not report them.
+    Raises `OSError` on failure.
+    """
     figures = os.statvfs(directory)
-    # Some network and user-space file systems do not report blocks at all.
+    # Some network and FUSE file systems do not report block counts.
     return figures.f_bavail * figures.f_frsize if figures.f_blocks else None
 
 
 FreeBytes = Callable[[Path], int | None]
-"""The bytes that an ordinary user can still write below a directory; None if unknown."""
+"""A function that returns the bytes available to an unprivileged user in a directory, or `None` if unknown."""
 
 
 def require_room(
@@ -34,10 +36,12 @@ def require_room(
     count_free: FreeBytes | None = None,
     can_wait: bool = False,
 ) -> int | None:
-    """Raise `TargetFull` if `directory`, or its nearest existing parent, has no space for `needed_bytes` of `what`.
+    """Raise `TargetFull` if `directory`, or its nearest existing parent, does not have `needed_bytes` free. `what`
+    describes the data in the error message.
 
-    It also raises if `grant_room` refuses, or if this process may not write a file of `largest_file_bytes`.
-    Returns the free space; None if unknown. Leftovers of killed runs count as free space, because the next write removes them.
+    The error is also raised if `grant_room` rejects the request, or if `largest_file_bytes` exceeds the file size limit
+    of this process. Return the free space, or `None` if it is unknown. Temporary files left by killed processes count
+    as free space because the next write removes them.
     """
     existing = next(
         ancestor for ancestor in (directory.absolute(), *directory.absolute().parents) if file_status.is_dir(ancestor)
@@ -45,7 +49,7 @@ def require_room(
     try:
         free = (count_free or free_bytes)(existing)
     except OSError:
-        return None  # writing will report the problem
+        return None  # The write itself will report the error.
     leftovers = leftover_bytes(existing)
     why = ""
     if free is not None:

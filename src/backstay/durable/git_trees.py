@@ -1,4 +1,4 @@
-"""Keeps new private keys and secret files out of git working trees, where the next `git add .` would publish them."""
+"""Keep new private keys and other secrets out of git working trees, where `git add .` could commit them."""
 
 import os
 from pathlib import Path
@@ -16,7 +16,7 @@ def working_tree_of(path: Path) -> Path | None:
 
 
 def require_outside_git(path: Path, option: str) -> None:
-    """Raise `Usage` if the user has asked, with `option`, for a new secret file inside a git working tree."""
+    """Raise `Usage` if `path`, a new secret file specified with `option`, is inside a git working tree."""
     tree = working_tree_of(path)
     if tree is not None:
         raise errors.Usage(
@@ -28,7 +28,9 @@ def require_outside_git(path: Path, option: str) -> None:
 
 
 def hide_from_git(disk: Disk, directory: Path) -> None:
-    """Make git ignore a directory that belongs to backstay, for example below a home directory that is a working tree."""
+    """Add a `.gitignore` to one of backstay's directories if it is inside a git working tree, such as a
+    version-controlled home directory.
+    """
     rules = directory / ".gitignore"
     if working_tree_of(directory) is not None and not file_status.exists(rules):
         rewrite(disk, rules, b"*\n", mode=0o600)

@@ -1,6 +1,7 @@
-"""The next step for an error of the operating system about a file or directory.
+"""Suggest a remedy for an OS error on a file or directory.
 
-`run the command with sudo` helps neither root, nor on a read-only disk, nor if the server of a share is gone.
+The default advice to use sudo does not help if the user is already root, the disk is read-only or the server of a
+network share is unreachable.
 """
 
 import errno
@@ -18,7 +19,7 @@ _REFUSED = (errno.EACCES, errno.EPERM)
 
 
 def step_for(number: int | None) -> str:
-    """The next step for this `errno`; empty if the usual next step is right."""
+    """Return the remedy for an errno value, or an empty string if the default remedy applies."""
     if number in _SHARE_IS_GONE:
         return "the connection to the network share was lost; unmount and remount the share, then run the command again"
     if number == errno.EROFS:

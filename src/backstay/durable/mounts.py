@@ -1,6 +1,6 @@
-"""Finds the mount of a file, and a disk or share that should be mounted above a path, but is not.
+"""Look up the mount that contains a file, and detect a disk or network share that is configured but not mounted.
 
-Without the second check, a new repository would be created on the system disk, below the empty mount point.
+Without this check, a new repository would be created on the system disk, under the empty mount point.
 """
 
 import functools
@@ -25,7 +25,7 @@ _SERVER = re.compile(r"//(?P<smb>[^/]+)|(?:[^@/]+@)?(?P<nfs>[^/]+):")
 
 
 class Mount(NamedTuple):
-    """A mounted file system. `source_path` is the directory or file of it that is mounted."""
+    """A mounted file system. `source_path` is the directory or file within that file system that is mounted."""
 
     device: int
     file_system: str
@@ -33,7 +33,7 @@ class Mount(NamedTuple):
 
 
 class MountEntry(NamedTuple):
-    """A line of /etc/fstab, or of the kernel's table in the same format."""
+    """An entry in /etc/fstab or in the kernel's mount table, which has the same format."""
 
     source: str
     point: str
@@ -46,14 +46,18 @@ class MountEntry(NamedTuple):
 
 
 def read_mount_table(table: Path) -> list[MountEntry]:
-    """The entries, with mount points as the kernel writes them: `/mnt/nas/` is `/mnt/nas`. Empty if `table` is unreadable."""
+    """Parse a mount table, or return an empty list if it is unreadable. Mount points are normalised, so `/mnt/nas/`
+    becomes `/mnt/nas`.
+    """
     return [
         MountEntry(_plain(row[0]), os.path.normpath(_plain(row[1])), row[2], "".join(row[3:4])) for row in _rows(table)
     ]
 
 
 def mount_of(target: Path | int) -> Mount | None:
-    """The mount of a path or a file descriptor; None if unknown. Unlike `stat`, it gives all subvolumes of btrfs one device."""
+    """Return the mount that contains a path or file descriptor, or `None` if unknown. Unlike `stat`, this reports the
+    same device for all btrfs subvolumes.
+    """
     if not hasattr(os, "O_PATH"):
         return None
     try:
@@ -71,7 +75,7 @@ def mount_of(target: Path | int) -> Mount | None:
 
 @functools.lru_cache(maxsize=1)
 def _mounts(_second: int) -> dict[str, Mount]:
-    """The mounts by their ids. A node has thousands, so they are read at most once a second."""
+    """Return the mounts keyed by mount ID. The result is cached for a second because a node can have thousands of mounts."""
     return {
         row[0]: Mount(
             device=os.makedev(*map(int, row[2].split(":"))),
@@ -83,7 +87,7 @@ def _mounts(_second: int) -> dict[str, Mount]:
 
 
 def mounted_devices() -> dict[str, int]:
-    """The device of each mount point; empty if unknown. No mount is touched."""
+    """Return the device number of each mount point, or an empty dict if unknown. The mounts themselves are not accessed."""
     return {_plain(row[4]): os.makedev(*map(int, row[2].split(":"))) for row in _rows(_MOUNTED)}
 
 
@@ -98,7 +102,9 @@ def points_of_units(units: Path) -> Iterator[str]:
 
 
 def unmounted(path: str | Path, table: Path = FSTAB, units: Path = UNITS) -> str:
-    """Return the mount point at or above `path` that `table` or a unit configures, if nothing is mounted there; otherwise empty."""
+    """Return the mount point at or above `path` if it is configured in `table` or a systemd unit but is not mounted.
+    Otherwise, return an empty string.
+    """
     points = {*(entry.point for entry in read_mount_table(table)), *points_of_units(units)}
     absolute = Path(os.path.abspath(path))
     above = next((str(ancestor) for ancestor in (absolute, *absolute.parents) if str(ancestor) in points), "/")
@@ -106,7 +112,9 @@ def unmounted(path: str | Path, table: Path = FSTAB, units: Path = UNITS) -> str
 
 
 def require_mounted(path: str | Path, consequence: str = "the backup would be stored") -> None:
-    """Raise `StorageAbsent` if /etc/fstab or a unit has a disk or share for `path` that is not mounted."""
+    """Raise `StorageAbsent` if `path` is on a disk or network share that is configured in /etc/fstab or a systemd unit
+    but is not mounted.
+    """
     if point := unmounted(path) or unmounted(os.path.realpath(path)):
         why, step = not_mounted(point)
         raise errors.StorageAbsent(
@@ -115,7 +123,7 @@ def require_mounted(path: str | Path, consequence: str = "the backup would be st
 
 
 def not_mounted(point: str) -> tuple[str, str]:
-    """The reason and the next step for a mount point at which nothing is mounted."""
+    """Return the explanation and the remedy for a mount point that is not mounted."""
     if point in points_of_units(UNITS):
         start = suggest(ROUTINE, "systemctl start {}", point)
         return f"a systemd unit defines a mount at `{point}`, but it is not mounted", f"mount it first: `{start}`"
@@ -124,13 +132,17 @@ def not_mounted(point: str) -> tuple[str, str]:
 
 
 def share_mount_points(table: Path = FSTAB) -> frozenset[str]:
-    """Where network shares are or should be mounted. None of them is touched, because a dead one would not answer."""
+    """Return the current and configured mount points of network shares. The shares are not accessed, because an
+    unreachable one would hang.
+    """
     entries = (*read_mount_table(table), *read_mount_table(_MOUNTS))
     return frozenset(entry.point for entry in entries if entry.is_share or "automount" in entry.options)
 
 
 def share_server(path: str | Path, table: Path = _MOUNTS) -> str:
-    """The server of the network share that has `path`; empty for a disk of this host. The share is not touched."""
+    """Return the server of the network share that contains `path`, or an empty string for a local disk. The share is
+    not accessed.
+    """
     sources = {Path(entry.point): entry.source if entry.is_share else "" for entry in read_mount_table(table)}
     absolute = Path(os.path.abspath(path))
     source = next((sources[ancestor] for ancestor in (absolute, *absolute.parents) if ancestor in sources), "")
@@ -148,7 +160,9 @@ def _rows(table: Path) -> list[list[str]]:
 
 
 def is_mounted(point: str | Path) -> bool:
-    """Whether something is mounted at `point`. `os.path.ismount` misses links, and directories bound from the same disk."""
+    """Check whether `point` is a mount point. Unlike `os.path.ismount`, this handles symlinks and bind mounts from the
+    same device.
+    """
     try:
         rows = _MOUNTED.read_text("utf-8", "replace").splitlines()
     except OSError:
@@ -157,5 +171,5 @@ def is_mounted(point: str | Path) -> bool:
 
 
 def _plain(field: str) -> str:
-    """A path from a table of mounts, in which blanks are written as `\\040`."""
+    r"""Decode the octal escapes in a mount table field, such as `\040` for a space."""
     return re.sub(r"\\([0-7]{3})", lambda found: chr(int(found[1], 8)), field)

@@ -1,7 +1,7 @@
-"""Temporary files without a name. The kernel removes them however the process ends, so they may hold plain Secrets.
+"""Anonymous temporary files. The kernel removes them however the process exits, so they can hold unencrypted Secrets.
 
-Such a file is on the disk of its directory, with two exceptions while memory is plentiful: that disk has no room, or it is
-etcd's disk, where our writes would delay those of etcd.
+A file is normally stored on the disk of its directory. If enough memory is available, it stays in memory when that disk
+is too full or is used by etcd, whose writes we must not delay.
 """
 
 import errno
@@ -21,15 +21,16 @@ from backstay.durable.unsupported_operations import UNSUPPORTED, warn
 from backstay.runtime.closeable import Closing
 from backstay.runtime.memory import create_in_memory
 
-if TYPE_CHECKING:  # these names exist only in type stubs
+if TYPE_CHECKING:  # These names exist only in type stubs.
     from _typeshed import ReadableBuffer
 
 
 class NamelessFile(io.FileIO):
-    """A temporary file that begins in memory, and moves to the disk of `directory` when it grows. Raises `OSError`.
+    """An anonymous temporary file that starts in memory and moves to the disk of `directory` as it grows. Methods may
+    raise `OSError`.
 
-    The move keeps the descriptor, but not its copies. So a caller that does not use `write` settles the place first, with
-    `require`, `expect` or `move_to_disk`.
+    The move preserves the file descriptor, but not duplicates of it. A caller that bypasses `write` must therefore fix
+    the location first with `require`, `expect` or `move_to_disk`.
     """
 
     def __init__(self, directory: Path) -> None:
@@ -45,11 +46,13 @@ class NamelessFile(io.FileIO):
 
     @property
     def path(self) -> Path:
-        """Where this process can open the file again."""
+        """A path through which this process can reopen the file."""
         return Path(f"/dev/fd/{self.fileno()}")
 
     def require(self, size: int, what: str, *, can_wait: bool = False) -> None:
-        """Settle the place for `size` bytes of `what`. Raises `TargetFull` if neither disk nor memory has room."""
+        """Choose between memory and disk for `size` bytes, and raise `TargetFull` if neither has enough space. `what`
+        describes the data in messages.
+        """
         require_room(self.directory, 0, what, largest_file_bytes=size)
         with translated(self.directory):
             self.expect(size, can_wait=can_wait)
@@ -61,14 +64,14 @@ class NamelessFile(io.FileIO):
             warn(f"{problem.what}, so it will be kept in memory; {MOVE_SCRATCH}")
 
     def expect(self, size: int, *, can_wait: bool = False) -> None:
-        """Settle the place for about `size` bytes."""
+        """Choose between memory and disk for a file of about `size` bytes."""
         if size > self._settled_bytes:
             self._settled_bytes = size
             if size > spare_memory() or self._suits_disk(size, can_wait=can_wait):
                 self.move_to_disk()
 
     def write(self, data: ReadableBuffer, /) -> int:
-        """Write all of `data`."""
+        """Write all of `data`, moving the file to disk first if appropriate."""
         view = memoryview(data)
         if self.is_in_memory and (end := self.tell() + len(view)) > self._settled_bytes:
             self._settled_bytes = end + STEP_BYTES
@@ -79,7 +82,7 @@ class NamelessFile(io.FileIO):
         return len(view)
 
     def move_to_disk(self) -> None:
-        """Continue on the disk."""
+        """Move the file from memory to disk, keeping its descriptor and position."""
         if not self.is_in_memory:
             return
         size = os.fstat(self.fileno()).st_size
@@ -92,13 +95,13 @@ class NamelessFile(io.FileIO):
         self.is_in_memory = False
 
     def pace_other_writers(self) -> None:
-        """For code that writes to the descriptor itself: on etcd's disk, each of its writes waits for the disk."""
+        """Reopen the file with `O_DSYNC` if it is on etcd's disk, to throttle code that writes directly to the descriptor."""
         if not self.is_in_memory and is_paced(self.fileno()):
             with io.FileIO(os.open(self.path, os.O_RDWR | os.O_DSYNC), "r+") as paced:
                 os.dup2(paced.fileno(), self.fileno(), inheritable=False)
 
     def close(self) -> None:
-        """Free the file, unless somebody has opened it again. Idempotent."""
+        """Close the file, which frees its storage unless it has been reopened elsewhere. Safe to call more than once."""
         if self.closed or self.is_in_memory:
             super().close()
             return
@@ -119,10 +122,11 @@ def _create_on_disk(directory: Path) -> int:
 
 
 class DrillDisk(LocalDisk, Closing):
-    """The disk for a data directory that is thrown away. Its files have no name, and exist until `close`.
+    """A `Disk` for the disposable data directory of a restore test. Its files are anonymous and exist until `close` is
+    called.
 
-    Directories get only links to descriptors of this process. etcd follows them, and after a kill they lead nowhere.
-    A file system without links, such as exFAT, gets ordinary files.
+    Directories contain only symlinks to this process's file descriptors. etcd follows these links, and they no longer
+    resolve if the process is killed. On a file system without symlinks, such as exFAT, regular files are used instead.
     """
 
     def __init__(self) -> None:
@@ -130,7 +134,9 @@ class DrillDisk(LocalDisk, Closing):
         self._next: NamelessFile | None = None
 
     def require_database(self, directory: Path, size: int, *, beside_bytes: int = 0) -> None:
-        """Find room for the database, which is the next file that a restore creates, and for other files. Raises `TargetFull`."""
+        """Check that there is space for the database, which must be the next file created, and for `beside_bytes` of
+        other files. Raise `TargetFull` otherwise.
+        """
         self._next = self._new_file(directory)
         self._next.require(size, "the restore test database", can_wait=True)
         on_disk = 0 if self._next.is_in_memory else size
@@ -147,19 +153,20 @@ class DrillDisk(LocalDisk, Closing):
             if problem.errno not in (errno.EPERM, *UNSUPPORTED):
                 raise
             return super().create(path, mode)
-        return os.open(file.path, os.O_RDWR | os.O_CLOEXEC)  # a mere copy would keep the caller's lock from etcd
+        # Reopen the file, because a duplicated descriptor would keep the caller's lock held and block etcd.
+        return os.open(file.path, os.O_RDWR | os.O_CLOEXEC)
 
     def publish(self, temporary: Path, final: Path) -> None:
         os.rename(temporary, final)
 
     def sync(self, descriptor: int) -> None:
-        """Nothing has to survive a power cut."""
+        """Do nothing, because these files do not need to survive a power failure."""
 
     def sync_directory(self, path: Path) -> None:
-        """Nothing has to survive a power cut."""
+        """Do nothing, because this directory does not need to survive a power failure."""
 
     def close(self) -> None:
-        """Free the files. Idempotent."""
+        """Close and free all files. Safe to call more than once."""
         for file in self._files:
             file.close()
 

@@ -1,7 +1,9 @@
-"""The small files in which one run tells the next what it has seen and sent. They are kept even on a full disk.
+"""Small state files that record what a scheduled run observed and which alerts it sent. They can be written even when
+the disk is full.
 
-A run that cannot note an alert would send it again, and could not count how long etcd is down. So a note that its disk refuses goes
-to shared memory, until the disk accepts a later one. A note must have no secret, and losing it in a reboot must do no harm.
+Without them, the next run would repeat alerts and could not tell how long etcd has been down. If a write to disk fails,
+the file is stored in shared memory until a later write succeeds. These files must not contain secrets and must be safe
+to lose in a reboot.
 """
 
 import hashlib
@@ -18,7 +20,9 @@ _MODE = 0o600
 
 
 def write_note(disk: Disk, path: Path, data: bytes) -> None:
-    """Replace the note at `path`. Raises the error of its disk if shared memory refuses it too."""
+    """Replace the state file at `path`, falling back to shared memory. If the fallback also fails, raise the original
+    disk error.
+    """
     try:
         rewrite(disk, path, data, mode=_MODE)
     except errors.BackstayError:
@@ -30,7 +34,7 @@ def write_note(disk: Disk, path: Path, data: bytes) -> None:
 
 
 def read_note(path: Path) -> bytes:
-    """The last note that was written for `path`. Raises `OSError`."""
+    """Return the content last written for `path`, from shared memory or disk. Raises `OSError` if it cannot be read."""
     if (substitute := _substitute_of(path)) is not None:
         with suppress(FileNotFoundError):
             return substitute.read_bytes()
@@ -38,7 +42,7 @@ def read_note(path: Path) -> bytes:
 
 
 def remove_note(path: Path) -> None:
-    """Remove the note, if there is one."""
+    """Remove the state file from disk and shared memory, if it exists."""
     _remove_substitute(path)
     with suppress(OSError):
         path.unlink()
@@ -59,7 +63,11 @@ def _remove_substitute(path: Path) -> None:
 
 
 def _substitute_of(path: Path, *, creates: bool = False) -> Path | None:
-    """The file in shared memory. Its name has the time of an outer directory, so that a new state directory inherits no note."""
+    """Return the fallback path in shared memory for the state file at `path`.
+
+    The name depends on the modification time of an ancestor directory, so that a recreated state directory does not
+    inherit old files.
+    """
     if (directory := private_directory(creates=creates)) is None:
         return None
     real = Path(os.path.realpath(path))

@@ -1,4 +1,4 @@
-"""Turns problems with writing into declared errors: existing targets, and errors of the operating system."""
+"""Convert write failures, such as existing targets and OS errors, to backstay errors."""
 
 import contextlib
 import errno
@@ -15,7 +15,7 @@ from backstay.text.values import size_text
 
 
 class RoomRefusedError(OSError):
-    """The room that is left belongs to etcd or to the kubelet. Writers treat this like a full disk."""
+    """The remaining space is reserved for etcd or the kubelet. Callers handle this error like a full disk."""
 
 
 def refuse_occupied(target: Path) -> None:
@@ -35,7 +35,9 @@ def refuse_occupied(target: Path) -> None:
 
 @contextlib.contextmanager
 def translated(target: Path, *, needed_bytes: int = 0) -> Iterator[None]:
-    """Turn an `OSError` about `target` into a declared error. `needed_bytes` is the least space that `target` needs."""
+    """Convert an `OSError` raised while writing `target` to a backstay error. `needed_bytes` is the minimum space that
+    `target` requires.
+    """
     try:
         yield
     except OSError as problem:
@@ -43,7 +45,7 @@ def translated(target: Path, *, needed_bytes: int = 0) -> Iterator[None]:
 
 
 def missing_directory(target: Path) -> errors.BackstayError:
-    """The declared error for a target whose parent directory does not exist."""
+    """Return the error for a target whose parent directory does not exist."""
     return errors.TargetUnwritable(
         f"cannot write `{target}`",
         where=str(target.parent),
@@ -53,7 +55,9 @@ def missing_directory(target: Path) -> errors.BackstayError:
 
 
 def target_error(problem: OSError, target: Path, *, needed_bytes: int = 0) -> errors.BackstayError:
-    """The declared error for an `OSError` while writing `target`; for a full disk it includes `needed_bytes`."""
+    """Return the backstay error for an `OSError` raised while writing `target`. If the disk is full, the message
+    includes `needed_bytes`.
+    """
     if is_out_of_memory(problem):
         return memory_error()
     why = problem.strerror or str(problem)

@@ -1,7 +1,7 @@
-"""Writes and deletes large files on etcd's disk in small steps, so that etcd's own syncs never wait long.
+"""Throttle writes and deletions of large files on etcd's disk so that they do not delay etcd's fsyncs.
 
-etcd answers a write only after a sync, and the disk serves that sync after everything that is already queued. Both the
-writeback of a large file and the discarding of its blocks after a deletion fill that queue for up to seconds.
+etcd acknowledges a write only after an fsync, which has to wait for all I/O that is already queued. Writing back a
+large file, or discarding its blocks after deletion, can fill the queue for seconds.
 """
 
 import contextlib
@@ -15,19 +15,21 @@ from pathlib import Path
 from backstay.durable.etcd_disks import is_etcd_disk
 
 STEP_BYTES = 2 << 20
-"""The smallest amount by which a paced file grows between two syncs."""
+"""The minimum number of bytes written between two fsyncs of a throttled file."""
 _LARGEST_STEP_BYTES = 8 << 20
 _SYNC_SECONDS = 0.012
-"""How long one sync may keep the disk busy. etcd's own syncs normally take up to 10 ms."""
+"""The target maximum duration of one fsync. etcd's own fsyncs normally take up to 10 ms."""
 _FREED_BYTES = 8 << 20
 _outages: list[None] = []
 _steps: dict[int, int] = {}
-"""The current step of each device."""
+"""The current number of bytes to write between fsyncs, per device."""
 
 
 @contextlib.contextmanager
 def full_speed() -> Iterator[None]:
-    """Pace nothing in this block, on any thread. In an outage, the time until etcd serves again counts for more."""
+    """Disable throttling on all threads for the duration of the block. During an outage, restoring etcd quickly is more
+    important.
+    """
     _outages.append(None)
     try:
         yield
@@ -36,14 +38,15 @@ def full_speed() -> Iterator[None]:
 
 
 def is_paced(target: Path | int) -> bool:
-    """Whether large writes to the directory or file descriptor `target` would stall a running etcd."""
+    """Check whether writes to `target`, a directory or file descriptor, must be throttled to avoid stalling a running etcd."""
     return not _outages and is_etcd_disk(target)
 
 
 def next_step(step: int, seconds: float) -> int:
-    """Return the size of the next step, after the sync of `step` bytes took `seconds`.
+    """Return the number of bytes to write before the next fsync, given that syncing `step` bytes took `seconds`.
 
-    Much of a sync's duration does not depend on its size, so larger steps are faster overall. A slow sync resets the step.
+    Much of the cost of an fsync is fixed, so larger steps give higher throughput. A slow fsync resets the step to the
+    minimum.
     """
     if seconds > _SYNC_SECONDS:
         return STEP_BYTES
@@ -51,7 +54,7 @@ def next_step(step: int, seconds: float) -> int:
 
 
 def pace(descriptor: int, begin: int, end: int, sync: Callable[[int], None]) -> None:
-    """Call `sync` if the file is on etcd's disk and the write from `begin` to `end` has completed a step."""
+    """Call `sync` if the file is on etcd's disk and the write from `begin` to `end` crossed a step boundary."""
     if not is_paced(descriptor):
         return
     device = os.fstat(descriptor).st_dev
@@ -64,7 +67,10 @@ def pace(descriptor: int, begin: int, end: int, sync: Callable[[int], None]) -> 
 
 @contextlib.contextmanager
 def freed_in_steps(file: Path) -> Iterator[None]:
-    """The block removes the last name of `file`, or closes its last descriptor. Its blocks are then freed in steps."""
+    """Free the disk blocks of a large `file` gradually if it is on etcd's disk.
+
+    Wrap the code that removes the file's last link or closes its last descriptor in this context manager.
+    """
     descriptor = None
     with contextlib.suppress(OSError):
         if file.stat().st_size > _FREED_BYTES and is_paced(file):
@@ -73,17 +79,21 @@ def freed_in_steps(file: Path) -> Iterator[None]:
         yield
     finally:
         if descriptor is not None:
-            with contextlib.suppress(OSError):  # then the kernel frees the blocks at once
+            with contextlib.suppress(OSError):  # If this fails, the kernel frees all the blocks at once.
                 _shrink_unused(descriptor)
             os.close(descriptor)
 
 
 def _shrink_unused(descriptor: int) -> None:
-    """A hard link or a reader must keep the content. The kernel refuses the lease if anybody else has the file open."""
+    """Truncate a deleted file in steps, unless it still has a hard link or is open elsewhere.
+
+    A write lease is used to detect other users, because the kernel refuses it if the file is open elsewhere.
+    """
     status = os.fstat(descriptor)
     if status.st_nlink:
         return
-    fcntl.fcntl(descriptor, fcntl.F_SETSIG, signal.SIGURG)  # the usual signal for a broken lease ends the process
+    # The default signal for a lease break would terminate the process.
+    fcntl.fcntl(descriptor, fcntl.F_SETSIG, signal.SIGURG)
     fcntl.fcntl(descriptor, fcntl.F_SETLEASE, fcntl.F_WRLCK)
     fcntl.fcntl(descriptor, fcntl.F_SETLEASE, fcntl.F_UNLCK)
     for size in reversed(range(0, status.st_size, _FREED_BYTES)):

@@ -1,6 +1,6 @@
-"""Durable renames within one file system: they replace nothing, and both directories are synced.
+"""Durable renames within a file system. An existing target is not replaced, and both directories are synced.
 
-recover uses it for manifests and data directories.
+`recover` uses this to move manifests and data directories.
 """
 
 import os
@@ -11,9 +11,9 @@ from backstay.durable import Disk, LocalDisk, translated
 
 
 def move(source: Path, target: Path, disk: Disk | None = None) -> None:
-    """Rename `source` to `target`. Raises `TargetExists`, and a declared error for each error of the operating system.
+    """Rename `source` to `target`. Raise `TargetExists` if `target` exists, and convert OS errors to backstay errors.
 
-    The caller makes sure that no other process creates `target` at the same time, because the rename would replace that file.
+    The caller must ensure that no other process creates `target` concurrently, because the rename would overwrite it.
     """
     disk = disk or LocalDisk()
     if os.path.lexists(target):

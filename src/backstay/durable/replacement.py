@@ -1,7 +1,8 @@
-"""A replaced file keeps the links to it, its owner, its mode, its ACL and its security label.
+"""Preserve the symlinks, owner, mode, ACL and security label of a file that is replaced.
 
-A new file gets the name by a rename, so that a crash leaves the old or the new content. Without this module, a service with its own
-user could not read a file that root has changed, and a link into a secrets mount would become a file outside of it.
+Files are replaced by renaming, so that a crash leaves either the old or the new content. Without this module, a service
+that runs as its own user could not read a file that root has changed, and a symlink into a secrets mount would be
+replaced by a regular file outside that mount.
 """
 
 import contextlib
@@ -19,9 +20,10 @@ _SHARED_DIRECTORY = stat.S_ISVTX | stat.S_IWOTH
 
 
 def replaced_file(path: Path) -> Path:
-    """The file that gets the new content of `path`: `path` itself, or where its links lead.
+    """Return the file to replace when writing to `path`: either `path` itself or the target of its symlinks.
 
-    Raises `OSError`, and `TargetUnwritable` for a link that would let another user choose which file this process overwrites.
+    Raises `TargetUnwritable` if a symlink would let another user choose which file this process overwrites, and
+    `OSError` for file system errors.
     """
     if not file_status.is_symlink(path):
         return path
@@ -43,10 +45,11 @@ def replaced_file(path: Path) -> Path:
 
 
 def copy_access(old: Path, descriptor: int) -> bool:
-    """Give the new file `descriptor` the owner, group and permissions of `old`, if that exists.
+    """Copy the owner, group and permissions of `old`, if it exists, to the new file `descriptor`.
 
-    Returns False if this process may not; then the new file keeps its own. It also keeps them in a directory such as /tmp, where
-    any user could have created `old` to get at the new content. Raises `OSError`.
+    Return false, leaving the new file unchanged, if this process is not permitted to do so. Ownership is also not
+    copied from another user's file in a shared directory such as /tmp, because that user could have created `old` to
+    gain access to the new content. Raises `OSError` for other failures.
     """
     try:
         status = old.lstat()
@@ -67,6 +70,7 @@ def copy_access(old: Path, descriptor: int) -> bool:
     if is_kept and new.st_mode != status.st_mode:
         os.fchmod(descriptor, stat.S_IMODE(status.st_mode))
     for name in _ATTRIBUTES if is_kept and hasattr(os, "getxattr") else ():
-        with contextlib.suppress(OSError):  # most files have neither, and many file systems support neither
+        # Most files have no ACL or SELinux label, and many file systems do not support them.
+        with contextlib.suppress(OSError):
             os.setxattr(descriptor, name, os.getxattr(old, name))
     return is_kept

@@ -1,6 +1,7 @@
-"""Grants room to every writer, so that backstay never fills the disk of a running etcd (docs/reference/host.md).
+"""Enforce space limits on all writes so that backstay does not fill the disk of a running etcd (see
+docs/reference/host.md).
 
-`LocalDisk` asks while a file grows. `free_space.require_room` asks before long work.
+`LocalDisk` checks the limits as a file grows, and `free_space.require_room` checks them before a long operation.
 """
 
 import contextlib
@@ -18,20 +19,23 @@ from backstay.runtime.memory import available_memory, is_in_memory
 from backstay.text.values import size_text
 
 NOTE_BYTES = 64 << 10
-"""A file up to this size need not ask, unless it has backed-up data.
+"""The size up to which a file is exempt from the space check, unless it contains backup data.
 
-Without its notes, a run on a filling disk could neither back up to another disk, nor send its alert, nor delete old backups.
+Without its small state files, backstay could not back up to another disk, send an alert or delete old backups when the
+disk is nearly full.
 """
 ALWAYS_IN_MEMORY_BYTES = 4 << 20
-"""A temporary file up to this size counts as ordinary memory of the process."""
+"""The size up to which a temporary file is treated as ordinary process memory."""
 MOVE_SCRATCH = "choose a directory on another disk by setting TMPDIR or `scratch_dir` in backstay.toml"
 SCRATCH_PER_BYTE = 3
-"""A backup with its drill takes up to so many times the database as scratch space."""
+"""The maximum scratch space needed by a backup and its restore test, as a multiple of the database size."""
 LOG_FILE_BYTES = 64 << 20
-"""What etcd allocates for one file of its log, rounded up."""
+"""The size that etcd preallocates for a WAL segment, rounded up."""
 
 RESERVE_BYTES = 256 << 20
-"""etcd allocates 64 MB for each file of its log, and ends at the first write that finds the disk full."""
+"""The maximum disk space reserved for etcd, which preallocates 64 MB per WAL segment and exits as soon as a write fails
+on a full disk.
+"""
 _RESERVE_INODES = 64
 _MEMORY_RESERVE_BYTES = 128 << 20
 _UNTOUCHED_MEMORY_BYTES = 512 << 20
@@ -41,7 +45,9 @@ _repairs: list[None] = []
 
 @contextlib.contextmanager
 def using_reserve() -> Iterator[None]:
-    """Grant every thread all room in this block. Only for a recovery or repair that a person has confirmed."""
+    """Disable the space limits on all threads for the duration of the block. Use this only for a recovery or repair
+    that the operator has confirmed.
+    """
     _repairs.append(None)
     try:
         yield
@@ -50,19 +56,22 @@ def using_reserve() -> Iterator[None]:
 
 
 def etcd_reserve(total_bytes: int) -> int:
-    """The bytes that stay free for etcd on a file system of this size."""
+    """Return the number of bytes reserved for etcd on a file system of the given size."""
     return min(RESERVE_BYTES, total_bytes // 5)
 
 
 def spare_memory(held_bytes: int = 0) -> int:
-    """How large a file in memory may become, of which `held_bytes` are there already. A run has up to three such files."""
+    """Return the maximum size of an in-memory file that already holds `held_bytes`. The limit allows for up to three
+    such files per process.
+    """
     return max(0, available_memory() + held_bytes - _UNTOUCHED_MEMORY_BYTES) // 4
 
 
 def grant_room(target: Path | int, size: int, *, can_wait: bool = False) -> None:
-    """Raise `RoomRefusedError` unless `size` more bytes may be written to the directory or file descriptor `target`.
+    """Raise `RoomRefusedError` unless `size` more bytes may be written to `target`, a directory or file descriptor.
 
-    Work that `can_wait` must not make the kubelet evict pods either. If the disk is already below that limit, waiting helps nobody.
+    If `can_wait` is set, the write must also not cross the kubelet's eviction threshold. That check is skipped if the
+    disk is already below the threshold, because waiting would not help.
     """
     if _repairs or size <= 0:
         return
@@ -74,7 +83,7 @@ def _grant_disk(target: Path | int, size: int, *, can_wait: bool) -> None:
     try:
         disk = os.statvfs(target)
     except OSError:
-        return  # writing will report the problem
+        return  # The write itself will report the error.
     total = disk.f_blocks * disk.f_frsize
     free = disk.f_bavail * disk.f_frsize
     if not total:
@@ -95,7 +104,11 @@ def _grant_disk(target: Path | int, size: int, *, can_wait: bool) -> None:
 
 
 def _grant_memory(target: Path | int, size: int, *, can_wait: bool) -> None:
-    """The kernel cannot drop the pages of a file in memory. A tmpfs has such files too, however much room it reports."""
+    """Raise `RoomRefusedError` if writing to a memory-backed file would use too much memory.
+
+    The kernel cannot reclaim the pages of such a file. This includes files on tmpfs, regardless of the free space that
+    it reports.
+    """
     if (os.fstat(target).st_size if isinstance(target, int) else size) <= ALWAYS_IN_MEMORY_BYTES:
         return
     if isinstance(target, int) and is_in_memory(target):
@@ -107,7 +120,7 @@ def _grant_memory(target: Path | int, size: int, *, can_wait: bool) -> None:
         return
     available = available_memory()
     granted = spare_memory() if can_wait else available - _MEMORY_RESERVE_BYTES
-    if available and size > granted:  # 0 means unknown
+    if available and size > granted:  # 0 means that the available memory is unknown.
         raise RoomRefusedError(
             errno.ENOSPC,
             f"{size_text(size)} is required, but the file system is stored in memory ({mount.file_system}), and "

@@ -1,4 +1,6 @@
-"""The directory for large temporary files: unpacked snapshots, rebuilt points, the directories of drills."""
+"""Choose the directory for large temporary files, such as unpacked snapshots, rebuilt backups and the data directories
+of restore tests.
+"""
 
 import os
 from collections.abc import Mapping
@@ -8,11 +10,11 @@ lazy import tempfile
 from backstay.runtime import machine
 
 _IN_MEMORY = Path("/tmp")
-"""The usual directory for temporary files, which is in memory on many systems."""
+"""The default temporary directory, which is memory-backed on many systems."""
 
 
 def scratch_place(environment: Mapping[str, str] = os.environ) -> Path:
-    """TMPDIR, or else the system's directory for temporary files. If that is /tmp, returns /var/tmp, which is on a disk."""
+    """Return `TMPDIR` or the system's temporary directory. If that is /tmp, prefer /var/tmp, which is on disk."""
     configured = Path(environment.get("TMPDIR") or temporary_directory())
     on_disk = machine.scratch_directory()
     is_better = configured == _IN_MEMORY and os.access(on_disk, os.W_OK | os.X_OK)
@@ -20,9 +22,11 @@ def scratch_place(environment: Mapping[str, str] = os.environ) -> Path:
 
 
 def temporary_directory() -> Path:
-    """The system's directory for temporary files, even if it is full: most commands then go on in memory, or never write there."""
+    """Return the system's temporary directory even if it is full, because most commands can fall back to memory or do
+    not write there.
+    """
     try:
         return Path(tempfile.gettempdir())
-    except FileNotFoundError:  # it has written a test file into each usual directory
+    except FileNotFoundError:  # `gettempdir` could not write a test file to any of the candidate directories.
         tempfile.tempdir = os.environ.get("TMPDIR") or str(_IN_MEMORY)
         return Path(tempfile.tempdir)

@@ -1,4 +1,4 @@
-"""This user's directory in shared memory, which has room while the disks are full, and which a reboot empties."""
+"""A per-user directory in shared memory. It remains writable when the disks are full and is cleared on reboot."""
 
 import os
 import stat
@@ -11,7 +11,9 @@ _MODE = 0o700
 
 
 def private_directory(*, creates: bool = False) -> Path | None:
-    """The directory; None if it is missing, or not ours alone. Everybody may write to /dev/shm, so it is checked."""
+    """Return this user's directory in shared memory, or `None` if it is missing or not private. Its owner and mode are
+    checked because /dev/shm is world-writable.
+    """
     directory = machine.shared_memory() / f"backstay-{os.geteuid()}"
     with suppress(OSError):
         if creates:

@@ -1,8 +1,10 @@
-"""The layout of the state directory, in which a host keeps its signing keys and what it remembers between commands.
+"""The layout of the state directory, where a host stores its signing keys and the state that persists between commands.
 
-Earlier releases have left files under these names, so none may change. The module that uses a directory names the files in it.
+These names must not change, because earlier releases have created files under them. File names within a subdirectory
+are defined by the module that uses it.
 
-A new fact is a new JSON field with its own name and a default, or a new file. Readers ignore the fields that they do not know.
+To store new information, add a new file, or a JSON field with a new name and a default value. Readers ignore unknown
+fields.
 """
 
 import hashlib
@@ -16,7 +18,7 @@ SIGNING_KEY = "signing.key"
 KUBE_RESTORE = "kube-restore"
 _ALERT_PREFIX = "alert-"
 
-# Whoever resumes a recovery must find these on the host, so no setting moves them.
+# These paths are not configurable, so that anyone who resumes a recovery can find them on the host.
 RECOVERY_JOURNALS = f"{SYSTEM_STATE}/recover"
 CLUSTER_JOURNALS = f"{SYSTEM_STATE}/hosts"
 REPAIR_JOURNALS = f"{SYSTEM_STATE}/repair"
@@ -26,235 +28,247 @@ POD_UPLOADS = f"{SYSTEM_STATE}/uploaded"
 
 
 class StateDirectory:
-    """The paths below one state directory. None of them needs to exist."""
+    """The paths within a state directory. The paths do not have to exist."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
 
     def repository(self, repository_id: str) -> Path:
-        """The keys of this host for one repository, what it has seen there, and the spools of its archives."""
+        """Return the directory for a repository's local state: this host's keys, what it has seen in the repository,
+        and the change archive spools.
+        """
         return self.path / repository_id
 
     def signing_key(self, repository_id: str) -> Path:
-        """The key with which this host signs its backups in one repository."""
+        """Return the path of the key that this host uses to sign backups in the given repository."""
         return self.repository(repository_id) / SIGNING_KEY
 
     def signing_keys(self) -> list[Path]:
-        """The signing keys that exist."""
+        """Return the paths of all existing signing keys."""
         return list(file_status.glob(self.path, f"*/{SIGNING_KEY}"))
 
     def cluster(self, name: str) -> ClusterDirectory:
-        """What `run` remembers about one cluster."""
+        """Return the directory in which `backstay run` stores its state for the named cluster."""
         return ClusterDirectory(self.clusters / name)
 
     def archive_reports(self, cluster: str) -> Path:
-        """How far the archives of a cluster have come: a file for each copy."""
+        """Return the directory that records a cluster's change archive progress, with one file per repository."""
         return self.path / "archives" / cluster
 
     def status_cache(self, repository_id: str) -> Path:
-        """The documents that `status` has read from a remote repository."""
+        """Return the directory in which `backstay status` caches documents read from a remote repository."""
         return self.path / "status-cache" / repository_id
 
     def changes_cache(self, repository_id: str) -> Path:
-        """The last change of each key in the archive of a repository, encrypted."""
+        """Return the path of the encrypted cache of the latest change to each key in a repository's change archive."""
         return self.path / "changes-cache" / repository_id
 
     def secrets_of(self, configuration_file: Path) -> Path:
-        """The private keys and secret files of a backstay.toml that is in a git working tree."""
+        """Return the directory that holds the private keys and secret files for a backstay.toml that is inside a git
+        working tree.
+        """
         digest = hashlib.sha256(os.fsencode(configuration_file)).hexdigest()
         return self.secrets / f"{configuration_file.stem}-{digest[:8]}"
 
     @property
     def secrets(self) -> Path:
-        """The parent of the directories of `secrets_of`."""
+        """The parent of the directories returned by `secrets_of`."""
         return self.path / "secrets"
 
     @property
     def clusters(self) -> Path:
-        """A `ClusterDirectory` for each cluster that this host has backed up."""
+        """The directory that contains a `ClusterDirectory` for each cluster that this host has backed up."""
         return self.path / "clusters"
 
     @property
     def undelivered_alerts(self) -> Path:
-        """A file for each receiver that did not get its last message."""
+        """The directory with one file for each alert receiver whose last message could not be delivered."""
         return self.path / "undelivered"
 
     @property
     def key_custody(self) -> Path:
-        """The private key files that are or were on this host, and the keys that have a tested copy."""
+        """The record of which private key files are or were on this host, and which keys have a tested copy."""
         return self.path / "key-custody"
 
     @property
     def maintainer(self) -> Path:
-        """A second state directory for the keys of a maintainer, which the agent's unit may not read."""
+        """A separate state directory for the maintenance keys, which the agent's systemd unit is not allowed to read."""
         return self.path / "maintainer"
 
     @property
     def confirmed_marks(self) -> Path:
-        """An empty file for each backup that a person has deleted on this host."""
+        """The directory with an empty file for each backup that the operator has deleted from this host."""
         return self.path / "confirmed-marks"
 
     @property
     def fingerprints(self) -> Path:
-        """The fingerprints of the last backups, by cluster and destination."""
+        """The directory that stores the fingerprints of the latest backups, by cluster and destination."""
         return self.path / "history"
 
     @property
     def hashes(self) -> Path:
-        """When the members of each etcd cluster were last compared, by the id of the cluster."""
+        """The directory that records when each cluster's member hashes were last compared, by cluster ID."""
         return self.path / "hashes"
 
     @property
     def absent_disks(self) -> Path:
-        """A second state directory for the fingerprints of plain files whose disk is not mounted."""
+        """A fallback state directory for the fingerprints of standalone backup files whose disk is not mounted."""
         return self.path / "absent"
 
     @property
     def drill_times(self) -> Path:
-        """How long drills have taken, by the size of the database."""
+        """The directory that records the duration of restore tests, by database size."""
         return self.path / "drills"
 
     @property
     def drilled_files(self) -> Path:
-        """The hashes of the files that etcd has served in a drill."""
+        """The hashes of the backup files that etcd has served in a restore test."""
         return self.drill_times / "served"
 
     @property
     def kube_restore(self) -> Path:
-        """The undo files of `kube restore`, and the snapshots that 0.7.0 has left beside them."""
+        """The directory for the undo files of `kube restore`. It may also contain snapshots left by backstay 0.7.0."""
         return self.path / KUBE_RESTORE
 
     @property
     def installed_units(self) -> Path:
-        """The systemd units as backstay has written them, to notice a person's changes."""
+        """Copies of the systemd units as backstay wrote them, used to detect manual edits."""
         return self.path / "units"
 
     @property
     def removed_units(self) -> Path:
-        """The units that `deploy systemd --remove` has taken away. Somebody may have edited them."""
+        """The directory in which `deploy systemd --remove` keeps removed units, because they may contain manual edits."""
         return self.path / "removed-units"
 
     @property
     def manual_starts(self) -> Path:
-        """The command lines of the etcds that were started by hand. No setting moves them from the user's usual directory."""
+        """The saved command lines of manually started etcd processes. They are always stored in the user's default
+        state directory.
+        """
         return self.path / "manual-starts"
 
     @property
     def logs(self) -> Path:
-        """The diagnostic logs."""
+        """The directory for diagnostic logs."""
         return self.path / "log"
 
 
 class ClusterDirectory:
-    """The paths of one cluster. The numbered files of `backups.agent.journal` are directly in `path`."""
+    """The state paths for one cluster. The numbered files of `backups.agent.journal` are stored directly in `path`."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
 
     def lock(self, *, is_maintainer: bool = False) -> Path:
-        """Locked during a run. A maintainer has its own, because it may work for hours, and must delay no backup."""
+        """Return the lock file that is held during a scheduled run. Maintenance uses a separate lock because it can
+        take hours and must not delay backups.
+        """
         return self.path / ("lock-maintainer" if is_maintainer else "lock")
 
     def service_lock(self, digest: str, *, is_maintainer: bool) -> Path:
-        """Locked by the service whose backstay.toml has a path with this `digest`."""
+        """Return the lock file held by a long-running service. `digest` is the hash of the path of the service's backstay.toml."""
         return self.path / (f"lock-staying-maintainer-{digest}" if is_maintainer else f"lock-staying-{digest}")
 
     @property
     def repositories(self) -> Path:
-        """A file for each deployed repository, with its location."""
+        """The directory with one file for each deployed repository, containing its location."""
         return self.path / "repositories"
 
     @property
     def unfinished_deployment(self) -> Path:
-        """Exists from the first change of `deploy systemd --start` until the units have started."""
+        """A marker file that exists from the first change made by `deploy systemd --start` until the units have started."""
         return self.path / "unfinished-deployment"
 
     def archive_lock(self, copy: str) -> Path:
-        """Locked while a run stores changes in this repository."""
+        """Return the lock file that is held while changes are archived to the repository `copy`."""
         return self.path / f"lock-archive-{copy}"
 
     def attempt(self, role: str) -> Path:
-        """When the present work began. A killed run leaves this file behind."""
+        """Return the file that records when the current attempt started. The file remains if the process is killed."""
         return self.path / f"attempt-{role}"
 
     def alert(self, topic: str) -> Path:
-        """The present trouble of one topic, and the last message about it."""
+        """Return the file that stores the current problem and the last message sent for an alert topic."""
         return self.path / f"{_ALERT_PREFIX}{topic}"
 
     def alerts(self) -> list[Path]:
-        """The files of all topics."""
+        """Return the state files of all alert topics."""
         return [*file_status.glob(self.path, f"{_ALERT_PREFIX}*"), self.etcd_alert]
 
     def further_receiver(self, digest: str) -> ClusterDirectory:
-        """The alerts to a receiver after the first."""
+        """Return the directory that stores the alert state of an additional receiver."""
         return ClusterDirectory(self.path / "receivers" / digest)
 
     @property
     def etcd_alert(self) -> Path:
-        """The alert about etcd itself. With the usual prefix, 0.6.0 would take it for a trouble that it could never end."""
+        """The state file of the etcd health alert. It does not use the usual prefix, because backstay 0.6.0 would treat
+        it as an alert that it could never resolve.
+        """
         return self.path / "etcd-alert"
 
     @property
     def etcd_history(self) -> Path:
-        """The samples of etcd's metrics and disks."""
+        """The file that stores samples of etcd's metrics and disk space."""
         return self.path / "etcd-history"
 
     @property
     def corruption_checks(self) -> Path:
-        """When each repository was last asked for new evidence of corruption, and a digest of that evidence."""
+        """The file that records when each repository was last checked for new evidence of corruption, and a digest of
+        that evidence.
+        """
         return self.path / "corruption-checks"
 
     @property
     def auth(self) -> Path:
-        """The last known revision of etcd's users and roles, and whether a backup contains it."""
+        """The file that records etcd's last known auth revision (users and roles) and whether a backup contains it."""
         return self.path / "auth"
 
     @property
     def defragmentation(self) -> Path:
-        """The last scheduled defragmentation."""
+        """The file that records the last scheduled defragmentation."""
         return self.path / "defragmentation"
 
     @property
     def silence(self) -> Path:
-        """The last silence note that was read from each repository."""
+        """The file that caches the last alert silence read from each repository."""
         return self.path / "silence"
 
     @property
     def outage(self) -> Path:
-        """How many runs in a row have found no member of etcd serving."""
+        """The file that counts the consecutive scheduled runs in which no etcd member was accepting requests."""
         return self.path / "outage"
 
     @property
     def inventory(self) -> Path:
-        """The namespaces and definitions that etcd had at the last look."""
+        """The file that lists the namespaces and CustomResourceDefinitions found in etcd at the last check."""
         return self.path / "inventory"
 
     @property
     def deletions(self) -> Path:
-        """The namespaces and definitions that were deleted in the last seven days."""
+        """The file that lists the namespaces and CustomResourceDefinitions deleted in the last seven days."""
         return self.path / "deletions"
 
     @property
     def request(self) -> Path:
-        """Exists if the next run has to make backups, due or not."""
+        """A marker file that makes the next scheduled run take backups even if none are due."""
         return self.path / "requested"
 
     @property
     def verdict(self) -> Path:
-        """The last verdict on the backups."""
+        """The file that stores the latest health assessment of the backups."""
         return self.path / "verdict"
 
     @property
     def record_spool(self) -> Path:
-        """The entries that the record of a repository does not have yet."""
+        """The spool of entries about scheduled runs that have not yet been written to a repository's activity record."""
         return self.path / "unrecorded"
 
     @property
     def assessments(self) -> Path:
-        """The details of the last backup's assessment: a file for each copy."""
+        """The directory with the details of the last backup's assessment, one file per repository."""
         return self.path / "assessed"
 
     @property
     def accepted_losses(self) -> Path:
-        """The losses that a person has accepted, for the repositories that were away then."""
+        """The data losses that the operator has acknowledged, kept for repositories that were unavailable at the time."""
         return self.path / "accepted-losses"

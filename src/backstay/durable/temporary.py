@@ -1,10 +1,11 @@
-"""Unique names for incomplete files and directories, which are locked while their process lives.
+"""Unique names for incomplete files and directories, which stay locked while the process that created them is alive.
 
-    NAME.part-BBBBBBBBRRRRRRRR        B: identifies the boot of the kernel, R: random
+    NAME.part-BBBBBBBBRRRRRRRR        B: identifies the kernel boot, R: random
 
-A leftover of a killed process has such a name, and nobody holds its lock. All processes of one kernel share locks, but other
-machines on a shared file system may not. So files of another kernel are removed only if they have not changed for an hour.
-A process that ends by itself also removes what it has made (`remove_own`). Nothing else is ever removed.
+An unlocked file with this name was left behind by a killed process. Locks are shared by all processes on one kernel,
+but not necessarily with other machines on a shared file system, so files from another machine or boot are removed only
+after an hour without changes. A process that exits normally removes its own temporary files (`remove_own`). No other
+files are removed.
 """
 
 import contextlib
@@ -33,29 +34,31 @@ _NAME = re.compile(rf".*{re.escape(_MARK)}([0-9a-f]{{8}})[0-9a-f]{{8}}", re.DOTA
 _LONGEST_NAME = 255
 _STILL_SECONDS = 3600.0
 _own: list[Path] = []
-"""The temporary names of the main thread that may exist. Only this thread can be interrupted by a signal."""
+"""The temporary paths created by the main thread that may still exist. Only the main thread can be interrupted by a signal."""
 
 
 class Held(NamedTuple):
-    """A temporary file or directory of this process. The lock ends when `descriptor` is closed."""
+    """A temporary file or directory that this process has locked. Closing `descriptor` releases the lock."""
 
     path: Path
     descriptor: int
 
 
 def hold_file(disk: Disk, directory: Path, mode: int, *, name: str = "") -> Held:
-    """Create a file in `directory` that will get the name `name` later. Without `name`, the file is hidden."""
+    """Create and lock a temporary file in `directory`, to be renamed to `name` later. If `name` is empty, the file is hidden."""
     while True:
         path = _fresh(directory, name)
         descriptor = disk.create(path, mode)
         _lock(descriptor)
         if os.path.lexists(path):
             return Held(path, descriptor)
-        os.close(descriptor)  # another process removed it as a leftover before it was locked
+        os.close(descriptor)  # Another process removed the file as stale before we locked it, so try again.
 
 
 def hold_directory(disk: Disk, parent: Path, mode: int, *, name: str = "") -> Held:
-    """Create a directory in `parent` that will get the name `name` later. Without `name`, the directory is hidden."""
+    """Create and lock a temporary directory in `parent`, to be renamed to `name` later. If `name` is empty, the
+    directory is hidden.
+    """
     while True:
         path = _fresh(parent, name)
         try:
@@ -64,7 +67,7 @@ def hold_directory(disk: Disk, parent: Path, mode: int, *, name: str = "") -> He
         except FileNotFoundError:
             if not file_status.is_dir(parent):
                 raise
-            continue  # another process removed it as a leftover before it was locked
+            continue  # Another process removed the directory as stale before we locked it, so try again.
         _lock(descriptor)
         if file_status.exists(path):
             return Held(path, descriptor)
@@ -72,20 +75,20 @@ def hold_directory(disk: Disk, parent: Path, mode: int, *, name: str = "") -> He
 
 
 def find_leftovers(directory: Path) -> list[Path]:
-    """What killed processes left in `directory`."""
+    """Return the temporary files and directories that killed processes left in `directory`."""
     return [path for path, _ in _leftovers(directory)]
 
 
 def remove_leftovers(directory: Path) -> None:
-    """Remove what killed processes left in `directory`; anything that cannot be removed stays."""
+    """Remove the temporary files and directories that killed processes left in `directory`, ignoring errors."""
     for path, _ in _leftovers(directory):
         _remove(path)
 
 
 def remove_own() -> None:
-    """Remove the temporary files and directories of the main thread. Call it only at the end of the process.
+    """Remove the temporary files and directories created by the main thread. Call this only when the process exits.
 
-    No `finally` helps if a signal comes just before its `try`, or while it runs.
+    A `finally` block is not enough, because a signal can arrive just before its `try` or during the cleanup.
     """
     for path in tuple(_own):
         _remove(path)
@@ -94,7 +97,8 @@ def remove_own() -> None:
 def _remove(path: Path) -> None:
     with contextlib.suppress(OSError):
         if stat.S_ISDIR(path.lstat().st_mode):
-            # Rename the directory first. If its process still runs, that process cannot publish a half-removed directory.
+            # Rename the directory first, so that its owner, if still running, cannot publish a partly deleted
+            # directory.
             doomed = _fresh(path.parent, path.name.rpartition(_MARK)[0])
             path.rename(doomed)
             _remove_tree(doomed)
@@ -112,17 +116,17 @@ def _remove_tree(directory: Path) -> None:
 
 
 def leftover_bytes(directory: Path) -> int:
-    """The number of bytes that `remove_leftovers` would free."""
+    """Return the number of bytes that `remove_leftovers` would free."""
     return sum(
         entry.st_size
         for path, status in _leftovers(directory)
         for entry in ([status] if stat.S_ISREG(status.st_mode) else _statuses(path))
-        if entry.st_nlink == 1  # if a file has a second name (a hard link), removing it frees nothing
+        if entry.st_nlink == 1  # Removing a file that has another hard link does not free any space.
     )
 
 
 def is_temporary(path: Path) -> bool:
-    """Whether `path` is incomplete, or inside something incomplete."""
+    """Check whether `path` or any of its parent directories has a temporary name."""
     return any(_NAME.fullmatch(part) for part in path.parts)
 
 
@@ -140,13 +144,14 @@ def _kernel() -> str:
 
 
 def _lock(descriptor: int) -> None:
-    # If the file system does not support locks, this file needs none: other processes remove only files that they have locked.
+    # If the file system does not support locks, the file is still safe, because other processes remove only files that
+    # they have locked.
     with contextlib.suppress(OSError):
         fcntl.flock(descriptor, fcntl.LOCK_EX)
 
 
 def _leftovers(directory: Path) -> Iterator[tuple[Path, os.stat_result]]:
-    """The proven leftovers, each locked while the caller uses it."""
+    """Yield each stale temporary file or directory with its `stat` result, holding its lock while the caller uses it."""
     try:
         names = sorted(os.listdir(directory))
     except OSError:
@@ -162,7 +167,7 @@ def _leftovers(directory: Path) -> Iterator[tuple[Path, os.stat_result]]:
 
 @contextlib.contextmanager
 def _locked(path: Path) -> Iterator[os.stat_result]:
-    """Lock a possible leftover. Raises `OSError` if another process has locked it, or if it cannot be locked."""
+    """Lock a possibly stale temporary file. Raises `OSError` if another process holds the lock or the file cannot be locked."""
     descriptor = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -184,7 +189,7 @@ def _is_dead(path: Path, status: os.stat_result, *, is_of_this_kernel: bool) -> 
 
 
 def _statuses(directory: Path) -> Iterator[os.stat_result]:
-    """The status of everything below `directory`."""
+    """Yield the `lstat` result of every entry under `directory`, recursively."""
     for parent, folders, files in os.walk(directory):
         for name in (*folders, *files):
             with contextlib.suppress(OSError):
@@ -193,10 +198,11 @@ def _statuses(directory: Path) -> Iterator[os.stat_result]:
 
 @contextlib.contextmanager
 def scratch_directory(parent: Path, *, in_clear: bool = False) -> Iterator[Path]:
-    """A directory in `parent` that only its owner can read. It is removed at the end; leftovers of killed runs are removed first.
+    """Create a private temporary directory in `parent` and remove it on exit. Stale temporary files in `parent` are
+    removed first.
 
-    Set `in_clear` if the directory will contain a backup in plain text: then another process removes the directory even if this
-    process is killed. Raises the errors of `translated`.
+    Set `in_clear` if the directory will contain unencrypted backup data. A separate process then removes the directory
+    even if this process is killed. OS errors are converted to backstay errors.
     """
     with translated(parent):
         remove_leftovers(parent)
@@ -213,7 +219,7 @@ def scratch_directory(parent: Path, *, in_clear: bool = False) -> Iterator[Path]
 
 
 def _remover(directory: Path) -> subprocess.Popen[bytes]:
-    """Start the process that removes the directory. Its own session protects it from Ctrl-C and a closed terminal."""
+    """Start the process that removes `directory`. It runs in its own session so that it survives Ctrl-C or a closed terminal."""
     return subprocess.Popen(
         removal_command(directory), env=environment_for(), start_new_session=True,
         stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,

@@ -1,6 +1,7 @@
-"""Warns once if a file system does not support an operation. For example, many network file systems cannot sync a directory.
+"""Warn once if a file system does not support an operation. For example, many network file systems cannot sync a
+directory.
 
-`LocalDisk` calls `lacks`. `report_to` sets the function that warns the user.
+`LocalDisk` reports these cases by calling `lacks`, and `report_to` sets the function that displays the warning.
 """
 
 import errno
@@ -9,22 +10,22 @@ from collections.abc import Callable
 from pathlib import Path
 
 UNSUPPORTED = frozenset({errno.EINVAL, errno.ENOTSUP, errno.ENOSYS, errno.ENOTTY})
-"""The errors of a file system that does not support an operation. A failing disk causes other errors."""
+"""The errno values that indicate an unsupported operation, as opposed to a failing disk."""
 
 _reporters: list[Callable[[str], None]] = []
 _known: set[int] = set()
 
 
 def report_to(reporter: Callable[[str], None]) -> None:
-    """From now on, `reporter` gets the warnings of this process."""
+    """Send all subsequent file system warnings in this process to `reporter`."""
     _reporters[:] = [reporter]
     _known.clear()
 
 
 def lacks(target: Path | int, what: str) -> None:
-    """Warn that the file system of `target` cannot do `what`, but only once for each file system.
+    """Warn that the file system of `target` does not support an operation, at most once per file system.
 
-    `target` is a path or a file descriptor. `what` also names the consequence.
+    `target` is a path or a file descriptor. `what` describes the operation and the consequence.
     """
     device = os.stat(target).st_dev
     if device in _known:
@@ -35,6 +36,6 @@ def lacks(target: Path | int, what: str) -> None:
 
 
 def warn(sentence: str) -> None:
-    """Tell the user about a file system."""
+    """Report a file system warning to the user."""
     for report in _reporters:
         report(sentence)

@@ -1,4 +1,4 @@
-"""Flushes a large file to disk while it is still being written, so that the last sync is short."""
+"""Flush a large file to disk while it is being written, so that the final fsync is fast."""
 
 from concurrent.futures import Future, ThreadPoolExecutor
 
@@ -9,10 +9,11 @@ _FLUSH_BYTES = 64 << 20
 
 
 class Flushing:
-    """Flushes a file after every 64 MiB on one thread, and can write the file on a second thread.
+    """A context manager that flushes a file every 64 MiB on a background thread, and can write to it on a second
+    thread.
 
-    The end of the `with` block waits for both threads, and raises their errors. A scratch file is only written, because
-    it need not survive a power cut.
+    On exit, it waits for both threads and raises their errors. Scratch files are not flushed periodically, because they
+    do not need to survive a power failure.
     """
 
     def __init__(self, file: DurableFile, *, is_scratch: bool = False) -> None:
@@ -35,19 +36,21 @@ class Flushing:
                 flush.result()
 
     def write(self, buffers: Buffers) -> None:
-        """Append `buffers` on the second thread, after waiting for the previous write. Do not change `buffers` before `settle`."""
+        """Wait for the previous write, then append `buffers` on the writer thread. Do not modify `buffers` until
+        `settle` has returned.
+        """
         self.settle()
         self._writing = self._writer.submit(self._file.write, buffers)
         self.written(sum(map(len, buffers)))
 
     def settle(self) -> None:
-        """Wait until everything is written. Raises `OSError`."""
+        """Wait for the pending write to finish. Raises `OSError` if it failed."""
         if self._writing is not None:
             self._writing.result()
             self._writing = None
 
     def written(self, size: int) -> None:
-        """Report that the caller has written `size` more bytes."""
+        """Record that `size` more bytes have been written, and start a flush if one is due."""
         self._waiting += size
         if self._waiting >= _FLUSH_BYTES and not self._is_scratch:
             self._flush()

@@ -1,12 +1,14 @@
-"""Every error that backstay can raise, declared once: its code, exit status, who has to act, and the next step.
+"""The catalogue of backstay's errors. Each error is declared once, with its code, exit status, responsible party and
+suggested next step.
 
-Each error is a class, declared in the module of its area (`files`, `cluster`, `storage`, ...). Code raises
-`errors.BlobExists(what, where=..., why=...)` and catches `errors.BlobExists`. The command line prints these parts with the next
-step and exits with the status in the class's `kind`, and `backstay explain CODE` prints the meaning. Error codes are a stable API,
-but their texts may change. A function never returns `False` for an integrity problem: it raises an error or returns a finding.
+Each error is a class in the module for its area (`files`, `cluster`, `storage`, ...). Code raises
+`errors.BlobExists(what, where=..., why=...)` and catches `errors.BlobExists`. The CLI prints these fields and the next
+step, then exits with the status in the class's `kind`. `backstay explain CODE` prints the meaning. Error codes are a
+stable API, but their messages may change. Functions report integrity problems by raising an error or returning a
+finding, never by returning `False`.
 
-The statuses here are backstay's own (docs/reference/exit-codes.md). Some commands exit with etcd's statuses instead (`snapshot
-save|status|restore`, `hashkv`); the command line translates them.
+The exit statuses here are specific to backstay (docs/reference/exit-codes.md). For commands that use etcd's exit
+statuses instead (`snapshot save|status|restore`, `hashkv`), the CLI translates them.
 """
 
 from backstay.errors.agent import *

@@ -1,4 +1,4 @@
-"""Errors about runs that start by themselves."""
+"""Errors related to scheduled runs."""
 
 from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side
 

@@ -1,4 +1,4 @@
-"""Errors of the archive, which follows a running etcd."""
+"""Errors related to the change archive, which continuously records changes from a running etcd."""
 
 from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side
 

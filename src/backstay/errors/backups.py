@@ -1,4 +1,4 @@
-"""Errors about plain backups, and about the real etcd that proves one."""
+"""Errors related to standalone backup files and to the etcd instance that is used for restore tests."""
 
 from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side
 

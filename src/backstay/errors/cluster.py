@@ -1,8 +1,8 @@
-"""Errors about a running etcd and the machine it runs on."""
+"""Errors related to a running etcd and its host."""
 
 from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side
 
-# Talking to a running etcd.
+# Errors from requests to a running etcd.
 
 
 class EndpointUnreachable(BackstayError):
@@ -174,7 +174,7 @@ class MembersDisagree(BackstayError):
     )
 
 
-# The machine.
+# Host errors.
 
 
 class HostRefused(BackstayError):
@@ -187,7 +187,7 @@ class HostRefused(BackstayError):
     )
 
 
-# Certificates and clusters of our own.
+# Errors from managing certificates and clusters.
 
 
 class PkiUnfit(BackstayError):

@@ -1,4 +1,4 @@
-"""Errors about the command line itself."""
+"""General command-line errors."""
 
 from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side
 

@@ -1,4 +1,4 @@
-"""Errors about the file backstay.toml."""
+"""Errors related to the configuration file, backstay.toml."""
 
 from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side
 

@@ -1,10 +1,10 @@
-"""Errors about files and formats, targets and restores."""
+"""Errors related to input files and their formats, output paths and restores."""
 
 from collections.abc import Sequence
 
 from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side
 
-# Files and formats.
+# File and format errors.
 
 
 class FormatInvalid(BackstayError):
@@ -217,7 +217,7 @@ class SourceUnknown(BackstayError):
     )
 
 
-# Targets.
+# Output path errors.
 
 
 class TargetExists(BackstayError):
@@ -261,7 +261,7 @@ class InputOutput(BackstayError):
     )
 
 
-# A restore.
+# Restore errors.
 
 
 class MembershipInvalid(BackstayError):
@@ -287,7 +287,7 @@ class RestoreUnproven(BackstayError):
 
 
 class FormatError(FormatInvalid):
-    """The error for bytes that do not match their format. `offset` counts from the start of the buffer."""
+    """Data does not conform to the expected format. `offset` is the position of the error from the start of the buffer."""
 
     def __init__(self, what: str, *, offset: int, where: str = "", why: str = "") -> None:
         super().__init__(what, where=where or f"offset {offset}", why=why)
@@ -295,7 +295,7 @@ class FormatError(FormatInvalid):
 
 
 class OtherDatabase(FormatError):
-    """A bbolt database that was not written by etcd."""
+    """The file is a bbolt database that was not written by etcd."""
 
     def __init__(self, buckets: Sequence[str], *, where: str) -> None:
         why = f"its buckets are {', '.join(buckets)}" if buckets else "it does not contain any buckets"
@@ -306,7 +306,7 @@ class OtherDatabase(FormatError):
 
 
 class NoSnapshot(FormatInvalid):
-    """A file that is not a snapshot of etcd at all, so a different copy would not help."""
+    """The file is not an etcd snapshot at all, so fetching it from elsewhere would not help."""
 
     def __init__(self, what: str, *, where: str, why: str = "", next_step: str = "") -> None:
         super().__init__(what, where=where, why=why, next_step=next_step or "specify an etcd snapshot")

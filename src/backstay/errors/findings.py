@@ -1,7 +1,9 @@
-"""Findings, the results of checks. Each kind is declared once, in `backstay.findings`, with its severity, meaning and remedy.
+"""Types for findings, which are the results of checks. Each kind of finding is declared once in `backstay.findings`,
+with its severity, meaning and remedy.
 
-A check returns all its findings as data; it never stops at the first problem and never prints. The renderer chooses a table or
-JSON, and one function turns findings into an exit status. The codes are a stable API, explained by `backstay explain CODE`.
+A check returns all of its findings as data, without printing them or stopping at the first problem. The caller renders
+them as a table or JSON, and a single function maps them to an exit status. Finding codes are a stable API and are
+documented by `backstay explain CODE`.
 """
 
 from collections.abc import Iterable
@@ -12,7 +14,7 @@ from backstay.errors.suggest import advice
 
 
 class Severity(IntEnum):
-    """How serious a finding is; severities can be compared."""
+    """The severity of a finding, ordered from least to most severe."""
 
     NOTE = 1
     WARNING = 2
@@ -23,7 +25,7 @@ class Severity(IntEnum):
 
 
 class Alert(Enum):
-    """The alerts that can report a finding about backups. `backups.agent.alerts` has their names and texts."""
+    """The alerts that can report a finding about backups. Their names and messages are defined in `backups.agent.alerts`."""
 
     BACKUPS = auto()
     BREAKS = auto()
@@ -36,18 +38,20 @@ class Alert(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Route:
-    """How a finding reaches people. Unless it names another `alert`, the verdict after a run reports it."""
+    """The alert routing for a finding. By default, a finding is reported by the health assessment that follows a scheduled run."""
 
     alert: Alert | None = Alert.VERDICT
-    """None if the finding only repeats an alert."""
+    """The alert that reports the finding, or `None` if the finding only duplicates an existing alert."""
     explained_by: tuple[Alert, ...] = ()
-    """While one of these alerts is open, the verdict sends none for this finding."""
+    """Alerts that suppress this finding's alert while they are active."""
     is_urgent: bool = False
-    """Whether it is reported even while backups fail, which explains all other findings."""
+    """Whether the finding is reported even while backups are failing, which normally suppresses other findings."""
     is_immediate: bool = False
-    """Whether it is reported by the first verdict that finds it, because a restarting storage cannot have caused it."""
+    """Whether the finding is reported as soon as it is first detected, because a storage restart cannot have caused it."""
     is_in_storage: bool = False
-    """Whether `status` looks for it in the storages, and so ignores what the last run of this host has found."""
+    """Whether `status` checks the repositories for this finding directly, ignoring the result of this host's last
+    scheduled run.
+    """
 
 
 _DEFAULT_ROUTE = Route()
@@ -55,7 +59,7 @@ _DEFAULT_ROUTE = Route()
 
 @dataclass(frozen=True, slots=True)
 class FindingKind:
-    """One declared finding. `remedy` is a template for `advice`."""
+    """The declaration of a kind of finding. `remedy` is a template that is expanded by `advice`."""
 
     code: str
     severity: Severity
@@ -65,17 +69,17 @@ class FindingKind:
 
     @property
     def headline(self) -> str:
-        """The first sentence of the meaning, without its full stop."""
+        """The first sentence of `meaning`, without its full stop."""
         return self.meaning.partition(". ")[0].rstrip(".")
 
     def at(self, subject: str, evidence: str, *, offset: int | None = None, remedy: str = "") -> Finding:
-        """This finding about `subject`, with the observed facts as `evidence`."""
+        """Create a finding of this kind about `subject`, with `evidence` describing what was observed."""
         return Finding(self.code, self.severity, subject, evidence, remedy or advice(self.remedy), offset)
 
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """One result of a check. `offset` is the position in the file, if there is one."""
+    """A single result of a check. `offset` is the position in the affected file, if applicable."""
 
     code: str
     severity: Severity
@@ -86,7 +90,7 @@ class Finding:
 
     @property
     def sentence(self) -> str:
-        """The finding without its severity and code, for use after a word such as `warning:`."""
+        """The subject and evidence without the severity and code, for use after a prefix such as `warning:`."""
         return f"{self.subject}: {self.evidence}"
 
     def __str__(self) -> str:
@@ -94,5 +98,5 @@ class Finding:
 
 
 def worst(findings: Iterable[Finding]) -> Severity | None:
-    """The highest severity in `findings`; None if there are none."""
+    """Return the highest severity in `findings`, or `None` if there are no findings."""
     return max((finding.severity for finding in findings), default=None)

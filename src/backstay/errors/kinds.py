@@ -1,4 +1,4 @@
-"""The parts of an error, and the catalogue of all declared errors."""
+"""The base class and metadata types for errors, and the catalogue of all declared errors."""
 
 from dataclasses import dataclass
 from enum import Enum, IntEnum
@@ -8,7 +8,7 @@ from backstay.errors.suggest import advice
 
 
 class ExitStatus(IntEnum):
-    """Exit statuses of backstay's own commands; stable API."""
+    """The exit statuses of backstay's own commands. These values are a stable API."""
 
     OK = 0
     ERROR = 1
@@ -28,7 +28,7 @@ class ExitStatus(IntEnum):
 
 
 class Side(Enum):
-    """Who has to act."""
+    """The party that must act to resolve an error."""
 
     YOU = "you"
     CLUSTER = "the cluster"
@@ -38,7 +38,10 @@ class Side(Enum):
 
 @dataclass(frozen=True, slots=True)
 class ErrorKind:
-    """One declared error. `backstay explain` prints `meaning` and `next_step`, which is a template for `advice`."""
+    """The declaration of a kind of error.
+
+    `backstay explain` prints `meaning` and `next_step`. `next_step` is a template that is expanded by `advice`.
+    """
 
     code: str
     exit_status: ExitStatus
@@ -49,16 +52,18 @@ class ErrorKind:
 
 
 class BackstayError(Exception):
-    """An error that was raised: `what` went wrong, `where`, `why`, and the next step.
+    """The base class for backstay errors, which record what went wrong, where, why, and what to do next.
 
-    Each declared error is a subclass that sets `kind`, which has the code and the exit status. `details` are shown with --debug,
-    and are always part of the JSON output.
+    Each subclass sets `kind`, which defines the error code and exit status. `details` is shown with `--debug` and is
+    always included in JSON output.
     """
 
     kind: ClassVar[ErrorKind]
 
     def __init_subclass__(cls) -> None:
-        """Add a class with a kind of its own to the catalogue. Raises `ValueError` if another error has the same code."""
+        """Register a subclass that defines its own `kind` in the catalogue. Raises `ValueError` if the error code is
+        already in use.
+        """
         if "kind" not in vars(cls):
             return
         if cls.kind.code in _classes:
@@ -68,7 +73,7 @@ class BackstayError(Exception):
     def __init__(
         self, what: str = "", *, where: str = "", why: str = "", next_step: str = "", details: str = ""
     ) -> None:
-        """If `next_step` is given, it replaces the general next step from the catalogue."""
+        """Create the error. If `next_step` is given, it overrides the default from the catalogue."""
         super().__init__(what)
         self.what = what
         self.where = where
@@ -91,7 +96,7 @@ class BackstayError(Exception):
         return text
 
     def __reduce__(self) -> tuple[Any, ...]:
-        """Copy and pickle without calling `__init__`, whose parameters differ between the subclasses."""
+        """Support copying and pickling without calling `__init__`, whose signature differs between subclasses."""
         return _blank, (type(self),), {"args": self.args, **vars(self)}
 
 
@@ -103,7 +108,7 @@ _classes: dict[str, type[BackstayError]] = {}
 
 
 def catalogue() -> dict[str, ErrorKind]:
-    """Every declared error by its code, in the order of declaration."""
+    """Return all declared errors keyed by code, in declaration order."""
     return {code: declared.kind for code, declared in _classes.items()}
 
 

@@ -1,11 +1,12 @@
-"""The values that suggested commands get without being told: what the running command works on, and how it was started.
+"""Context used to fill in suggested commands: what the current command operates on and how it was invoked.
 
-Code that finds a damaged object does not know under which name the user has given the repository. The caller that does says so:
+For example, code that finds a corrupt object does not know the name that the user gave for the repository, so a caller
+provides it:
 
     with known(repository="near"):
         verify(repository)          # its errors and findings suggest `backstay repair near`
 
-A new thread knows nothing, unless its function is wrapped in `with_known_values`.
+A new thread does not inherit this context unless its function is wrapped in `with_known_values`.
 """
 
 from collections.abc import Callable, Iterator
@@ -15,51 +16,57 @@ from typing import NamedTuple, TypedDict, Unpack
 
 
 class Subjects(TypedDict, total=False):
-    """What the work is about, as the user would type it. An empty value means that there are several."""
+    """The targets of the current command, as the user would type them. An empty value means that there is more than one."""
 
     cluster: str
     repository: str
     source: str
-    """Whatever `backstay keys` can read."""
+    """Any source that `backstay keys` can read."""
     file: str
-    """A snapshot that is read."""
+    """The snapshot file that is being read."""
     directory: str
-    """A data directory that is read."""
+    """The data directory that is being read."""
     certificates: str
-    """The directory of `pki`."""
+    """The certificate directory of a `backstay pki` command."""
     local_cluster: str
-    """The directory of `cluster up`."""
+    """The directory of a cluster created by `backstay cluster up`."""
     download: tuple[str, str]
-    """A temporary copy of a file in a bucket, and the address of that file."""
+    """The path of a temporary local copy of a file in a bucket, and the URL of that file."""
 
 
 class Shell(NamedTuple):
-    """Where a command is typed, and the options that it needs there to mean what the running command means."""
+    """The environment in which a suggested command will be run, and the options that it needs there to act on the same
+    target as the current command.
+    """
 
     program: str = "backstay"
     uses_sudo: bool = True
     user: str = ""
-    """The user who must run backstay, if that is not the person who types: each command of backstay then begins with sudo."""
+    """The user that backstay must run as, if different from the logged-in user. Suggested backstay commands are then
+    prefixed with sudo.
+    """
     config: str = ""
     state_directory: str = ""
     statefulset: str = ""
-    """For advice from a pod: the options with which `doctor` and `recover` reach it, already quoted."""
+    """When running in a pod, the shell-quoted options that `doctor` and `recover` need to reach that pod."""
     data_dir: str = ""
-    """On a host with several etcds: the --data-dir with which `doctor` and `recover` select the same one."""
+    """On a host with several etcd instances, the `--data-dir` that makes `doctor` and `recover` select the current instance."""
     hidden_from_sudo: frozenset[str] = frozenset()
-    """The programs in /usr/local/bin, if sudo does not search there."""
+    """The binaries in /usr/local/bin that sudo cannot find because that directory is not in its search path."""
     owns_etcd: bool = False
-    """Whether this user has started etcd by hand, and so needs no sudo for its files and its backups."""
+    """Whether this user started etcd manually and therefore does not need sudo to access its files and backups."""
     shorten: Callable[[str, str, str], str] | None = None
-    """Takes `config`, a command and its arguments. Returns the arguments without what that configuration implies."""
+    """A function that takes `config`, a command and its arguments, and removes the arguments that the configuration
+    already implies.
+    """
 
     def path_of(self, program: str) -> str:
-        """The name under which sudo finds `program`."""
+        """Return the name or full path with which sudo can run `program`."""
         return f"/usr/local/bin/{program}" if program in self.hidden_from_sudo else program
 
     @property
     def launcher(self) -> tuple[str, ...]:
-        """The words that start backstay as `user`."""
+        """The command prefix that runs backstay as `user`."""
         if not (self.user and self.uses_sudo):
             return (self.program,)
         return ("sudo", *(() if self.user == "root" else ("-u", self.user)), self.path_of(self.program))
@@ -70,7 +77,7 @@ _shell: ContextVar[Shell | None] = ContextVar("shell", default=None)
 
 
 def known_subjects() -> Subjects:
-    """The subjects of all `known` blocks around the caller. The innermost block wins."""
+    """Return the merged values of all enclosing `known` blocks. The innermost block takes precedence."""
     merged: Subjects = {}
     for subjects in _subjects.get():
         merged |= subjects
@@ -78,13 +85,13 @@ def known_subjects() -> Subjects:
 
 
 def current_shell() -> Shell:
-    """The shell of the innermost `typed_in` block."""
+    """Return the `Shell` of the innermost `typed_in` block, or the default."""
     return _shell.get() or Shell()
 
 
 @contextmanager
 def known(**subjects: Unpack[Subjects]) -> Iterator[None]:
-    """Commands that are suggested in this block name these subjects. Blocks may end in any order, and in another thread."""
+    """Use these values in commands that are suggested within the block. Blocks may exit in any order and on a different thread."""
     _subjects.set((*filter(None, _subjects.get()), subjects))
     try:
         yield
@@ -94,7 +101,7 @@ def known(**subjects: Unpack[Subjects]) -> Iterator[None]:
 
 @contextmanager
 def typed_in(shell: Shell) -> Iterator[None]:
-    """Commands that are suggested in this block are written for `shell`."""
+    """Format the commands that are suggested within the block for `shell`."""
     token = _shell.set(shell)
     try:
         yield
@@ -103,17 +110,17 @@ def typed_in(shell: Shell) -> Iterator[None]:
 
 
 def selecting(data_dir: str) -> AbstractContextManager[None]:
-    """`doctor` and `recover` get this --data-dir, if it is not empty, when they are suggested in this block."""
+    """Add `--data-dir` to the `doctor` and `recover` commands that are suggested within the block, unless `data_dir` is empty."""
     return typed_in(current_shell()._replace(data_dir=data_dir))
 
 
 def owning_etcd(is_owner: bool) -> AbstractContextManager[None]:
-    """Commands that are suggested in this block are for a user who has started etcd by hand, or for one who has not."""
+    """Specify whether the user started etcd manually, which determines whether commands suggested within the block need sudo."""
     return typed_in(current_shell()._replace(owns_etcd=is_owner))
 
 
 def with_known_values[**Arguments, Result](function: Callable[Arguments, Result]) -> Callable[Arguments, Result]:
-    """`function` for another thread, where it knows what the caller knows now."""
+    """Wrap `function` so that it runs with the caller's current context for suggested commands, even on another thread."""
     subjects, shell = known_subjects(), current_shell()
 
     def call(*arguments: Arguments.args, **keywords: Arguments.kwargs) -> Result:

@@ -1,4 +1,4 @@
-"""Errors about Kubernetes objects in etcd and their encryption at rest."""
+"""Errors related to Kubernetes objects in etcd and their encryption at rest."""
 
 from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side
 

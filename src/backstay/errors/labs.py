@@ -1,4 +1,4 @@
-"""Errors of the labs: disasters to practise on."""
+"""Errors related to labs, which are practice disaster scenarios."""
 
 from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side
 

@@ -1,4 +1,4 @@
-"""Errors about recovering a control plane."""
+"""Errors related to control-plane recovery."""
 
 from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side
 
@@ -132,7 +132,7 @@ class ManifestLost(BackstayError):
     )
 
 
-# Clusters of several members.
+# Errors specific to multi-member clusters.
 
 
 class MembersRunning(BackstayError):

@@ -1,4 +1,4 @@
-"""Errors about repositories: stored objects, keys and signatures, restores, and maintenance."""
+"""Errors related to repositories: stored objects, keys and signatures, restores and maintenance."""
 
 from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side
 

@@ -1,4 +1,4 @@
-"""Errors of the store's server: where it listens, and why it stops."""
+"""Errors from the embedded server, such as failures to start, listen or keep running."""
 
 from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side
 

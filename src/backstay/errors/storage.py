@@ -1,4 +1,4 @@
-"""Errors about blob stores: directories, object stores and SFTP servers that hold backups."""
+"""Errors from storage backends: the directories, object stores and SFTP servers that hold backups."""
 
 from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side
 
@@ -238,9 +238,9 @@ class LockUnsupported(BackstayError):
 
 
 def is_refusal(problem: BackstayError) -> bool:
-    """Whether the storage may accept the same request after it is opened again, with the credentials of that time.
+    """Check whether the request might succeed after reopening the storage backend with the current credentials.
 
-    Servers do not agree on how they refuse an unknown access key. Some answer with an error of their own, or say that the
-    bucket does not exist.
+    Several error types qualify because servers reject an unknown access key in different ways. Some return a custom
+    error, and others report that the bucket does not exist.
     """
     return isinstance(problem, StorageDenied | StorageCertificate | StorageFailed | StorageAbsent | StorageReadOnly)

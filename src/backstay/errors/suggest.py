@@ -1,27 +1,30 @@
-"""Commands that backstay suggests: next steps of errors, remedies of `doctor`, steps of a recovery plan.
+"""Build the shell commands that backstay suggests in error messages, `doctor` remedies and recovery plans.
 
-An administrator copies them into root's shell without reading them. So a command must be harmless even if our diagnosis is
-wrong, and only three kinds are printed:
+Administrators may paste these commands into a root shell without reading them, so a command must be harmless even if
+the diagnosis is wrong. Only three kinds are allowed:
 
     suggest(READ_ONLY, "sudo journalctl -u {}", unit)
     suggest(ROUTINE, "sudo systemctl restart {}", unit)
     suggest(OWN, "sudo backstay recover --from {} --gone {}", directory, member.name, note="cp2 joins it afterwards")
 
-Anything else that edits, moves or deletes becomes a command of backstay, or a sentence that says what a person must decide and
-what would be lost. `tests/docs/test_printed_commands.py` refuses a template whose programs do not fit its kind.
+Any other action that edits, moves or deletes must be implemented as a backstay command, or described in a sentence that
+explains what the operator must decide and what would be lost. `tests/docs/test_printed_commands.py` rejects a template
+whose commands do not match its kind.
 
-The values come from snapshots, member lists and file names that other people chose. The template is trusted and not quoted. Each
-`{}` is replaced by one value, which remains one word. `tools/check_house.py` refuses an f-string that puts a value into a command.
+Templates are trusted and are not quoted. Values are untrusted, because they come from snapshots, member lists and file
+names. Each `{}` is replaced by one value, quoted as a single shell word. `tools/check_house.py` rejects f-strings that
+interpolate a value into a command.
 
-A word in capitals, such as FILE, is a placeholder. `_SUBJECTS` lists those that get a value from `known_values`; the reader
-replaces the others. A sentence with commands between backticks is a template too:
+An upper-case word such as FILE is a placeholder. The placeholders in `_SUBJECTS` are filled in from `known_values`, and
+the user replaces the others. A sentence that contains commands in backticks is also a template:
 
-    advice("the backup is damaged: run `backstay repair REPO`")
+    advice("the backup is corrupt: run `backstay repair REPO`")
 
-A template has `sudo` if the command always needs root. Under sudo, the other commands of backstay get it too.
-A user who has started etcd by hand needs it only for the system's services.
+A template includes `sudo` if the command always needs root. When backstay runs under sudo, other suggested backstay
+commands also get `sudo`. A user who started etcd manually needs it only for system services.
 
-Only templates are parsed, never a finished text. A `Command` keeps its parts, and is written anew for ssh or for another shell.
+Only templates are parsed, never rendered text. A `Command` keeps its parsed parts so that it can be rendered again for
+ssh or another shell.
 """
 
 import re
@@ -35,7 +38,7 @@ from backstay.errors.known_values import Shell, current_shell, known_subjects
 
 
 class _Path(Protocol):
-    """Like `os.PathLike`, which the pure package `formats` may not import through this module."""
+    """An equivalent of `os.PathLike`. This module avoids `os` because the I/O-free `formats` package imports it."""
 
     def __fspath__(self) -> str: ...
 
@@ -56,19 +59,23 @@ _SUBJECTS = {
     "pki show DIR": "certificates",
     "--directory DIR": "local_cluster",
 }
-"""The subject of each placeholder, if any. Without an option, only the first argument of a command of backstay is meant."""
+"""Maps each placeholder to the `Subjects` field that fills it, if any. A placeholder without an option applies only to
+the first argument of a backstay command.
+"""
 
 WITH_STATE = frozenset((
     "admit", "archive", "backup", "check", "console", "copy", "delete", "deploy", "drill", "get", "hold", "import", "init",
     "keys", "kit", "kube", "list", "maintainers", "recipient", "recover", "repair", "report", "restore", "restore-keys",
     "retention", "revoke", "run", "show", "silence", "status", "tag", "verify",
 ))  # fmt: skip
-"""The commands and groups that read --config and --state-dir."""
+"""The commands and command groups that accept `--config` and `--state-dir`."""
 WITH_CONFIG = frozenset(("config add", "config check", "config explain"))
-"""The commands that read only --config."""
+"""The commands that accept `--config` but not `--state-dir`."""
 _ONLY_PRINTING = frozenset(("deploy dashboard", "deploy rules"))
 _COMPLETE_ALONE = frozenset(("backup", "config check", "hold list", "list", "recover", "run", "status"))
-"""A sentence that has another command without arguments speaks of it, and does not suggest it."""
+"""The commands that can be run without arguments. Any other command that appears without arguments is treated as a
+mention rather than a suggestion.
+"""
 _NOT_OF_THIS_HOST = frozenset(("--help", "--help-all", "--hosts", "--statefulset"))
 _SELECT_ETCD = frozenset(("--help", "--help-all", "--statefulset", "--data-dir", "--snapshot", "--endpoints"))
 
@@ -91,18 +98,18 @@ class CommandKind(Enum):
     """The reason why a command is safe to print."""
 
     READ_ONLY = auto()
-    """It changes nothing: `du`, `journalctl`, `kubectl get`."""
+    """The command does not change anything, for example `du`, `journalctl` or `kubectl get`."""
     ROUTINE = auto()
-    """It starts or restarts a service, installs something new, or is a step that the distribution itself documents."""
+    """The command starts or restarts a service, installs something new, or is a step documented by the distribution."""
     OWN = auto()
-    """It is a command of backstay, which has a plan and a way back if it changes anything."""
+    """The command is a backstay command, which shows a plan and supports rollback if it makes changes."""
 
 
 READ_ONLY, ROUTINE, OWN = CommandKind.READ_ONLY, CommandKind.ROUTINE, CommandKind.OWN
 
 
 class _Literal(NamedTuple):
-    """A piece of a template, or a quoted value."""
+    """Literal text from a template, or an already quoted value."""
 
     text: str
 
@@ -111,7 +118,10 @@ class _Literal(NamedTuple):
 
 
 class _Sudo(NamedTuple):
-    """`variables` are those that sudo passes on. A second sudo would drop them, so the command after it gets none."""
+    """A `sudo` prefix. `variables` lists the environment variables to preserve.
+
+    The command that follows is rendered without a `sudo` of its own, which would drop those variables.
+    """
 
     variables: str = ""
 
@@ -122,7 +132,7 @@ class _Sudo(NamedTuple):
 
 
 class _Program(NamedTuple):
-    """Another program that sudo runs."""
+    """A binary other than backstay that is run with sudo."""
 
     name: str
 
@@ -131,7 +141,7 @@ class _Program(NamedTuple):
 
 
 class _Call(NamedTuple):
-    """A command of backstay, such as `kube get`, and what follows its name. `options` are the names of its options."""
+    """A backstay command, such as `kube get`, and its arguments. `options` contains the names of the options used."""
 
     name: str
     rest: tuple[_Part, ...]
@@ -162,7 +172,9 @@ class _Call(NamedTuple):
 
 
 class _Remote(NamedTuple):
-    """A command on another host. Its shell parses the command a second time. The hosts of a cluster are installed alike."""
+    """A command that runs on another host through ssh, where the remote shell parses it a second time. All hosts in a
+    cluster are assumed to have the same installation paths.
+    """
 
     host: str
     parts: tuple[_Part, ...]
@@ -176,41 +188,41 @@ _Part = _Literal | _Sudo | _Program | _Call | _Remote
 
 
 class Command(str):
-    """A command, or a piece of one, whose text a shell can run. As a value in another command it is not quoted again.
+    """A shell command or fragment that is already quoted, so it is not quoted again when inserted into another command.
 
-    `Command(text)` is a piece that needs no quotation, such as an option without a value.
+    `Command(text)` creates a fragment that needs no quoting, such as an option without a value.
     """
 
     parts: tuple[_Part, ...]
     option_names: frozenset[str]
     note: str
-    """The comment after the command."""
+    """The shell comment that is printed after the command."""
     shell: Shell = Shell()
-    """The shell for which its text is written."""
+    """The shell environment for which the command was rendered."""
 
     def __init__(self, text: str = "") -> None:
         self.parts, self.option_names, self.note = (_Literal(text),), frozenset(_OPTION.findall(text)), ""
 
     @property
     def is_remote(self) -> bool:
-        """Whether it runs on another host."""
+        """Whether the command runs on another host."""
         return isinstance(self.parts[0], _Remote)
 
     @property
     def needs_root(self) -> bool:
-        """Whether it runs a program of this host as root."""
+        """Whether the command uses sudo on this host."""
         return any(isinstance(part, _Sudo) for part in self.parts)
 
     def runs(self, name: str) -> bool:
-        """Whether it runs this command of backstay, here or on another host."""
+        """Check whether the command runs the backstay subcommand `name`, locally or remotely."""
         return _runs(self.parts, name)
 
     def with_note(self, note: str) -> Command:
-        """The same command with another comment, or with none."""
+        """Return the command with its trailing comment replaced by `note`, or removed if `note` is empty."""
         return _command(self.parts, self.option_names, note, self.shell)
 
     def for_shell(self, shell: Shell) -> Command:
-        """The same command, written for `shell`."""
+        """Return the command rendered for `shell`."""
         note = self.note.for_shell(shell) if isinstance(self.note, Sentence) else self.note
         return _command(self.parts, self.option_names, note, shell)
 
@@ -219,23 +231,25 @@ NO_COMMAND = Command()
 
 
 class Sentence(str):
-    """Advice in words. `pieces` are its text and its commands."""
+    """A piece of advice that may contain commands. `pieces` holds its text fragments and commands in order."""
 
     pieces: tuple[str, ...] = ()
 
     def for_shell(self, shell: Shell) -> Sentence:
-        """The same sentence, with its commands written for `shell`."""
+        """Return the sentence with its commands rendered for `shell`."""
         return _sentence([piece.for_shell(shell) if isinstance(piece, Command) else piece for piece in self.pieces])
 
 
 def suggest(kind: CommandKind, template: str, *values: Word, note: str = "") -> Command:
-    """`template` with each `{}` replaced by a quoted value, and `note` as a comment after it."""
-    del kind  # a test compares it with the template, in the source
+    """Build a command from `template`, replacing each `{}` with a quoted value and appending `note` as a comment."""
+    del kind  # `kind` is only used by a test, which checks it against the template in the source code.
     return fragment(template, *values, note=note)
 
 
 def fragment(template: str, *values: Word, note: str = "") -> Command:
-    """Like `suggest`, for text that names no program: an option (`--at {}`), or finished commands in a row (`{} && {}`)."""
+    """Like `suggest`, but for a template that does not name an executable, such as an option (`--at {}`) or a sequence
+    of existing commands (`{} && {}`).
+    """
     assert template.count("{}") == len(values), f"{template!r} does not take {len(values)} values"
     pieces = [value for value in values if isinstance(value, Command)]
     names = frozenset(_OPTION.findall(template)).union(*(piece.option_names for piece in pieces))
@@ -244,7 +258,9 @@ def fragment(template: str, *values: Word, note: str = "") -> Command:
 
 
 def advice(template: str, *values: Word) -> Sentence:
-    """A sentence whose commands, between backticks, are made as by `suggest`. Outside of them, a `{}` is not quoted."""
+    """Build a sentence from `template`. Commands in backticks are processed as in `suggest`, and values outside
+    backticks are inserted without quoting.
+    """
     pieces, left = list[str](), list(values)
     for position, text in enumerate(_IN_SENTENCE.split(template)):
         count = text.count("{}") if values else 0
@@ -264,13 +280,13 @@ def advice(template: str, *values: Word) -> Sentence:
 
 
 def suggests(text: str, name: str) -> bool:
-    """Whether `text` is a `Command` that runs this command of backstay, or a `Sentence` with one."""
+    """Check whether `text` is a `Command` that runs the backstay subcommand `name`, or a `Sentence` that contains one."""
     pieces = text.pieces if isinstance(text, Sentence) else (text,)
     return any(isinstance(piece, Command) and piece.runs(name) for piece in pieces)
 
 
 def encode_advice(text: str) -> list[Any]:
-    """The pieces of a `Sentence` as JSON, so that another process can write its commands for its own shell."""
+    """Encode a `Sentence` as JSON-compatible data, so that another process can render its commands for a different shell."""
 
     def encode(part: _Part) -> Any:
         match part:
@@ -290,7 +306,9 @@ def encode_advice(text: str) -> list[Any]:
 
 
 def decode_advice(pieces: Iterable[Any]) -> Sentence:
-    """The sentence of `encode_advice`, for the present shell. Raises `KeyError` or `TypeError` for anything else."""
+    """Decode the output of `encode_advice` and render it for the current shell. Raises `KeyError` or `TypeError` for
+    invalid input.
+    """
 
     def decode(part: Any) -> _Part:
         if isinstance(part, str):
@@ -310,31 +328,34 @@ def decode_advice(pieces: Iterable[Any]) -> Sentence:
 
 
 def options(name: str, values: Iterable[Word]) -> Command:
-    """An option that is repeated for each value, with a blank before each; empty if there are no values."""
+    """Return the option `name` repeated for each value, each time preceded by a space. The result is empty if there are
+    no values.
+    """
     values = tuple(values)
     return fragment(f" {name} {{}}" * len(values), *values)
 
 
 def arguments(values: Iterable[Word]) -> Command:
-    """Several arguments separated by blanks."""
+    """Return `values` as quoted arguments separated by spaces."""
     values = tuple(values)
     return fragment(" ".join(["{}"] * len(values)), *values)
 
 
 def in_a_row(commands: Sequence[Command]) -> Command:
-    """One line that runs each command if the one before it has succeeded."""
+    """Join `commands` with `&&`, so that each one runs only if the previous one succeeded."""
     return fragment(" && ".join(["{}"] * len(commands)), *commands)
 
 
 def on_host(host: Word, line: Command) -> Command:
-    """`line` to run on another host with ssh."""
+    """Wrap `line` in an ssh command that runs it on `host`."""
     return _command([_Remote(_text(host), line.parts)], frozenset(), line.note, current_shell())
 
 
 def quoted(value: Word) -> str:
-    """`value` as one word on one line, without backticks, because messages put backticks around commands.
+    """Quote `value` as a single shell word without newlines or backticks, because messages enclose commands in
+    backticks.
 
-    If that needs escapes, the word is written as `$'...'`, which bash, zsh and ksh support.
+    If escaping is required, the `$'...'` syntax is used, which bash, zsh and ksh support.
     """
     text = _text(value)
     is_plain = text.isprintable() and "`" not in text
@@ -342,7 +363,7 @@ def quoted(value: Word) -> str:
 
 
 def _parse(template: str, values: Iterator[Word], option_names: frozenset[str]) -> list[_Part]:
-    """The parts of a template, with `values` and with the known subjects."""
+    """Parse `template` into parts, substituting `values` and the placeholders known from `known_values`."""
     done, parts, name, end = list[_Part](), list[_Part](), "", 0
 
     def add(text: str) -> None:
@@ -382,7 +403,10 @@ def _subject(placeholder: str) -> str:
 
 
 def _parts_of(value: Word, before: list[_Part]) -> Sequence[_Part]:
-    """The parts of one value. One that begins with a dash is joined to the option `before` it, which is changed for that."""
+    """Return the parts for one template value.
+
+    A value that starts with a dash is joined to the preceding option with `=`, which modifies `before` in place.
+    """
     if isinstance(value, Command):
         return value.parts if value else ()
     text = _text(value)
@@ -396,7 +420,7 @@ def _parts_of(value: Word, before: list[_Part]) -> Sequence[_Part]:
 
 
 def _word(text: str) -> str:
-    """`text` as a word that no program mistakes for an option."""
+    """Quote `text`, prefixing a leading dash with `./` so that it is not mistaken for an option."""
     return quoted(f"./{text}" if text.startswith("-") else text)
 
 
@@ -425,7 +449,7 @@ def _written(parts: Sequence[_Part], shell: Shell) -> str:
 
 
 def _is_open_to_owner(part: _Part | None) -> bool:
-    """Whether this program needs root only because etcd's files and backups usually belong to root."""
+    """Check whether a command needs root only because etcd's files and backups are usually owned by root."""
     if isinstance(part, _Call):
         return not part.name.startswith("deploy")
     return isinstance(part, _Program) and part.name in ("cat", "du", "fuser", "ls", "tail")
@@ -443,8 +467,10 @@ def _text(value: Word) -> str:
 
 
 def _escaped(character: str) -> str:
-    """A character inside `$'...'`, in octal, because \\x accepts any number of digits. Quotation marks are escaped too, so that
-    a shell without support for this form also reads one word.
+    r"""Escape a character for use inside `$'...'`.
+
+    Octal escapes are used because `\x` accepts any number of digits. Quotes are also escaped, so that a shell without
+    `$'...'` support still reads a single word.
     """
     if character.isprintable() and character not in "\\'`!":
         return character
@@ -453,10 +479,12 @@ def _escaped(character: str) -> str:
 
 
 def _one_line(note: str) -> str:
-    """The note on one line: a comment ends with its line, and a shell would run the next line."""
+    """Replace newlines and other unprintable characters with spaces, because a shell would execute any text after a
+    newline in a comment.
+    """
     return "".join(char if char.isprintable() else " " for char in note)
 
 
 def reads_state(command: str) -> bool:
-    """Whether the command with this name reads --config and --state-dir."""
+    """Check whether `command` accepts `--config` and `--state-dir`."""
     return command.partition(" ")[0] in WITH_STATE and command not in _ONLY_PRINTING

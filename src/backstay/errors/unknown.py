@@ -1,4 +1,7 @@
-"""A fact is yes, no, or unknown. A probe that timed out, was refused or could not run gives `Unknown`, which proves no cause."""
+"""Represent information that could not be determined.
+
+A probe that times out, is refused or cannot run returns `Unknown`, which must not be used as evidence for a diagnosis.
+"""
 
 from dataclasses import dataclass
 from typing import NoReturn
@@ -8,13 +11,15 @@ from backstay.errors.suggest import NO_COMMAND, Command
 
 @dataclass(frozen=True, slots=True)
 class Unknown:
-    """`what` could not be found out, and `why`. `look` is a command that only reads, and shows it to a person."""
+    """A value that could not be determined. `what` names it, `why` gives the reason, and `look` is a read-only command
+    that the operator can run to check it.
+    """
 
     what: str
     why: str
     inspect_command: Command = NO_COMMAND
     is_of_peers: bool = False
-    """Whether it is a fact of other hosts."""
+    """Whether the missing information concerns other hosts."""
 
     def __bool__(self) -> NoReturn:
         raise TypeError(f"{self.what} is unknown and cannot be used as a boolean")
@@ -24,5 +29,7 @@ type Maybe[T] = T | Unknown
 
 
 def known[T](facts: Maybe[tuple[T, ...]]) -> tuple[T, ...]:
-    """The `facts`, or none if they are unknown. Use it to look for evidence, never to conclude that there is none."""
+    """Return `facts`, or an empty tuple if they are unknown. Use this to search for evidence, not to conclude that
+    there is none.
+    """
     return () if isinstance(facts, Unknown) else facts

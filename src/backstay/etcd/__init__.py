@@ -1,17 +1,17 @@
-"""A typed client for a running etcd (3.4 to 3.7).
+"""A typed client for etcd 3.4 to 3.7.
 
-    client.py       the synchronous client, with one object per service of etcd (`services/`)
-    asynchronous/   the client for an event loop
-    transport/      how a call reaches etcd: certificates, connections, failover, tokens
-    http2/          gRPC over HTTP/2, without sockets
-    grpc_errors.py  what a failed call means
-    messages/       etcd's calls, and the conversion between our values and its messages
-    pb/             the messages, generated from `proto/`; `protobuf_loader.py` makes their classes
-    recipes/        what programs build on a client: sessions, locks, elections, mirrors, load
-    threads.py      waiting and background work; `asynchronous/tasks.py` is its twin
+    client.py       the synchronous client, with one object per etcd service (`services/`)
+    asynchronous/   the asyncio client
+    transport/      certificates, connections, failover and auth tokens
+    http2/          gRPC over HTTP/2, without I/O
+    grpc_errors.py  translation of gRPC errors
+    messages/       etcd's RPC methods and conversion to and from its messages
+    pb/             messages generated from `proto/`; `protobuf_loader.py` builds their classes
+    recipes/        sessions, locks, elections, mirroring and load generation
+    threads.py      threading primitives; `asynchronous/tasks.py` is the asyncio equivalent
 
-Users' own programs may use this package too. It does not decode Kubernetes objects, and stores no data. Names are imported
-on first use, so the value types load only what they need.
+Applications may also use this package directly. It does not decode Kubernetes objects or store data. Names are imported
+lazily, so the value types load only what they need.
 
     with Client(ConnectionOptions.of(["https://127.0.0.1:2379"], Credentials(cacert=..., cert=..., key=...))) as client:
         print(client.maintenance.status().version)

@@ -1,12 +1,15 @@
-"""Every change of every key from a revision on, at the least cost for etcd, and in pieces of a limited size.
+"""Stream all key changes from a given revision, in chunks of bounded size and with minimal load on etcd.
 
-Two habits of etcd make an ordinary watch expensive (docs/decisions/0090):
+An ordinary watch is expensive for two reasons (docs/decisions/0090):
 
-* etcd sends a watch 1,000 old revisions at a time. For each thousand, it reads all the rest again, and blocks writes meanwhile.
-  But one such reading serves all watches that are behind. So a backlog gets one watch for each thousand, all at once.
-* etcd cuts a response into fragments in quadratic time. So none are asked for. A large response is cut here, while it arrives.
+* etcd sends historical events 1,000 revisions at a time. For each batch, it rereads all remaining revisions and blocks
+  writes while doing so. One such read serves every lagging watch, so a backlog is split into parts of 1,000 revisions
+  that are watched concurrently.
+* etcd takes quadratic time to fragment a response, so fragmentation is not requested. Large responses are split on the
+  client as they arrive.
 
-Each part has a stream of its own, with a small window. So the parts can be read in order, while the later ones wait in etcd.
+Each part uses its own stream with a small flow-control window, so the parts can be read in order while later ones wait
+in etcd.
 """
 
 import threading
@@ -28,35 +31,37 @@ lazy from backstay.etcd.messages.transactions import FROM_KEY
 
 FIRST_KEY = b"\0"
 PART_REVISIONS = 1000
-"""etcd's `watchBatchMaxRevs`."""
+"""The number of revisions that etcd sends to a lagging watch at a time (`watchBatchMaxRevs`)."""
 MOST_PARTS = 128
-"""So many watches are open at once. Each keeps up to two windows in memory."""
+"""The maximum number of concurrent watches. Each one buffers up to two flow-control windows in memory."""
 
 _PART_WINDOW = 128 << 10
 _PIECE_BYTES = 2 << 20
 _CANCEL = methods.WATCH.serialize(rpc.WatchRequest(cancel_request=rpc.WatchCancelRequest(watch_id=0)))
-"""Ends the first watch of a stream."""
+"""The serialised request that cancels the first watch on a stream."""
 
 
 def newest_revision(kv: KV) -> int:
-    """The newest revision that the cluster has, by a linearizable read."""
+    """Return the cluster's current revision, using a linearizable read."""
     return int(kv.range(FIRST_KEY, keys_only=True, limit=1).header.revision)
 
 
 def part_starts(start: int, newest: int) -> range:
-    """The first revision of each part of a backlog.
+    """Split a backlog into parts and return the first revision of each.
 
-    A part begins with the last revision of the one before, because a compaction may have removed some records of its first
-    revision. The last thousand revisions get no part: after a watch has caught up, etcd would not pause before it reads again.
+    Each part starts at the last revision of the previous part, because compaction may have removed some key-value
+    records of its first revision. The last 1,000 revisions are not assigned to a part, because once a watch has caught
+    up, etcd would read again without pausing.
     """
     return range(start, newest - PART_REVISIONS + 1, PART_REVISIONS - 1)[:MOST_PARTS]
 
 
 class ChangeStream:
-    """The changes from revision `start` on, as they are stored.
+    """An iterable of all changes from revision `start`, with values exactly as etcd stores them.
 
-    All watches use one connection, because another one may lead to another history. So the stream ends with that connection.
-    The iteration raises `WatchCompacted`, and the errors of the client.
+    All watches share one connection, because another connection could reach a server with a different revision history.
+    The stream therefore fails if that connection is lost. Iteration can raise `WatchCompacted` and the usual client
+    errors.
     """
 
     def __init__(self, caller: Caller, start: int) -> None:
@@ -78,13 +83,13 @@ class ChangeStream:
             self.cancel()
 
     def cancel(self) -> None:
-        """End the stream. Another thread may call it, and it may be called twice."""
+        """Cancel the stream. Safe to call from another thread and more than once."""
         self._is_cancelled.set()
         self._cancel_calls()
 
     @property
     def _position(self) -> int:
-        """Where the next watch begins."""
+        """The revision at which the next watch starts."""
         return max(self._start, self._reached)
 
     def _backlog(self) -> Iterator[WatchBatch]:
@@ -93,7 +98,8 @@ class ChangeStream:
             for start, call in parts:
                 yield from self._batches(call, is_part=True)
                 call.cancel()
-                if self._reached < start + PART_REVISIONS - 1:  # another kind of server; one watch suits all
+                # This server does not send revisions in etcd's batch size, so fall back to a single watch.
+                if self._reached < start + PART_REVISIONS - 1:
                     self._cancel_calls()
                     return
             self._cancel_calls()
@@ -108,18 +114,22 @@ class ChangeStream:
             self._connection.narrow_windows(_PART_WINDOW)
         requires_leader = self._caller.options.requires_leader
         call = self._connection.open(methods.WATCH.path, seconds=None, token=token, requires_leader=requires_leader)
-        # The first answer confirms the watch. If a part were cancelled only after it was read, etcd would go on reading for it.
+        # The first response only confirms the watch. Cancel a part as soon as the second one arrives, because etcd
+        # would otherwise keep reading for it until we consume the part.
         call.read_in_pieces(at_second_answer=_CANCEL if is_part else None)
         self._calls.append(call)
         if self._is_cancelled.is_set():
             raise CallFailed(StatusCode.CANCELLED, "the call was cancelled")
-        # `sealed`, because backups of an encrypted store have the encrypted values too.
+        # Request values as stored (`sealed`), because backups of an encrypted embedded server also contain the
+        # encrypted values.
         request = WatchRequest(FIRST_KEY, FROM_KEY, Revision(start), sealed=True)
         call.write(methods.WATCH.serialize(request.message()))
         return call
 
     def _batches(self, call: RunningCall, *, is_part: bool) -> Iterator[WatchBatch]:
-        """The events of one watch that are new. A part ends with its first response that has events."""
+        """Yield the events of one watch that have not been seen yet. The watch for a backlog part stops after its first
+        response that contains events.
+        """
         assert self._connection is not None
         self._connection.widen_window(call)
         known = self._reached if self._reached >= self._start else 0
@@ -150,9 +160,11 @@ def _pieces(call: RunningCall) -> Iterator[bytes]:
 
 
 def responses_of(pieces: Iterable[bytes], piece_bytes: int = _PIECE_BYTES) -> Iterator[tuple[rpc.WatchResponse, bool]]:
-    """The responses in the `pieces` of a call, each with whether it is a fragment that the next one continues.
+    """Reassemble watch responses from `pieces`, and yield each with a flag that indicates whether more fragments
+    follow.
 
-    Any series of whole fields is a valid protobuf message. A fragment always leaves a field, so the last one is never empty.
+    Large responses are split at field boundaries, which works because any sequence of complete fields is a valid
+    protobuf message. At least one field is held back, so the final fragment is never empty.
     """
     gathered: list[bytes] = []
     size = 0

@@ -1,6 +1,7 @@
-"""The synchronous client: one object per service behind one connection.
+"""The synchronous etcd client, with one object per service sharing a connection.
 
-It is thread-safe, but only one thread may use a given watch or snapshot stream; another thread may cancel it.
+The client is thread-safe, but each watch or snapshot stream must be read by only one thread. Another thread may cancel
+it.
 """
 
 from google.protobuf.message import Message
@@ -22,7 +23,7 @@ lazy from backstay.etcd.services.watch import Watcher
 
 
 class Client(Closing):
-    """A client of one cluster. It connects on the first call. Close it, or use it in a `with` block."""
+    """A client for one etcd cluster. It connects on the first call and should be closed or used as a context manager."""
 
     def __init__(self, options: ConnectionOptions, *, clock: Clock | None = None) -> None:
         self.options = options
@@ -55,7 +56,9 @@ class Client(Closing):
         return Watcher(self._caller, request)
 
     def changes(self, start: int) -> ChangeStream:  # synchronous only
-        """Every change from revision `start` on, also after a long backlog. Unlike a watch, it ends with its connection."""
+        """Stream all changes from revision `start`, handling a long backlog efficiently. Unlike a watch, the stream
+        does not resume if its connection is lost.
+        """
         return ChangeStream(self._caller, start)
 
     def exchange[Request: Message, Response](
@@ -66,13 +69,15 @@ class Client(Closing):
         endpoint: Endpoint | None = None,
         timeout_seconds: float | None = None,
     ) -> Response:
-        """One call with etcd's own messages, for callers that print or forward them. Raises the same errors as the services."""
+        """Make a unary call with raw protobuf messages, for callers that print or forward them. Raises the same errors
+        as the service methods.
+        """
         return self._caller.unary(method, request, endpoint=endpoint, timeout_seconds=timeout_seconds)
 
     def log_in(self) -> None:
-        """Log in now, and not only at the first call. Raises `AuthenticationFailed`."""
+        """Authenticate now instead of on the first call. Raises `AuthenticationFailed` if etcd rejects the credentials."""
         self._caller.log_in()
 
     def close(self) -> None:
-        """Close all connections; running streams end."""
+        """Close all connections and terminate any open streams."""
         self._caller.close()

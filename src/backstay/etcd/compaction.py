@@ -1,4 +1,4 @@
-"""Finds out how far a running etcd is compacted. etcd returns its compact revision only with a hash of all data."""
+"""Find the compact revision of a running etcd. etcd itself reports it only together with a hash of all its data."""
 
 from collections.abc import Callable
 
@@ -6,11 +6,11 @@ from backstay import errors
 from backstay.text.values import NO_COMPACTION, Revision
 
 ReadAt = Callable[[int], object]
-"""Makes a small, serializable read at a revision. Raises the errors of that call."""
+"""A function that performs a small serializable read at the given revision and raises any error from that request."""
 
 
 def is_compacted(read_at: ReadAt, revision: int) -> bool:
-    """Whether `revision` is below the compact revision."""
+    """Check whether `revision` is below the compact revision."""
     try:
         read_at(revision)
     except errors.RevisionCompacted:
@@ -19,7 +19,7 @@ def is_compacted(read_at: ReadAt, revision: int) -> bool:
 
 
 def find_compact_revision(read_at: ReadAt, newest: int) -> Revision:
-    """The compact revision, by a binary search with about thirty reads."""
+    """Find the compact revision by binary search, which takes about 30 reads."""
     lowest = 1
     highest = newest
     while lowest < highest:

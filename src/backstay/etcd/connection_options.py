@@ -1,6 +1,6 @@
-"""How to connect to an etcd, as values: endpoints, credentials, options.
+"""Value types that describe how to connect to etcd: endpoints, credentials and options.
 
-This module is pure: it opens no file and resolves no name. Secrets do not appear in `repr`.
+This module does not open files or resolve hostnames. Secrets are omitted from `repr`.
 """
 
 import contextlib
@@ -16,7 +16,7 @@ lazy from backstay.etcd import timeouts
 
 DEFAULT_PORT = 2379
 CONTAINER_DOMAIN = ".docker.internal"
-"""After the name of a container of this host, it stands for the address that the container has now."""
+"""A hostname suffix. A local container's name followed by this suffix resolves to the container's current address."""
 
 Scheme = Literal["http", "https", "unix", "unixs"]
 
@@ -25,14 +25,16 @@ _MISTYPED = re.compile(
     r"(?P<host>\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+)(?::(?P<port>\d{1,5}))?(?:[/?#].*)?"
 )
 _BRACKETED_NAME = re.compile(r"^\[([A-Za-z0-9._-]+)\]")
-"""A name or an IPv4 address in brackets, such as `[10.0.0.11]:2379`. Go accepts it, but Python allows only IPv6 in brackets."""
+"""Matches a hostname or IPv4 address in brackets, such as `[10.0.0.11]:2379`. Go accepts this form, but Python allows
+brackets only around IPv6 addresses.
+"""
 _IPV6 = re.compile(r"\[(?:[0-9A-Fa-f.]*:){2,}[0-9A-Fa-f.]*(?:%[A-Za-z0-9_.\-]+)?\]")
 _HOST_PATTERN = re.compile(r"[A-Za-z0-9._\-]+|[0-9A-Fa-f:.]+(%[A-Za-z0-9_.\-]+)?")
 
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """One address of one member. For the schemes `unix` and `unixs`, `host` is the socket's path and `port` is 0."""
+    """The address of an etcd member. For the `unix` and `unixs` schemes, `host` is the socket path and `port` is 0."""
 
     scheme: Scheme
     host: str
@@ -40,9 +42,10 @@ class Endpoint:
 
     @classmethod
     def parse(cls, text: str, *, default_scheme: Scheme = "http") -> Endpoint:
-        """`text` as etcdctl accepts it: `HOST`, `HOST:PORT`, `http[s]://HOST[:PORT]`, `unix[s]:PATH`.
+        """Parse an endpoint in any format that etcdctl accepts: `HOST`, `HOST:PORT`, `http[s]://HOST[:PORT]` or
+        `unix[s]:PATH`.
 
-        Raises `Usage` for anything else.
+        Raises `Usage` if `text` is invalid.
         """
         stripped = text.strip()
         written, separator, rest = stripped.partition("://")
@@ -50,7 +53,7 @@ class Endpoint:
             written, separator, rest = stripped.partition(":")
             if written.lower() not in ("unix", "unixs"):
                 written, rest = default_scheme, stripped
-        scheme = written.lower()  # a scheme is the same in capitals (RFC 3986)
+        scheme = written.lower()  # Schemes are case-insensitive (RFC 3986).
         if scheme in ("unix", "unixs"):
             if not rest:
                 raise _bad_endpoint(text, "the socket path is missing")
@@ -85,14 +88,14 @@ class Endpoint:
 
     @property
     def address(self) -> str:
-        """`HOST:PORT` (IPv6 in brackets), or the socket's path."""
+        """The address as `HOST:PORT`, with an IPv6 host in brackets, or the socket path."""
         if self.is_unix:
             return self.host
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
     @property
     def target(self) -> str:
-        """The address in gRPC's form."""
+        """The address as a gRPC target string."""
         return f"unix:{self.host}" if self.is_unix else f"dns:///{self.address}"
 
     def __str__(self) -> str:
@@ -100,20 +103,24 @@ class Endpoint:
 
 
 def share_an_endpoint(urls: Iterable[str], others: Iterable[str]) -> bool:
-    """Whether both lists name the same endpoint, however each spells it. An address without a scheme fits either scheme."""
+    """Check whether two lists of URLs have an endpoint in common after normalisation. An address without a scheme
+    matches both http and https.
+    """
     return not _meanings(urls).isdisjoint(_meanings(others))
 
 
 def _meanings(urls: Iterable[str]) -> set[Endpoint]:
     found: set[Endpoint] = set()
     for url in urls:
-        with contextlib.suppress(errors.BackstayError):  # the settings of a broken etcd can say anything
+        with contextlib.suppress(errors.BackstayError):  # Ignore invalid URLs, which a misconfigured etcd may have.
             found |= {Endpoint.parse(url), Endpoint.parse(url, default_scheme="https")}
     return {replace(each, host="127.0.0.1") if each.host == "localhost" else each for each in found}
 
 
 def _has_needless_brackets(text: str) -> bool:
-    """Whether `text` has brackets, but not around an IPv6 address. Go programs print a list in brackets, and people copy that."""
+    """Check whether `text` contains brackets other than around an IPv6 address. Go prints lists in brackets, and users
+    often copy them.
+    """
     without = _IPV6.sub("", text)
     return "[" in without or "]" in without
 
@@ -125,9 +132,10 @@ def _bad_endpoint(text: str, why: str) -> errors.BackstayError:
 
 
 def meant_endpoint(text: str) -> str:
-    """The endpoint that a mistyped text probably means, such as `https//10.0.0.11:2379`; empty if there is no good guess.
+    """Guess the intended endpoint for a mistyped one such as `https//10.0.0.11:2379`, or return an empty string if
+    there is no good guess.
 
-    `Endpoint.parse` accepts every result that is not empty.
+    A non-empty result is always accepted by `Endpoint.parse`.
     """
     plain = text.strip(" \t\r\n\"'<>`\u201c\u201d\u2018\u2019")
     if _has_needless_brackets(plain):
@@ -151,10 +159,11 @@ def meant_endpoint(text: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Credentials:
-    """The client's identity, and the certificates it trusts. The paths name PEM files, which are read on connecting.
+    """The client's credentials and trusted CA. The paths refer to PEM files, which are read when connecting.
 
-    `token` is an etcd token and cannot be combined with `user`. `insecure_skip_tls_verify` accepts every certificate of a
-    server. With `insecure_transport`, endpoints without a scheme use http, even if certificates are given.
+    `token` is an etcd auth token and cannot be combined with `user`. `insecure_skip_tls_verify` disables server
+    certificate verification. With `insecure_transport`, endpoints without a scheme use http even if certificates are
+    given.
     """
 
     cacert: str = ""
@@ -184,7 +193,7 @@ class Credentials:
             )
 
     def with_defaults(self, defaults: Credentials) -> Credentials:
-        """These credentials, with the certificates of `defaults` where they have none."""
+        """Return these credentials with any missing TLS settings filled in from `defaults`."""
         identity = self if self.cert else defaults
         return replace(
             self,
@@ -195,12 +204,14 @@ class Credentials:
         )
 
     def without_login(self) -> Credentials:
-        """These credentials without a user and a token. A login needs a quorum, which some requests do not."""
+        """Return these credentials without the user, password and token. Authentication requires quorum, whereas some
+        requests do not.
+        """
         return replace(self, user="", password="", token="")
 
     @property
     def wants_tls(self) -> bool:
-        """Whether an endpoint without a scheme means https."""
+        """Whether endpoints without a scheme default to https."""
         return not self.insecure_transport and bool(self.cacert or self.cert or self.insecure_skip_tls_verify)
 
 
@@ -209,7 +220,9 @@ NO_CREDENTIALS = Credentials()
 
 @dataclass(frozen=True, slots=True)
 class ConnectionOptions:
-    """Everything a client needs. There must be an endpoint. Deadlines are in seconds; `timeouts.py` has their defaults."""
+    """The configuration of an etcd client. At least one endpoint is required. Timeouts are in seconds, and their
+    defaults are defined in `timeouts.py`.
+    """
 
     endpoints: tuple[Endpoint, ...]
     credentials: Credentials = Credentials()
@@ -221,9 +234,9 @@ class ConnectionOptions:
     keepalive_interval_seconds: float = timeouts.KEEPALIVE_INTERVAL
     keepalive_timeout_seconds: float = timeouts.KEEPALIVE_TIMEOUT
     requires_leader: bool = False
-    """Whether a member without a leader refuses calls and ends watches, instead of waiting for a leader."""
+    """Whether a member without a leader should reject calls and cancel watches instead of waiting for a leader."""
     waits_for_ready: bool = False
-    """Whether calls wait until their deadline for a member that has answered before, also if it is the only one."""
+    """Whether calls wait until their deadline for a previously reachable member to come back, even if it is the only endpoint."""
 
     def __post_init__(self) -> None:
         if not self.endpoints:
@@ -238,17 +251,17 @@ class ConnectionOptions:
 
     @classmethod
     def of(cls, endpoints: Iterable[str], credentials: Credentials | None = None) -> ConnectionOptions:
-        """Options with the default deadlines. An endpoint without a scheme is https if the credentials need TLS."""
+        """Create options with the default timeouts. Endpoints without a scheme use https if the credentials require TLS."""
         credentials = credentials or Credentials()
         scheme: Scheme = "https" if credentials.wants_tls else "http"
         return cls(tuple(Endpoint.parse(text, default_scheme=scheme) for text in endpoints), credentials)
 
     def only(self, endpoint: Endpoint) -> ConnectionOptions:
-        """The same options for one endpoint."""
+        """Return these options restricted to a single endpoint."""
         return replace(self, endpoints=(endpoint,))
 
     def seconds(self, deadline: timeouts.Deadline) -> float:
-        """The length of `deadline` in seconds."""
+        """Return the configured timeout for `deadline`, in seconds."""
         return {
             timeouts.Deadline.COMMAND: self.command_timeout_seconds,
             timeouts.Deadline.LONG: max(self.long_timeout_seconds, self.command_timeout_seconds),

@@ -1,4 +1,4 @@
-"""The error for a certificate or key of a client that cannot be read. Both discovery and the connection report it."""
+"""Build the error for an unreadable client certificate or key. Both discovery and the connection code use it."""
 
 import grp
 from pathlib import Path
@@ -7,7 +7,9 @@ from backstay import errors
 
 
 def unreadable(path: str, problem: OSError, *, flag: str = "") -> errors.BackstayError:
-    """`CredentialsUnreadable` for `path`. The next step suggests sudo, or the group that may read the file."""
+    """Return a `CredentialsUnreadable` error for `path`. If permission was denied, the error suggests using sudo or a
+    group that can read the file.
+    """
     what = f"cannot read `{path}`" + (f" ({flag})" if flag else "")
     why = problem.strerror or str(problem)
     if isinstance(problem, PermissionError):
@@ -21,11 +23,11 @@ def unreadable(path: str, problem: OSError, *, flag: str = "") -> errors.Backsta
 
 
 def _readable_by_group(path: Path) -> str:
-    """The name of the group that may read `path`; empty if there is none or it is unknown."""
+    """Return the name of the group that can read `path`, or an empty string if there is none or it is unknown."""
     try:
         status = path.stat()
         if not status.st_mode & 0o040:
             return ""
         return grp.getgrgid(status.st_gid).gr_name
-    except OSError, KeyError:  # a parent directory is unreadable, or the group has no name
+    except OSError, KeyError:  # A parent directory is unreadable, or the group has no name.
         return ""

@@ -1,7 +1,8 @@
-"""Translates a failed call to a declared error, from gRPC's status code and etcd's text.
+"""Convert a failed gRPC call to a backstay error, based on its status code and etcd's error message.
 
-Like etcd's own clients, this module first compares etcd's text, which is the same in all releases. The code counts only for other
-texts, because several errors have the same code, `UNKNOWN`. The `why` of the error is always etcd's exact text.
+Like etcd's own clients, this module matches the message first, because messages are stable across releases and several
+errors share the code `UNKNOWN`. The status code is used only for unrecognised messages. The error's `why` field
+contains etcd's message verbatim.
 """
 
 from enum import IntEnum
@@ -38,16 +39,18 @@ _TOKEN_REFUSALS = (
     "user name is empty",
     "auth: revision in header is old",
 )
-"""If etcd answers with one of these texts, a new token may help; etcd's own client does the same."""
+"""etcd error messages after which the client retries with a new auth token, as etcd's own client does."""
 
 MOST_LOGINS = 3
-"""For one call. A new token can be refused too, if it is short-lived or if users and roles are being changed."""
+"""The maximum number of authentication attempts per call. A new token can also be rejected if it is short-lived or if
+users and roles are being changed.
+"""
 
 NO_LEADER = "etcdserver: no leader"
 _NOT_PROPOSED = (NO_LEADER, "raft proposal dropped", "etcdserver: rpc not supported for learner")
-"""etcd answers with these texts before a request has reached raft's log, so the request has had no effect."""
+"""Error messages that etcd returns before a request reaches the Raft log, which means that the request had no effect."""
 _ABANDONED = "context canceled"
-"""A member that stops gives up its running requests with this text. They may still be applied."""
+"""The error message for in-flight requests that a member abandons when it shuts down. These requests may still be applied."""
 
 _KIND_BY_TEXT: tuple[tuple[str, type[errors.BackstayError]], ...] = (
     ("required revision has been compacted", errors.RevisionCompacted),
@@ -63,9 +66,9 @@ _TLS_SIGNS = ("handshake", "certificate", "wrong_version_number", "wrong version
 
 
 class CallFailed(Exception):
-    """The end of a call that did not succeed. `text` is etcd's message, or the client's own message about the connection.
+    """A gRPC call failed. `text` is etcd's error message, or the client's description of a connection failure.
 
-    If `is_unsent` is true, the server has certainly not handled the call.
+    If `is_unsent` is true, the server is guaranteed not to have processed the call.
     """
 
     def __init__(self, code: StatusCode, text: str, *, is_unsent: bool = False) -> None:
@@ -76,22 +79,22 @@ class CallFailed(Exception):
 
     @property
     def is_about_member(self) -> bool:
-        """Whether the member is at fault, and not the request, so that another member may do better."""
+        """Whether the failure was caused by the member rather than the request, so that another member might succeed."""
         return self.code in (StatusCode.UNAVAILABLE, StatusCode.DEADLINE_EXCEEDED) or "deadline exceeded" in self.text
 
     @property
     def is_about_connection(self) -> bool:
-        """Whether the connection failed; otherwise etcd answered with an error."""
+        """Whether the connection failed, as opposed to etcd returning an error."""
         return self.code is StatusCode.UNAVAILABLE and not _is_from_etcd(self.text)
 
     @property
     def is_worth_resuming(self) -> bool:
-        """Whether a broken stream should be opened again. etcd's own client does so for the same two codes."""
+        """Whether a broken stream should be reopened. etcd's own client does this for the same two status codes."""
         return self.code in (StatusCode.UNAVAILABLE, StatusCode.INTERNAL)
 
     @property
     def wants_new_token(self) -> bool:
-        """Whether a new token may help after this refusal."""
+        """Whether retrying with a new auth token might succeed."""
         return any(refusal in self.text for refusal in _TOKEN_REFUSALS)
 
 
@@ -100,14 +103,16 @@ def _is_from_etcd(text: str) -> bool:
 
 
 def translate(problem: CallFailed, endpoint: Endpoint, *, doing: str = "the request") -> errors.BackstayError:
-    """The declared error for `problem`; `doing` names the call (`KV/Range`) in the message."""
+    """Return the backstay error for `problem`. `doing` names the call in the message, for example `KV/Range`."""
     return translate_text(problem.code, problem.text, endpoint, doing=doing)
 
 
 def translate_text(
     code: StatusCode, text: str, endpoint: Endpoint, *, doing: str = "the request"
 ) -> errors.BackstayError:
-    """Like `translate`, but for an error without a `CallFailed`, such as the reason why etcd has cancelled a watch."""
+    """Like `translate`, but for a status code and message that are not wrapped in `CallFailed`, such as a watch
+    cancellation reason.
+    """
     where = str(endpoint)
     doing = f"the request {doing}" if "/" in doing else doing
     for fragment, kind in _KIND_BY_TEXT:
@@ -140,7 +145,7 @@ def _what(kind: type[errors.BackstayError], doing: str) -> str:
 
 
 def _step(text: str) -> str:
-    """A next step for this text that is better than the catalogue's; empty if there is none."""
+    """Return a specific remedy for the etcd error message `text`, or an empty string to use the default remedy."""
     if "user name is empty" in text:
         return "etcd has authentication enabled; specify --user and --password"
     if "user name not found" in text:

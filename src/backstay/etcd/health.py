@@ -1,6 +1,6 @@
-"""Checks the health of each endpoint, and chooses the member from which to take a snapshot.
+"""Check the health of each endpoint and choose the member to take a snapshot from.
 
-The checks never change anything.
+All checks are read-only.
 """
 
 import contextlib
@@ -18,7 +18,9 @@ from backstay.text.plural import counted
 from backstay.text.values import hex_id
 
 LAG_LIMIT = 1000
-"""If a member's applied index is lower than the highest applied index by more than this number, the member is not up to date."""
+"""The maximum number of Raft entries by which a member's applied index may trail the highest one for the member to be
+considered up to date.
+"""
 
 _HEALTH_KEY = b"health"
 _PARALLEL = 8
@@ -26,9 +28,10 @@ _PARALLEL = 8
 
 @dataclass(frozen=True, slots=True)
 class EndpointHealth:
-    """The health of one endpoint. `status` is None if it did not answer the status call.
+    """The health of an endpoint. `status` is `None` if the status request failed.
 
-    `problem` is the error of the first failed check: the status, a linearizable read (which needs a quorum), or the alarms.
+    `problem` is the error from the first check that failed: the status request, a linearizable read (which requires
+    quorum) or the alarm list.
     """
 
     endpoint: Endpoint
@@ -36,16 +39,16 @@ class EndpointHealth:
     alarms: tuple[Alarm, ...] = ()
     problem: errors.BackstayError | None = None
     read_revision: int | None = None
-    """The revision of the linearizable read; None if it has failed."""
+    """The revision returned by the linearizable read, or `None` if the read failed."""
 
     @property
     def is_healthy(self) -> bool:
-        """The result of `etcdctl endpoint health`: the read works, and no member has an alarm."""
+        """Whether the read succeeded and no member has an alarm, as in `etcdctl endpoint health`."""
         return self.problem is None and not self.alarms
 
     @property
     def is_corrupt(self) -> bool:
-        """Whether a CORRUPT alarm names this member."""
+        """Whether a CORRUPT alarm is active for this member."""
         if self.status is None:
             return False
         own = self.status.header.member_id
@@ -54,21 +57,21 @@ class EndpointHealth:
 
 @dataclass(frozen=True, slots=True)
 class SnapshotChoice:
-    """The member to copy, and the reason as a sentence for users."""
+    """The member chosen for a snapshot, with a user-facing explanation of the choice."""
 
     health: EndpointHealth
     why: str
 
     @property
     def endpoint(self) -> Endpoint:
-        """Where the member listens."""
+        """The endpoint of the chosen member."""
         return self.health.endpoint
 
 
 def check_health(options: ConnectionOptions, *, clock: Clock | None = None) -> tuple[EndpointHealth, ...]:
-    """The health of every endpoint of `options`, in their order; all are checked at the same time.
+    """Check all endpoints in `options` concurrently and return their health in the same order.
 
-    Raises only errors of the client's own configuration: `CredentialsUnreadable`, `CredentialsInvalid`.
+    Only client configuration errors are raised: `CredentialsUnreadable` and `CredentialsInvalid`.
     """
     with contextlib.ExitStack() as stack:
         clients = [stack.enter_context(Client(options.only(endpoint), clock=clock)) for endpoint in options.endpoints]
@@ -76,9 +79,10 @@ def check_health(options: ConnectionOptions, *, clock: Clock | None = None) -> t
 
 
 def serves_reads(options: ConnectionOptions, *, clock: Clock | None = None) -> Maybe[bool]:
-    """Whether the member at `options` serves linearizable reads. Unknown if the certificates do not fit.
+    """Check whether the member in `options` serves linearizable reads. Return `Unknown` if there is a TLS or
+    certificate error.
 
-    This needs no password: etcd confirms its quorum before it checks the permissions for a read.
+    No password is needed, because etcd confirms quorum before it checks the permissions for a read.
     """
     try:
         with Client(replace(options, credentials=options.credentials.without_login()), clock=clock) as client:
@@ -93,13 +97,13 @@ def serves_reads(options: ConnectionOptions, *, clock: Clock | None = None) -> M
 
 
 def health_of(clients: Sequence[Client]) -> tuple[EndpointHealth, ...]:
-    """Like `check_health`, with an open client for each endpoint; the clients stay open."""
+    """Like `check_health`, but use an existing client for each endpoint. The clients are left open."""
     with ThreadPoolExecutor(min(_PARALLEL, len(clients)), thread_name_prefix="backstay-health") as pool:
         return tuple(pool.map(_check, clients))
 
 
 def _check(client: Client) -> EndpointHealth:
-    """The health of one endpoint: its status, a linearizable read, and the alarms."""
+    """Check one endpoint by requesting its status, a linearizable read and its alarms."""
     (endpoint,) = client.options.endpoints
     status: MemberStatus | None = None
     revision: int | None = None
@@ -107,21 +111,22 @@ def _check(client: Client) -> EndpointHealth:
         status = client.maintenance.status()
         try:
             revision = client.kv.range(_HEALTH_KEY, keys_only=True).header.revision
-        except errors.PermissionDenied:  # if etcd can refuse the read, it has a quorum, and has caught up
+        except errors.PermissionDenied:  # A permission error shows that the member has quorum and is up to date.
             revision = client.maintenance.status().header.revision
         return EndpointHealth(endpoint, status, client.maintenance.alarms(), read_revision=revision)
     except errors.CredentialsUnreadable, errors.CredentialsInvalid:
-        raise  # a problem of this client, not of the endpoint
+        raise  # This is a client problem, not an endpoint problem.
     except errors.BackstayError as problem:
         return EndpointHealth(endpoint, status, (), problem, revision)
 
 
 def choose_snapshot_member(healths: Sequence[EndpointHealth]) -> SnapshotChoice:
-    """The best member to copy: a healthy follower that is up to date, else the leader, else any member that answers.
+    """Choose the best member for a snapshot: an up-to-date healthy follower, otherwise the leader, otherwise any member
+    that responds.
 
-    Learners, members with a CORRUPT alarm, and members far behind are skipped. Without a quorum, the member with the highest
-    applied index is chosen, and `why` says so: in that case an administrator needs exactly this copy. Raises
-    `NoHealthyEndpoint` with the answer of each endpoint.
+    Learners and members with a CORRUPT alarm are skipped, and lagging members are avoided. If quorum is lost, the
+    member with the highest applied index is chosen, because an administrator then needs that member's data, and `why`
+    explains this. Raises `NoHealthyEndpoint`, with the result from each endpoint, if no member is suitable.
     """
     answering = [health for health in healths if health.status is not None and not health.is_corrupt]
     voters = [health for health in answering if health.status is not None and not health.status.is_learner]

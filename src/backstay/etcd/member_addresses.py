@@ -1,7 +1,8 @@
-"""Finds the address at which this machine reaches each member.
+"""Find the address at which this machine can reach each member.
 
-A member advertises addresses that are valid in its own network: that of a container, or 127.0.0.1. So an endpoint at which it
-has answered comes first, and an advertised address counts only if the right member answers there.
+A member advertises addresses that are valid on its own network, such as a container address or 127.0.0.1. An endpoint
+at which the member has already responded is therefore preferred, and an advertised address is used only if the expected
+member responds there.
 """
 
 import contextlib
@@ -19,7 +20,9 @@ from backstay.text.values import MemberId, hex_id
 
 
 def own_urls_first(client_urls: Sequence[str], peer_urls: Sequence[str]) -> list[str]:
-    """The client URLs of a member, beginning with those on the host of its peer URL. Another one may be a load balancer."""
+    """Sort a member's client URLs so that those on the same host as a peer URL come first. The others may point to a
+    load balancer.
+    """
     hosts = {urlsplit(url).hostname for url in peer_urls}
     return sorted(client_urls, key=lambda url: urlsplit(url).hostname not in hosts)
 
@@ -27,14 +30,15 @@ def own_urls_first(client_urls: Sequence[str], peer_urls: Sequence[str]) -> list
 def locate_members(
     members: Sequence[Member], options: ConnectionOptions, clock: Clock | None = None
 ) -> dict[MemberId, EndpointHealth]:
-    """The health of each member, at the best address. A member is missing if it has no address that may be used."""
+    """Return the health of each member at its best address. Members without a usable address are omitted."""
     advertised = {member.member_id: list(_advertised(member, options)) for member in members}
     uses = Counter(endpoint for endpoints in advertised.values() for endpoint in endpoints)
     asked = {health.endpoint: health for health in check_health(options, clock=clock)}
     found = {}
     for member, endpoints in advertised.items():
         answered = [endpoint for endpoint in options.endpoints if _is_from(member, asked[endpoint])]
-        # An address that several members advertise may lead to another one of them next time.
+        # Try shared addresses last, because an address that several members advertise may reach a different member next
+        # time.
         for endpoint in sorted([*answered, *endpoints], key=lambda endpoint: uses[endpoint] > 1):
             if endpoint not in asked:
                 (asked[endpoint],) = check_health(options.only(endpoint), clock=clock)
@@ -46,7 +50,9 @@ def locate_members(
 
 
 def _advertised(member: Member, options: ConnectionOptions) -> Iterator[Endpoint]:
-    """A user of TLS must not send the password to an address without TLS."""
+    """Yield the member's advertised endpoints. If the client uses TLS, plaintext endpoints are skipped so that the
+    password is not exposed.
+    """
     needs_tls = any(endpoint.is_tls for endpoint in options.endpoints)
     for url in own_urls_first(member.client_urls, member.peer_urls):
         with contextlib.suppress(errors.Usage):

@@ -1,4 +1,4 @@
-"""Reads pages such as `/metrics`, which a member serves on its client address beside gRPC."""
+"""Read HTTP endpoints such as `/metrics`, which a member serves on its client address alongside gRPC."""
 
 import math
 import re
@@ -17,32 +17,34 @@ _LABEL = re.compile(r'(\w+)="([^"]*)"')
 
 
 class Metrics:
-    """A page in the text format of Prometheus. A metric that it lacks has the value 0."""
+    """Metrics in the Prometheus text format. Missing metrics are treated as 0."""
 
     def __init__(self, page: str) -> None:
         self._page = f"\n{page}"
 
     def samples(self, name: str) -> Iterator[tuple[dict[str, str], float]]:
-        """The labels and the value of each series of a metric."""
+        """Yield the labels and value of each series of the metric `name`."""
         for labels, value in re.findall(
             rf"\n{re.escape(name)}(\{{.*\}})? (-?\d+(?:\.\d+)?(?:e[+-]?\d\d?)?)", self._page
         ):
             yield dict(_LABEL.findall(labels)), float(value)
 
     def total(self, name: str, **wanted: str) -> float:
-        """The sum of the series that have the `wanted` labels."""
+        """Return the sum of all series of `name` that have the `wanted` labels."""
         return sum(value for labels, value in self.samples(name) if wanted.items() <= labels.items())
 
     def count(self, name: str, **wanted: str) -> int:
-        """Like `total`, for a metric with whole numbers."""
+        """Like `total`, but round the result to an integer."""
         return round(self.total(name, **wanted))
 
     def label_values(self, name: str, label: str) -> list[str]:
-        """The values that `label` has in the series of a metric, in the order of the page."""
+        """Return the distinct values of `label` for the metric `name`, in order of appearance."""
         return list(dict.fromkeys(labels[label] for labels, _ in self.samples(name) if label in labels))
 
     def count_above(self, histogram: str, limit: float, **wanted: str) -> int:
-        """How many observations are known to exceed `limit`: those beyond the first bucket that contains it."""
+        """Return the number of histogram observations that are known to exceed `limit`, namely those above the bucket
+        that contains `limit`.
+        """
         bounds = self.label_values(f"{histogram}_bucket", "le")
         if (bound := next((bound for bound in bounds if limit <= float(bound) < math.inf), None)) is None:
             return 0
@@ -50,13 +52,13 @@ class Metrics:
 
 
 def read_metric(options: ConnectionOptions, endpoint: Endpoint, name: str) -> float | None:
-    """The value of the metric `name`, which has no labels; None if the member does not provide it."""
+    """Return the value of the unlabelled metric `name`, or `None` if the member does not provide it."""
     samples = Metrics(read_page(options, endpoint, "/metrics")).samples(name)
     return next((value for labels, value in samples if not labels), None)
 
 
 def read_page(options: ConnectionOptions, endpoint: Endpoint, path: str, seconds: float = _SECONDS) -> str:
-    """The page at `path`; empty if the member does not provide it."""
+    """Fetch `path` from a member over HTTP and return the body, or an empty string if the request fails."""
     connection = http_connection(endpoint.host or "localhost", endpoint.port, timeout=seconds)
     try:
         connection.sock = connect(endpoint, seconds)

@@ -1,4 +1,6 @@
-"""Asks a member through its peer port, as other members do. That works even if it serves only clients on its own host."""
+"""Query a member through its peer port, as other members do. This works even if the member accepts clients only from
+its own host.
+"""
 
 import json
 import ssl
@@ -18,7 +20,10 @@ _FAILURES = (*HTTP_FAILURES, FormatError, ValueError, KeyError, TypeError, Attri
 
 
 class PeerAnswer(NamedTuple):
-    """`serves` says whether a linearizable read works. It is None for etcd 3.4, which has no request for that."""
+    """The cluster information returned by a member's peer API.
+
+    `serves` indicates whether linearizable reads work. It is `None` for etcd 3.4, whose peer API cannot test this.
+    """
 
     cluster_id: int
     members: tuple[Member, ...]
@@ -26,7 +31,7 @@ class PeerAnswer(NamedTuple):
 
 
 class PeerHash(NamedTuple):
-    """HashKV at `revision`; that is 0 if the member has not reached the wanted revision."""
+    """A member's HashKV at `revision`. `revision` is 0 if the member has not reached the requested revision."""
 
     revision: int
     compact_revision: int = -1
@@ -40,7 +45,9 @@ class _Response(NamedTuple):
 
 
 def ask_peer(url: str, credentials: Credentials) -> PeerAnswer | None:
-    """None without an answer. `credentials` are those of this host's member for its peers."""
+    """Query a member's peer API, or return `None` if it does not respond. `credentials` are the peer credentials of the
+    local member.
+    """
     try:
         listed = _get(url, "/members", credentials)
         answer = PeerAnswer(int(listed.cluster_id, 16), tuple(map(member_from_fields, json.loads(listed.body))), False)
@@ -54,7 +61,7 @@ def ask_peer(url: str, credentials: Credentials) -> PeerAnswer | None:
 
 
 def hash_of_peer(url: str, credentials: Credentials, revision: int) -> PeerHash | None:
-    """None without an answer, and if `revision` is compacted."""
+    """Request a member's HashKV through its peer API. Return `None` if it does not respond or `revision` has been compacted."""
     try:
         response = _get(url, "/members/hashkv", credentials, {"revision": revision}, _HASH_SECONDS)
         if response.status != 200:
@@ -66,7 +73,7 @@ def hash_of_peer(url: str, credentials: Credentials, revision: int) -> PeerHash 
 
 
 def is_version_undecided(url: str, credentials: Credentials) -> bool:
-    """Whether the member says that its cluster has no version yet. False without an answer."""
+    """Check whether the member reports that the cluster version has not been decided yet. Return false if it does not respond."""
     try:
         return bool(json.loads(_get(url, "/version", credentials).body)["etcdcluster"] == "not_decided")
     except _FAILURES:

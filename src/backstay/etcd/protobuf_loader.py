@@ -1,14 +1,15 @@
-"""Makes the classes of etcd's messages on first use, for the generated modules in `etcd/pb/`.
+"""Create protobuf message classes lazily for the generated modules in `etcd/pb/`.
 
-The modules that protoc writes for Python make all classes at once, and a short command needs few of them. So the modules in
-`etcd/pb/` contain only the description of the messages, and this module passes it to protobuf.
+The Python modules that protoc generates create all classes at import time, although a short command needs only a few.
+The modules in `etcd/pb/` therefore contain only the serialised descriptors, which this module passes to protobuf.
 """
 
 import sys
 from collections.abc import Callable
 from typing import Any
 
-# The fast implementation imports these two itself, but can crash the process if Ctrl-C interrupts such an import.
+# Import these two modules first. protobuf's C extension would import them itself, but can crash if Ctrl-C interrupts
+# that import.
 import google.protobuf.descriptor_pb2
 import google.protobuf.internal.well_known_types  # noqa: F401 - imported only to be loaded
 from google.protobuf.internal import api_implementation
@@ -19,13 +20,15 @@ lazy from google.protobuf.internal.enum_type_wrapper import EnumTypeWrapper
 lazy from google.protobuf.message_factory import GetMessageClass
 
 _fast: Any = getattr(api_implementation, "_c_module", None)
-"""The fast implementation; None if only the slow one is installed."""
+"""protobuf's C extension, or `None` if only the pure Python implementation is installed."""
 _classes: dict[str, type[Message]] = {}
-"""The classes by the full names of their messages. protobuf finds them again only as long as they exist."""
+"""The message classes by full name. These references keep the classes alive so that protobuf can look them up again."""
 
 
 def described(module: str, file: bytes) -> tuple[FileDescriptor, Callable[[str], Any]]:
-    """The description of a `.proto` file, and the `__getattr__` of its `module`. Files that it imports must be described before."""
+    """Register a serialised `.proto` file, and return its descriptor and a `__getattr__` function for `module`. Any
+    files that it imports must be registered first.
+    """
     description: FileDescriptor = _pool().AddSerializedFile(file)
 
     def find(name: str) -> Any:
@@ -52,7 +55,7 @@ def _pool() -> Any:
 
 
 def _class_of(message: Descriptor) -> type[Message]:
-    """The class of a message. protobuf also needs the classes of the message's fields."""
+    """Return the class for a message, creating it on first use along with the classes of its fields, which protobuf also needs."""
     if message.full_name not in _classes:
         _classes[message.full_name] = _new_class(message)
         for field in message.fields:

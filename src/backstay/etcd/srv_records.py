@@ -1,9 +1,9 @@
-"""Finds the endpoints of a cluster in DNS, as `etcdctl --discovery-srv` does.
+"""Discover a cluster's endpoints from DNS SRV records, like `etcdctl --discovery-srv`.
 
     _etcd-client-ssl._tcp.DOMAIN    SRV 0 0 2379 m1.DOMAIN.     members with TLS
     _etcd-client._tcp.DOMAIN        SRV 0 0 2379 m1.DOMAIN.     members without TLS
 
-A service name is appended to the first label: `_etcd-client-ssl-NAME`.
+An optional service name is appended to the first label: `_etcd-client-ssl-NAME`.
 """
 
 import sys
@@ -18,9 +18,10 @@ _SECONDS = 5.0
 
 
 def endpoints_in_dns(domain: str, service: str = "", *, needs_tls: bool = False) -> tuple[str, ...]:
-    """The URLs of the members, with TLS first. If `needs_tls` is set, only URLs with TLS. Raises `EndpointsNotInDns`.
+    """Return the members' URLs from DNS, with TLS URLs first, or only TLS URLs if `needs_tls` is set. Raises
+    `EndpointsNotInDns` if there are none.
 
-    This function first calls the audit hooks of this process. A test lab uses such a hook to refuse names outside the lab.
+    An audit event is raised first, so that a lab's audit hook can block names outside the lab.
     """
     sys.audit("backstay.connect", domain, _DNS_PORT)
     ending = f"-{service}" if service else ""
@@ -40,7 +41,7 @@ def endpoints_in_dns(domain: str, service: str = "", *, needs_tls: bool = False)
 
 
 def _records(name: str) -> list[tuple[str, int]]:
-    """Host and port of each SRV record, in the order of priority. Raises `LookupError`."""
+    """Return the host and port of each SRV record, sorted by priority. Raises `LookupError` if the query fails."""
     try:
         answer = resolver.resolve(name, "SRV", search=True, lifetime=_SECONDS)
     except exception.DNSException as problem:

@@ -1,7 +1,8 @@
-"""Compares members by the hashes that they have stored at a compaction.
+"""Compare members using the hashes that etcd stores during compaction.
 
-A member answers no write while it computes HashKV. But each compaction reads all records anyway, and the member keeps the hashes of
-the last ten in memory. For the revision of such a compaction, HashKV returns the stored hash at once.
+A member does not respond to writes while it computes HashKV. However, each compaction reads all key-value records
+anyway, and the member keeps the hashes of the last ten compactions in memory. For those revisions, HashKV returns the
+stored hash immediately.
 """
 
 import logging
@@ -24,7 +25,7 @@ _ANY_KEY = b"\x00"
 
 
 class Agreement(NamedTuple):
-    """The result of a comparison at `revision`. A member that is in neither set was not compared."""
+    """The result of comparing member hashes at `revision`. A member that is in neither set was not compared."""
 
     revision: int
     same: frozenset[MemberId] = frozenset()
@@ -32,9 +33,10 @@ class Agreement(NamedTuple):
 
 
 def compare_hashes(revision: int, hashes: Mapping[MemberId, HashKV]) -> Agreement:
-    """Which members have the hash of the majority. If no hash has a majority, each member counts as different.
+    """Determine which members have the majority hash. If there is no majority, all compared members are treated as
+    different.
 
-    A hash depends on the compaction before it, so only hashes with the most common compact revision are compared.
+    A hash depends on the preceding compaction, so only hashes with the most common compact revision are compared.
     """
     if not hashes:
         return Agreement(revision)
@@ -48,9 +50,10 @@ def compare_hashes(revision: int, hashes: Mapping[MemberId, HashKV]) -> Agreemen
 
 
 def hashes_of_earlier_compaction(clients: Mapping[MemberId, Client], revision: int) -> dict[MemberId, HashKV]:
-    """The stored hashes of a compaction before the last one. This never makes a member compute a hash.
+    """Return the stored hashes for a compaction other than the latest, without causing any member to compute a hash.
 
-    A member that was restarted has lost its hashes, and answers "compacted". One that lags would compute, so it is not asked.
+    A restarted member has lost its stored hashes and returns a "compacted" error. A lagging member is skipped because
+    it would compute the hash.
     """
 
     def ask(client: Client) -> HashKV | None:
@@ -60,12 +63,14 @@ def hashes_of_earlier_compaction(clients: Mapping[MemberId, Client], revision: i
 
 
 def hashes_of_last_compaction(clients: Mapping[MemberId, Client], revision: int) -> dict[MemberId, HashKV]:
-    """The hashes of the last compaction. A member computes its hash if it is still compacting, or was restarted since."""
+    """Return the members' hashes for the latest compaction. A member has to compute its hash if it is still compacting
+    or has restarted since.
+    """
     return _ask_all(clients, lambda client: client.maintenance.hash_kv(revision))
 
 
 def reader_of(client: Client) -> ReadAt:
-    """The small read that shows how far the member of `client` is compacted."""
+    """Return a function that performs a small read through `client` to test whether a revision has been compacted."""
     return lambda revision: client.kv.range(_ANY_KEY, revision=revision, count_only=True, serializable=True)
 
 
@@ -76,7 +81,9 @@ def _ask_all(clients: Mapping[MemberId, Client], ask: Callable[[Client], HashKV 
 
 
 def _ask_one(ask: Callable[[Client], HashKV | None], member: MemberId, client: Client) -> HashKV | None:
-    """None unless `member` itself has answered: several hosts may publish `localhost` as their address."""
+    """Request a hash from `member`, or return `None` if that fails. The responder's ID is checked because several hosts
+    may advertise `localhost`.
+    """
     try:
         status = client.maintenance.status()
         if status.header.member_id != member or not stores_hashes(status.version):

@@ -1,6 +1,6 @@
-"""What the synchronous client needs of threads. `asynchronous/tasks.py` has the same names for an event loop.
+"""Threading primitives for the synchronous client. `asynchronous/tasks.py` provides the same interface for asyncio.
 
-Every wait here ends soon after a signal (`runtime.clock.slices`).
+All waits can be interrupted promptly by a signal (see `runtime.clock.slices`).
 """
 
 import threading
@@ -14,25 +14,25 @@ Mutex = Lock
 
 
 class Event(threading.Event):
-    """An event whose `timeout` may also be infinite."""
+    """A `threading.Event` whose `wait` also accepts an infinite timeout."""
 
     def wait(self, timeout: float | None = None) -> bool:
-        """Whether the event was set within `timeout` seconds."""
+        """Wait up to `timeout` seconds and return whether the event is set."""
         return any(map(super().wait, slices(timeout)))
 
 
 class Worker:
-    """Runs `work` in the background, on a thread that does not keep the process alive."""
+    """A daemon thread that runs `work` in the background."""
 
     was_cancelled = False
-    """Only a task of an event loop can be cancelled."""
+    """Always false, because threads cannot be cancelled like asyncio tasks."""
 
     def __init__(self, work: Callable[[], object], name: str) -> None:
         self._thread = threading.Thread(target=work, name=name, daemon=True)
         self._thread.start()
 
     def wait(self, timeout: float | None = None) -> None:
-        """Wait until the work has ended, for at most `timeout` seconds."""
+        """Wait up to `timeout` seconds for the thread to finish."""
         for seconds in slices(timeout):
             self._thread.join(seconds)
             if not self._thread.is_alive():
@@ -40,11 +40,11 @@ class Worker:
 
 
 def pause(seconds: float) -> None:
-    """Do nothing for some time."""
+    """Sleep for `seconds`."""
     for part in slices(seconds):
         time.sleep(part)
 
 
 def call_back(callback: Callable[[], object]) -> None:
-    """Call a function of the program."""
+    """Call an application callback."""
     callback()

@@ -1,46 +1,54 @@
-"""All default deadlines of the client, in one table.
+"""The etcd client's default timeouts, in seconds.
 
-`connection_options.py` reads them; define no deadline anywhere else. All values are seconds.
+`connection_options.py` reads these values. Do not define timeouts anywhere else.
 """
 
 from enum import Enum
 
 DIAL = 2.0
-"""Time to get a usable connection to one endpoint."""
+"""The timeout for establishing a connection to one endpoint."""
 
 COMMAND = 5.0
-"""One ordinary call, like etcdctl's --command-timeout."""
+"""The timeout for an ordinary request, like etcdctl's `--command-timeout`."""
 
 LONG = 60.0
-"""Calls that take longer in a larger store: Defragment, Hash, HashKV, physical compaction, moving the leader."""
+"""The timeout for requests that take longer on a large database: Defragment, Hash, HashKV, physical compaction and
+leadership transfer.
+"""
 
 STREAM_IDLE = 30.0
-"""The longest pause in a stream that must keep sending (Snapshot); the stream has no total deadline."""
+"""The idle timeout for the Snapshot stream, which has no overall deadline."""
 
 WATCH_RESUME = 60.0
-"""How long a broken watch tries to reconnect."""
+"""How long a disconnected watch keeps trying to reconnect."""
 
 KEEPALIVE_INTERVAL = 30.0
-"""The time between pings on a connection with open streams; etcd closes connections that ping more often than every 5 s."""
+"""The interval between keepalive pings on a connection with open streams. etcd closes connections that ping more often
+than every 5 s.
+"""
 
 KEEPALIVE_TIMEOUT = 10.0
-"""If a ping gets no answer within this time, the connection counts as dead."""
+"""How long to wait for a response to a keepalive ping before the connection is considered dead."""
 
 LEAST_KEEPALIVE_INTERVAL = 6.0
-"""The shortest time between pings. It replaces any shorter setting, because etcd closes connections that ping too often."""
+"""The minimum keepalive interval. Shorter settings are raised to this value because etcd closes connections that ping
+too often.
+"""
 
 FAILOVER_KEEPALIVE_TIMEOUT = 3.0
-"""With several endpoints, a program's client pings as often as it may, and leaves a member that is silent for this long."""
+"""The keepalive timeout for application clients with several endpoints. These clients ping at the minimum interval and
+fail over if a member does not respond within this time.
+"""
 
 PROGRESS_INTERVAL = 1.0
-"""A quiet watch that follows the progress asks for a report this often."""
+"""The interval at which an idle watch with `follows_progress` requests a progress notification."""
 
 PROBE = 1.0
-"""The limit for each step that diagnoses a failed connection."""
+"""The timeout for each step in diagnosing a failed connection."""
 
 
 class Deadline(Enum):
-    """The kinds of deadlines that a method can have."""
+    """The category of timeout that applies to an RPC method."""
 
     COMMAND = "command"
     LONG = "long"

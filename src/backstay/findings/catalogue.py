@@ -1,4 +1,4 @@
-"""Looks up the declaration of a finding by its code."""
+"""Look up the declaration of a finding by its code."""
 
 from functools import cache
 
@@ -37,6 +37,6 @@ def catalogue() -> frozendict[str, FindingKind]:
 
 
 def route_of(code: str) -> Route:
-    """Return the route of the finding with this code, or the default route for the code of an error."""
+    """Return the alert routing for a finding code, or the default routing if `code` is an error code."""
     kind = catalogue().get(code)
     return Route() if kind is None else kind.route

@@ -1,4 +1,4 @@
-"""Findings of `doctor` about members, quorum, the network and etcd versions."""
+"""Findings that `doctor` reports about members, quorum, the network and etcd versions."""
 
 from backstay.errors.findings import FindingKind, Severity
 

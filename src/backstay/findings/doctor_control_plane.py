@@ -1,4 +1,4 @@
-"""Findings of `doctor` about the API server, the kubelet, encryption and backups."""
+"""Findings that `doctor` reports about the API server, the kubelet, encryption and backups."""
 
 from backstay.errors.findings import FindingKind, Severity
 

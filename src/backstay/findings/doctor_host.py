@@ -1,4 +1,4 @@
-"""Findings of `doctor` about etcd's installation, process, settings and certificates."""
+"""Findings that `doctor` reports about etcd's installation, process, configuration and certificates."""
 
 from backstay.errors.findings import FindingKind, Severity
 

@@ -1,4 +1,4 @@
-"""Findings of `doctor` about etcd's disk, data and quota, and about stalls."""
+"""Findings that `doctor` reports about etcd's disk, data, quota and performance."""
 
 from backstay.errors.findings import FindingKind, Severity
 

@@ -1,4 +1,4 @@
-"""Findings about the formats of etcd's files: the bbolt database, the WAL and raft snapshots."""
+"""Findings about etcd's on-disk files: the bbolt database, the WAL and Raft snapshots."""
 
 from backstay.errors.findings import FindingKind, Severity
 

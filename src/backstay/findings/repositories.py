@@ -1,4 +1,4 @@
-"""Findings about storage, and the verification and retention of backups in a repository."""
+"""Findings about storage backends and about the verification and retention of backups in a repository."""
 
 from backstay.errors.findings import Alert, FindingKind, Route, Severity
 

@@ -1,6 +1,7 @@
-"""Converts bytes of etcd's and other files to values, and back. Pure: no files, no clock, no logging; callers pass a buffer.
+"""Encoders and decoders for etcd's file formats and other formats. They operate on buffers and do not use files, clocks
+or logging.
 
-Every module begins with the layout that it reads and writes, and one example in hex. Hostile input never crashes, hangs or
-allocates without limit: it gives findings, or a `FormatError` with the offset. docs/formats/etcd-files.md describes etcd's
-files.
+Each module starts with a description of its layout and an example in hex. Malicious input does not cause a crash, a
+hang or unbounded allocation; it results in findings or in a `FormatError` with the offset. etcd's files are described
+in docs/formats/etcd-files.md.
 """

@@ -1,15 +1,17 @@
-"""A loss that a person has accepted for all repositories, as it is stored (docs/formats/history.md)."""
+"""The stored record of a data loss that the operator has acknowledged for all repositories (docs/formats/history.md)."""
 
 from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True)
 class Acceptance:
-    """The backup that was given up was made at `since`, and the loss was noticed at `until`, in seconds since 1970."""
+    """An acknowledged data loss. `since` is the time of the backup that was given up, and `until` is when the loss was
+    detected. Both are Unix timestamps.
+    """
 
     cluster: str
     since: float
     until: float
     is_deletion: bool
     counts: tuple[int, ...]
-    """The numbers of users' keys before and after the loss, if they are known."""
+    """The number of user keys before and after the loss, if known."""

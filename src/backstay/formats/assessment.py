@@ -1,36 +1,36 @@
-"""Whether a backup brings its cluster back, as its host has judged it (docs/formats/history.md)."""
+"""The backup host's assessment of whether a backup is sufficient to restore its cluster (docs/formats/history.md)."""
 
 from enum import Enum
 from typing import NamedTuple
 
 
 class Answer(Enum):
-    """The result of one check. The texts are stored."""
+    """The result of one check in a backup assessment. The string values are persisted."""
 
     UNKNOWN = "unknown"
     YES = "yes"
     NO = "no"
     ELSEWHERE = "elsewhere"
-    """A restore needs something that is kept outside the backups."""
+    """A restore requires something that is stored outside the backups."""
 
 
 class Assessment(NamedTuple):
-    """Three answers about one backup. All are unknown for the backups of earlier releases."""
+    """The results of the three checks on a backup. All are unknown for backups taken by earlier backstay releases."""
 
     current: Answer = Answer.UNKNOWN
-    """Whether it has every write that the cluster had acknowledged when the snapshot began."""
+    """Whether the backup contains every write that the cluster had acknowledged when the snapshot started."""
     readable: Answer = Answer.UNKNOWN
-    """Whether its own EncryptionConfiguration decrypts every encrypted value."""
+    """Whether the backup's own EncryptionConfiguration can decrypt every encrypted value."""
     complete: Answer = Answer.UNKNOWN
-    """Whether it has the files that the control plane names."""
+    """Whether the backup contains the files that the control plane's configuration refers to."""
 
     @property
     def is_stale(self) -> bool:
-        """Whether its data may be older than its time."""
+        """Whether the backup's data may be older than its timestamp suggests."""
         return self.current is Answer.NO
 
     def as_json(self) -> dict[str, str]:
-        """The answers by their names."""
+        """Return the results as a dict keyed by check name."""
         return {name: answer.value for name, answer in self._asdict().items()}
 
 

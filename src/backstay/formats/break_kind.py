@@ -1,4 +1,4 @@
-"""The kinds of breaks, as a hold stores them (docs/formats/history.md)."""
+"""The kinds of history break, and their encoding in the reason of a retention hold (docs/formats/history.md)."""
 
 from enum import Enum
 
@@ -6,7 +6,10 @@ _BEFORE_KIND = "after this backup, "
 
 
 class BreakKind(Enum):
-    """What has happened after a backup. Names and texts are stored and public: they never change, and have none of etcd's data."""
+    """The kind of history break (evidence of data loss) that was detected after a backup.
+
+    The names and values are stored and public, so they must never change or contain data from etcd.
+    """
 
     WENT_BACK = "etcd went back to an earlier revision: it was emptied or restored"
     OTHER_HISTORY = "etcd has another history: it was emptied or restored"
@@ -18,24 +21,28 @@ class BreakKind(Enum):
 
     @property
     def code(self) -> str:
-        """The word for it in a document, such as `went-back`. 0.9.0 refuses other words than its own."""
+        """The identifier of this kind in JSON documents, such as `went-back`. Version 0.9.0 rejects identifiers that it
+        does not know.
+        """
         if self is BreakKind.CHANGES_LOST:
             return BreakKind.OTHER_HISTORY.code
         return self.name.lower().replace("_", "-")
 
     @property
     def description(self) -> str:
-        """The text for messages, which can change because it is not stored."""
+        """The description used in messages. It is not stored, so its wording can change."""
         return _DESCRIPTIONS[self]
 
     @property
     def is_suspicion(self) -> bool:
-        """Whether this may also be ordinary life. A suspicion keeps a backup, and does nothing else."""
+        """Whether data loss is only suspected, because normal operation could also explain it. The only effect of a
+        suspected loss is that a backup is retained.
+        """
         return self is BreakKind.KEYS_LOST
 
     @property
     def is_deletion(self) -> bool:
-        """Whether etcd has kept its history, so that the break is over when the keys are back."""
+        """Whether keys were deleted but etcd kept its revision history. Restoring the keys resolves this kind of history break."""
         return self in (BreakKind.KEYS_LOST, BreakKind.ALL_KEYS_LOST)
 
 
@@ -51,10 +58,12 @@ _DESCRIPTIONS = {
 
 
 def encode_hold_reason(kind: BreakKind) -> str:
-    """The reason of the hold for a break."""
+    """Return the reason to store in the retention hold for a history break."""
     return _BEFORE_KIND + kind.value
 
 
 def decode_hold_reason(reason: str) -> BreakKind:
-    """The kind of break that the stored `reason` of a hold names. An unknown reason counts as a proven break."""
+    """Return the kind of history break encoded in the `reason` of a retention hold. An unknown reason is treated as a
+    confirmed history break.
+    """
     return next((kind for kind in BreakKind if reason.startswith(encode_hold_reason(kind))), BreakKind.OTHER_HISTORY)

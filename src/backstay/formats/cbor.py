@@ -1,9 +1,9 @@
-"""Decodes the CBOR (RFC 8949) that an API server writes into the JSON value that it would serve.
+"""Decodes CBOR (RFC 8949) stored by a Kubernetes API server into the JSON value that the server would return.
 
     d9 d9 f7  a1  44 6b 69 6e 64  45 4f 72 64 65 72        magic, {"kind": "Order"}
 
-Go writes its strings as CBOR byte strings. Real binary data carries tag 22 and becomes base64. A float without a fraction becomes
-an integer, because Go prints it like an integer.
+Go strings are encoded as CBOR byte strings. Actual binary data has tag 22 and is converted to base64. A float without a
+fractional part is converted to an integer, because Go prints it as one.
 """
 
 import base64
@@ -21,13 +21,13 @@ lazy from backstay.formats.size_limits import MOST_VALUES
 MAX_DEPTH = 128
 _BASE64_TAGS = {21: base64.urlsafe_b64encode, 22: base64.standard_b64encode}
 _WHOLE_LIMIT = 1e21
-"""Go writes larger floats with an exponent."""
+"""The magnitude from which Go prints floats in exponent notation."""
 _ONE_BYTE_FOLLOWS = frozenset(bytes([header]) for header in (*range(24, 256, 32), 0x41, 0x61))
-"""The headers of the items with a one-byte number or length, and of the strings with a single byte."""
+"""The CBOR header bytes that are followed by a single-byte read: a one-byte number, a one-byte length or a one-byte string."""
 
 
 def decode(data: bytes) -> Any:
-    """Decode `data`, which may begin with the magic. Raises `FormatError`."""
+    """Decode `data`, which may start with the CBOR magic bytes. Raises `FormatError` if it is malformed or too large."""
     stream = _LimitedStream(data) if len(data) > MOST_VALUES else io.BytesIO(data)
     decoder = cbor2.CBORDecoder(
         stream,
@@ -49,11 +49,12 @@ def decode(data: bytes) -> Any:
 
 
 class _LimitedStream(io.BytesIO):
-    """A stream that stops cbor2 before it has filled the memory, because cbor2 has no limit on the number of values."""
+    """A stream that limits the number of CBOR values read. cbor2 has no such limit and could otherwise exhaust memory."""
 
     def __init__(self, data: bytes) -> None:
         super().__init__(data)
-        self._headers_left = 2 * MOST_VALUES + 2  # field names, the magic and the root also have headers
+        # Field names, the magic tag and the root value have CBOR headers too.
+        self._headers_left = 2 * MOST_VALUES + 2
         self._last_header = b""
 
     def read(self, size: int | None = -1, /) -> bytes:
@@ -67,7 +68,7 @@ class _LimitedStream(io.BytesIO):
 
 
 class _Tags(dict[int, Callable[[Any, bool], Any]]):
-    """The decoders of all tags. They replace those of cbor2, which create dates, sets and regular expressions."""
+    """Decoders for all CBOR tags. They override cbor2's defaults, which would create dates, sets and regular expressions."""
 
     def __missing__(self, tag: int) -> Callable[[Any, bool], Any]:
         return lambda value, _: _BASE64_TAGS[tag](value) if tag in _BASE64_TAGS else value

@@ -1,4 +1,4 @@
-"""What a new backup says about the one with which its host has compared it (docs/formats/history.md)."""
+"""The result of comparing a new backup with another backup, as recorded in the new backup (docs/formats/history.md)."""
 
 import hashlib
 from enum import Enum
@@ -8,23 +8,23 @@ _SERIES_DIGITS = 6
 
 
 class ComparisonResult(Enum):
-    """What the host has found. The texts are stored."""
+    """The outcome of comparing two backups. The values are part of the storage format."""
 
     CONTINUES = "continues"
-    """There is no break after the other backup. This is the proof on which the other backup may expire."""
+    """No history break (evidence of data loss) was found since the other backup, which is therefore allowed to expire."""
     BREAK = "break"
     REVERTED = "reverted"
-    """The host had made the other backup, and did not remember it."""
+    """The host took the other backup but no longer had a local record of it."""
     NOT_COMPARED = "not compared"
     REPLACES = "replaces"
-    """A repair has stored this backup in place of the other one, which is lost. An unknown sequence is 0."""
+    """A repair stored this backup to replace the other backup, which was lost. The sequence number is 0 if it is unknown."""
 
 
 class Comparison(NamedTuple):
-    """`other` is the id of the other backup, or the name of its file.
+    """The result of comparing a backup with `other`, which is the other backup's ID or file name.
 
-    A `series` consists of the backups that were made with one state directory, and `number` counts them. The series is empty if the
-    writer has not remembered the backup.
+    `series` identifies the backups taken with the same state directory, and `number` is this backup's position among
+    them. `series` is empty if the writer did not record the backup locally.
     """
 
     outcome: ComparisonResult
@@ -37,5 +37,5 @@ NOT_COMPARED = Comparison(ComparisonResult.NOT_COMPARED)
 
 
 def series_of(seed: str) -> str:
-    """The id of a new series. Equal seeds give equal ids."""
+    """Derive the ID of a new backup series from `seed`. The result is deterministic."""
     return hashlib.sha256(ascii(seed).encode()).hexdigest()[:_SERIES_DIGITS]

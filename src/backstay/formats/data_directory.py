@@ -1,6 +1,6 @@
-"""Checks the names in a data directory: which belong to etcd, which are leftovers, and which are missing (etcd-files section 7).
+"""Checks the file names in an etcd data directory for leftover, unknown and missing files (etcd-files section 7).
 
-Pure: the caller lists the directory and passes the listings. Other modules check the content of the files.
+This module does no I/O: the caller passes in the directory listings. Other modules check the file contents.
 
     DATA/       0700  member/ (proxy/ is from etcd 2 or earlier); a distribution such as k3s may add its own files
       member/     0700  snap/, wal/; wal.tmp and wal.broken.* are left over from an interrupted creation
@@ -45,14 +45,16 @@ FIRST_SEGMENT = str(SegmentName(0, 0))
 
 
 _FOREIGN = ("config", "name", "fixtures", "lost+found")
-"""Names that are allowed beside `member`: two files of k3s and RKE2, certificates of --auto-tls, and a volume's `lost+found`."""
+"""Entries that are allowed next to `member`: two files created by k3s and RKE2, the `--auto-tls` certificates and a
+volume's `lost+found`.
+"""
 
 _NAMES_SHOWN = 5
 _RECEIVED = re.compile(r"([0-9a-f]{16})\.snap\.db", re.ASCII)
 
 
 class Folder(Enum):
-    """The four directories that are listed."""
+    """The directories to check, as paths relative to etcd's data directory."""
 
     DATA = "."
     MEMBER = "member"
@@ -61,7 +63,7 @@ class Folder(Enum):
 
 
 class NameKind(Enum):
-    """The kind of a file, according to its name."""
+    """The type of a file in etcd's data directory, as determined from its name."""
 
     DIRECTORY = "a directory of etcd"
     PROXY = "the directory of a proxy"
@@ -77,7 +79,7 @@ class NameKind(Enum):
 
 
 class ListedName(NamedTuple):
-    """One name in a listing. `mode` has the permission bits; None if unknown."""
+    """An entry in a directory listing. `mode` holds the permission bits, or None if they are unknown."""
 
     name: str
     size: int = 0
@@ -86,7 +88,9 @@ class ListedName(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Listings:
-    """The content of the four directories; None for a missing one. `data_mode` is the mode of DATA itself."""
+    """The listings of a data directory and its three subdirectories (None if missing). `data_mode` is the mode of the
+    data directory itself.
+    """
 
     data: Sequence[ListedName]
     member: Sequence[ListedName] | None = None
@@ -97,7 +101,7 @@ class Listings:
 
 @dataclass(slots=True)
 class DirectoryContents:
-    """The files of a data directory by kind, with segments and raft snapshots in ascending order."""
+    """The files in a data directory, grouped by type. WAL segments and Raft snapshots are sorted in ascending order."""
 
     database: ListedName | None = None
     segments: list[tuple[SegmentName, ListedName]] = field(default_factory=list)
@@ -107,18 +111,20 @@ class DirectoryContents:
 
 
 def received_database_name(index: int) -> str:
-    """The name of a database received from the leader, before it replaces `db`; `index` is the index of its raft snapshot."""
+    """Return the file name that a database received from the leader has until it replaces `db`. `index` is the index of
+    its Raft snapshot.
+    """
     return f"{index:016x}.snap.db"
 
 
 def parse_received_database_name(name: str) -> int | None:
-    """The raft index in the name of a database received from the leader; None for any other name."""
+    """Parse the Raft index from the file name of a database received from the leader. Return None if the name does not match."""
     found = _RECEIVED.fullmatch(name)
     return int(found[1], 16) if found else None
 
 
 def classify(folder: Folder, name: str) -> NameKind:
-    """The kind of the file `name` in `folder`."""
+    """Determine the type of a file from its name and the directory that contains it."""
     if folder is Folder.DATA:
         return _classify_data(name)
     if folder is Folder.MEMBER:
@@ -135,7 +141,7 @@ def classify(folder: Folder, name: str) -> NameKind:
 
 
 def check_directory(listings: Listings) -> DirectoryContents:
-    """Sort the listed names by kind, and report problems."""
+    """Group the listed files by type and report any problems as findings."""
     contents = DirectoryContents()
     odd: dict[tuple[Folder, NameKind], list[str]] = {}
     folders = {
@@ -230,7 +236,9 @@ def _classify_snap(name: str) -> NameKind:
 
 
 def _touched(name: str) -> NameKind:
-    """The kind of a name that fits nothing else. etcd writes and removes `.touch` to test whether the directory is writable."""
+    """Classify a name that matches no other rule. `.touch` is a leftover: etcd creates and removes it to test whether a
+    directory is writable.
+    """
     return NameKind.LEFTOVER if name == ".touch" else NameKind.UNKNOWN
 
 

@@ -1,6 +1,6 @@
-"""What a host knows about the keys that were deleted after one of its backups (docs/formats/history.md).
+"""A host's record of the keys that were deleted after one of its backups (docs/formats/history.md).
 
-It has the names of namespaces, so it never leaves the host.
+The record contains namespace names, so it never leaves the host.
 """
 
 from dataclasses import dataclass
@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DeletedKeys:
-    """How many keys of one resource in one namespace were `deleted`, and how many of these are still `missing`."""
+    """The number of deleted keys for one resource and namespace, and how many of them are still missing."""
 
     resource: str
     namespace: str
@@ -18,16 +18,20 @@ class DeletedKeys:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MassDeletion:
-    """The keys of `backup` that the next backup of this host has lacked. The object of a namespace counts as one of its keys."""
+    """The keys that are in `backup` but missing from this host's next backup. A Namespace object is counted among the
+    keys of its namespace.
+    """
 
     backup: str
     groups: tuple[DeletedKeys, ...]
     has_objects: bool
-    """Whether they are objects of a Kubernetes cluster that still exists."""
+    """Whether the deleted keys are objects of a Kubernetes cluster that still exists."""
     is_reported: bool
-    """Whether this is the loss of the warning. A held backup of another host may have been made after that loss."""
+    """Whether this deletion is the loss that the warning reports. A held backup from another host may have been taken
+    after that loss.
+    """
     restored: float | None = None
-    """When a backup first had nine of ten of them again, in seconds since 1970."""
+    """The Unix time at which a backup first contained 90% of the deleted keys again."""
 
     @property
     def deleted(self) -> int:

@@ -1,9 +1,10 @@
-"""Reads whether Kubernetes has begun to delete an object: the API server sets `metadata.deletionTimestamp` first.
+"""Detects whether Kubernetes has started to delete an object, which the API server indicates by setting
+`metadata.deletionTimestamp`.
 
     6b 38 73 00  12 len { 0a len { ... 4a len TIME } }      protobuf: 2 the object, 1 its metadata, 9 deletionTimestamp
     {"metadata":{"deletionTimestamp":"..."}}                JSON, and the same map in CBOR after d9 d9 f7
 
-The numbers of these fields are the same in every type, so no schema is needed.
+These field numbers are the same for every type, so no schema is needed.
 """
 
 import json
@@ -27,9 +28,12 @@ _SECONDS = 1
 
 
 def is_terminating(item: KeyValue) -> bool | None:
-    """Whether the value is an object with a deletionTimestamp; None if it may be one, but is encrypted or damaged."""
+    """Check whether the value is an object with a `deletionTimestamp`. Return None if this is unknown because the value
+    is encrypted or corrupt.
+    """
     value = item.value
-    unknown = False if item.version == 1 else None  # the API server creates no object with this field
+    # The API server never sets `deletionTimestamp` on a newly created object.
+    unknown = False if item.version == 1 else None
     if value.startswith(MARK):
         is_other_data = name_of(value).startswith(KEY_PREFIX) and not item.key.startswith(KUBERNETES_PREFIXES)
         return False if is_other_data else unknown
@@ -46,17 +50,17 @@ def is_terminating(item: KeyValue) -> bool | None:
 
 
 def creation_time(value: bytes) -> float | None:
-    """The creationTimestamp of a stored object, in seconds since 1970; None if it has none, or cannot be read."""
+    """Return the `creationTimestamp` of a stored object as Unix time, or None if it is missing or unreadable."""
     return _timestamp(value, "creationTimestamp", _CREATION_PATH)
 
 
 def deletion_time(value: bytes) -> float | None:
-    """The deletionTimestamp, as `creation_time` returns it."""
+    """Return the `deletionTimestamp` of a stored object as Unix time, or None if it is missing or unreadable."""
     return _timestamp(value, _FIELD, _PROTOBUF_PATH)
 
 
 def field_managers(value: bytes) -> list[str]:
-    """The managers in the managedFields of a stored object; none if it cannot be read."""
+    """Return the manager names in a stored object's `managedFields`, or an empty list if the object is unreadable."""
     try:
         if value.startswith(PROTOBUF_MAGIC):
             fields = protowire.read_fields(_message_at(value, _METADATA_PATH))

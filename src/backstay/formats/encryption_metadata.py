@@ -1,12 +1,12 @@
-"""The note of an encrypted store about its keys: element `backstay_sealing` of bucket `meta`.
+"""The encryption metadata of the embedded server, stored under `backstay_sealing` in the `meta` bucket.
 
-    0a PROBE     for each key that the store uses: the text "backstay", sealed like a value
-    12 RULE      identifies the rule that chooses a key for each value; absent while values are being sealed again
-    18 INDEX     a copy of the file's consistent_index. If the two differ, another program has changed the file
+    0a PROBE     one per encryption key in use: the text "backstay", encrypted like a value
+    12 RULE      identifies the rule that selects a key for each value; absent while values are being re-encrypted
+    18 INDEX     a copy of the file's consistent_index. If the two differ, another process has modified the file
 
     0a 43 "k8s:enc:aesgcm:v1:store-630dcd29:" nonce ciphertext tag   12 08 ...   18 2a
 
-Every release of etcd keeps this element, even in a snapshot and after a restore.
+All etcd releases preserve this entry, including across a snapshot and restore.
 """
 
 from typing import NamedTuple
@@ -14,14 +14,18 @@ from typing import NamedTuple
 from backstay.formats import protowire
 
 MARK = b"k8s:enc:"
-"""The beginning of every sealed value, of the store and of API servers."""
+"""The prefix of every value encrypted by the embedded server or by a Kubernetes API server."""
 KEY_PREFIX = "store-"
-"""The names of all keys in a store's own key file begin with this prefix."""
+"""The name prefix of all encryption keys in the embedded server's own key file."""
 _PARTS_OF_LABEL = 5
 
 
 class SealingNote(NamedTuple):
-    """The keys of an encrypted store, and the rule that its values follow. Only a decoded note has a `consistent_index`."""
+    """The encryption metadata of a database: a test ciphertext for each key, and the rule that selects a key for each
+    value.
+
+    `consistent_index` is set only by decoding.
+    """
 
     probes: tuple[bytes, ...]
     rule: bytes = b""
@@ -29,18 +33,18 @@ class SealingNote(NamedTuple):
 
     @property
     def names(self) -> tuple[str, ...]:
-        """The names of the keys."""
+        """The names of the encryption keys."""
         return tuple(map(name_of, self.probes))
 
 
 def encode_sealing_note(note: SealingNote, index: int) -> bytes:
-    """The value of the element, for a file whose consistent_index is `index`."""
+    """Encode the encryption metadata for a database file whose `consistent_index` is `index`."""
     probes = (protowire.bytes_field(1, probe) for probe in note.probes)
     return b"".join((*probes, protowire.optional_bytes(2, note.rule), protowire.int_field(3, index)))
 
 
 def decode_sealing_note(value: bytes) -> SealingNote:
-    """Decode the value of the element. Raises `FormatError`."""
+    """Decode the encryption metadata. Raises `FormatError` if it is malformed."""
     probes, rule, index = list[bytes](), b"", 0
     for number, _, content in protowire.read_fields(value):
         if number == 1 and isinstance(content, bytes):
@@ -53,10 +57,12 @@ def decode_sealing_note(value: bytes) -> SealingNote:
 
 
 def name_of(sealed: bytes) -> str:
-    """The name of the key that has sealed a value: k8s:enc:aesgcm:v1:NAME:..."""
+    """Return the encryption key name from a value of the form `k8s:enc:aesgcm:v1:NAME:...`."""
     return label_of(sealed)[:-1].rpartition(b":")[2].decode("utf-8", "backslashreplace")
 
 
 def label_of(sealed: bytes) -> bytes:
-    """The beginning of a sealed value, up to the colon after the key's name. It is the same for all values that this key seals."""
+    """Return the prefix of an encrypted value, up to and including the colon after the key name. All values encrypted
+    with the same key share this prefix.
+    """
     return b":".join((*sealed.split(b":", _PARTS_OF_LABEL)[:_PARTS_OF_LABEL], b""))

@@ -1,10 +1,12 @@
-"""Reads YAML as the libraries of Go programs do: etcd's --config-file, manifests of the kubelet, settings of k3s and k0s.
+"""Parses YAML the way Go libraries do, for etcd's `--config-file`, kubelet manifests and the configuration of k3s and
+k0s.
 
     heartbeat: 010     the number 8; but `12:30` and `2026-12-24` are strings
     enabled: yes       true
     ---                the end of the first document; `load_yaml` does not read later ones
 
-Pass a file as bytes, so that the parser decodes it as Go does: as UTF-8, or as UTF-16 if it has a byte-order mark. Pure.
+Pass file contents as bytes so that the parser decodes them as Go does: as UTF-8, or as UTF-16 if there is a byte-order
+mark. This module does no I/O.
 """
 
 import re
@@ -43,17 +45,17 @@ def _loader() -> type[yaml.SafeLoader]:
 
 
 def _integer(loader: yaml.SafeLoader, node: yaml.ScalarNode) -> int | str:
-    """Construct an integer. As in Go, an extremely long one remains a string, which also avoids a slow conversion."""
+    """Construct an integer. As in Go, an extremely long number remains a string, which also avoids a slow conversion."""
     return loader.construct_scalar(node) if len(node.value) > _LONGEST_INTEGER else loader.construct_yaml_int(node)
 
 
 def load_yaml(content: bytes | str) -> Any:
-    """The first document; None if there is none. Raises `ValueError` with the line of the fault."""
+    """Return the first YAML document, or None if there is none. Raises `ValueError` with the line number of a syntax error."""
     return next(load_documents(content, only_first=True), None)
 
 
 def load_documents(content: bytes | str, *, only_first: bool = False) -> Iterator[Any]:
-    """Each document, as Helm and Talos read them. Raises like `load_yaml`."""
+    """Yield each YAML document, parsed the way Helm and Talos parse it. Raises `ValueError` if the YAML is invalid."""
     try:
         require_bounded(content, _loader(), only_first=only_first)
         loader = _loader()(content)

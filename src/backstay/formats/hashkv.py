@@ -1,4 +1,4 @@
-"""HashKV, the hash with which members of a cluster compare their keys at any revision (etcd-files section 4).
+"""Computes HashKV, the hash that etcd members use to compare their keys at a given revision (etcd-files section 4).
 
     compact = max(finished, scheduled compact revision), -1 if neither exists
     keep    = for every user key its newest record with main <= at, if that record is a put
@@ -7,13 +7,13 @@
                 main <= compact, not in keep (unless keep is empty)
                 tombstones with main == compact                   (releases from 3.4.34, 3.5.16, 3.6.0)
 
-    empty store                                                          1084519789
+    empty database                                                       1084519789
     {a,2,2,1,"1"} {b,3,3,1,"2"} {a,2,4,2,"3"} deleted b                  at 2..5: 2587454935 1827592406 2069675932 1125682900
 
-The hash depends on the compact revision: two hashes are comparable only at the same revision *and* the same compact revision.
-It covers neither leases nor users, alarms or members. Records that a compaction deletes are never hashed (`hash_kv` makes sure
-of that if `keep` is empty). So a file can also give the hash for a *later* compact revision than its own; this is how a
-snapshot is compared with a member that has compacted in the meantime.
+Two hashes are comparable only if they have the same revision *and* the same compact revision. The hash does not cover
+leases, users, alarms or members. Records that a compaction would delete are never hashed (`hash_kv` ensures this even
+if `keep` is empty), so a file can also be hashed at a *later* compact revision than its own. This allows a snapshot to
+be compared with a member that has compacted since the snapshot was taken.
 """
 
 import re
@@ -29,25 +29,25 @@ lazy from backstay.formats import mvcc
 lazy from backstay.formats.crc32c import crc32c, extend
 
 Span = tuple[int, int, int, int]
-"""(flags, key start, value start, value end) of one element."""
+"""The location of one bbolt element, as (flags, key start, value start, value end)."""
 
 
 class RecordPage(NamedTuple):
-    """Some consecutive records of bucket `key`: `spans` are positions in `data`."""
+    """A sequence of consecutive records from the `key` bucket. `spans` holds their offsets in `data`."""
 
     data: Buffer
     spans: list[Span]
 
 
 Pages = Callable[[], Iterable[RecordPage]]
-"""Yields all records in key order, from the start, each time it is called."""
+"""A callable that yields all records in key order, starting from the beginning on each call."""
 
 EMPTY_HASH = crc32c(b"key")
 
 
 @dataclass(frozen=True, slots=True)
 class HashRule:
-    """How a release computes HashKV."""
+    """The details of the HashKV algorithm that differ between etcd releases."""
 
     skips_tombstone_at_compaction: bool
     answers_at_compact_revision: bool
@@ -59,7 +59,7 @@ CURRENT_RULE = HashRule(skips_tombstone_at_compaction=True, answers_at_compact_r
 
 
 def rule_of(version: str) -> HashRule:
-    """The rule of an etcd release such as `3.5.1`; `3.5` means its newest patch release."""
+    """Return the HashKV rule for an etcd version such as `3.5.1`. A version such as `3.5` means the latest patch release."""
     line, patch = _release_of(version)
     if line <= (3, 4):
         return HashRule(patch >= 34, patch >= 27)
@@ -69,9 +69,9 @@ def rule_of(version: str) -> HashRule:
 
 
 def stores_hashes(version: str) -> bool:
-    """Whether a release keeps the hashes of its last compactions.
+    """Check whether an etcd version stores reliable hashes of its most recent compactions.
 
-    3.5.5 to 3.5.9 do so too, but they store a wrong hash after a compaction that a restart has interrupted.
+    Versions 3.5.5 to 3.5.9 are excluded because they store an incorrect hash if a restart interrupts a compaction.
     """
     return _release_of(version) >= ((3, 5), 10)
 
@@ -83,7 +83,7 @@ def _release_of(version: str) -> tuple[tuple[int, ...], int]:
 
 @dataclass(frozen=True, slots=True)
 class HashKV:
-    """The hash, its revision, and the compact revision on which it depends."""
+    """A HashKV value, with the revision and compact revision at which it was computed."""
 
     hash: int
     revision: Revision
@@ -91,10 +91,12 @@ class HashKV:
 
 
 def user_key(data: Buffer, start: int, end: int) -> bytes:
-    """The user key in the KeyValue at data[start:end]; b"" for an empty value. Raises `FormatError`."""
+    """Return the user key of the KeyValue in `data[start:end]`, or `b""` if the range is empty. Raises `FormatError` if
+    it is malformed.
+    """
     if start == end:
         return b""
-    if data[start] == 0x0A:  # field 1, bytes: what every release writes first
+    if data[start] == 0x0A:  # Every etcd release writes field 1 (the key) first.
         length = data[start + 1] if start + 1 < end else 0x80
         first = start + 2
         if length >= 0x80 and start + 2 < end and data[start + 2] < 0x80:
@@ -105,7 +107,9 @@ def user_key(data: Buffer, start: int, end: int) -> bytes:
 
 
 def check_revision(at: int, current: Revision, compact_revision: Revision, rule: HashRule = CURRENT_RULE) -> Revision:
-    """The revision for `at` (0: the current one). Raises `RevisionFuture` or `RevisionCompacted`."""
+    """Validate and return revision `at`, where 0 means the current revision. Raises `RevisionFuture` or
+    `RevisionCompacted` if it is out of range.
+    """
     wanted = current if at == 0 else Revision(at)
     if wanted > current:
         raise errors.RevisionFuture(
@@ -129,22 +133,25 @@ def hash_kv(
     *,
     is_compacting: bool = False,
 ) -> HashKV:
-    """The HashKV of the records in `pages` at revision `at`, which the caller has checked with `check_revision`.
+    """Compute the HashKV of the records in `pages` at revision `at`, which the caller must validate with
+    `check_revision`.
 
-    It takes two passes, and one entry in memory for each user key with a record at or below `at`. With `is_compacting`, it is the
-    hash that etcd stores while it compacts at `at`: `keep` then also has the tombstones of `at`, so it is not empty.
+    This takes two passes and keeps one entry in memory for each user key that has a record at or below `at`. If
+    `is_compacting` is set, return the hash that etcd stores while compacting at `at`. In that case the `keep` set also
+    includes the tombstones at `at`, so it is not empty.
     """
     kept, live = _kept_positions(pages, at, compact_revision)
     if not live and not is_compacting:
-        # `keep` is empty, so the rule would skip nothing, not even records that a compaction deletes. The new `kept` skips them.
+        # With an empty `keep` set, the algorithm would also hash the records that a compaction deletes. Recompute
+        # `kept` to exclude them.
         kept, _ = _kept_positions(pages, compact_revision, compact_revision)
     return feed_hash(pages, at, compact_revision, kept, rule)
 
 
 def _kept_positions(pages: Pages, at: Revision, compact_revision: Revision) -> tuple[bytearray, int]:
-    """For each record at or below the compact revision, in order: 1 if it is the newest of its key at `at`, and a put.
+    """Return a flag for each record at or below the compact revision, and the number of user keys that exist at `at`.
 
-    Also returns the number of user keys that exist at `at`.
+    The flags are in record order. A flag is 1 if the record is a put and is the latest version of its key at `at`.
     """
     compacted = bytearray()
     newest: dict[bytes, int] = {}
@@ -156,7 +163,8 @@ def _kept_positions(pages: Pages, at: Revision, compact_revision: Revision) -> t
                 return compacted, live
             key = user_key(data, value_start, value_end)
             is_put = value_start - key_start != mvcc.TOMBSTONE_KEY_SIZE
-            # The lowest bit is the put flag; the rest is the position + 1, or 0 for "newer than the compaction".
+            # The lowest bit is set for a put. The other bits hold the position + 1, or 0 if the record is newer than
+            # the compact revision.
             before = newest.get(key)
             if before is not None:
                 live -= before & 1
@@ -172,10 +180,10 @@ def _kept_positions(pages: Pages, at: Revision, compact_revision: Revision) -> t
 
 
 class HashFeed:
-    """Computes the hash, page by page.
+    """An incremental HashKV computation that processes one page at a time.
 
-    `kept` has one byte for each record at or below the compact revision, in order: whether the record is in the set `keep` (see
-    the top of this module). None means that the set is empty.
+    `kept` has one byte per record at or below the compact revision, in order, indicating whether the record is in the
+    `keep` set (see the module docstring). None means that the set is empty.
     """
 
     def __init__(
@@ -189,7 +197,7 @@ class HashFeed:
         self._checksum = EMPTY_HASH
 
     def feed(self, data: Buffer, spans: list[Span]) -> None:
-        """The next records: `spans` are positions in `data`."""
+        """Add the next records to the hash. `spans` holds their offsets in `data`."""
         at, compact, kept, position = self._at, self._compact, self._kept, self._position
         checksum = self._checksum
         run_start = run_end = 0
@@ -223,7 +231,7 @@ class HashFeed:
         self._checksum = checksum
 
     def result(self) -> HashKV:
-        """The HashKV, after the last page."""
+        """Return the HashKV. Call this after feeding the last page."""
         return HashKV(self._checksum, self._at, self._compact)
 
 
@@ -242,5 +250,5 @@ def feed_hash(
 
 
 def compact_revision_of(scheduled: Revision | None, finished: Revision | None) -> Revision:
-    """The compact revision that a server uses: the higher of the two, or -1 if both are None."""
+    """Return the effective compact revision: the higher of `scheduled` and `finished`, or -1 if both are None."""
     return max(scheduled or NO_COMPACTION, finished or NO_COMPACTION)

@@ -1,9 +1,10 @@
-"""The file `NAME.hold` beside a plain backup (docs/formats/history.md). Only this module knows its words.
+"""Encodes and decodes `NAME.hold`, the file that protects a plain-file backup from deletion (docs/formats/history.md).
 
-    after this backup, etcd has lost many of its keys, ...      the reason; a person may write anything
+    after this backup, etcd has lost many of its keys, ...      the reason; free text if written by an operator
     most keys are back                                          after a restore; later `all keys are back since TIME`
 
-Hosts with earlier releases share the folder, and take any second line for a restore. So a new fact needs a file of its own.
+Only this module depends on the wording of the file. Hosts running older releases may share the directory and interpret
+any second line as a restore, so new information must go in a separate file.
 """
 
 from contextlib import suppress
@@ -17,7 +18,7 @@ _ALL_BACK = "all keys are back since "
 
 
 class HoldFile(NamedTuple):
-    """The content of the file. `kind` is None if a person has made it."""
+    """The contents of a retention hold file. `kind` is None if an operator created the hold."""
 
     reason: str
     kind: BreakKind | None
@@ -26,22 +27,22 @@ class HoldFile(NamedTuple):
 
     @classmethod
     def of_break(cls, kind: BreakKind, evidence: str) -> HoldFile:
-        """A new hold."""
+        """Create a retention hold for a history break."""
         return cls(f"{encode_hold_reason(kind)} ({evidence})", kind)
 
     @property
     def is_suspicion(self) -> bool:
-        """Whether it rests only on the number of keys."""
+        """Whether the hold is for a suspected data loss, based only on a drop in the key count."""
         return self.kind is not None and self.kind.is_suspicion
 
     @property
     def is_for_deletion(self) -> bool:
-        """Whether it ends when the keys are back."""
+        """Whether the hold was caused by deleted keys and is released once they are restored."""
         return self.kind is not None and self.kind.is_deletion
 
 
 def encode_hold_file(hold: HoldFile) -> bytes:
-    """The bytes of the file."""
+    """Serialise a retention hold file."""
     text = f"{hold.reason}\n"
     if hold.all_back_since is not None:
         text += f"{_ALL_BACK}{hold.all_back_since:%Y-%m-%dT%H:%M:%SZ}\n"
@@ -51,7 +52,7 @@ def encode_hold_file(hold: HoldFile) -> bytes:
 
 
 def decode_hold_file(content: bytes) -> HoldFile:
-    """Any content is a hold. A line that this release does not know ends nothing."""
+    """Parse a retention hold file. Any content is a valid hold, and an unrecognised line does not release it."""
     reason, _, progress = content.decode(errors="replace").strip().partition("\n")
     kind = decode_hold_reason(reason)
     since = None

@@ -1,4 +1,4 @@
-"""The first bytes of the keys and values that a Kubernetes API server stores in etcd. `kube.envelope` describes the values."""
+"""Prefixes of the keys and values that a Kubernetes API server stores in etcd. See `kube.envelope` for the value format."""
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
@@ -8,49 +8,50 @@ from backstay.errors import FormatError
 lazy from backstay.formats.protowire import read_fields
 
 KUBERNETES_PREFIXES = (b"/registry/", b"/kubernetes.io/", b"/openshift.io/")
-"""The prefixes of the keys under which API servers store objects: the default of Kubernetes, and two prefixes of OpenShift."""
+"""The key prefixes under which API servers store objects: the Kubernetes default and two OpenShift prefixes."""
 OBJECT_PREFIXES = tuple(
     b"%b%b/" % (prefix, resource)
     for prefix in KUBERNETES_PREFIXES
     for resource in b"namespaces ranges masterleases leases minions pods deployments configmaps secrets events".split()
 )
-"""Every cluster has keys below these prefixes. `/registry/` alone proves nothing: service registries use it too."""
+"""Key prefixes that identify a Kubernetes cluster. `/registry/` alone is not sufficient because service registries also use it."""
 PROTOBUF_MAGIC = b"k8s\x00"
 CBOR_MAGIC = b"\xd9\xd9\xf7"
-"""Tag 55799: CBOR follows."""
+"""CBOR tag 55799 (self-described CBOR), which marks a value as CBOR-encoded."""
 _RAW = 2
 _METADATA = 1
 _OWNER_REFERENCES = 13
-"""The numbers of the fields that lead from the envelope to `metadata.ownerReferences`."""
+"""The protobuf field numbers on the path from the envelope to `metadata.ownerReferences`."""
 _KIND = 1
 _API_VERSION = 5
 _CONTROLLER = 6
 POD_MARKS = (b'"Pod"', b"\x0a\x03Pod")
-"""A value that names a Pod as its owner contains one of these, as JSON or as protobuf."""
+"""Byte patterns that appear in any object owned by a pod, for the JSON and protobuf encodings."""
 
 OwnerReference = Mapping[str, object]
 
 
 def goes_with_pod(owners: Sequence[OwnerReference]) -> bool:
-    """Whether an object with these owners shares the fate of a Pod, like a CiliumEndpoint. Its end is then no loss of its own.
+    """Check whether an object with these owners is garbage-collected along with its pod, as a CiliumEndpoint is.
 
-    The garbage collector does not care whether an owner is marked as the controller. It spares an object that has another owner.
+    Deleting such an object does not count as a separate loss. All owners must be pods, because the garbage collector
+    keeps an object that has another owner. The `controller` flag does not affect garbage collection.
     """
     return bool(owners) and all((owner.get("apiVersion"), owner.get("kind")) == ("v1", "Pod") for owner in owners)
 
 
 def is_of_pod(value: bytes) -> bool:
-    """Whether a stored object is known to go with a Pod."""
+    """Check whether a stored object is known to be owned only by pods."""
     return any(mark in value for mark in POD_MARKS) and goes_with_pod(_stored_owners(value))
 
 
 def has_controller(value: bytes) -> bool:
-    """Whether a stored object is known to belong to a controller."""
+    """Check whether a stored object is known to be owned by a controller."""
     return any(owner.get("controller") for owner in _stored_owners(value))
 
 
 def _stored_owners(value: bytes) -> list[OwnerReference]:
-    """Empty for an encrypted or damaged object."""
+    """Return the owner references of a stored object, or an empty list if the object is encrypted or corrupt."""
     with suppress(FormatError, StopIteration, ValueError, LookupError, TypeError, RecursionError):
         if not value.startswith(PROTOBUF_MAGIC):
             return [{**owner} for owner in json.loads(value)["metadata"]["ownerReferences"]]

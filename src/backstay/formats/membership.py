@@ -1,6 +1,6 @@
-"""The members of a cluster, the raft configuration, and the computation of member and cluster ids (etcd-files 2.1, 5.2).
+"""Encodes cluster members and the Raft configuration, and computes member and cluster IDs (etcd-files 2.1, 5.2).
 
-    bucket members, key    member id in lower-case hex without leading zeros
+    bucket members, key    member ID in lower-case hex without leading zeros
                     value  JSON, Go's field order, no spaces; isLearner only when true, name and clientURLs only when set
     bucket meta, confState JSON; voters, learners, voters_outgoing, learners_next only when not empty, auto_leave always
 
@@ -8,8 +8,8 @@
     {"id":10276657743932975437,"peerURLs":["http://localhost:2380"],"name":"default"}   its value
     {"voters":[10276657743932975437],"auto_leave":false}                                confState
 
-Ids exceed 2^53, so they are read as integers, never as floating point. The context of a configuration change in the log is a
-member in the same JSON (formats.raft). Unknown fields of newer releases are ignored.
+IDs can exceed 2^53, so they are parsed as integers, never as floats. The context of a configuration change in the WAL
+uses the same JSON format for a member (see `formats.raft`). Unknown fields from newer releases are ignored.
 """
 
 import hashlib
@@ -34,7 +34,7 @@ JsonObject = dict[str, object]
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """One member. `name` and `client_urls` are empty until the member has started once."""
+    """An etcd cluster member. `name` and `client_urls` are empty until the member has started for the first time."""
 
     id: MemberId
     peer_urls: tuple[str, ...]
@@ -44,13 +44,13 @@ class Member:
 
     @property
     def is_unstarted_learner(self) -> bool:
-        """Whether it is a learner that has never started. Such a member has neither data nor a vote."""
+        """Whether the member is a learner that has never started, and therefore has no data and no vote."""
         return self.is_learner and not self.name
 
 
 @dataclass(frozen=True, slots=True)
 class ConfState:
-    """The raft configuration. `voters_outgoing`, `learners_next` and `auto_leave` are used only while it changes."""
+    """The Raft configuration. `voters_outgoing`, `learners_next` and `auto_leave` are used only during a configuration change."""
 
     voters: tuple[MemberId, ...] = ()
     learners: tuple[MemberId, ...] = ()
@@ -60,10 +60,10 @@ class ConfState:
 
 
 def member_id(peer_urls: Iterable[str], token: str, added_unix_seconds: int | None = None) -> MemberId:
-    """The id of a member with these peer URLs in the cluster with this token; the name does not matter.
+    """Compute a member ID from the peer URLs and the cluster token. The member name does not affect the ID.
 
-    Pass `added_unix_seconds` for members that join a running cluster. The caller must refuse two members with equal ids, and an
-    id of 0.
+    Pass `added_unix_seconds` for a member that joins a running cluster. The caller must reject duplicate IDs and an ID
+    of 0.
     """
     text = "".join(sorted(peer_urls)) + token
     if added_unix_seconds is not None:
@@ -72,34 +72,34 @@ def member_id(peer_urls: Iterable[str], token: str, added_unix_seconds: int | No
 
 
 def cluster_id(member_ids: Iterable[MemberId]) -> ClusterId:
-    """The id of the cluster that these members founded."""
+    """Compute the cluster ID from the IDs of the initial members."""
     return ClusterId(_first_64_bits(b"".join(identifier.to_bytes(8, "big") for identifier in sorted(member_ids))))
 
 
 def encode_member_key(identifier: MemberId) -> bytes:
-    """The key of a member in `members` and `members_removed`."""
+    """Encode a member ID as a key for the `members` and `members_removed` buckets."""
     return hex_id(identifier).encode()
 
 
 def decode_member_key(key: bytes) -> MemberId:
-    """The member id in a key of `members` or `members_removed`. Raises `FormatError`."""
+    """Decode the member ID from a key in the `members` or `members_removed` bucket. Raises `FormatError` if it is invalid."""
     if not _MEMBER_KEY.fullmatch(key):
         raise FormatError(f"{key[:40]!r} is not a valid member ID", offset=0)
     return MemberId(int(key, 16))
 
 
 def encode_member(member: Member) -> tuple[bytes, bytes]:
-    """The element of bucket `members`."""
+    """Encode a member as a key and value for the `members` bucket."""
     return encode_member_key(member.id), go_json(member_fields(member))
 
 
 def decode_member(value: bytes) -> Member:
-    """The member in a value of bucket `members`. Raises `FormatError`."""
+    """Decode a member from a value in the `members` bucket. Raises `FormatError` if it is malformed."""
     return member_from_fields(parse_object(value, "member"))
 
 
 def encode_conf_state(state: ConfState) -> bytes:
-    """The value of `meta/confState`."""
+    """Encode the Raft configuration as the value of `meta/confState`."""
     fields: JsonObject = {}
     for name in ("voters", "learners", "voters_outgoing", "learners_next"):
         if identifiers := getattr(state, name):
@@ -109,7 +109,7 @@ def encode_conf_state(state: ConfState) -> bytes:
 
 
 def decode_conf_state(value: bytes) -> ConfState:
-    """The raft configuration in `meta/confState`. Raises `FormatError`."""
+    """Decode the Raft configuration from the value of `meta/confState`. Raises `FormatError` if it is malformed."""
     fields = parse_object(value, "confState")
     return ConfState(
         voters=_ids(fields, "voters"),
@@ -121,7 +121,9 @@ def decode_conf_state(value: bytes) -> ConfState:
 
 
 def member_fields(member: Member) -> JsonObject:
-    """The JSON fields of a member, in Go's order. A configuration change in the log may also have the field `isPromote`."""
+    """Return the JSON fields of a member in the order in which Go writes them. A configuration change in the WAL may
+    also include `isPromote`.
+    """
     fields: JsonObject = {"id": member.id, "peerURLs": list(member.peer_urls)}
     if member.is_learner:
         fields["isLearner"] = True
@@ -133,7 +135,7 @@ def member_fields(member: Member) -> JsonObject:
 
 
 def member_from_fields(fields: JsonObject) -> Member:
-    """The member in the JSON fields. Raises `FormatError`."""
+    """Build a member from its JSON fields. Raises `FormatError` if a field is invalid."""
     return Member(
         id=MemberId(_id(fields.get("id", 0), "id")),
         peer_urls=read_texts(fields, "peerURLs"),
@@ -144,17 +146,18 @@ def member_from_fields(fields: JsonObject) -> Member:
 
 
 def go_json(fields: JsonObject) -> bytes:
-    """Fields as Go's encoder writes them: in the given order, no spaces, `<`, `>` and `&` escaped."""
+    """Serialise `fields` the way Go's JSON encoder does: in the given order, without spaces, and with `<`, `>` and `&` escaped."""
     return json.dumps(fields, ensure_ascii=False, separators=(",", ":")).translate(_GO_ESCAPES).encode()
 
 
 def parse_object(data: bytes, subject: str) -> JsonObject:
-    """The JSON object in `data`. Raises `FormatError` naming `subject`."""
+    """Parse `data` as a JSON object. On failure, raise a `FormatError` that mentions `subject`."""
     try:
         parsed = json.loads(data.decode("utf-8", errors="replace"), parse_constant=_refuse_constant)
     except json.JSONDecodeError as error:
         raise FormatError(f"{subject} is not valid JSON", offset=error.pos, why=error.msg) from None
-    except (ValueError, RecursionError) as error:  # numbers with thousands of digits, NaN, endless nesting
+    except (ValueError, RecursionError) as error:
+        # Raised for numbers with thousands of digits, NaN and excessive nesting.
         raise FormatError(f"{subject} is not in the JSON format that etcd writes", offset=0, why=str(error)) from None
     if not isinstance(parsed, dict):
         raise FormatError(f"{subject} is not a JSON object", offset=0)
@@ -162,22 +165,24 @@ def parse_object(data: bytes, subject: str) -> JsonObject:
 
 
 def read_text(value: object, name: str) -> str:
-    """A JSON string; null or a missing field gives "". Raises `FormatError` with the field's name."""
+    """Return a JSON string, or `""` if the field is null or missing. Raises `FormatError` with the field name for any
+    other type.
+    """
     if value is None:
         return ""
     if not isinstance(value, str):
         raise _not_a(name, "a string")
-    # UTF-8 cannot encode half a surrogate pair; Go replaces it by the replacement character too.
+    # UTF-8 cannot encode a lone surrogate, so substitute the replacement character, as Go does.
     return _LONE_SURROGATE.sub("\ufffd", value)
 
 
 def read_texts(fields: JsonObject, name: str) -> tuple[str, ...]:
-    """A JSON list of strings; null or a missing field gives an empty list. Raises `FormatError`."""
+    """Return a JSON list of strings, which is empty if the field is null or missing. Raises `FormatError` for any other type."""
     return tuple(read_text(element, name) for element in _list(fields, name))
 
 
 def read_flag(fields: JsonObject, name: str) -> bool:
-    """A JSON boolean; null or a missing field gives false. Raises `FormatError`."""
+    """Return a JSON boolean, or False if the field is null or missing. Raises `FormatError` for any other type."""
     value = fields.get(name)
     if value is not None and not isinstance(value, bool):
         raise _not_a(name, "true or false")

@@ -1,6 +1,6 @@
-"""Records of bucket `key`: revision keys and KeyValue values.
+"""Encodes and decodes the records in etcd's `key` bucket, each of which is a revision key and a KeyValue.
 
-Revision key, 17 or 18 bytes, big-endian, so that byte order is the order of revisions (etcd-files section 2.2):
+A revision key has 17 or 18 bytes and is big-endian, so that keys sort in revision order (etcd-files section 2.2):
 
     off  size  meaning
     0    8     main revision
@@ -10,9 +10,9 @@ Revision key, 17 or 18 bytes, big-endian, so that byte order is the order of rev
 
     00 00 00 00 00 00 00 05 5f 00 00 00 00 00 00 00 00 74      key deleted at revision 5
 
-Value, protobuf mvccpb.KeyValue (2.3): 1 key, 2 create_revision, 3 mod_revision, 4 version, 5 value, 6 lease; zero and empty
-fields are absent. A tombstone's value has only the key. `snapshot restore --bump-revision` writes an empty value; readers treat
-it as a put of the empty key.
+The value is an mvccpb.KeyValue protobuf message (section 2.3): 1 key, 2 create_revision, 3 mod_revision, 4 version, 5
+value, 6 lease. Zero and empty fields are omitted. A tombstone's value contains only the key.
+`snapshot restore --bump-revision` writes an empty value, which readers treat as a put of the empty key.
 
     0a 01 61 10 02 18 02 20 01 2a 01 31                         {key "a", create 2, mod 2, version 1, value "1"}
 """
@@ -33,7 +33,8 @@ TOMBSTONE_MARK = 0x74
 
 MAX_REVISION = (1 << 63) - 1
 
-# The fields after the key of an ordinary put: create, mod and version (below 2^63), and the length of the value.
+# Matches the fields that follow the key in a typical put: create revision, mod revision and version (each below 2^63),
+# and the value length.
 _PUT_NUMBERS = re.compile(
     rb"\x10([\x80-\xff]{0,8}[\x00-\x7f])\x18([\x80-\xff]{0,8}[\x00-\x7f])\x20([\x80-\xff]{0,8}[\x00-\x7f])"
     rb"(?:\x2a([\x80-\xff]{0,8}[\x00-\x7f]))?",
@@ -41,11 +42,11 @@ _PUT_NUMBERS = re.compile(
 )
 
 REVISION_STRUCT = struct.Struct(">QBQ")
-"""Main revision, separator and sub revision. Loops use this to decode many keys in place."""
+"""The layout of a revision key: main revision, separator and sub-revision. Loops use it to decode many keys in place."""
 
 
 class RevisionKey(NamedTuple):
-    """The key of one record."""
+    """The revision under which a key-value record is stored in etcd's `key` bucket."""
 
     main: int
     sub: int
@@ -53,7 +54,7 @@ class RevisionKey(NamedTuple):
 
 
 class KeyValue(NamedTuple):
-    """The value of one record. A tombstone has only `key`."""
+    """An etcd key-value pair with its metadata. For a tombstone, only `key` is set."""
 
     key: bytes
     create_revision: int = 0
@@ -64,20 +65,20 @@ class KeyValue(NamedTuple):
 
 
 class Record(NamedTuple):
-    """One version of one key, or its deletion. All of backstay uses this type."""
+    """A key-value record: one version of a key, or its deletion. This type is used throughout backstay."""
 
     revision: RevisionKey
     item: KeyValue
 
 
 def encode_revision(revision: RevisionKey) -> bytes:
-    """The 17 or 18 bytes of a revision key."""
+    """Encode a revision key as 17 bytes, or 18 for a tombstone."""
     encoded = REVISION_STRUCT.pack(revision.main, SEPARATOR, revision.sub)
     return encoded + b"t" if revision.tombstone else encoded
 
 
 def decode_revision(data: bytes) -> RevisionKey:
-    """The revision key in `data`. Raises `FormatError`."""
+    """Decode a revision key. Raises `FormatError` if it is malformed."""
     size = len(data)
     if size not in (KEY_SIZE, TOMBSTONE_KEY_SIZE):
         raise FormatError(f"revision key is {size} bytes, expected 17 or 18", offset=0)
@@ -92,9 +93,9 @@ def decode_revision(data: bytes) -> RevisionKey:
 
 
 def encode_key_value(item: KeyValue) -> bytes:
-    """`item` as etcd writes it."""
+    """Serialise a KeyValue exactly as etcd does."""
     key, create, mod, version, value, lease = item
-    # The fast path for nearly all items: every field is set, except the lease.
+    # Fast path for the common case, in which every field except the lease is set.
     if create and mod and version and key and value and not lease:
         numbers = (b"\x10", varint(create), b"\x18", varint(mod), b"\x20", varint(version))
         return b"".join((b"\x0a", varint(len(key)), key, *numbers, b"\x2a", varint(len(value)), value))
@@ -111,17 +112,17 @@ def encode_key_value(item: KeyValue) -> bytes:
 
 
 def encode_rows(items: Iterable[KeyValue]) -> bytes:
-    """`items` as they appear in the answer to a range request: each one is a field 2."""
+    """Serialise `items` as repeated field 2 of a range response."""
     return b"".join(protowire.bytes_field(2, encode_key_value(item)) for item in items)
 
 
 def decode_key_value(data: bytes) -> KeyValue:
-    """The KeyValue in `data`; unknown fields are ignored. Raises `FormatError`."""
+    """Decode a KeyValue, ignoring unknown fields. Raises `FormatError` if it is malformed."""
     return _decode_plain_put(data) or _decode_fields(data)
 
 
 def _decode_plain_put(data: bytes) -> KeyValue | None:
-    """A put without a lease whose fields are in etcd's order, as in nearly all records; None for anything else."""
+    """Decode the common case: a put without a lease, with its fields in etcd's order. Return None for any other input."""
     if len(data) < 3 or data[0] != 0x0A:
         return None
     size, start = data[1], 2
@@ -171,12 +172,12 @@ def _decode_fields(data: bytes) -> KeyValue:
 
 
 def encode_record(record: Record) -> tuple[bytes, bytes]:
-    """The element of bucket `key` for `record`. A tombstone has only the key."""
+    """Encode `record` as a key and value for the `key` bucket. A tombstone's value contains only the user key."""
     revision, item = record
     value = protowire.optional_bytes(1, item.key) if revision.tombstone else encode_key_value(item)
     return encode_revision(revision), value
 
 
 def decode_record(key: bytes, value: bytes) -> Record:
-    """The record in one element of bucket `key`. Raises `FormatError`."""
+    """Decode a record from a key and value in the `key` bucket. Raises `FormatError` if either is malformed."""
     return Record(decode_revision(key), decode_key_value(value))

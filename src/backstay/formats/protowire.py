@@ -1,7 +1,8 @@
-"""The part of the protobuf wire format that etcd's files need.
+"""The subset of the protobuf wire format needed to read and write etcd's files.
 
-etcd's own files must be written with exactly the bytes of etcd's generated code (fields ascending, zero scalars present or
-absent depending on the message), and every error needs an offset. A general protobuf library guarantees neither.
+The output must match etcd's generated code byte for byte (fields in ascending order, zero scalars present or absent
+depending on the message), and every error must include an offset. A general-purpose protobuf library guarantees
+neither.
 
     tag      = varint(number << 3 | wire type)
     varint   = 7 bits per byte, least significant first, high bit set on all but the last; at most 10 bytes
@@ -27,7 +28,9 @@ _ONE_BYTE = tuple(bytes((value,)) for value in range(0x80))
 
 
 def read_varint(data: bytes, position: int, end: int) -> tuple[int, int]:
-    """The unsigned 64-bit varint at `position`, and the position after it. Raises `FormatError`."""
+    """Read an unsigned 64-bit varint at `position` and return it with the next position. Raises `FormatError` if it is
+    truncated or too long.
+    """
     result = shift = 0
     for index in range(position, min(end, position + _MAX_VARINT_BYTES)):
         byte = data[index]
@@ -39,7 +42,7 @@ def read_varint(data: bytes, position: int, end: int) -> tuple[int, int]:
 
 
 def whole_varint(data: bytes) -> int:
-    """The number in a varint that takes all of `data`, at most nine bytes."""
+    """Decode `data`, which must be exactly one varint of at most nine bytes."""
     result = shift = 0
     for byte in data:
         result |= (byte & 0x7F) << shift
@@ -48,15 +51,15 @@ def whole_varint(data: bytes) -> int:
 
 
 def read_fields(data: bytes, start: int = 0, end: int | None = None) -> Iterator[tuple[int, int, int | bytes]]:
-    """(number, wire type, value) of each field; value is an unsigned int, or bytes for wire type 2.
+    """Yield (number, wire type, value) for each field. The value is an unsigned int, or bytes for wire type 2.
 
-    Raises `FormatError` for anything that is not a well-formed message, groups (wire types 3 and 4) included.
+    Raises `FormatError` if the message is malformed or contains groups (wire types 3 and 4).
     """
     position = start
     end = len(data) if end is None else end
     while position < end:
         field_start = position
-        # Most varints have one byte; `read_varint` reads the others.
+        # Decode single-byte varints inline because they are the most common. `read_varint` handles longer ones.
         tag = data[position]
         if tag < 0x80:
             position += 1
@@ -91,12 +94,12 @@ def read_fields(data: bytes, start: int = 0, end: int | None = None) -> Iterator
 
 
 def whole_fields_end(data: bytes, limit: int) -> int:
-    """Where the last field of `data` ends that does not go beyond `limit`. `data` is the beginning of a message.
+    """Return the end offset of the last complete field within the first `limit` bytes of a protobuf message.
 
-    The fields must be numbers or have a length; the search ends at any other one.
+    The scan stops at any field that is neither a varint nor length-delimited.
     """
     end = 0
-    with suppress(FormatError):  # a number is cut short
+    with suppress(FormatError):  # Stop at a truncated varint.
         while True:
             tag, position = read_varint(data, end, limit)
             number, position = read_varint(data, position, limit)
@@ -109,13 +112,14 @@ def whole_fields_end(data: bytes, limit: int) -> int:
 
 
 def signed64(value: int) -> int:
-    """An unsigned 64-bit varint as protobuf's int64."""
+    """Reinterpret an unsigned 64-bit value as a protobuf int64."""
     return value - (1 << 64) if value >> 63 else value
 
 
 def varint(value: int) -> bytes:
-    """`value` (negative ones as 64-bit two's complement) as a varint."""
-    if 0 <= value < 0x10000000:  # nearly all numbers: lengths, and revisions for years
+    """Encode `value` as a varint. Negative values use 64-bit two's complement."""
+    # Fast path for values below 2^28, which covers lengths and several years' worth of revisions.
+    if 0 <= value < 0x10000000:
         if value < 0x80:
             return _ONE_BYTE[value]
         if value < 0x4000:
@@ -133,20 +137,20 @@ def varint(value: int) -> bytes:
 
 
 def int_field(number: int, value: int) -> bytes:
-    """A varint field, written even if it is zero; the caller decides whether to write it."""
+    """Encode a varint field, even if the value is zero."""
     return varint(number << 3 | VARINT) + varint(value)
 
 
 def bytes_field(number: int, value: bytes) -> bytes:
-    """A length-delimited field, written even if it is empty; the caller decides whether to write it."""
+    """Encode a length-delimited field, even if the value is empty."""
     return varint(number << 3 | BYTES) + varint(len(value)) + value
 
 
 def optional_int(number: int, value: int) -> bytes:
-    """A proto3 scalar: absent if zero."""
+    """Encode a proto3 integer field, omitting it if the value is zero."""
     return int_field(number, value) if value else b""
 
 
 def optional_bytes(number: int, value: bytes) -> bytes:
-    """A proto3 bytes or string field: absent if empty."""
+    """Encode a proto3 bytes or string field, omitting it if the value is empty."""
     return bytes_field(number, value) if value else b""

@@ -1,4 +1,5 @@
-"""The messages that raft writes into the log: entries, the hard state, configuration changes (etcd-files sections 6.4, 6.5).
+"""Encodes and decodes the Raft messages in the WAL: entries, hard state and configuration changes (etcd-files sections
+6.4, 6.5).
 
     Entry               1 type: 0 normal, 1 ConfChange, 2 ConfChangeV2    2 term    3 index    4 data (absent when empty)
     HardState           1 term    2 vote    3 commit
@@ -6,14 +7,15 @@
     ConfChangeV2        1 transition    2 repeated { 1 type    2 node id }    3 context
     ConfState           1 voters    2 learners    3 voters_outgoing    4 learners_next (one tag per id)    5 auto_leave
 
-The context of a ConfChange is the JSON of a member (formats.membership), plus `isPromote` if the API made the change.
+The context of a ConfChange is a member in JSON (see `formats.membership`), plus `isPromote` if the change was made
+through the API.
 
     08 01 10 01 18 01 22 62 ..                             Entry {ConfChange, term 1, index 1, 0x62 bytes of data}
     08 00 10 00 18 cdd2918bd2b881cf8e01 22 51 7b 22 69 ..  ConfChange {0, add, node 8e9e05c52164694d, {"i...}
     08 01 10 cdd2918bd2b881cf8e01 18 01                    HardState {term 1, vote 8e9e05c52164694d, commit 1}
 
-Up to 3.6, etcd writes every scalar, even zeros. This module does the same, because every release can read zeros. etcd 3.7 omits
-fields that were never set, so readers treat an absent field as zero.
+Up to 3.6, etcd writes every scalar, even if it is zero. This module does the same, because every release can read
+explicit zeros. etcd 3.7 omits fields that were never set, so the decoders treat an absent field as zero.
 """
 
 import re
@@ -29,7 +31,7 @@ from backstay.text.values import MemberId
 
 
 class EntryType(IntEnum):
-    """The kind of data in an entry."""
+    """The type of a Raft log entry."""
 
     NORMAL = 0
     CONF_CHANGE = 1
@@ -37,7 +39,9 @@ class EntryType(IntEnum):
 
 
 class LogEntry(NamedTuple):
-    """One entry of the log. `data` of a normal entry is a request (formats.requests); a new leader's first entry has none."""
+    """A Raft log entry. In a normal entry, `data` is a request (see `formats.requests`), except in a new leader's first
+    entry, where it is empty.
+    """
 
     term: int
     index: int  # type: ignore[assignment]  # hides tuple.index(), which is not used
@@ -46,7 +50,7 @@ class LogEntry(NamedTuple):
 
 
 class HardState(NamedTuple):
-    """The state that raft must never lose. `vote` is 0 if the member voted for nobody in this term."""
+    """The Raft state that must be persisted. `vote` is 0 if the member has not voted in this term."""
 
     term: int
     vote: int
@@ -54,7 +58,7 @@ class HardState(NamedTuple):
 
 
 class ConfChangeType(IntEnum):
-    """The action of a configuration change."""
+    """The type of a Raft configuration change."""
 
     ADD_NODE = 0
     REMOVE_NODE = 1
@@ -64,9 +68,10 @@ class ConfChangeType(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class ConfChange:
-    """One configuration change. `member` is None if there is no context, as in removals.
+    """A Raft configuration change. `member` is None if the change has no context, as in a removal.
 
-    `is_promote` is None if the context has no field `isPromote`: then a new cluster or a restore made the change, and not the API.
+    `is_promote` is None if the context has no `isPromote` field, which means that the change came from cluster
+    bootstrap or a restore rather than from the API.
     """
 
     kind: ConfChangeType
@@ -77,7 +82,7 @@ class ConfChange:
 
 
 class ConfChangeStep(NamedTuple):
-    """One node of a `ConfChangeV2`."""
+    """The change to a single node within a `ConfChangeV2`."""
 
     kind: ConfChangeType
     node_id: MemberId
@@ -85,7 +90,9 @@ class ConfChangeStep(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ConfChangeV2:
-    """A change of several nodes at once. etcd defines this message but never writes it, so `context` is not decoded."""
+    """A configuration change that affects several nodes at once. etcd defines this message but never writes it, so
+    `context` is not decoded.
+    """
 
     steps: tuple[ConfChangeStep, ...]
     transition: int = 0
@@ -93,7 +100,7 @@ class ConfChangeV2:
 
 
 def encode_entry(entry: LogEntry) -> bytes:
-    """raftpb.Entry."""
+    """Encode a `raftpb.Entry`."""
     return (
         protowire.int_field(1, entry.kind)
         + protowire.int_field(2, entry.term)
@@ -103,7 +110,7 @@ def encode_entry(entry: LogEntry) -> bytes:
 
 
 def decode_entry(data: bytes) -> LogEntry:
-    """raftpb.Entry. Raises `FormatError`."""
+    """Decode a `raftpb.Entry`. Raises `FormatError` if it is malformed."""
     usual = _USUAL_ENTRY.match(data)
     if usual is not None and usual.end() + protowire.whole_varint(usual[3]) == len(data):
         term, index = protowire.whole_varint(usual[1]), protowire.whole_varint(usual[2])
@@ -121,14 +128,14 @@ def decode_entry(data: bytes) -> LogEntry:
 
 
 def encode_hard_state(state: HardState) -> bytes:
-    """raftpb.HardState."""
+    """Encode a `raftpb.HardState`."""
     return (
         protowire.int_field(1, state.term) + protowire.int_field(2, state.vote) + protowire.int_field(3, state.commit)
     )
 
 
 def decode_hard_state(data: bytes) -> HardState:
-    """raftpb.HardState. Raises `FormatError`."""
+    """Decode a `raftpb.HardState`. Raises `FormatError` if it is malformed."""
     numbers = [0, 0, 0, 0]
     for number, value in fields(data, _HARD_STATE_FIELDS, "hard state"):
         assert isinstance(value, int)
@@ -137,7 +144,7 @@ def decode_hard_state(data: bytes) -> HardState:
 
 
 def encode_conf_change(change: ConfChange) -> bytes:
-    """raftpb.ConfChange, the data of an entry."""
+    """Encode a `raftpb.ConfChange` as the payload of a Raft log entry."""
     context = b""
     if change.member is not None:
         json_fields = membership.member_fields(change.member)
@@ -153,7 +160,7 @@ def encode_conf_change(change: ConfChange) -> bytes:
 
 
 def decode_conf_change(data: bytes) -> ConfChange:
-    """raftpb.ConfChange and the member in its context. Raises `FormatError`."""
+    """Decode a `raftpb.ConfChange`, including the member in its context. Raises `FormatError` if it is malformed."""
     numbers, context = [0, 0, 0, 0], b""
     for number, value in fields(data, _CONF_CHANGE_FIELDS, "configuration change"):
         if isinstance(value, bytes):
@@ -170,7 +177,7 @@ def decode_conf_change(data: bytes) -> ConfChange:
 
 
 def decode_conf_change_v2(data: bytes) -> ConfChangeV2:
-    """raftpb.ConfChangeV2. Raises `FormatError`."""
+    """Decode a `raftpb.ConfChangeV2`. Raises `FormatError` if it is malformed."""
     transition, context, steps = 0, b"", []
     for number, value in fields(data, {1: VARINT, 2: BYTES, 3: BYTES}, "configuration change"):
         if isinstance(value, int):
@@ -187,7 +194,7 @@ def decode_conf_change_v2(data: bytes) -> ConfChangeV2:
 
 
 def encode_conf_state(state: ConfState) -> bytes:
-    """raftpb.ConfState, inside snapshot records and .snap files."""
+    """Encode a `raftpb.ConfState`, as used in WAL snapshot records and `.snap` files."""
     groups = (state.voters, state.learners, state.voters_outgoing, state.learners_next)
     return b"".join(
         protowire.int_field(number, identifier) for number, group in enumerate(groups, start=1) for identifier in group
@@ -195,7 +202,7 @@ def encode_conf_state(state: ConfState) -> bytes:
 
 
 def decode_conf_state(data: bytes) -> ConfState:
-    """raftpb.ConfState; accepts packed lists too. Raises `FormatError`."""
+    """Decode a `raftpb.ConfState` with packed or unpacked lists. Raises `FormatError` if it is malformed."""
     groups: dict[int, list[MemberId]] = {1: [], 2: [], 3: [], 4: []}
     auto_leave = False
     for number, wire_type, value in protowire.read_fields(data):
@@ -216,15 +223,16 @@ def decode_conf_state(data: bytes) -> ConfState:
 
 
 def fields(data: bytes, known: dict[int, int], subject: str) -> list[tuple[int, int | bytes]]:
-    """(number, value) of the fields in `known` (number -> wire type); others are skipped.
+    """Return (number, value) for each field listed in `known`, which maps field numbers to wire types. Other fields are
+    skipped.
 
-    Raises `FormatError` with `subject` in its text, also if a known field has another wire type: etcd's own decoders refuse
-    that too, and the wire types distinguish similar messages.
+    Raises `FormatError` if the message is malformed, or, mentioning `subject`, if a known field has the wrong wire
+    type. etcd's decoders also reject a wrong wire type, and the check distinguishes similar messages.
     """
     found: list[tuple[int, int | bytes]] = []
     position, end = 0, len(data)
-    # A log holds millions of these messages, and nearly all consist of known fields with short tags. This loop reads
-    # those; `_unusual_fields` reads all others.
+    # Fast path: a WAL contains millions of messages, and nearly all consist of known fields with one-byte tags.
+    # `_unusual_fields` handles the rest.
     try:
         while position < end:
             tag = data[position]
@@ -250,7 +258,7 @@ def fields(data: bytes, known: dict[int, int], subject: str) -> list[tuple[int, 
 
 
 def _unusual_fields(data: bytes, known: dict[int, int], subject: str) -> list[tuple[int, int | bytes]]:
-    """The slow path of `fields`, for any message."""
+    """Decode the known fields of an arbitrary message. This is the slow path of `fields`."""
     found = []
     for number, wire_type, value in protowire.read_fields(data):
         wanted = known.get(number)
@@ -266,7 +274,9 @@ _USUAL_ENTRY = re.compile(
     rb"\x08\x00\x10([\x80-\xff]{0,8}[\x00-\x7f])\x18([\x80-\xff]{0,8}[\x00-\x7f])\x22([\x80-\xff]{0,8}[\x00-\x7f])",
     re.DOTALL,
 )
-"""The beginning of an entry that has a request: its term, its index, and the length of its data, which comes last."""
+"""Matches the start of a Raft entry that contains a request, capturing the term, the index and the length of the data
+that follows.
+"""
 _ENTRY_FIELDS = {1: VARINT, 2: VARINT, 3: VARINT, 4: BYTES}
 _HARD_STATE_FIELDS = {1: VARINT, 2: VARINT, 3: VARINT}
 _CONF_CHANGE_FIELDS = {1: VARINT, 2: VARINT, 3: VARINT, 4: BYTES}

@@ -1,16 +1,18 @@
-"""Raft snapshots: the `.snap` files beside the database, and the v2 store inside them (etcd-files 6.6, 6.7).
+"""Encodes and decodes Raft snapshots: the `.snap` files next to the database, and the v2 store inside them (etcd-files
+6.6, 6.7).
 
-The file is named `TERM-INDEX.snap` (16 hex digits each). The log up to entry INDEX is no longer needed, because the database has
-its keys. Up to 3.5, etcd reads its membership and cluster version from this file; 3.6 loads and checks it; 3.7
-writes it but never reads it. A restore and the check of a data directory use this module.
+The file is named `TERM-INDEX.snap` (16 hex digits each). WAL entries up to INDEX are no longer needed because they have
+been applied to the database. Up to 3.5, etcd reads its membership and cluster version from this file; 3.6 loads and
+checks it; 3.7 writes it but never reads it. This module is used by restores and data directory checks.
 
     snappb.Snapshot   1 checksum: CRC-32C of field 2  2 data: raftpb.Snapshot; both are required
     raftpb.Snapshot     1 data: the v2 store, JSON        2 metadata { 1 ConfState    2 index    3 term }
 
     08 ccadf89601 12 893b 0a dd3a 7b 22 52 6f 6f 74 ..     checksum 12de16cc, 0x1d89 bytes of data: {"Root...
 
-The v2 store is a tree of {"Path", "CreatedIndex", "ModifiedIndex", "ExpireTime", "Value", "Children"}; Children is null in a
-leaf. We write only the tree: etcd also writes its watchers and statistics, which no release needs.
+The v2 store is a tree of {"Path", "CreatedIndex", "ModifiedIndex", "ExpireTime", "Value", "Children"}, where Children
+is null in a leaf. This module writes only the tree. etcd also writes watchers and statistics, but no release requires
+them.
 
     /0/members/ID/raftAttributes    {"peerURLs":["http://10.0.0.1:2380"]}, and "isLearner":true for learners
     /0/members/ID/attributes        {"name":"a","clientURLs":["http://10.0.0.1:2379"]}, once the member has started
@@ -40,7 +42,7 @@ _V2_VERSION = 2
 
 
 class RaftSnapshotName(NamedTuple):
-    """The parts of a .snap file's name."""
+    """The Raft term and index encoded in the name of a `.snap` file."""
 
     term: int
     index: int  # type: ignore[assignment]  # hides tuple.index(), which is not used
@@ -51,7 +53,7 @@ class RaftSnapshotName(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class RaftSnapshot:
-    """One .snap file; `data` is the v2 store."""
+    """The contents of a `.snap` file. `data` is the serialised v2 store."""
 
     term: int
     index: int
@@ -61,7 +63,9 @@ class RaftSnapshot:
 
 @dataclass(frozen=True, slots=True)
 class V2Store:
-    """The membership that etcd up to 3.5 reads at its start. `cluster_version` is empty if the cluster has not set it yet."""
+    """The cluster membership that etcd 3.5 and earlier read at startup. `cluster_version` is empty if the cluster has
+    not set it yet.
+    """
 
     members: tuple[Member, ...]
     removed: tuple[MemberId, ...] = ()
@@ -69,13 +73,13 @@ class V2Store:
 
 
 def parse_name(name: str) -> RaftSnapshotName | None:
-    """The parts of `name`; None if it is not the name of a .snap file."""
+    """Parse the name of a `.snap` file. Return None if `name` does not match the pattern."""
     found = _NAME.fullmatch(name)
     return RaftSnapshotName(int(found[1], 16), int(found[2], 16)) if found else None
 
 
 def encode_file(snapshot: RaftSnapshot) -> bytes:
-    """The content of the .snap file."""
+    """Serialise a Raft snapshot as a `.snap` file."""
     metadata = (
         protowire.bytes_field(1, raft.encode_conf_state(snapshot.conf_state))
         + protowire.int_field(2, snapshot.index)
@@ -86,7 +90,7 @@ def encode_file(snapshot: RaftSnapshot) -> bytes:
 
 
 def decode_file(content: bytes) -> RaftSnapshot:
-    """The snapshot in a .snap file. Raises `FormatError`."""
+    """Decode the Raft snapshot in a `.snap` file. Raises `FormatError` if the file is corrupt."""
     checksum, body = 0, b""
     for _, value in raft.fields(content, {1: VARINT, 2: BYTES}, "raft snapshot file"):
         if isinstance(value, bytes):
@@ -114,7 +118,9 @@ def decode_file(content: bytes) -> RaftSnapshot:
 
 
 def encode_v2_store(store: V2Store) -> bytes:
-    """The smallest v2 store with which 3.4, 3.5 and 3.6 start. A member that has never started has no client URLs."""
+    """Encode the minimal v2 store that etcd 3.4, 3.5 and 3.6 need to start. A member without client URLs is treated as
+    never started.
+    """
     folders: JsonObject = {}
     for member in sorted(store.members, key=lambda listed: listed.id):
         path = f"/0/members/{hex_id(member.id)}"
@@ -139,7 +145,7 @@ def encode_v2_store(store: V2Store) -> bytes:
 
 
 def decode_v2_store(data: bytes) -> V2Store:
-    """The membership in a v2 store. Raises `FormatError`."""
+    """Decode the cluster membership from a v2 store. Raises `FormatError` if it is malformed."""
     root = _object(membership.parse_object(data, "v2 store").get("Root"), "Root")
     cluster = _children(_children(root).get("0"))
     members = [_member(name, _children(node)) for name, node in _children(cluster.get("members")).items()]
@@ -150,9 +156,10 @@ def decode_v2_store(data: bytes) -> V2Store:
 
 
 def custom_content(data: bytes) -> tuple[str, ...]:
-    """The top-level directories in which clients of the v2 API have stored keys. If there are any, etcd 3.6 does not start.
+    """Return the top-level directories that contain keys written through the v2 API. etcd 3.6 does not start if there
+    are any.
 
-    Raises `FormatError`.
+    Raises `FormatError` if the v2 store is malformed.
     """
     root = _children(_object(membership.parse_object(data, "v2 store").get("Root"), "Root"))
     return tuple(f"/{name}" for name, node in sorted(root.items()) if name != "0" and _children(node))
@@ -161,9 +168,11 @@ def custom_content(data: bytes) -> tuple[str, ...]:
 def check_files(
     files: Mapping[str, bytes], usable: Iterable[SnapshotRecord]
 ) -> tuple[list[RaftSnapshot], list[Finding]]:
-    """The intact snapshots among `files` (name -> content), newest first, and every finding.
+    """Check the `.snap` files in `files` (name -> content) and return the intact snapshots, newest first, and the
+    findings.
 
-    `usable` is `Log.usable_snapshots`. A file without a record in the log is normal: etcd writes the file before the record.
+    `usable` is `Log.usable_snapshots`. A file without a matching WAL record is normal, because etcd writes the file
+    before the record.
     """
     whole: list[RaftSnapshot] = []
     reported: list[Finding] = []
@@ -219,7 +228,7 @@ def _member(name: str, children: JsonObject) -> Member:
 
 
 def _children(node: object) -> JsonObject:
-    """The children of a node; empty if the node does not exist."""
+    """Return the children of a v2 store node, or an empty dict if the node does not exist."""
     return _object(_object(node, "node").get("Children"), "Children")
 
 

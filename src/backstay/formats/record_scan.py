@@ -1,16 +1,18 @@
-"""One pass over bucket `key`: counts its records, and reports every finding about them.
+"""Scans etcd's `key` bucket in one pass to count and validate its key-value records.
 
-The strongest offline proof that nothing is missing is density (etcd-files section 8.1): above the compact revision, every main
-revision has at least one record, because each writing transaction takes the next number, and nothing above the compact revision
-is ever deleted. A torn copy with 3 of 4,500 records can pass the structure checks, but not this check.
+The strongest offline check for missing data is revision continuity (etcd-files section 8.1). Above the compact
+revision, every main revision must have at least one record, because each write transaction takes the next number and no
+record above the compact revision is ever deleted. A torn copy with 3 of 4,500 records can pass the structural checks,
+but fails this one.
 
-The survey also finds version gaps. When etcd starts, it takes a key's version and create revision from the key's first record, and
-only counts the later ones. So each record must follow from the one before it in the file, also below the compact revision:
+The scan also detects version gaps. At startup, etcd reads a key's version and create revision from its first record and
+merely counts the later records. Each record must therefore follow from the key's previous record in the file, even
+below the compact revision:
 
     records of a key in the file     version 1, version 6     etcd's next put stores version 3, not 7
 
-The caller reads the file and passes the leaves in key order. The survey keeps one dictionary entry for each user key, and one byte
-for each compacted record.
+The caller reads the file and passes in the leaf pages in key order. The scan uses one dictionary entry per user key and
+one byte per compacted record.
 """
 
 import contextlib
@@ -37,9 +39,10 @@ lazy from backstay.findings.etcd_files import (
 lazy from backstay.formats import mvcc, protowire, schema
 
 MAX_FINDINGS = 100
-"""The most findings of one kind. If there are more problems, the last finding gives their number."""
+"""The maximum number of findings of each kind. If there are more, the last finding reports how many were omitted."""
 
-# create, mod, version as varints, then the length of the value if there is one: the fields of every ordinary put.
+# Matches the fields of a typical put: create revision, mod revision and version as varints, followed by the value
+# length if there is a value.
 _PUT_FIELDS = re.compile(
     rb"\x10([\x80-\xff]*[\x00-\x7f])\x18([\x80-\xff]*[\x00-\x7f])\x20([\x80-\xff]*[\x00-\x7f])"
     rb"(?:\x2a([\x80-\xff]*[\x00-\x7f]))?",
@@ -49,36 +52,41 @@ _PUT_FIELDS = re.compile(
 
 @dataclass(slots=True)
 class KeyspaceTotals:
-    """The counts of the survey."""
+    """The totals collected by a scan of etcd's `key` bucket."""
 
     record_count: int = 0
     tombstone_count: int = 0
     live_key_count: int = 0
     last_revision: int = 0
     has_empty_key: bool = False
-    """Whether the record with which a restore raises the revision is among the live keys. etcd's `snapshot status` counts it."""
+    """Whether the live keys include the empty key that a restore writes to bump the revision. etcd's `snapshot status`
+    counts this key.
+    """
     last_version_gap: int = 0
-    """The revision of the newest record that a version gap separates from the record before it; 0 if there is no gap."""
+    """The revision of the latest record that follows a gap in its key's versions, or 0 if there is no gap."""
 
     @property
     def key_count(self) -> int:
-        """How many keys a client can read."""
+        """The number of keys visible to clients."""
         return self.live_key_count - self.has_empty_key
 
 
-# The newest record of each user key is stored as one integer, because there are millions of them:
-# position among the compacted records + 1 (0: newer than the compaction) | create revision | version | whether it is a put.
+# There can be millions of user keys, so each key's latest record is packed into one integer: position among the
+# compacted records + 1 (0 if newer than the compaction) | create revision | version | put flag.
 _VERSION_SHIFT = 1
 _CREATE_SHIFT = 41
 _POSITION_SHIFT = 105
 _LIFE_MASK = (1 << _POSITION_SHIFT) - 1
 _NEXT_VERSION = 1 << _VERSION_SHIFT
 _LEFT = 2
-"""A value in `_kept`: the compaction keeps this put, but a later record replaces it."""
+"""The value in `_kept` for a put that survives compaction but is superseded by a later record."""
 
 
 class KeyspaceSurvey:
-    """Feed it every leaf of bucket `key` in order, then read `totals`, `findings`, `kept` and `live_leases`."""
+    """A consistency check of etcd's `key` bucket.
+
+    Feed it every leaf page in order, then read `totals`, `findings`, `kept` and `live_leases`.
+    """
 
     def __init__(self, compact_revision: Revision) -> None:
         self.findings: list[Finding] = []
@@ -95,14 +103,14 @@ class KeyspaceSurvey:
         self._numbers = _short_numbers()
 
     def feed(self, data: Buffer, spans: list[Span]) -> None:
-        """Add the next records; `spans` are positions in `data`."""
+        """Scan the next records. `spans` holds their offsets in `data`."""
         self.feed_pages((RecordPage(data, spans),))
 
     def feed_pages(self, pages: Iterable[RecordPage]) -> None:
-        """Add the next pages of records. One call with many pages is faster than many calls.
+        """Scan the next pages of records. One call with many pages is faster than many separate calls.
 
-        The loop itself handles only ordinary records: puts without a lease, with a key of less than 128 bytes.
-        All other records, and everything that looks wrong, go through `_feed_unusual`.
+        The loop handles only the common case: a put without a lease whose key is shorter than 128 bytes. Other records,
+        including suspicious ones, are passed to `_feed_unusual`.
         """
         unpack = mvcc.REVISION_STRUCT.unpack_from
         match_put = _PUT_FIELDS.match
@@ -173,7 +181,9 @@ class KeyspaceSurvey:
         self._previous_main, self._previous_sub = previous_main, previous_sub
 
     def _feed_unusual(self, data: Buffer, main: int, key_start: int, value_start: int, value_end: int) -> None:
-        """Handle a tombstone, a record with a lease or a long key, the empty value of a revision bump, or damage."""
+        """Handle a record that the fast path does not cover: a tombstone, a put with a lease or a long key, a revision
+        bump or a corrupt record.
+        """
         tombstone = value_start - key_start == mvcc.TOMBSTONE_KEY_SIZE
         try:
             mvcc.decode_revision(data[key_start:value_start])
@@ -190,7 +200,8 @@ class KeyspaceSurvey:
         if value_start == value_end:
             if tombstone:
                 self._report(RECORD_INCONSISTENT, f"revision {main}", "the tombstone record is missing its key")
-            # The empty record of a revision bump: a put of the empty key, which no range returns.
+            # A revision bump writes an empty record. Treat it as a put of the empty key, which no range request
+            # returns.
             self._remember(main, b"", not tombstone, main, 1)
             return
         if not item.key:
@@ -209,7 +220,7 @@ class KeyspaceSurvey:
                     TOMBSTONE_STRAY, f"revision {main}", f"the record deletes {_shown(item.key)}, which did not exist"
                 )
             elif before is not None and not before & 1:
-                self._note_gap(main, item.key)  # etcd leaves the second deletion out of its index, so watches miss it
+                self._note_gap(main, item.key)  # etcd omits the second deletion from its index, so watches miss it.
             self._leases.pop(item.key, None)
             self._remember(main, item.key, False, 0, 0)
             return
@@ -225,7 +236,7 @@ class KeyspaceSurvey:
         before = self._newest.get(key)
         if before is not None and before > _LIFE_MASK:
             self._kept[(before >> _POSITION_SHIFT) - 1] = _LEFT if main > self._compact and before & 1 else 0
-        # Damaged numbers must not overflow into the neighbouring fields; valid ones fit.
+        # Clamp the numbers so that corrupt values cannot overflow into adjacent bit fields. Valid values always fit.
         create = max(0, min(create, mvcc.MAX_REVISION))
         version = max(0, min(version, (1 << (_CREATE_SHIFT - _VERSION_SHIFT)) - 1))
         life = create << _CREATE_SHIFT | version << _VERSION_SHIFT | is_put
@@ -235,7 +246,11 @@ class KeyspaceSurvey:
         self._newest[key] = life
 
     def _check_continuity(self, main: int, key: bytes, before: int | None, create: int, version: int) -> None:
-        """Check that a put continues the put before it, starts again after a deletion, or is the first one after a compaction."""
+        """Check that a put's create revision and version are consistent with the key's history.
+
+        The put must follow on from the previous put, start again after a deletion, or be the key's first record after a
+        compaction.
+        """
         begins = create == main and version == 1
         plausible = 1 <= create <= main and version >= 1 and (version == 1) == (create == main)
         if before is None:
@@ -248,7 +263,8 @@ class KeyspaceSurvey:
             return
         if before is not None and plausible and self._compact > 1:
             self._note_gap(main, key)
-        # Records can be missing after a compacted one. Otherwise etcd has miscounted, which looks exactly like damage.
+        # A version gap is acceptable after a compacted record. Elsewhere it means that etcd miscounted, which is
+        # indistinguishable from corruption.
         if before is None or before <= _LIFE_MASK or not plausible:
             self._report(
                 RECORD_INCONSISTENT,
@@ -262,7 +278,7 @@ class KeyspaceSurvey:
         self._keys_with_gaps[key] = None
 
     def _check_density(self, main: int, sub: int, previous_main: int, previous_sub: int) -> None:
-        """Report missing revisions above the compact revision: main revisions, and sub revisions inside a main revision."""
+        """Report gaps in the main revisions and sub-revisions above the compact revision."""
         if main == previous_main:
             if sub != previous_sub + 1:
                 self._report(REVISION_GAP, f"revision {main}", f"sub revision {sub} follows {previous_sub}")
@@ -275,7 +291,7 @@ class KeyspaceSurvey:
             self._report(REVISION_GAP, f"revision {main}", f"the first sub revision is {sub}, expected 0")
 
     def finish(self) -> KeyspaceTotals:
-        """Call this after the last leaf; it completes `totals` and `findings`."""
+        """Finalise `totals` and `findings`. Call this after feeding the last leaf page."""
         totals = self.totals
         totals.last_revision = self._previous_main
         totals.live_key_count = sum(life & 1 for life in self._newest.values())
@@ -294,16 +310,16 @@ class KeyspaceSurvey:
 
     @property
     def kept(self) -> bytearray:
-        """For each compacted record, 1 if it is the newest record of its key and a put, else 0.
+        """One flag per compacted record: 1 if the record is a put and the latest version of its key, otherwise 0.
 
-        Pass this to `feed_hash` for the last revision. If no key is live, it has 1 for each record that the compaction keeps: then
-        HashKV's rule skips none of these records.
+        Pass this to `feed_hash` to hash the latest revision. If there are no live keys, the flag is 1 for every record
+        that survives compaction, because HashKV then includes all of those records.
         """
         is_anything_live = any(life & 1 for life in self._newest.values())
         return self._kept.replace(b"\2", b"\0" if is_anything_live else b"\1")
 
     def live_leases(self) -> set[int]:
-        """The ids of leases that have live keys."""
+        """Return the IDs of the leases that are attached to live keys."""
         return set(self._leases.values())
 
     def _report(self, kind: FindingKind, subject: str, evidence: str) -> None:
@@ -315,14 +331,16 @@ class KeyspaceSurvey:
 
 @functools.cache
 def _short_numbers() -> dict[bytes, int]:
-    """Every varint of one and two bytes: nearly all versions and lengths, and the revisions of a new store."""
+    """Return a lookup table of all one-byte and two-byte varints. It covers nearly all versions and lengths, and the
+    revisions of a new database.
+    """
     numbers = {bytes((n,)): n for n in range(0x80)}
     numbers.update((bytes((n & 0x7F | 0x80, n >> 7)), n) for n in range(0x80, 0x4000))
     return numbers
 
 
 def _number(encoded: bytes) -> int:
-    """The number in a complete varint; nearly every revision has three or four bytes."""
+    """Decode a complete varint. The fast paths are for three and four bytes, the size of nearly every revision."""
     size = len(encoded)
     if size == 3:
         return encoded[0] & 0x7F | (encoded[1] & 0x7F) << 7 | encoded[2] << 14
@@ -338,7 +356,7 @@ def _shown(key: bytes) -> str:
 
 
 def compact_revision_from(markers: Iterable[bytes]) -> Revision:
-    """The compact revision from the two markers in bucket `meta`; damaged markers count as absent."""
+    """Return the compact revision from the two compaction markers in the `meta` bucket, ignoring corrupt markers."""
     revision = NO_COMPACTION
     for marker in markers:
         try:
@@ -349,7 +367,7 @@ def compact_revision_from(markers: Iterable[bytes]) -> Revision:
 
 
 def stored_compact_revision(database: Database) -> Revision:
-    """The compact revision of a database; damaged markers count as absent."""
+    """Read the compact revision of a database, ignoring corrupt compaction markers."""
     markers = []
     for name in (schema.SCHEDULED_COMPACT, schema.FINISHED_COMPACT):
         with contextlib.suppress(FormatError):

@@ -1,7 +1,8 @@
-"""The recoveries that a store has gone through, like the timeline history of PostgreSQL (docs/formats/history.md).
+"""The recovery history of an etcd database, similar to PostgreSQL's timeline history (docs/formats/history.md).
 
-`backstay recover` adds its record to the key `backstayRecoveries` of the bucket `meta`. etcd ignores that key, and copies it with
-the database. So every member and every later backup can show that a person has chosen this data, and what was given up for it.
+`backstay recover` appends a record to the `backstayRecoveries` key in the `meta` bucket. etcd ignores this key but
+copies it with the database. Every member and every later backup therefore shows that an operator chose this data, and
+what was discarded as a result.
 """
 
 import json
@@ -12,27 +13,29 @@ from typing import Any
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RecoveryRecord:
-    """One recovery. It took `keys` keys at `source_revision`, and began a cluster at the revision `raised_to`."""
+    """A record of one recovery, which restored `keys` keys at `source_revision` and started a new cluster at revision
+    `raised_to`.
+    """
 
     member: str
-    """The id of the first member, in hex. It is random, so it also identifies the recovery."""
+    """The hexadecimal ID of the recovered cluster's first member. The ID is random, so it also identifies the recovery."""
     source_revision: int
     raised_to: int
     keys: int = 0
     lineages: Mapping[str, int] = field(default_factory=dict)
-    """The sequence of the last backup of each lineage among which the source was chosen."""
+    """The sequence number of the latest backup in each backup lineage that was considered as a recovery source."""
     files: tuple[str, ...] = ()
-    """A digest for each file and directory among which the source was chosen."""
+    """The digest of each file and directory that was considered as a recovery source."""
     counted_keys: int | None = None
-    """How many of the `keys` count for `max_key_loss`; None in a record of an earlier release."""
+    """The number of restored keys that count towards `max_key_loss`, or None if an older release wrote the record."""
     continued: tuple[str, ...] = ()
-    """The backups that the source was compared with, and whose data it has. They are named as for `covers`."""
+    """The backups (IDs or file digests) that were compared with the recovery source and whose data it contains."""
     given_up: tuple[str, ...] = ()
-    """The backups of which the plan has said that the source lacks their data, or may lack it."""
+    """The backups that, according to the recovery plan, contain data that is or may be missing from the recovery source."""
     source_time: str = ""
-    """When the cluster had the restored data, in ISO 8601; empty if that is unknown, or if no later write was discarded."""
+    """The point in time of the restored data, in ISO 8601. Empty if it is unknown or if no later writes were discarded."""
     lost_seconds: int | None = None
-    """For how long the cluster had gone on writing after that, if that is known."""
+    """The number of seconds for which the cluster continued to write after `source_time`, if known."""
 
     @classmethod
     def of(
@@ -44,7 +47,7 @@ class RecoveryRecord:
         raised_to: int,
         keys: int,
     ) -> RecoveryRecord:
-        """The record of a recovery that has chosen among the sources `compared`, which are named as for `covers`."""
+        """Create the record for a recovery that chose its source from `compared`, a list of backup IDs and file digests."""
         lineages: dict[str, int] = {}
         files = set()
         for name, _, sequence in (source.partition("-") for source in compared):
@@ -62,9 +65,10 @@ class RecoveryRecord:
         )
 
     def covers(self, backup: str) -> bool:
-        """Whether a backup existed in a place that this recovery has searched. That alone does not release it.
+        """Check whether `backup` was present in a location that this recovery searched. This alone does not release a
+        hold on the backup.
 
-        `backup` is its id in a repository, or the digest of a file.
+        `backup` is a backup ID in a repository or the digest of a file.
         """
         lineage, _, sequence = backup.partition("-")
         if not sequence:
@@ -73,12 +77,16 @@ class RecoveryRecord:
 
 
 def encode_recoveries(records: Iterable[RecoveryRecord]) -> bytes:
-    """The value for the bucket `meta`; the oldest record comes first."""
+    """Encode recovery records, oldest first, for storage in the `meta` bucket."""
     return json.dumps(list(map(record_to_json, records)), sort_keys=True, separators=(",", ":")).encode()
 
 
 def decode_recoveries(value: bytes | None) -> tuple[RecoveryRecord, ...]:
-    """The records in `value`. A damaged value has none: then nothing counts as given up, and a person is asked again."""
+    """Decode the recovery records in `value`.
+
+    A corrupt value yields no records, so no data loss is treated as accepted and the operator is asked to confirm
+    again.
+    """
     try:
         return tuple(map(record_from_json, json.loads(value or b"[]")))
     except ValueError, TypeError, KeyError, OverflowError, RecursionError:
@@ -86,7 +94,7 @@ def decode_recoveries(value: bytes | None) -> tuple[RecoveryRecord, ...]:
 
 
 def record_to_json(record: RecoveryRecord) -> dict[str, Any]:
-    """The fields of one record. Those that earlier releases lack are left out if they are empty."""
+    """Convert a recovery record to JSON fields. Fields that older releases do not have are omitted if empty."""
     optional = ("counted_keys", "continued", "given_up", "source_time", "lost_seconds")
     return {
         name: value for name, value in asdict(record).items() if name not in optional or value not in (None, (), "")
@@ -94,7 +102,9 @@ def record_to_json(record: RecoveryRecord) -> dict[str, Any]:
 
 
 def record_from_json(fields: Mapping[str, Any]) -> RecoveryRecord:
-    """One record. Raises `KeyError`, `TypeError`, `ValueError` or `OverflowError` for anything else."""
+    """Build a recovery record from JSON fields. Raises `KeyError`, `TypeError`, `ValueError` or `OverflowError` if they
+    are invalid.
+    """
     return RecoveryRecord(
         member=str(fields["member"]),
         source_revision=int(fields["source_revision"]),

@@ -1,4 +1,5 @@
-"""Encodes and decodes the leases, users, roles and alarms in etcd's database, and names its buckets (etcd-files 2.1, 2.3).
+"""Defines the buckets of etcd's database, and encodes and decodes leases, users, roles and alarms (etcd-files 2.1,
+2.3).
 
     bucket           key                          value
     alarm            AlarmMember (the protobuf)   empty
@@ -9,9 +10,9 @@
     cluster          clusterVersion               text 3.6.0
                      downgrade                    JSON {"target-version":"3.5.0","enabled":true}
     key              revision key                 mvccpb.KeyValue (formats.mvcc)
-    lease            lease id, u64 BE             leasepb.Lease
-    members          member id in hex             JSON Member (formats.membership)
-    members_removed  member id in hex             text removed
+    lease            lease ID, u64 BE             leasepb.Lease
+    members          member ID in hex             JSON Member (formats.membership)
+    members_removed  member ID in hex             text removed
     meta             consistent_index, term       u64 BE
                      confState                    JSON {"voters":[1913758298992017581],"auto_leave":false}
                      scheduledCompactRev          revision key
@@ -21,7 +22,7 @@
     08 8cfc83ebcac0e856 10 901c                   Lease {1 ID 00ada204ad60fe0c, 2 TTL 3600}
     08 ccf6b0c3b8e8ebdc2b 10 01                   AlarmMember {1 member, 2 NOSPACE}
 
-All u64 numbers are big-endian. Every release of etcd keeps unknown buckets and keys, and so does backstay.
+All u64 numbers are big-endian. Like every etcd release, backstay preserves unknown buckets and keys.
 """
 
 import dataclasses
@@ -44,7 +45,7 @@ MEMBERS_REMOVED = b"members_removed"
 META = b"meta"
 
 BUCKETS = (ALARM, AUTH, AUTH_ROLES, AUTH_USERS, CLUSTER, KEY, LEASE, MEMBERS, MEMBERS_REMOVED, META)
-"""The ten buckets that every release since 3.4 creates at its first start."""
+"""The ten buckets that etcd 3.4 and later create on first startup."""
 
 CONSISTENT_INDEX = b"consistent_index"
 TERM = b"term"
@@ -59,15 +60,19 @@ DOWNGRADE = b"downgrade"
 REMOVED = b"removed"
 
 SEALING = b"backstay_sealing"
-"""backstay's own key in `meta`. Its value identifies the encryption keys of an encrypted store (`formats.encryption_metadata`)."""
+"""The key in the `meta` bucket under which backstay identifies the encryption keys of an encrypted database (see
+`formats.encryption_metadata`).
+"""
 RECOVERIES = b"backstayRecoveries"
-"""The recoveries that the data has gone through: see `recovery_record`."""
+"""The key in the `meta` bucket that stores the database's recovery history (see `recovery_record`)."""
 SALVAGED = b"backstaySalvaged"
-"""backstay's own key in `meta`: the revision at which the file was rebuilt from a damaged one. Every release of etcd keeps it."""
+"""The key in the `meta` bucket under which backstay stores the revision at which the file was rebuilt from a corrupt
+database. All etcd releases preserve it.
+"""
 
 
 class AlarmType(IntEnum):
-    """The kinds of alarms."""
+    """The type of an etcd alarm."""
 
     NONE = 0
     NOSPACE = 1
@@ -76,7 +81,7 @@ class AlarmType(IntEnum):
 
 @dataclasses.dataclass(frozen=True, slots=True, order=True)
 class Alarm:
-    """One active alarm; `kind` is an `AlarmType`, or an unknown number of a newer release."""
+    """An active etcd alarm. `kind` is an `AlarmType`, or an unknown value from a newer release."""
 
     member_id: MemberId
     kind: int
@@ -84,7 +89,9 @@ class Alarm:
 
 @dataclass(frozen=True, slots=True)
 class Lease:
-    """One lease. TTLs are in seconds; `remaining_ttl` is 0 unless a checkpoint was stored. The time of expiry is not stored."""
+    """An etcd lease. TTLs are in seconds, and `remaining_ttl` is 0 unless the lease has been checkpointed. The expiry
+    time is not stored.
+    """
 
     id: LeaseId
     ttl: int
@@ -92,7 +99,7 @@ class Lease:
 
 
 class PermissionType(IntEnum):
-    """What a permission allows."""
+    """The type of access that a permission grants."""
 
     READ = 0
     WRITE = 1
@@ -101,9 +108,10 @@ class PermissionType(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Permission:
-    """A permission over one key (`range_end` empty), [key, range_end), or everything from key on (`range_end` 00).
+    """A permission for a single key (`range_end` empty), the range [key, range_end), or all keys from `key` onwards
+    (`range_end` 00).
 
-    `kind` is a `PermissionType`, or an undefined number: etcd accepts any.
+    `kind` is a `PermissionType` or an undefined value, because etcd accepts any number.
     """
 
     kind: PermissionType | int
@@ -113,7 +121,7 @@ class Permission:
 
 @dataclass(frozen=True, slots=True)
 class Role:
-    """A named list of permissions, sorted by key."""
+    """An etcd role: a named list of permissions, sorted by key."""
 
     name: str
     permissions: tuple[Permission, ...] = ()
@@ -121,7 +129,7 @@ class Role:
 
 @dataclass(frozen=True, slots=True)
 class User:
-    """A user; `password` is the bcrypt text, empty for users who can log in only with a certificate."""
+    """An etcd user. `password` is the bcrypt hash, and is empty if the user can only authenticate with a certificate."""
 
     name: str
     password: bytes = b""
@@ -130,24 +138,24 @@ class User:
 
 
 def decode_salvaged(value: bytes) -> Revision | None:
-    """The revision in the value of `SALVAGED`; None if the value is not a number."""
+    """Parse the revision stored under the `SALVAGED` key. Return None if the value is not a number."""
     return Revision(int(value)) if value.isdigit() and len(value) < 20 else None
 
 
 def encode_u64(value: int) -> bytes:
-    """A number as etcd stores it in keys and values: 8 bytes, big-endian."""
+    """Encode an integer as 8 big-endian bytes, the format that etcd uses in keys and values."""
     return (value & protowire.MASK64).to_bytes(8, "big")
 
 
 def decode_u64(data: bytes, subject: str) -> int:
-    """The number in `data`. Raises `FormatError` with `subject` in its text."""
+    """Decode an 8-byte big-endian integer. If the length is wrong, raise a `FormatError` that mentions `subject`."""
     if len(data) != 8:
         raise FormatError(f"{subject} is {len(data)} bytes, expected 8", offset=0)
     return int.from_bytes(data, "big")
 
 
 def encode_lease(lease: Lease) -> tuple[bytes, bytes]:
-    """The element of bucket `lease`."""
+    """Encode a lease as a key and value for the `lease` bucket."""
     value = (
         protowire.optional_int(1, lease.id)
         + protowire.optional_int(2, lease.ttl)
@@ -157,7 +165,7 @@ def encode_lease(lease: Lease) -> tuple[bytes, bytes]:
 
 
 def decode_lease(key: bytes, value: bytes) -> Lease:
-    """The lease in an element of bucket `lease`. Raises `FormatError`."""
+    """Decode a lease from a key and value in the `lease` bucket. Raises `FormatError` if they are malformed."""
     lease_id = protowire.signed64(decode_u64(key, "lease key"))
     numbers = _numbers(value, "lease")
     if numbers.get(1, 0) != lease_id:
@@ -166,18 +174,18 @@ def decode_lease(key: bytes, value: bytes) -> Lease:
 
 
 def encode_alarm(alarm: Alarm) -> tuple[bytes, bytes]:
-    """The element of bucket `alarm`."""
+    """Encode an alarm as a key and value for the `alarm` bucket."""
     return protowire.optional_int(1, alarm.member_id) + protowire.optional_int(2, alarm.kind), b""
 
 
 def decode_alarm(key: bytes) -> Alarm:
-    """The alarm in a key of bucket `alarm`. Raises `FormatError`."""
+    """Decode an alarm from a key in the `alarm` bucket. Raises `FormatError` if it is malformed."""
     numbers = _numbers(key, "alarm")
     return Alarm(MemberId(numbers.get(1, 0) & protowire.MASK64), numbers.get(2, 0))
 
 
 def encode_permission(permission: Permission) -> bytes:
-    """authpb.Permission."""
+    """Encode an `authpb.Permission`."""
     return (
         protowire.optional_int(1, permission.kind)
         + protowire.optional_bytes(2, permission.key)
@@ -186,7 +194,7 @@ def encode_permission(permission: Permission) -> bytes:
 
 
 def decode_permission(data: bytes) -> Permission:
-    """authpb.Permission. Raises `FormatError`."""
+    """Decode an `authpb.Permission`. Raises `FormatError` if it is malformed."""
     kind, key, range_end = 0, b"", b""
     for number, _, content in protowire.read_fields(data):
         if number == 1 and isinstance(content, int):
@@ -199,19 +207,19 @@ def decode_permission(data: bytes) -> Permission:
 
 
 def permission_type(kind: int) -> PermissionType | int:
-    """The permission type for a number; an undefined number is returned unchanged."""
+    """Convert a number to a `PermissionType`. An undefined number is returned unchanged."""
     return PermissionType(kind) if kind in PermissionType.__members__.values() else kind
 
 
 def encode_role(role: Role) -> tuple[bytes, bytes]:
-    """The element of bucket `authRoles`."""
+    """Encode a role as a key and value for the `authRoles` bucket."""
     name = role.name.encode()
     permissions = b"".join(protowire.bytes_field(2, encode_permission(permission)) for permission in role.permissions)
     return name, protowire.optional_bytes(1, name) + permissions
 
 
 def decode_role(value: bytes) -> Role:
-    """The role in a value of bucket `authRoles`. Raises `FormatError`."""
+    """Decode a role from a value in the `authRoles` bucket. Raises `FormatError` if it is malformed."""
     name, permissions = b"", []
     for number, _, content in protowire.read_fields(value):
         if number == 1 and isinstance(content, bytes):
@@ -222,7 +230,9 @@ def decode_role(value: bytes) -> Role:
 
 
 def encode_user(user: User) -> tuple[bytes, bytes]:
-    """The element of bucket `authUsers`; the options message is written even if it is empty, as in etcd."""
+    """Encode a user as a key and value for the `authUsers` bucket. As in etcd, the options message is written even if
+    it is empty.
+    """
     name = user.name.encode()
     return name, (
         protowire.optional_bytes(1, name)
@@ -233,7 +243,7 @@ def encode_user(user: User) -> tuple[bytes, bytes]:
 
 
 def decode_user(value: bytes) -> User:
-    """The user in a value of bucket `authUsers`. Raises `FormatError`."""
+    """Decode a user from a value in the `authUsers` bucket. Raises `FormatError` if it is malformed."""
     name, password, roles, no_password = b"", b"", [], False
     for number, _, content in protowire.read_fields(value):
         if not isinstance(content, bytes):
@@ -250,7 +260,7 @@ def decode_user(value: bytes) -> User:
 
 
 def _numbers(data: bytes, subject: str) -> dict[int, int]:
-    """The varint fields of a small message, as signed numbers."""
+    """Decode a message that contains only varint fields, and return them as signed integers by field number."""
     numbers = {}
     for number, wire_type, content in protowire.read_fields(data):
         if wire_type != protowire.VARINT or not isinstance(content, int):

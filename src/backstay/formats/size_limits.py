@@ -1,4 +1,4 @@
-"""Limits on the size of decoded JSON values. Values are counted because each takes far more memory than its text."""
+"""Size limits for decoded JSON. The number of values is limited because a decoded value uses far more memory than its text."""
 
 import re
 from itertools import islice
@@ -6,7 +6,9 @@ from typing import Any
 
 MOST_VALUES = 1_000_000
 MAX_DEPTH = 200
-"""Schemas of CRDs are the deepest real objects, with some dozens of levels. The limit lets callers recurse safely."""
+"""The maximum nesting depth, which lets callers recurse safely. The deepest real objects are CRD schemas, with a few
+dozen levels.
+"""
 _BYTES_PER_VALUE = 8
 _NEXT_VALUE = re.compile(rb'(?:[^",\[{]++|"(?:[^"\\]++|\\.?)*+"?)*+(?:[,\[{]|\Z)', re.DOTALL)
 """Matches up to the next comma or opening bracket outside a string."""
@@ -20,7 +22,9 @@ def has_too_many_values(json_text: bytes, limit: int) -> bool:
 
 
 class SizeBudget:
-    """The total size that `subject` may have. Each value counts as its text plus a few bytes, every time it is repeated."""
+    """A size limit for the data described by `subject`. Each occurrence of a value is charged its text length plus a
+    few bytes of overhead.
+    """
 
     def __init__(self, limit_bytes: int, subject: str) -> None:
         self._limit_bytes = limit_bytes
@@ -28,7 +32,9 @@ class SizeBudget:
         self._subject = subject
 
     def spend(self, value: Any, depth: int = 0) -> None:
-        """Count `value`, which is nested `depth` levels deep. Raises `ValueError` if it is too large or too deep."""
+        """Charge `value`, at nesting level `depth`, against the budget. Raises `ValueError` if it is too large or too
+        deeply nested.
+        """
         if depth > MAX_DEPTH:
             raise ValueError(f"{self._subject} would be nested more than {MAX_DEPTH} levels deep")
         self._left -= _BYTES_PER_VALUE + (len(value.encode("utf-8", "replace")) if isinstance(value, str) else 0)

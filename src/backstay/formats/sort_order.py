@@ -1,10 +1,10 @@
-"""How a range request sorts its keys, as etcd numbers it. The client and the log of a store use it."""
+"""The sort options of an etcd range request, with etcd's numeric values. Used by the client and in the WAL."""
 
 from enum import IntEnum
 
 
 class SortOrder(IntEnum):
-    """Range.sort_order."""
+    """The `sort_order` field of a range request."""
 
     NONE = 0
     ASCEND = 1
@@ -12,7 +12,7 @@ class SortOrder(IntEnum):
 
 
 class SortTarget(IntEnum):
-    """Range.sort_target."""
+    """The `sort_target` field of a range request."""
 
     KEY = 0
     VERSION = 1

@@ -1,11 +1,12 @@
-"""Checks whether etcd can start on a data directory: database, log and raft snapshots together.
+"""Checks that the database, WAL and Raft snapshots in a data directory are consistent enough for etcd to start.
 
-Pure. Even if each of the three is intact, etcd may fail if they are from different times. This happens if a disk lost
-acknowledged writes in a power cut, or if somebody put back an older copy of the database (etcd-files section 7).
+Even if all three are intact, etcd may fail if they are from different points in time. This happens when a disk loses
+acknowledged writes in a power failure, or when the database is replaced with an older copy (etcd-files section 7). This
+module does no I/O.
 
-    raft snapshot at 1500    database has entries up to 900     panic: failed to recover v3 backend from snapshot
-    log ends at 1500         database has entries up to 1620    takes writes and loses them, or never becomes ready
-    raft snapshot at 1500    database has entries up to 1620    starts
+    Raft snapshot at 1500    database has entries up to 900     panic: failed to recover v3 backend from snapshot
+    WAL ends at 1500         database has entries up to 1620    accepts writes and loses them, or never becomes ready
+    Raft snapshot at 1500    database has entries up to 1620    starts
 """
 
 from collections.abc import Collection, Iterator
@@ -20,13 +21,13 @@ from backstay.formats.wal import Log
 def check_start(
     consistent_index: int, log: Log, whole: Collection[RaftSnapshot], received: Collection[int]
 ) -> Iterator[Finding]:
-    """The problems that stop etcd from starting although each part is intact.
+    """Yield findings for inconsistencies between the database, WAL and Raft snapshots that prevent etcd from starting.
 
-    `consistent_index` is the last entry in the database, `whole` are the readable raft snapshots, and `received` are the raft
-    indexes of databases that came from a leader and have not been used yet.
+    `consistent_index` is the last entry applied to the database. `whole` contains the readable Raft snapshots, and
+    `received` contains the Raft indexes of databases that were received from a leader but are not in use yet.
     """
     records = {(snapshot.term, snapshot.index) for snapshot in log.usable_snapshots if snapshot.index}
-    # etcd 3.7 uses only the records in the log; older releases also need the .snap file of a record.
+    # etcd 3.7 uses only the snapshot records in the WAL. Older releases also require the matching `.snap` file.
     of_files = {(snapshot.term, snapshot.index) for snapshot in whole} & records
     newest = max((index for _, index in of_files or records), default=0)
     if consistent_index and newest > consistent_index and newest not in received:

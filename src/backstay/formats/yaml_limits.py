@@ -1,4 +1,6 @@
-"""Checks the size of YAML before it is loaded. Aliases count with everything they repeat: eleven lines can stand for gigabytes."""
+"""Enforces size limits on YAML before it is loaded. Aliases are counted at their expanded size, because eleven lines
+can expand to gigabytes.
+"""
 
 from dataclasses import dataclass
 from typing import Any
@@ -9,9 +11,9 @@ from backstay.formats.size_limits import MAX_DEPTH
 
 MOST_VALUES = 500_000
 MOST_VALUES_IN_PYTHON = 200_000
-"""The limit for files that PyYAML's own parser reads, which needs more time and memory than libyaml."""
+"""The maximum number of values for PyYAML's pure-Python parser, which is slower and uses more memory than libyaml."""
 LARGEST_EXPANSION = 8 << 20
-"""The number of bytes that all aliases together may repeat."""
+"""The maximum total size of all YAML alias expansions, in bytes."""
 
 
 @dataclass(slots=True)
@@ -22,7 +24,9 @@ class _Size:
 
 
 class _Counter:
-    """Adds up the events of a parser. Only the sizes of anchors and of unfinished collections are kept."""
+    """A running total of a YAML document's size, computed from parser events. Only the sizes of anchors and open
+    collections are stored.
+    """
 
     def __init__(self, most_values: int) -> None:
         self._most_values = most_values
@@ -30,7 +34,9 @@ class _Counter:
         self._repeated_bytes = 0
         self._anchors: dict[str, _Size | None] = {}
         self._open: list[tuple[str | None, _Size]] = []
-        """Each unfinished collection: its anchor, the totals at its start, and the depth of its content so far."""
+        """The stack of open collections. Each item holds the anchor, the totals at the start of the collection and the
+        content depth so far.
+        """
 
     def count(self, event: Any) -> None:
         if isinstance(event, yaml.ScalarEvent):
@@ -55,7 +61,7 @@ class _Counter:
             self._anchors[anchor] = size
 
     def _repeat(self, anchor: str) -> None:
-        size = self._anchors.get(anchor, _Size(1))  # the loader reports an unknown anchor
+        size = self._anchors.get(anchor, _Size(1))  # An unknown anchor is reported later by the loader.
         if size is None:
             raise ValueError("the YAML contains a recursive alias")
         self._repeated_bytes += size.text_bytes
@@ -76,7 +82,9 @@ class _Counter:
 
 
 def require_bounded(content: bytes | str, loader: type[Any], *, only_first: bool = False) -> None:
-    """Raise `ValueError` if the documents in `content` exceed a limit together. Also raises the syntax errors of `loader`."""
+    """Raise `ValueError` if the YAML documents in `content` together exceed a size limit. Syntax errors from `loader`
+    are propagated.
+    """
     counter = _Counter(MOST_VALUES_IN_PYTHON if issubclass(loader, yaml.parser.Parser) else MOST_VALUES)
     for event in yaml.parse(content, loader):
         counter.count(event)

@@ -1,4 +1,7 @@
-"""A person accepts a loss once, for all repositories. This decides whether a place that was away has met the same loss. Pure."""
+"""Matches data losses across repositories, so that an operator only has to accept each loss once.
+
+A destination that was unavailable at the time may detect the same loss later. This module does no I/O.
+"""
 
 import json
 from collections.abc import Iterable
@@ -12,7 +15,7 @@ from backstay.text.typed_json import from_json, to_json
 
 
 def acceptance_of(cluster: str, kept: KeptBackup) -> Acceptance:
-    """The acceptance of the loss after `kept`."""
+    """Create the record that an operator accepted the data loss after the backup `kept`."""
     return Acceptance(
         cluster=cluster,
         since=kept.since.timestamp(),
@@ -23,12 +26,12 @@ def acceptance_of(cluster: str, kept: KeptBackup) -> Acceptance:
 
 
 def encode_acceptance(acceptance: Acceptance) -> str:
-    """One line of a host's file `accepted-losses`."""
+    """Encode an accepted data loss as a line for the host's `accepted-losses` file."""
     return ACCEPTED + json.dumps(to_json(acceptance))
 
 
 def decode_acceptances(lines: Iterable[str], cluster: str) -> set[Acceptance]:
-    """The acceptances for `cluster`. Other lines are skipped."""
+    """Parse the accepted data losses for `cluster` from `lines`, skipping unrelated and malformed lines."""
     found = set()
     for line in (line for line in lines if line.startswith(ACCEPTED)):
         with suppress(ValueError, TypeError):
@@ -37,13 +40,15 @@ def decode_acceptances(lines: Iterable[str], cluster: str) -> set[Acceptance]:
 
 
 def is_accepted_elsewhere(kept: KeptBackup, accepted: Iterable[Acceptance], max_key_loss: float) -> bool:
-    """Whether the `accepted` losses explain the one after `kept`.
+    """Check whether the losses in `accepted` account for the data loss after the backup `kept`.
 
-    A place that was away may have missed several deletions. So no fall may remain before, between or after the accepted ones.
+    A destination that was unavailable may have missed several deletions, so there must be no further drop in the key
+    count before, between or after the accepted deletions.
     """
     since, until = kept.since.timestamp(), kept.until.timestamp()
     alike = sorted((one for one in accepted if one.is_deletion == kept.is_deletion), key=lambda one: one.since)
-    if not kept.is_deletion:  # the intervals of two losses in a row overlap a little, because a backup takes time
+    # Compare midpoints, because backups take time and the intervals of consecutive losses therefore overlap slightly.
+    if not kept.is_deletion:
         return any(since < (one.since + one.until) / 2 < until for one in alike)
     falls = [one.counts for one in alike if len(one.counts) == 2 and since < one.until and one.since < until]
     if not falls or not kept.counts:

@@ -1,7 +1,7 @@
-"""Compares a state of etcd with the changes in an archive batch. Pure.
+"""Checks etcd's data against the changes in an archive batch. This module does no I/O.
 
-These are the rules of `relation` for the case that only a part of the earlier state is known. So the comparison needs neither the
-backup below the batch nor the other batches, which the host may be unable to read.
+It applies the rules of `relation` when only part of the earlier data is known. The comparison therefore does not need
+the batch's base backup or the other batches, which the host may be unable to read.
 """
 
 from bisect import bisect_right
@@ -14,20 +14,22 @@ from backstay.repository.records import StoredRecord, record_digest
 
 
 class ArchiveComparison:
-    """The comparison of `state` with any number of batches, in any order."""
+    """A comparison of a fingerprint of etcd's data with any number of archive batches, in any order."""
 
     def __init__(self, state: Fingerprint) -> None:
         self._state = state
 
     def is_conclusive(self, end: int) -> bool:
-        """Check whether the state still has the revision `end`. If it matches, the earlier batches of its chain match too."""
+        """Check whether etcd has reached revision `end` and has not compacted it. If so, a matching batch implies that
+        the earlier batches in its chain match too.
+        """
         return self._state.compact_revision < end <= self._state.revision
 
     def contradiction(self, start: int, end: int, records: Iterable[StoredRecord]) -> str:
-        """Return the evidence that etcd did not go through these changes, or an empty string if there is none.
+        """Return a description of how etcd's data contradicts the archived changes, or an empty string if it does not.
 
-        `records` are all changes above the revision `start` up to `end`. Those that are newer than the state are ignored, and
-        so is a missing key, because its deletion may have been compacted.
+        `records` must contain all changes after revision `start`, up to and including `end`. Changes newer than the
+        fingerprint are ignored. A missing key is also ignored, because its deletion may have been compacted.
         """
         state = self._state
         unmatched = self._digests_between(start, end)
@@ -48,7 +50,7 @@ class ArchiveComparison:
         return _other_content(min(unknown)) if unknown else ""
 
     def _created_between(self, start: int, end: int) -> dict[int, set[int]]:
-        """Return the hashes of the state's keys that were created in the compacted part of these revisions, by revision."""
+        """Return the hashes of the keys created at compacted revisions in the range (`start`, `end`], grouped by revision."""
         found: dict[int, set[int]] = {}
         keys = self._state.keys
         end = min(end, self._state.compact_revision)
@@ -61,7 +63,7 @@ class ArchiveComparison:
         return found
 
     def _digests_between(self, start: int, end: int) -> dict[tuple[int, int], int]:
-        """Return the digests of the state's records in these revisions, by main and sub revision."""
+        """Return the digests of the records in the revision range (`start`, `end`], indexed by main revision and sub-revision."""
         if (index := self._state.records) is None:
             return {}
         positions = range(bisect_right(index.mains, start), bisect_right(index.mains, end))
@@ -70,7 +72,9 @@ class ArchiveComparison:
         }
 
     def _key_contradiction(self, record: StoredRecord) -> str:
-        """Compare a change that etcd has compacted with the present version of its key."""
+        """Check an archived change that etcd has since compacted against the key's current version, and describe any
+        contradiction.
+        """
         keys = self._state.keys
         if keys is None or (at := self._positions.get(key_hash(record.key))) is None:
             return ""
@@ -81,7 +85,7 @@ class ArchiveComparison:
             )
         if keys.mod_revisions[at] == record.main or keys.create_revisions[at] > record.main:
             return ""
-        if record.tombstone:  # one transaction may delete a key and create it again
+        if record.tombstone:  # A single transaction can delete a key and re-create it.
             is_possible = keys.create_revisions[at] == record.main
         else:
             item = decode_key_value(record.value)
@@ -95,7 +99,7 @@ class ArchiveComparison:
 
     @cached_property
     def _by_age(self) -> list[int]:
-        """The positions of the state's keys, in the order of their creation."""
+        """The indexes into the fingerprint's key table, sorted by create revision."""
         keys = self._state.keys
         return [] if keys is None else sorted(range(len(keys.hashes)), key=keys.create_revisions.__getitem__)
 

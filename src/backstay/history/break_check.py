@@ -1,18 +1,20 @@
-"""The sequence that keeps the last good backup after a loss. It runs around each new backup, in every kind of place.
+"""Detects data loss (a history break) during each backup and protects the last good backup, for any type of
+destination.
 
     check = BreakCheck(ledger, host, max_key_loss)
     found = check.begin(new, ...)
     check.finish(found, store(found.comparison), now)
 
-    recall    read what this host remembers, and finish the work of a killed run
-    compare   look for a break between the last backup, with the archive after it, and the new one
-    note      write the new fingerprint as pending
-    hold      keep the backups before a break (`break_holds`)
-    release   end the holds whose data is back (`releases`)
-    remember  make the new backup the last one
+    recall    load this host's record of its backups, and complete any interrupted check
+    compare   compare the new backup with the last backup and the changes archived since
+    note      save the new fingerprint as pending
+    hold      put the backups before a history break on hold (`break_holds`)
+    release   release the holds whose data has been restored (`releases`)
+    remember  record the new backup as this host's last backup
 
-The process may be killed at any point, so a backup is remembered last. The next run then finds a backup of its own that it does
-not remember, and the pending fingerprint explains that. Without such an explanation, the host was reverted.
+The process can be killed at any point, so the backup is recorded last. After an interruption, the next run finds an
+unrecorded backup from this host together with a matching pending fingerprint. An unrecorded backup without a pending
+fingerprint means that the host was rolled back.
 """
 
 import logging
@@ -41,32 +43,40 @@ _log = logging.getLogger(__name__)
 
 @dataclass
 class BreakCheck:
-    """The check of one new backup. `host` is what this host remembers of its backups in the place of `ledger`."""
+    """The data loss check for one new backup. `host` is this host's local record of its backups in the destination that
+    `ledger` represents.
+    """
 
     ledger: Ledger
     host: LastBackups
     max_key_loss: float
     counts_elsewhere: CountsSince = lambda _: ()
-    """The counts of keys in the other copies of the cluster."""
+    """A callback that returns the key counts of the cluster's backups in other destinations."""
     compare_aside: Callable[[Compared], Break | None] = lambda _: None
-    """Compares the stored backup with fingerprints that the host keeps outside of `host`. Returns the break that it has held."""
+    """A callback that compares the stored backup with fingerprints kept outside `host`, and returns any history break
+    for which it placed a hold.
+    """
     lost_changes: Callable[[LastBackup, bool], str] = lambda *_: ""
-    """Returns the evidence that etcd is missing changes that were archived after a backup, or an empty string.
+    """A callback that returns evidence that etcd is missing changes archived after a backup, or an empty string.
 
-    If its second argument is true, the loss counts only if users have written some of the archived keys.
+    If the second argument is true, a loss is reported only if the archived changes include user keys.
     """
     fallback: LastBackup | None = None
-    """The last backup while `host` has none, from a release that stored no fingerprints."""
+    """The last backup taken by a release that did not store fingerprints. Used as the baseline if `host` has no
+    recorded backup.
+    """
 
     broken: Break | None = field(default=None, init=False)
-    """The break to report."""
+    """The history break to report, if any."""
     findings: list[Finding] = field(default_factory=list, init=False)
-    """What could not be stored."""
+    """Findings about fingerprints and retention holds that could not be saved."""
 
     def begin(self, new: LastBackup, *, seed: str, may_be_ahead: Callable[[LastBackup], bool]) -> Compared:
-        """The steps before `new` is stored. `seed` is for a host's first series. Raises the errors of the storage.
+        """Run the steps of the check that precede storing `new`. Storage errors are propagated.
 
-        The last backup `may_be_ahead` without a loss if `new` is stale, or if it was completed while `new` was being read.
+        `seed` is used to derive the ID of the host's first backup series. `may_be_ahead` returns whether the last
+        backup can be newer than `new` without any data loss, because `new` is stale or because the last backup
+        completed while `new` was being read.
         """
         found, is_ready = self._recall(new)
         found = self._compare(found, may_be_ahead)
@@ -78,20 +88,27 @@ class BreakCheck:
         return found
 
     def finish(self, found: Compared, name: str, completed: datetime) -> bool:
-        """The steps after the backup was stored as `name`. Returns whether the host is ready for its next backup.
+        """Complete the check after the backup has been stored as `name`. Return whether the host is ready for its next
+        backup.
 
-        A failure is only a finding, because the backup exists.
+        Failures are reported as findings instead of being raised, because the backup itself succeeded.
         """
         found = replace(found, new=replace(found.new, id=found.new.id or name, name=name, time=completed))
         if not self.ledger.holds_first and not self._try_to_hold(found):
-            return False  # the host still remembers the backup before the break, so the next run tries again
+            # The backup before the history break is still recorded as the last one, so the next run will retry the
+            # hold.
+            return False
         self._release(found)
         return self._remember(found)
 
     # --- recall ---
 
     def _recall(self, new: LastBackup) -> tuple[Compared, bool]:
-        """`new` with the memory of the host, and whether the host may note it: an unfinished backup must stay pending."""
+        """Load the host's record of its backups and complete any interrupted check.
+
+        Return the initial comparison for `new`, and whether `new` may be saved as pending. It may not be while an
+        unfinished backup is still pending.
+        """
         memory = self.host.recall(self.ledger.own_backups_since)
         found = Compared(new=new, memory=memory, finished=memory.remembered)
         if memory.interrupted is None or memory.later is None or memory.later.comparison is None:
@@ -102,18 +119,21 @@ class BreakCheck:
         return replace(found, memory=Memory(remembered), interrupted=backup.name), is_ready
 
     def _compare_again(self, backup: LastBackup, memory: Memory, stored: Comparison) -> Compared:
-        """What a killed run had found. Its backup has the outcome, but not the kind of the break."""
+        """Reconstruct the result of an interrupted check. The stored backup records the outcome, but not the kind of
+        history break.
+        """
         found = self._compare(Compared(new=backup, memory=memory, comparison=stored), lambda _: False)
         if stored.outcome is ComparisonResult.REVERTED:
             return self._after_revert(found, stored.other)
-        # If the archive has shown the break, a new lineage has begun. A deletion alone does not start one, but a recovery does.
+        # A history break detected from the change archive starts a new backup lineage. So does a recovery, but a
+        # deletion alone does not.
         is_of_archive = any(
             not self._share_lineage(last, backup) and not backup.state.recoveries_since(last.state)
             for last in memory.remembered[-1:]
         )
         is_unexplained = found.broken is None or (found.broken.kind.is_deletion and is_of_archive)
         if stored.outcome is ComparisonResult.BREAK and is_unexplained:
-            # Without a new lineage, the host had only its `fallback`.
+            # If no new lineage was started, the host must have compared against its `fallback` backup.
             kind = BreakKind.CHANGES_LOST if is_of_archive else BreakKind.OTHER_HISTORY
             broken = Break(kind, f"detected by backup {backup.name}")
             return replace(found, previous=stored.other, broken=broken, after_last=broken)
@@ -150,20 +170,25 @@ class BreakCheck:
         )
 
     def _compare_with_archive(self, found: Compared) -> Compared:
-        """Check for lost changes after the last backup, which etcd may still continue.
+        """Check whether etcd has lost changes that were archived after the last backup, even if it still matches that
+        backup.
 
-        That loss takes precedence over a mass deletion, whose hold would end as soon as the deleted keys are back.
+        This loss takes precedence over a mass deletion, whose hold would be released as soon as the deleted keys were
+        restored.
         """
         if found.last is None or (found.broken is not None and not found.broken.kind.is_deletion):
             return found
-        # A deletion is counted from the last regular backup, but the archive follows the newest one.
+        # Deletions are measured from the last regular backup, but the change archive continues from the most recent
+        # backup of any kind.
         last = found.memory.remembered[-1] if found.memory.remembered else found.last
-        # Leaving an empty backup is no break. The member may have rejoined the cluster of an earlier backup, too.
+        # Diverging from an empty backup is not a history break. The member may also have rejoined the cluster of an
+        # earlier backup.
         if found.has_left_history and not all(backup.fingerprint().is_empty for backup in found.memory.remembered):
             return found
-        if found.new.state.recoveries_since(last.state):  # a person has chosen this state
+        if found.new.state.recoveries_since(last.state):  # An operator chose this data in a recovery.
             return found
-        if found.new.state.encryption != last.state.encryption:  # every record has other bytes
+        # A change of encryption alters the bytes of every record.
+        if found.new.state.encryption != last.state.encryption:
             return found
         if not (evidence := self.lost_changes(last, found.has_left_history)):
             return found
@@ -183,7 +208,11 @@ class BreakCheck:
     # --- note ---
 
     def _note(self, found: Compared, seed: str) -> Compared:
-        """Only a noted backup gets a number. Otherwise the next run would take it for the sign of a reverted host."""
+        """Save the new fingerprint as pending and assign the backup its series number.
+
+        If saving fails, the backup is left unnumbered, because the next run would otherwise conclude that the host was
+        rolled back.
+        """
         comparison = found.memory.comparison(found.previous, is_break=found.broken is not None, seed=seed)
         new = replace(found.new, series=comparison.series, number=comparison.number)
         try:
@@ -199,7 +228,7 @@ class BreakCheck:
         self.broken = hold_before_break(self.ledger, found, self.max_key_loss) or self.broken
 
     def _try_to_hold(self, found: Compared) -> bool:
-        """Returns False if a break has remained without its hold."""
+        """Place any required retention holds. Return False if a history break was found but its hold could not be stored."""
         try:
             self._hold(found)
         except errors.BackstayError as problem:
@@ -212,7 +241,7 @@ class BreakCheck:
 
     def _release(self, found: Compared) -> None:
         if not found.is_overtaken:
-            with suppress(errors.BackstayError):  # the holds stay, and the next backup tries again
+            with suppress(errors.BackstayError):  # On failure the holds remain, and the next backup retries.
                 end_settled_holds(self.ledger, self.host, found, self.max_key_loss)
 
     # --- remember ---
@@ -230,7 +259,10 @@ class BreakCheck:
         return True
 
     def _superseded(self, found: Compared) -> LastBackup | None:
-        """The backup that the host may forget. It keeps the one before a break, and the last one of each other lineage."""
+        """Return the backup that the new one supersedes in the host's local record, if any.
+
+        The host keeps the backup before a history break and the last backup of every other lineage.
+        """
         own = [backup for backup in found.memory.remembered if self._share_lineage(backup, found.new)]
         if any(backup is found.last for backup in own):
             return None if found.after_last else found.last
@@ -238,14 +270,17 @@ class BreakCheck:
         return next((backup for backup in reversed(own) if continued(backup.fingerprint())), None)
 
     def _concurrent_backup(self, found: Compared) -> LastBackup | None:
-        """The backup that another process of this host has remembered meanwhile."""
+        """Return the backup that a concurrent process on this host has recorded in the meantime, if any."""
         known = {backup.id for backup in found.memory.remembered}
         return next((last for last in self.host.read()[-1:] if found.is_overtaken or last.id not in known), None)
 
     def _remember_newer(self, found: Compared, other: LastBackup) -> None:
-        """Neither of two concurrent backups names the other, so the older one needs a release."""
+        """Record the newer of two concurrent backups. Neither was compared with the other, so the older one must be
+        released explicitly before it can expire.
+        """
         new = found.new
-        if other.id == new.id:  # the other process has taken this run for a killed one
+        # The other process assumed that this run had been killed and has already recorded the backup.
+        if other.id == new.id:
             return
         if new.state.revision < other.state.revision:
             release_if_continued(self.ledger, new, other, self.max_key_loss, ReleaseReason.OVERTAKEN)

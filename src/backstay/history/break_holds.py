@@ -1,6 +1,8 @@
-"""Decides which backups get a hold after a break, in every kind of place. All functions raise the errors of the storage.
+"""Decides which backups to put on hold after a history break, for any type of destination. Storage errors are
+propagated.
 
-Each host finds the same break at its own turn. Only the first one holds backups, so that a person decides once.
+Each host detects the same break when it takes its next backup. Only the first host places a hold, so that the operator
+has to decide only once.
 """
 
 from contextlib import suppress
@@ -25,14 +27,18 @@ _AFTER_UNHELD_BREAK = (
 
 
 def hold_before_break(ledger: Ledger, found: Compared, max_key_loss: float) -> Break | None:
-    """Hold the backups that have the data from before a break. Returns the break, unless it is no news."""
-    apply_recoveries(ledger, found, max_key_loss)  # first, or a hold that is about to end could hide the new break
+    """Put the backups that contain the data from before a history break on hold. Return the break, unless it does not
+    need to be reported.
+    """
+    # Apply recoveries first, because a hold that is about to be released could hide the new history break.
+    apply_recoveries(ledger, found, max_key_loss)
     if found.broken is None:
         return _hold_unremembered(ledger, found, max_key_loss)
     if found.broken.kind is BreakKind.REVERTED and _is_left_to_witness(ledger, found, max_key_loss):
         return None
     known = ledger.known_breaks()
-    # The first backup of a hold dates the loss, so it is never one from before an earlier recovery.
+    # The first backup in a hold determines the date of the loss, so backups from before an earlier recovery are listed
+    # last.
     names = [*_unreported(ledger, found, found.broken, known), *_rolled_back(ledger, found, known)]
     if names:
         ledger.hold(names, found.broken, found)
@@ -40,7 +46,10 @@ def hold_before_break(ledger: Ledger, found: Compared, max_key_loss: float) -> B
 
 
 def unheld_findings(ledger: Ledger, host: LastBackups, place: str) -> list[Finding]:
-    """A finding if the next backup of `host` will store a hold: the host was reverted, or a run was killed before its hold."""
+    """Return a finding if the host's next backup will place a retention hold.
+
+    This happens if the host was rolled back, or if a backup run was killed before it stored its hold.
+    """
     memory = host.recall(ledger.own_backups_since)
     if memory.later is None or (stored := memory.later.comparison) is None:
         return []
@@ -71,33 +80,38 @@ def unheld_findings(ledger: Ledger, host: LastBackups, place: str) -> list[Findi
 
 
 def _unreported(ledger: Ledger, found: Compared, broken: Break, known: KnownBreaks) -> list[str]:
-    """The last copies of the lost data, unless another host or a killed run has reported their loss."""
+    """Return the last backups that contain the lost data, unless another host or an interrupted run has already
+    reported the loss.
+    """
     copies = ledger.last_copies(found)
     reported = _reported(known, is_reverted=broken.kind is BreakKind.REVERTED)
     if found.previous not in reported:
         is_held = any(copy.name in known.still_held for copy in copies)
         return [] if is_held else [copy.name for copy in copies]
-    if broken.has_left_history:  # the known break does not explain that etcd lacks the backups since then
+    # The known history break does not explain why etcd is also missing the data of later backups.
+    if broken.has_left_history:
         return [copy.name for copy in copies if copy.is_later and copy.name not in reported]
     return []
 
 
 def _reported(known: KnownBreaks, *, is_reverted: bool) -> set[str]:
-    """The backups after which a break is known already, whether or not a person has decided."""
-    # The other hosts have not seen what a reverted host has forgotten.
+    """Return the backups that are followed by a known history break, whether or not an operator has resolved it."""
+    # If this host was rolled back, the other hosts have not seen the backups that it no longer has a record of.
     held = known.ever_held if is_reverted else before_breaks(known.backups, known.ever_held)
     return {*known.given_up, *held}
 
 
 def _rolled_back(ledger: Ledger, found: Compared, known: KnownBreaks) -> list[str]:
-    """The backups whose holds a recovery had ended. Its rollback revokes that decision."""
+    """Return the backups whose holds were released by a recovery that has since been rolled back, so that they can be
+    held again.
+    """
     if found.last is None or not (undone := found.last.state.recoveries_since(found.new.state)):
         return []
     return [name for name in ledger.released_by(undone, found) if name not in known.still_held]
 
 
 def _is_left_to_witness(ledger: Ledger, found: Compared, max_key_loss: float) -> bool:
-    """Whether another host will judge the break of this reverted one."""
+    """Check whether this rolled-back host can leave the data loss check to another host that has a later backup."""
     state = found.new.state
 
     def is_ahead(witness: StoredBackup) -> bool:
@@ -111,7 +125,9 @@ def _is_left_to_witness(ledger: Ledger, found: Compared, max_key_loss: float) ->
 
 
 def _hold_unremembered(ledger: Ledger, found: Compared, max_key_loss: float) -> Break | None:
-    """Hold the backup before the new one if the host has no fingerprint of it, and its public numbers show a break."""
+    """Put the previous backup on hold if this host has no fingerprint for it and its unencrypted metadata indicates a
+    history break.
+    """
     if found.is_overtaken or (found.previous and not found.memory.is_outdated):
         return None
     last = ledger.backup_before(found.new)
@@ -128,6 +144,7 @@ def _break_by_measures(ledger: Ledger, found: Compared, last: StoredBackup, max_
         return None
     if not found.previous and measures.revision is not None and state.revision < measures.revision:
         return find_break(state, Fingerprint(revision=measures.revision), "", max_key_loss)
-    # Only a backup that was made without a memory expires without a proof, so that nothing else would keep it.
+    # A hold is needed only if the backup was taken without a baseline to compare against, because only then can it
+    # expire without being compared.
     needs_hold = last.comparison is not None and last.comparison.outcome is ComparisonResult.NOT_COMPARED
     return find_fall(state, measures.keys, max_key_loss) if needs_hold else None

@@ -1,6 +1,8 @@
-"""Finds a break: a state of etcd that does not continue the backup before it, or that has lost many keys. Pure.
+"""Detects history breaks, in which etcd's data no longer follows on from the previous backup or many keys have
+disappeared.
 
-The last backup before a break may be the only copy of the lost data. So it is held until a person has decided.
+The last backup before a break may be the only copy of the lost data, so it is kept on hold until an operator decides
+what to do. This module does no I/O.
 """
 
 from collections.abc import Iterable, Sequence
@@ -16,14 +18,14 @@ from backstay.history.relation import compare, has_revision_of, last_common_writ
 
 @dataclass(frozen=True, slots=True)
 class Break:
-    """A break, and the numbers that show it."""
+    """A history break (evidence that etcd lost data), with a description of the supporting figures."""
 
     kind: BreakKind
     evidence: str
 
     @property
     def has_left_history(self) -> bool:
-        """Whether etcd has left the history of the backup, and so also that of the later backups in it."""
+        """Whether etcd has diverged from the backup's revision history, and therefore also from later backups of that history."""
         return self.kind in (BreakKind.WENT_BACK, BreakKind.OTHER_HISTORY, BreakKind.CHANGES_LOST)
 
     def __str__(self) -> str:
@@ -37,15 +39,17 @@ def find_break(
     max_key_loss: float,
     between: Iterable[KeyCount] = (),
 ) -> Break | None:
-    """The break between `backup` and the later `state`; None if there is none, or if a person has chosen it in a recovery.
+    """Return the history break between `backup` and the later fingerprint `state`, or None if there is none or an
+    operator accepted it in a recovery.
 
-    `backup_id` is as `RecoveryRecord.covers` takes it; if it is empty, no recovery explains a break. `between` is as in
-    `has_lost_keys`.
+    `backup_id` has the format that `RecoveryRecord.covers` expects. If it is empty, recoveries are not taken into
+    account. `between` is passed to `has_lost_keys`.
     """
     if backup.is_empty:
         return None
     if may_continue(state, backup):
-        # A recovery that continues the backup has discarded nothing of it, so it does not explain missing keys.
+        # A recovery that continues the backup's history did not discard any of its data, so it cannot explain missing
+        # keys.
         if not has_lost_keys(state, backup, max_key_loss, between):
             return None
         return Break(BreakKind.ALL_KEYS_LOST if state.is_empty else BreakKind.KEYS_LOST, describe_fall(state, backup))
@@ -58,7 +62,7 @@ def find_break(
 
 
 def find_fall(state: Fingerprint, keys: int | None, max_key_loss: float) -> Break | None:
-    """The break after a backup of which only the number of counted `keys` is known."""
+    """Return a history break if the key count has dropped too far since a backup for which only the count (`keys`) is known."""
     if keys is None or state.counted_keys is None or not has_fallen(keys, state.counted_keys, max_key_loss):
         return None
     kind = BreakKind.ALL_KEYS_LOST if state.is_empty else BreakKind.KEYS_LOST
@@ -66,17 +70,19 @@ def find_fall(state: Fingerprint, keys: int | None, max_key_loss: float) -> Brea
 
 
 def continues_whole(state: Fingerprint, older: Fingerprint, max_key_loss: float) -> bool:
-    """Whether etcd went from `older` to `state` by writes alone, and has not lost many keys."""
+    """Check whether etcd went from `older` to `state` through normal writes alone, without losing many keys."""
     if older.is_empty or state.recoveries_since(older):
         return False
     return compare(state, older).contains and not has_lost_keys(state, older, max_key_loss)
 
 
 def has_returned_to(state: Fingerprint, held: Fingerprint, since: Iterable[Fingerprint], max_key_loss: float) -> bool:
-    """Whether `state` contains the backup that is `held` for a break. `since` has the backups between the two.
+    """Check whether etcd again contains the data of `held`, a backup on hold for a history break. `since` lists the
+    backups in between.
 
-    An old disk may seem to continue the backup too, once it has passed and compacted the lost revisions. So after a compaction,
-    `state` must show the last write of a user. Or it has regained a lost write, and no key of a user was created after that one.
+    A member restored from an old disk can also appear to continue the backup once it has passed and compacted the lost
+    revisions. After a compaction, `state` must therefore contain the backup's last user write. Alternatively, it must
+    have regained a lost write after which no user key was created.
     """
     if held.keys is None or not continues_whole(state, held, max_key_loss):
         return False
@@ -93,7 +99,10 @@ def has_returned_to(state: Fingerprint, held: Fingerprint, since: Iterable[Finge
 
 
 def with_evidence(open_breaks: Sequence[Finding], new: Break | None) -> tuple[Finding, ...]:
-    """The findings about holds, oldest first, with the numbers of the `new` break. A hold is public, so it lacks these."""
+    """Append the evidence for the `new` history break to the last of `open_breaks`, which are ordered oldest first.
+
+    The stored holds do not include this evidence because they are not encrypted.
+    """
     if new is None or not open_breaks:
         return tuple(open_breaks)
     *older, last = open_breaks
@@ -101,36 +110,40 @@ def with_evidence(open_breaks: Sequence[Finding], new: Break | None) -> tuple[Fi
 
 
 def revert_break(state: Fingerprint, forgotten_id: str, name: str, max_key_loss: float) -> Break | None:
-    """The break of a host that does not remember its own backup `name`; None if a recovery has decided about that backup."""
+    """Return the history break for a rolled-back host that has no record of its own backup `name`, or None if a
+    recovery accounts for that backup.
+    """
     if is_accepted(state, forgotten_id, max_key_loss):
         return None
     return Break(BreakKind.REVERTED, f"it has no record of its own backup {name}")
 
 
 def is_accepted(state: Fingerprint, backup_id: str, max_key_loss: float, since: Fingerprint | None = None) -> bool:
-    """Whether a backup existed when a person confirmed a recovery, and `state` still has the data of that recovery.
+    """Check whether a backup existed when an operator confirmed a recovery, and etcd still contains the recovered data.
 
-    Then it is no news that etcd has left the history of that backup. `since` is the fingerprint of the backup, if it is known.
+    If so, etcd is expected to have diverged from that backup. `since` is the backup's fingerprint, if known.
     """
     recoveries = state.recoveries if since is None else state.recoveries_since(since)
-    # A later recovery may not have seen a backup about which an earlier one has decided.
+    # Check every recovery, because a later one may not have seen a backup that an earlier one accounted for.
     is_covered = any(recovery.covers(backup_id) for recovery in recoveries)
     return is_covered and has_data_of(state, recoveries[-1], max_key_loss)
 
 
 def deciding_recovery(state: Fingerprint, backup_id: str) -> RecoveryRecord:
-    """The first recovery of `state` that has seen a backup, or else its last one.
+    """Return the first recovery in `state` that considered the given backup, or the last recovery if none did.
 
-    Only a host that made backups of that cluster before it may act on the decision. A spare machine has backups from before its
-    second recovery, but these do not make it production.
+    Only a host that backed up the cluster before that recovery may act on it. This excludes a spare machine that has
+    been recovered twice: it has backups from before its second recovery, but is not the production cluster.
     """
     return next((recovery for recovery in state.recoveries if recovery.covers(backup_id)), state.recoveries[-1])
 
 
 def is_released_by_recovery(state: Fingerprint, backup_id: str, max_key_loss: float, *, is_new_host: bool) -> bool:
-    """Whether a recovery has read or named a backup that nothing else was compared with, so that this backup may expire.
+    """Check whether a backup that was never compared may expire because a recovery preserved or explicitly discarded
+    its data.
 
-    A host that made no backups before the recovery may be a spare machine. What it gives up, production may still have.
+    Discarded data is ignored on a host that took no backups before the recovery, because the host may be a spare
+    machine and production may still have that data.
     """
     is_decided = any(
         backup_id in recovery.continued or (not is_new_host and backup_id in recovery.given_up)
@@ -140,10 +153,11 @@ def is_released_by_recovery(state: Fingerprint, backup_id: str, max_key_loss: fl
 
 
 def ends_suspicion(state: Fingerprint, held_id: str, held: Fingerprint | None, max_key_loss: float) -> bool:
-    """Whether a recovery has brought back the keys of a backup that is held on suspicion, or has gone back before that backup.
+    """Check whether a recovery resolves the hold on a backup with a suspected loss of keys.
 
-    A recovery that discards nothing leaves the keys missing, so the hold stays. `held` is the fingerprint of the backup, if this
-    host remembers it: the recovery may have run on another host, which does not see this repository.
+    The recovery must have restored the keys or rolled etcd back to before that backup. If it discarded nothing, the
+    keys are still missing and the hold remains. `held` is the backup's fingerprint, if this host has it. It is needed
+    because the recovery may have run on another host that cannot access this repository.
     """
     if is_released_by_recovery(state, held_id, max_key_loss, is_new_host=False):
         return True
@@ -153,10 +167,12 @@ def ends_suspicion(state: Fingerprint, held_id: str, held: Fingerprint | None, m
 
 
 def has_data_of(state: Fingerprint, recovery: RecoveryRecord, max_key_loss: float) -> bool:
-    """Whether `state`, which `recovery` has made, has not lost most of its keys since."""
+    """Check whether etcd still contains the data restored by `recovery`, meaning that it has not lost more keys than
+    `max_key_loss` allows.
+    """
     if state.keys is None:
         return True
     if recovery.counted_keys is not None and state.counted_keys is not None:
         return state.counted_keys >= (1 - max_key_loss) * recovery.counted_keys
-    of_users = recovery.keys - state.keys.count(KeyKind.BUILT_IN)  # `keys` includes the built-in ones
+    of_users = recovery.keys - state.keys.count(KeyKind.BUILT_IN)  # `recovery.keys` includes the built-in keys.
     return state.keys.count(KeyKind.USER) >= (1 - max_key_loss) * of_users

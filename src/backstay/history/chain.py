@@ -1,7 +1,8 @@
-"""The chain of comparisons among the backups of one cluster. A link is a proof for all, whichever host has made it. Pure.
+"""Finds gaps in the chain of comparisons between a cluster's backups. A comparison counts regardless of which host made
+it.
 
-Hosts take turns, so the last backup of each host waits for its proof, and that is normal. The chain is broken only if no
-comparison reaches from before a backup to after it.
+Hosts take turns, so it is normal for each host's latest backup not to have been compared yet. There is a gap only if no
+comparison spans the period after a backup. This module does no I/O.
 """
 
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -24,11 +25,13 @@ def before_gaps(
     is_successor: Callable[[StoredBackup, StoredBackup], bool],
     time_of_deleted: Callable[[str, StoredBackup], datetime | None],
 ) -> list[StoredBackup]:
-    """Those of the `uncompared` backups after which the chain has a gap: etcd may have lost data there, and nobody would know.
+    """Return the `uncompared` backups that are followed by a gap in the chain of comparisons, where data loss could go
+    undetected.
 
-    `is_successor(later, last)` tells whether the host of `later` has taken the place of that of `last`. Any other host may only
-    stand in for one that is away. `time_of_deleted(id, last)` dates a backup that a comparison names, and that `backups` lacks.
-    Imported backups and those of earlier releases were never part of a chain.
+    `is_successor(later, last)` returns whether the host that took `later` has replaced the host that took `last`. Any
+    other host may only be filling in temporarily. `time_of_deleted(id, last)` returns the time of a backup that a
+    comparison refers to but that is not in `backups`. Imported backups and backups from older releases are not part of
+    any chain.
     """
     times = {backup.id: backup.time for backup in backups}
 
@@ -44,7 +47,7 @@ def before_gaps(
             return False
         older_series = {_series(backup) for backup in backups if backup.time <= last.time} - {None}
         new = (backup for backup in later if _series(backup) not in older_series)
-        # A reverted host has left the comparison to the host of `last`, which has missed its turn since.
+        # A rolled-back host left the comparison to the host that took `last`, but that host has since missed its turn.
         reverted = {backup.id for backup in later if _outcome(backup) is ComparisonResult.REVERTED}
         is_overdue = any(backup.comparison and backup.comparison.other in reverted for backup in later)
         return is_overdue or any(is_successor(backup, last) for backup in new)
@@ -53,7 +56,7 @@ def before_gaps(
 
 
 class Measures(NamedTuple):
-    """What is known about a backup without a key."""
+    """The backup metadata that is available without a decryption key."""
 
     keys: int | None = None
     revision: int | None = None
@@ -61,7 +64,9 @@ class Measures(NamedTuple):
 
 
 class SignOfLoss(NamedTuple):
-    """The time of the backup that shows a loss. If keys are gone, `counts` has their numbers before and after."""
+    """An indication of data loss. `time` is the time of the backup that revealed it. If keys were lost, `counts` holds
+    the key counts before and after.
+    """
 
     time: datetime
     counts: tuple[int, ...] = ()
@@ -70,7 +75,9 @@ class SignOfLoss(NamedTuple):
 def sign_of_loss(
     last: StoredBackup, backups: Sequence[StoredBackup], measures: Mapping[str, Measures], max_key_loss: float
 ) -> SignOfLoss | None:
-    """What suggests that etcd has lost data in the gap after `last`. A replaced host alone is ordinary life."""
+    """Return the first indication that etcd lost data in the uncompared period after `last`, if any. Replacing a host
+    is not in itself an indication.
+    """
     later = sorted((one for one in backups if one.time > last.time and _is_made_by_host(one)), key=lambda one: one.time)
     unlinked = list(takewhile(lambda one: _outcome(one) not in _COMPARED, later)) or later[:1]
     for older, newer in pairwise((last, *unlinked)):
@@ -85,7 +92,7 @@ def sign_of_loss(
 
 
 def forgotten_in_a_row(backups: Sequence[StoredBackup]) -> int:
-    """How many of the newest backups have one signer, and were each made with a new state directory."""
+    """Count the most recent consecutive backups that have the same signer and were each taken with a new state directory."""
     newest = sorted(filter(_is_made_by_host, backups), key=lambda backup: backup.time)[::-1]
 
     def is_forgotten(backup: StoredBackup) -> bool:
@@ -101,11 +108,12 @@ def has_witness(
     members: Sequence[Member],
     is_ahead: Callable[[StoredBackup], bool] = lambda _: False,
 ) -> bool:
-    """Whether another host has saved a later state of the same history than the backup that a reverted host has forgotten.
+    """Check whether another host (a witness) has a later backup of the same history as the one that a rolled-back host
+    has no record of.
 
-    That host will compare etcd with its own, later backup. So a host that was reverted beside a sound majority raises no alarm.
-    But a witness may be any machine, and may never come back. So none counts if etcd has no other voter among its `members`, or
-    if `is_ahead` shows that etcd lacks what the last witness has saved.
+    The witness will compare etcd with its own backup, so rolling back one host does not raise an alert while a majority
+    is healthy. However, a witness can be any machine and may never return. Witnesses are therefore ignored if `members`
+    has no other voter, or if `is_ahead` shows that etcd is missing data from the latest witness's backup.
     """
     forgotten = next((backup for backup in backups if backup.id == forgotten_id), None)
     if forgotten is None or sum(not member.is_learner for member in members) < 2:
@@ -129,5 +137,5 @@ def _outcome(backup: StoredBackup) -> ComparisonResult | None:
 
 
 def _series(backup: StoredBackup) -> tuple[str, str] | None:
-    """Identifies the state directory with which `backup` was made; None if it was made without one."""
+    """Return an identifier for the state directory used to take `backup`, or None if it was taken without one."""
     return (backup.signer, backup.comparison.series) if backup.comparison and backup.comparison.series else None

@@ -1,6 +1,7 @@
-"""The deletions that a host follows, beside its fingerprints (docs/formats/history.md).
+"""Stores the mass deletions that a host is tracking, next to its fingerprints (docs/formats/history.md).
 
-STATE/history/<cluster>/<destination>/deletion-<backup>      a line of JSON with the `MassDeletion`, and one with the hashes
+Each file is named `STATE/history/<cluster>/<destination>/deletion-<backup>` and has two lines of JSON: the
+`MassDeletion` and the key hashes.
 """
 
 import json
@@ -19,19 +20,21 @@ _UNREADABLE = (OSError, ValueError, TypeError)
 
 
 class DeletionFiles:
-    """The files of one cluster in one destination. A damaged one counts as missing, so its backup stays held."""
+    """The mass deletion records for one cluster and destination. A corrupt file is treated as missing, so its backup
+    stays on hold.
+    """
 
     def __init__(self, directory: Path, disk: Disk) -> None:
         self._directory, self._disk = directory, disk
 
     def summary(self, backup: str) -> MassDeletion | None:
-        """The deletion after `backup`, without its hashes."""
+        """Read the record of the deletion after `backup` without its key hashes. Return None if it is missing or unreadable."""
         with suppress(*_UNREADABLE), self._file(backup).open("rb") as file:
             return from_json(MassDeletion, json.loads(file.readline()), ignores_unknown=True)
         return None
 
     def read(self, backup: str) -> FollowedDeletion | None:
-        """The deletion after `backup`."""
+        """Read the record of the deletion after `backup`, including its key hashes. Return None if it is missing or unreadable."""
         with suppress(*_UNREADABLE):
             summary, hashes = map(json.loads, self._file(backup).read_bytes().splitlines())
             deletion = from_json(MassDeletion, summary, ignores_unknown=True)
@@ -40,12 +43,12 @@ class DeletionFiles:
         return None
 
     def write(self, followed: FollowedDeletion) -> None:
-        """Replace the file of a deletion. Raises the errors of writing."""
+        """Write the record of a deletion, replacing any existing file. Write errors are propagated."""
         lines = f"{json.dumps(to_json(followed.deletion))}\n{json.dumps(followed.hashes)}\n"
         rewrite(self._disk, self._file(followed.deletion.backup), lines.encode(), mode=0o600)
 
     def keep_only(self, backups: Collection[str]) -> None:
-        """Remove the files of all other backups."""
+        """Remove the deletion records of all backups that are not in `backups`."""
         with suppress(OSError):
             for file in set(file_status.glob(self._directory, f"{_PREFIX}*")) - set(map(self._file, backups)):
                 file.unlink()

@@ -1,11 +1,12 @@
-"""Follows the keys of a reported deletion until they are back. Pure.
+"""Tracks the keys removed by a reported mass deletion until they are restored. This module does no I/O.
 
-Warning and keeping are separate. The warning ends when nine of ten keys are back, because controllers give some objects new names.
-A backup stays held until all of its own deleted keys are back, and then for `KEPT_AFTER_RESTORE`: only names are compared, so an
-object that is back may have other content.
+The warning and the retention hold are resolved separately. The warning clears when 90% of the keys exist again, because
+controllers re-create some objects under new names. A backup stays on hold until all of its deleted keys exist again,
+plus `KEPT_AFTER_RESTORE`, because only names are compared and a re-created object may have different content.
 
-Controllers replace their own Pods and Jobs. The others are followed too, but only in the namespaces of the deletion, because
-elsewhere they come and go. They keep the hold, but not the warning: a finished Job cannot come back.
+Pods and Jobs that belong to a controller are replaced automatically. Other pods and Jobs are tracked, but only in the
+affected namespaces, because elsewhere they are routinely created and deleted. They affect the hold but not the warning,
+since a finished Job cannot be restored.
 """
 
 from collections import Counter
@@ -23,14 +24,19 @@ NAMESPACES = "namespaces"
 
 
 class FollowedDeletion(NamedTuple):
-    """A deletion, and the hashes of the keys in each of its groups: first the deleted ones, then those that may follow."""
+    """A mass deletion with the key hashes for each of its groups: first the deleted keys, then the keys that may still
+    be deleted.
+    """
 
     deletion: MassDeletion
     hashes: Sequence[Sequence[int]]
 
 
 def find_deletion(backup: str, before: KeyTable, after: KeyTable, *, is_reported: bool) -> FollowedDeletion:
-    """The keys of `backup` that a later state lacks. The deletion may not have ended, so the rest of its namespaces is noted."""
+    """Find the keys of `backup` that are missing from the later key table `after`.
+
+    The deletion may still be in progress, so the remaining keys in the affected namespaces are recorded as well.
+    """
     present = set(after.hashes)
     names = {folder.namespace for folder in before.folders}
     namespaces = {key: name for name in names for key in _keys_of_namespace(name)}
@@ -55,7 +61,9 @@ def find_deletion(backup: str, before: KeyTable, after: KeyTable, *, is_reported
 
 
 def count_missing(followed: FollowedDeletion, state: KeyTable, now: datetime) -> FollowedDeletion:
-    """`followed` with the number of its keys that `state` lacks. A key that came back, and went again, is missing."""
+    """Return `followed` with its counts of missing keys updated from `state`. A key that was restored and then deleted
+    again counts as missing.
+    """
     present = set(state.hashes)
     groups, hashes = [], []
     for group, keys in zip(followed.deletion.groups, followed.hashes, strict=True):
@@ -75,7 +83,7 @@ def _keys_of_namespace(name: str) -> list[int]:
 
 
 def _birth_of_cluster(table: KeyTable) -> list[int]:
-    """The revision at which kube-system was created. It changes if somebody deletes all keys behind the API server's back."""
+    """Return the create revision of the `kube-system` namespace, which changes if all keys are deleted directly in etcd."""
     return [
         table.create_revisions[table.hashes.index(key)]
         for key in _keys_of_namespace("kube-system")

@@ -1,6 +1,7 @@
-"""One event, one message: joins the findings of all places about the same loss, and says what has happened. Pure.
+"""Merges the findings from all destinations about the same data loss into a single event, and describes it.
 
-Holds and ids are bookkeeping. They stay in the findings, for `-v` and JSON.
+Holds and backup IDs are left out of the description, but remain in the findings for `-v` and JSON output. This module
+does no I/O.
 """
 
 from collections import Counter
@@ -34,15 +35,17 @@ _HAPPENINGS = {
 
 @dataclass(slots=True)
 class Event:
-    """One loss, with the finding and the backup of each place."""
+    """A data loss event, with the corresponding finding and retained backup from each destination."""
 
     kept: dict[Finding, KeptBackup] = field(default_factory=dict)
     is_alone: bool = True
-    """Whether `hold remove` means this event without --at."""
+    """Whether this is the only active event, so that `hold remove` does not need `--at` to select it."""
 
     @property
     def finding(self) -> Finding:
-        """The finding whose backup a person should use: a repository before plain files, and the first place of the last run."""
+        """The finding for the recommended backup. Repositories are preferred over plain files, and then the first
+        destination of the latest backup run.
+        """
         oldest = max(kept.since for kept in self.kept.values()) - _SAME_RUN
         return min(self.kept, key=lambda one: (self.kept[one].is_plain, -min(self.kept[one].since, oldest).timestamp()))
 
@@ -56,12 +59,14 @@ class Event:
 
     @property
     def name(self) -> str:
-        """The time of its backup, as `hold remove --at` takes it."""
+        """The time of the event's backup, in the format accepted by `hold remove --at`."""
         return f"{self.backup.since:%Y-%m-%dT%H:%M:%SZ}"
 
     @property
     def last_saved(self) -> datetime:
-        """The time of the last state before the loss that any place has. After a deletion, that of the backup before it."""
+        """The time of the latest restore point before the loss in any destination. For a deletion, this is the time of
+        the preceding backup.
+        """
         return max(self._saved_in(kept) for kept in self.kept.values())
 
     def _saved_in(self, kept: KeptBackup) -> datetime:
@@ -69,7 +74,7 @@ class Event:
 
     @property
     def is_over(self) -> bool:
-        """Whether enough keys are back for the warning to end."""
+        """Whether enough keys have been restored to clear the warning."""
         return self.finding.severity is Severity.NOTE
 
     @property
@@ -78,11 +83,13 @@ class Event:
 
     @property
     def namespaces(self) -> list[str]:
-        """The namespaces that its warning names."""
+        """The namespaces mentioned in the event's warning."""
         return list(_main_namespaces(self.deletion)) if self.deletion and not self.is_over else []
 
     def is_news(self, now: datetime) -> bool:
-        """Whether it is a warning, or one that has just ended with keys that are not back."""
+        """Check whether the event should be reported: its warning is active, or it cleared recently with some keys
+        still missing.
+        """
         if not self.is_over:
             return True
         found = self.deletion
@@ -91,7 +98,9 @@ class Event:
         )
 
     def what(self, *, with_names: bool = True) -> str:
-        """What has happened. The record and the alerts get it without the names of namespaces."""
+        """Describe what happened. Namespace names are omitted if `with_names` is false, as it is for the status summary
+        and for alerts.
+        """
         if self.deletion is not None:
             return describe_deletion(self.deletion, with_names=with_names)
         if self.backup.counts:
@@ -99,18 +108,18 @@ class Event:
         return _HAPPENINGS[self.backup.kind]
 
     def when(self, now: datetime) -> str:
-        """Such as `between 02:00 and 08:37 UTC`."""
+        """Describe when the loss occurred, for example `between 02:00 and 08:37 UTC`."""
         since, until = self._times(now)
         return f"between {since} and {until} UTC"
 
     def sentence(self, now: datetime, *, with_names: bool = True) -> str:
-        """What has happened and when; or, if it is over, what is not back."""
+        """Describe what happened and when or, if the warning has cleared, which keys are still missing."""
         if self.is_over and self.deletion is not None:
             return _describe_rest(self.deletion, with_names=with_names)
         return f"{self.what(with_names=with_names)} {self.when(now)}"
 
     def protection(self, now: datetime) -> str:
-        """The sentence that says where the data is."""
+        """Return a sentence that explains where the lost data is backed up."""
         saved = f"{self._times(now)[0]} UTC"
         if self.last_saved - self.backup.since > _SAME_RUN:
             newest = (one for one, kept in self.kept.items() if self.last_saved - self._saved_in(kept) <= _SAME_RUN)
@@ -123,11 +132,11 @@ class Event:
         return f"{held} Changes up to the deletion{when} are also saved."
 
     def steps(self, *, with_names: bool = True) -> list[tuple[str, Command]]:
-        """The two ways to end the event, each with a label."""
+        """Return labelled commands for the two ways to resolve the event: restoring the data or accepting the loss."""
         return [self._way_back(with_names=with_names), ("If intended", self.acceptance())]
 
     def as_finding(self, now: datetime, *, with_names: bool = True) -> Finding:
-        """The whole event as one finding about all its places."""
+        """Summarise the event as a single finding that covers all of its destinations."""
         label, command = self._way_back(with_names=with_names)
         return Finding(
             code=self.finding.code,
@@ -138,7 +147,9 @@ class Event:
         )
 
     def acceptance(self) -> Command:
-        """The command that gives the data up in all places. It finds those of backstay.toml by itself."""
+        """Return the `hold remove` command that accepts the loss in all destinations. Destinations configured in
+        backstay.toml do not have to be specified.
+        """
         is_configured = len(self.places) > 1 or (self.backup.is_plain and "/" not in self.places[0])
         place = fragment("") if is_configured else fragment(" {}", self.places[0])
         at = options("--at", [] if self.is_alone else [self.name])
@@ -160,7 +171,8 @@ class Event:
         source = state = fragment("{}", kept.source)
         if not kept.is_plain:
             source = fragment("{}{}", self.finding.subject, self._cluster_option)
-            if kept.until - kept.since > timedelta(seconds=1):  # otherwise its time may also be that of the next backup
+            # If the backups are at most a second apart, the timestamp could also match the next backup.
+            if kept.until - kept.since > timedelta(seconds=1):
                 state = fragment("{} --at {}", source, self.name)
         at = fragment("")
         if (last := kept.last_state) is not None:
@@ -189,7 +201,7 @@ def _time_text(time: datetime, now: datetime) -> str:
 
 
 def find_events(findings: Iterable[Finding]) -> list[Event]:
-    """The events among the `findings` about one cluster, oldest first."""
+    """Group one cluster's findings into data loss events, oldest first."""
     losses = {one: one.kept for one in findings if isinstance(one, LossFinding) and one.kept is not None}
     events: list[Event] = []
     for finding in sorted(losses, key=lambda one: losses[one].since):
@@ -199,24 +211,29 @@ def find_events(findings: Iterable[Finding]) -> list[Event]:
         event.kept[finding] = losses[finding]
     warnings = sum(not event.is_over for event in events)
     for event in events:
-        event.kept = {one: kept for one, kept in losses.items() if one in event.kept}  # in the order of the places
+        # Restore the original order of the destinations.
+        event.kept = {one: kept for one, kept in losses.items() if one in event.kept}
         event.is_alone = warnings == 1 and not event.is_over
     return events
 
 
 def one_per_event(findings: Sequence[Finding]) -> list[Finding | Event]:
-    """`findings` in their order, with each event in the place of its findings."""
+    """Return `findings` in order, with the findings that belong to each data loss event replaced by the event."""
     events = {finding: event for event in find_events(findings) for finding in event.kept}
     return [events.get(one, one) for one in findings if one not in events or events[one].finding == one]
 
 
 def joined(findings: Sequence[Finding], now: datetime) -> list[Finding]:
-    """`findings` with one finding for each event."""
+    """Return `findings` with the findings for each data loss event merged into one."""
     return [one.as_finding(now) if isinstance(one, Event) else one for one in one_per_event(findings)]
 
 
 def _belongs_to(event: Event, finding: Finding, kept: KeptBackup) -> bool:
-    """A place that was away has a longer interval. Those of two losses in a row overlap only while one backup is stored."""
+    """Check whether a finding describes the same data loss as `event`, based on how much their time intervals overlap.
+
+    A destination that was unavailable reports a longer interval. The intervals of two consecutive losses overlap only
+    for the time it takes to store one backup.
+    """
     other = event.backup
     if (finding.code, kept.is_deletion) != (event.finding.code, other.is_deletion):
         return False
@@ -227,7 +244,7 @@ def _belongs_to(event: Event, finding: Finding, kept: KeptBackup) -> bool:
 
 
 def describe_deletion(deletion: MassDeletion, *, with_names: bool = True) -> str:
-    """Such as `namespace production (9 objects) was deleted`."""
+    """Describe a mass deletion, for example `namespace production (9 objects) was deleted`."""
     main = _main_namespaces(deletion)
     inside, others = main.total(), deletion.deleted - main.total()
     if main and main.keys() <= _deleted_namespaces(deletion):
@@ -256,7 +273,10 @@ def _describe_rest(deletion: MassDeletion, *, with_names: bool) -> str:
 
 
 def _main_namespaces(deletion: MassDeletion) -> Counter[str]:
-    """The deleted namespaces, or else the largest one, with their numbers of deleted keys. None unless they have most keys."""
+    """Return the deleted key counts of the deleted namespaces or, failing that, of the most affected namespace.
+
+    The result is empty unless those namespaces account for more than half of the deleted keys.
+    """
     counts: Counter[str] = Counter()
     for group in (group for group in deletion.groups if group.namespace and deletion.has_objects):
         counts[group.namespace] += group.deleted

@@ -1,4 +1,4 @@
-"""The findings about backups that nothing was compared with, for repositories and for plain files."""
+"""Reports backups that were never compared with a later backup, in both repositories and plain-file destinations."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
@@ -11,11 +11,17 @@ from backstay.history.proof import StoredBackup
 lazy from backstay.history.holds import KeptBackup, LossFinding
 
 _MOST_FIRST_BACKUPS = 3
-"""The pods of a CronJob share a key, and each of the usual three nodes begins without a memory."""
+"""The number of consecutive backups without a baseline to tolerate. A CronJob's pods share a signing key, and each of
+the usual three nodes starts with an empty state directory.
+"""
 
 
 class Gap(NamedTuple):
-    """The `last` backup before a gap in the chain. `source` names it for --from, and `release` is the step that gives it up."""
+    """A gap in the chain of backup comparisons.
+
+    `last` is the backup before the gap, `source` identifies it for `--from`, and `release` is the instruction for
+    allowing it to expire.
+    """
 
     last: StoredBackup
     source: str
@@ -30,7 +36,7 @@ def uncompared_findings(
     measures: Mapping[str, Measures],
     max_key_loss: float,
 ) -> Iterator[Finding]:
-    """A finding for each of the `gaps` among `backups` that has a sign of loss."""
+    """Yield a finding for each gap in the chain of comparisons that shows signs of data loss."""
     for gap in gaps:
         if sign := sign_of_loss(gap.last, backups, measures, max_key_loss):
             kept = KeptBackup(
@@ -59,7 +65,7 @@ def _uncompared_finding(place: str, kept: KeptBackup, release: str) -> Finding:
 
 
 def forgetful_findings(place: str, backups: Sequence[StoredBackup]) -> tuple[Finding, ...]:
-    """A finding if the host of the newest `backups` of a cluster loses its state directory again and again."""
+    """Return a finding if the host that took the cluster's latest backups keeps losing its state directory between runs."""
     if (count := forgotten_in_a_row(backups)) <= _MOST_FIRST_BACKUPS:
         return ()
     evidence = (

@@ -1,6 +1,7 @@
-"""The fingerprint of one state of an etcd: its revisions, and a few numbers for each record and each key.
+"""Fingerprints, which summarise etcd's data at one revision using a few numbers per record and per key.
 
-It has hashes instead of keys and values, so a host can keep it, and compare a state with a backup that it cannot decrypt.
+A fingerprint contains hashes instead of keys and values, so a host can store it locally and use it to compare etcd with
+a backup that the host cannot decrypt.
 """
 
 import hashlib
@@ -45,29 +46,33 @@ _OF_CONTROL_PLANE = re.compile(
     ),
     re.VERBOSE | re.DOTALL,
 )
-"""The keys that a control plane and its kubelets write by themselves, even into an empty etcd."""
+"""Matches the keys that a Kubernetes control plane and its kubelets create automatically, even in an empty etcd."""
 _RESOURCE = re.compile(
     rb"(?:%b)(services/endpoints|[a-z0-9-]+\.[a-z0-9.-]+/[a-z0-9-]+|[a-z0-9-]+)/(?:(?<=/services/)specs/)?(?:([a-z0-9-]{1,63})/)?"
     % b"|".join(map(re.escape, KUBERNETES_PREFIXES))
 )
-"""The resource in a key of Kubernetes, such as `secrets` or `example.com/widgets`, and the namespace."""
+"""Extracts the resource (such as `secrets` or `example.com/widgets`) and the namespace from a Kubernetes key."""
 _WORKLOADS = frozenset(
     (b"pods", b"replicasets", b"jobs", b"controllerrevisions", b"services/endpoints", b"endpointslices")
 )
-"""Controllers create and delete these by the hundred, in a node upgrade or overnight. So their number shows no loss."""
+"""Resources that controllers routinely create and delete in bulk, such as during a node upgrade. A drop in their count
+does not indicate data loss.
+"""
 _NEVER_COUNTED = re.compile(
     rb"(?:%b)(?:events|leases|minions|%b)/" % (b"|".join(map(re.escape, KUBERNETES_PREFIXES)), b"|".join(_WORKLOADS))
 )
 _ROLLOUTS = ("replicasets", "controllerrevisions")
 _ALSO_OF_USERS = frozenset(("clusterroles", "clusterrolebindings", "priorityclasses", "roles", "rolebindings"))
-"""A control plane writes some of these, so they are not counted. Nothing brings back those that people wrote."""
+"""Resources that both users and the control plane create. They are excluded from key counts but tracked after a
+deletion, because user-created objects are not re-created automatically.
+"""
 MOST_RESOURCES = 2000
 _MOST_FOLDERS = 50_000
-"""With more, the first line of a stored fingerprint could get too long."""
+"""The maximum number of resource and namespace groups, which limits the length of a fingerprint file's header line."""
 
 
 class KeyKind(IntEnum):
-    """Who has written a key, and whether it expires. The numbers are stored."""
+    """The classification of an etcd key by who wrote it and whether it expires. The values are part of the storage format."""
 
     USER = 0
     BUILT_IN = 1
@@ -76,11 +81,11 @@ class KeyKind(IntEnum):
 
 
 LASTING = (KeyKind.USER, KeyKind.BUILT_IN)
-"""Events and keys with a lease disappear by themselves, so their absence is not a loss."""
+"""The kinds of key that do not expire. Events and leased keys are removed automatically, so their absence is not data loss."""
 
 
 def kind_of(key: bytes, lease: int) -> KeyKind:
-    """The kind of a key; `lease` is 0 if it has none."""
+    """Classify a key by who wrote it and whether it expires. `lease` is 0 if the key has no lease."""
     built_in = _OF_CONTROL_PLANE.fullmatch(key)
     if built_in is None:
         return KeyKind.USER_EXPIRING if lease else KeyKind.USER
@@ -88,35 +93,37 @@ def kind_of(key: bytes, lease: int) -> KeyKind:
 
 
 def is_counted(key: bytes, lease: int) -> bool:
-    """Whether a key counts for the rule of `key_loss`: a user has written it, it does not expire, and it is not a workload."""
+    """Check whether a key counts towards `max_key_loss`: it must be written by a user, must not expire and must not be
+    a workload.
+    """
     return kind_of(key, lease) is KeyKind.USER and resource_of(key) not in _WORKLOADS
 
 
 def seek_counted(key: bytes) -> bytes:
-    """A `Selection.seek` that skips the busiest resources, of which no key `is_counted`."""
+    """Skip past the high-churn resources whose keys never count towards `max_key_loss`. For use as `Selection.seek`."""
     while found := _NEVER_COUNTED.match(key):
         key = after_prefix(found[0])
     return key
 
 
 def is_workload(resource: str) -> bool:
-    """Whether the objects of `resource` come and go in ordinary life."""
+    """Check whether objects of `resource` are routinely created and deleted by controllers."""
     return resource.encode() in _WORKLOADS
 
 
 def resource_of(key: bytes) -> bytes:
-    """The resource in a key of Kubernetes; empty for another key."""
+    """Return the resource name from a Kubernetes key, or `b""` for any other key."""
     found = _RESOURCE.match(key)
     return found[1] if found else b""
 
 
 def key_hash(key: bytes) -> int:
-    """The hash by which `RecordIndex` and `KeyTable` name a key."""
+    """Return the 64-bit hash that identifies a key in `RecordIndex` and `KeyTable`."""
     return int.from_bytes(hashlib.sha256(key).digest()[:8], "big")
 
 
 BUMP_KEY = key_hash(b"")
-"""A restore raises the revision by writing a record without a key."""
+"""The hash of the empty key, which a restore writes to bump the revision."""
 
 
 def _numbers() -> array[int]:
@@ -124,7 +131,9 @@ def _numbers() -> array[int]:
 
 
 class Folder(NamedTuple):
-    """The resource and the namespace of the lasting keys from the position `start` of a `KeyTable` up to the next folder."""
+    """A group of non-expiring keys with the same resource and namespace. It extends from index `start` in a `KeyTable`
+    to the start of the next group.
+    """
 
     start: int
     resource: str
@@ -133,7 +142,7 @@ class Folder(NamedTuple):
 
 @dataclass(slots=True)
 class KeyTable:
-    """The keys that exist, in the order of their names. Arrays take a fraction of the memory of objects."""
+    """The live keys of a fingerprint, in key order. They are stored in parallel arrays, which use far less memory than objects."""
 
     hashes: array[int] = field(default_factory=_numbers)
     create_revisions: array[int] = field(default_factory=_numbers)
@@ -141,18 +150,22 @@ class KeyTable:
     versions: array[int] = field(default_factory=_numbers)
     kinds: bytearray = field(default_factory=bytearray)
     resources: dict[str, int] | None = None
-    """The number of counted keys of each resource of Kubernetes; "" has all others. None in a table of an earlier release."""
+    """The number of keys that count towards `max_key_loss`, per Kubernetes resource, with all other keys under `""`.
+    None if an older release wrote the table.
+    """
     folders: tuple[Folder, ...] = ()
-    """Empty in a table of an earlier release."""
+    """The keys grouped by resource and namespace. Empty if an older release wrote the table."""
     unmanaged: list[int] = field(default_factory=list)
-    """The positions of the users' workloads that no controller is known to replace, such as a bare Pod or Job."""
+    """The indexes of user workloads that have no known controller to re-create them, such as a bare pod or Job."""
     of_pods: dict[str, list[int]] | None = None
-    """For each of the `resources`, the positions of the keys that go with a Pod. None if no values were read for that.
+    """The indexes of the objects owned by pods, per resource. None if the values were not read.
 
-    `resources` still includes them, because its sum is compared with numbers that earlier releases have stored.
+    `resources` still includes these objects, because its total is compared with counts stored by older releases.
     """
     is_sorted: bool = True
-    """False for the table of `fingerprint_after`, which has the changed keys at its end. Such a table is never stored."""
+    """Whether the keys are sorted. `fingerprint_after` appends changed keys at the end, so its table is unsorted and is
+    never stored.
+    """
 
     @classmethod
     def of(
@@ -161,9 +174,10 @@ class KeyTable:
         is_managed: Callable[[bytes], bool] = lambda _: False,
         of_pods: Container[bytes] | None = None,
     ) -> KeyTable:
-        """The table of `entries`, which are sorted by key. `is_managed` tells whether a key's workload has a controller.
+        """Build a key table from `entries`, which must be sorted by key.
 
-        `of_pods` has the keys of the objects that go with a Pod.
+        `is_managed` returns whether the workload at a key has a controller. `of_pods` contains the keys of objects
+        owned by pods.
         """
         table, counts = cls(), Counter[bytes]()
         positions: dict[str, list[int]] = {}
@@ -196,9 +210,10 @@ class KeyTable:
         return table
 
     def followed_keys(self, *, with_rollouts: bool = False) -> Iterator[tuple[int, Folder]]:
-        """The hash and the folder of each key that must come back after a deletion. Without `folders`, that is every key.
+        """Yield the hash and group of each key that has to be restored after a deletion. Without `folders`, that is
+        every non-expiring user key.
 
-        `with_rollouts` adds the revisions of workloads, which a restore brings back too.
+        `with_rollouts` also includes ReplicaSets and ControllerRevisions, which a restore re-creates too.
         """
         folders = self.folders or (Folder(start=0, resource="", namespace=""),)
         ends = [*(folder.start for folder in folders[1:]), len(self.hashes)]
@@ -213,23 +228,25 @@ class KeyTable:
                 yield from ((self.hashes[at], folder) for at in own if self.kinds[at] in kinds)
 
     def resources_without_pods(self) -> dict[str, int]:
-        """`resources`, without the objects that are known to go with a Pod."""
+        """Return the key counts per resource, excluding objects that are known to be owned by pods."""
         of_pods = self.of_pods or {}
         return {name: count - len(of_pods.get(name, ())) for name, count in (self.resources or {}).items()}
 
     def count(self, *kinds: KeyKind) -> int:
-        """How many keys have one of these kinds."""
+        """Return the number of keys of the given kinds."""
         return sum(map(self.kinds.count, kinds))
 
     def hashes_of(self, *kinds: KeyKind) -> Iterator[int]:
-        """The hashes of the keys that have one of these kinds."""
+        """Return the hashes of the keys of the given kinds."""
         is_wanted = bytes(kind in kinds for kind in range(256))
         return compress(self.hashes, self.kinds.translate(is_wanted))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
 class Fingerprint:
-    """The fingerprint of one state of an etcd. A part that is None is unknown: it proves nothing, and contradicts nothing."""
+    """A summary of etcd's data at one revision, used for comparisons. A field that is None is unknown and is not used
+    as evidence either way.
+    """
 
     revision: int
     compact_revision: int = -1
@@ -237,13 +254,15 @@ class Fingerprint:
     records: RecordIndex | None = None
     keys: KeyTable | None = None
     recoveries: tuple[RecoveryRecord, ...] = ()
-    """The recoveries by which this data came about, the oldest first."""
+    """The recoveries that this data has been through, oldest first."""
     encryption: str = ""
-    """Changes when `backstay serve` encrypts all values anew, which rewrites records without a new revision."""
+    """A hash of the encryption metadata. It changes when `backstay serve` re-encrypts all values, which rewrites
+    records without changing the revision.
+    """
 
     @property
     def key_count(self) -> int | None:
-        """How many keys exist."""
+        """The number of live keys, or None if unknown."""
         if self.keys is not None:
             return len(self.keys.hashes)
         if self.records is None:
@@ -253,29 +272,31 @@ class Fingerprint:
 
     @property
     def counted_keys(self) -> int | None:
-        """How many keys count for the rule of `key_loss`."""
+        """The number of keys that count towards `max_key_loss`, or None if unknown."""
         return None if self.keys is None or self.keys.resources is None else sum(self.keys.resources.values())
 
     @property
     def is_empty(self) -> bool:
-        """Whether the state is known to have only what a control plane writes by itself."""
+        """Whether etcd is known to contain only keys that a Kubernetes control plane creates automatically."""
         return self.keys is not None and not self.keys.count(KeyKind.USER, KeyKind.USER_EXPIRING)
 
     @property
     def raised_to(self) -> int:
-        """The revision to which the last restore has raised this store; 0 if none did."""
+        """The revision to which the most recent restore bumped this database, or 0 if there was no bump."""
         if self.records is None or BUMP_KEY not in self.records.keys:
             return 0
         return self.records.mains[-1 - self.records.keys[::-1].index(BUMP_KEY)]
 
     def recoveries_since(self, earlier: Fingerprint) -> list[RecoveryRecord]:
-        """The recoveries that this state has gone through, and `earlier` has not."""
+        """Return the recoveries recorded in this fingerprint but not in `earlier`."""
         known = {recovery.member for recovery in earlier.recoveries}
         return [recovery for recovery in self.recoveries if recovery.member not in known]
 
 
 def fingerprint_of(store: OpenedStore, records: RecordIndex | None = None) -> Fingerprint:
-    """The fingerprint of `store`. A caller that has classified it passes its `records`. Raises `FormatError`."""
+    """Compute the fingerprint of `store`. Pass `records` to reuse an existing record index. Raises `FormatError` if the
+    data is corrupt.
+    """
     if records is None:
         fast = native_walk.classified(store) if native.absent is None else None
         records = (fast or classify(store)).index
@@ -297,7 +318,7 @@ def fingerprint_of(store: OpenedStore, records: RecordIndex | None = None) -> Fi
 
 
 def keys_of_pods(source: Source, revision: Revision = NEWEST) -> set[bytes]:
-    """The keys of the lasting objects that go with a Pod."""
+    """Return the keys of the non-expiring objects that are owned by pods."""
     if isinstance(source, StoredSource):
         items = source.sifted_items(Selection(), revision, Sieve(needles=POD_MARKS, lets_through=lambda _: False))
     else:
@@ -306,7 +327,9 @@ def keys_of_pods(source: Source, revision: Revision = NEWEST) -> set[bytes]:
 
 
 def before_unused_bump(state: Fingerprint, store: OpenedStore) -> Fingerprint:
-    """The state that was restored, if another tool has raised the revision and nobody has written since; otherwise `state`."""
+    """Return the fingerprint from before a revision bump, if another tool made the bump and nothing has been written
+    since. Otherwise return `state`.
+    """
     if state.raised_to != state.revision or any(own.raised_to == state.revision for own in state.recoveries):
         return state
     written = max((record.revision.main for record in store.records() if record.item.key), default=1)
@@ -317,16 +340,16 @@ def before_unused_bump(state: Fingerprint, store: OpenedStore) -> Fingerprint:
 
 
 def raft_index_of(store: OpenedStore) -> int:
-    """The index of the last raft entry that `store` has applied; 0 if it names none."""
+    """Return the index of the last Raft entry applied to `store`, or 0 if it is not recorded."""
     value = store.item(schema.META, schema.CONSISTENT_INDEX)
     return schema.decode_u64(value, "consistent_index") if value is not None else 0
 
 
 def recoveries_of(store: OpenedStore) -> tuple[RecoveryRecord, ...]:
-    """The recoveries that `store` has gone through, the oldest first."""
+    """Return the recoveries recorded in `store`, oldest first."""
     return decode_recoveries(store.item(schema.META, schema.RECOVERIES))
 
 
 def file_digest(name: str, size: int, revision: int | None) -> str:
-    """Identifies a snapshot file or a data directory in a `RecoveryRecord`. `name` is the last part of its path."""
+    """Return the digest that identifies a snapshot file or data directory in a `RecoveryRecord`. `name` is its base name."""
     return hashlib.sha256(ascii((name, size, revision)).encode()).hexdigest()[:16]

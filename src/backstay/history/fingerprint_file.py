@@ -1,4 +1,4 @@
-"""A fingerprint as bytes: one line of JSON, and then its arrays (docs/formats/history.md)."""
+"""The fingerprint file format: a one-line JSON header followed by binary arrays (docs/formats/history.md)."""
 
 import json
 import os
@@ -20,7 +20,7 @@ _LONGEST_HEADER = 16 << 20
 
 
 def encode_fingerprint(state: Fingerprint, **fields: object) -> Iterator[bytes]:
-    """The pieces of the file. `fields` are added to its first line."""
+    """Yield the contents of a fingerprint file in chunks. `fields` are added to the JSON header."""
     assert state.records is not None and state.keys is not None and state.keys.is_sorted
     header = {
         **fields,
@@ -43,7 +43,9 @@ def encode_fingerprint(state: Fingerprint, **fields: object) -> Iterator[bytes]:
 
 
 def read_header(file: BinaryIO) -> tuple[dict[str, Any], Fingerprint]:
-    """The fields of the first line, and the fingerprint without its records and keys. Raises `ValueError` if it is damaged."""
+    """Read the header of a fingerprint file. Return its fields and the fingerprint without records and keys. Raises
+    `ValueError` if it is corrupt.
+    """
     with decoding_json():
         header: dict[str, Any] = json.loads(file.readline(_LONGEST_HEADER))
         if header["format"] != _FORMAT:
@@ -58,7 +60,7 @@ def read_header(file: BinaryIO) -> tuple[dict[str, Any], Fingerprint]:
 
 
 def read_fingerprint(file: BinaryIO) -> Fingerprint:
-    """The whole fingerprint. Raises `ValueError` if the file is damaged."""
+    """Read a complete fingerprint file. Raises `ValueError` if it is corrupt."""
     header, state = read_header(file)
     records, keys = RecordIndex(), KeyTable()
     with decoding_json():
@@ -72,7 +74,7 @@ def read_fingerprint(file: BinaryIO) -> Fingerprint:
     if not all(0 <= folder.start < lengths["keys"] for folder in keys.folders):
         raise ValueError("a key prefix is out of range")
     columns = _columns(records, keys)
-    # The size is checked first, because a damaged length must not make us allocate more than the file has.
+    # Check the size first so that a corrupt length cannot cause an allocation larger than the file.
     size = sum(lengths[name] * column.itemsize for name, column in columns) + lengths["keys"]
     if min(lengths.values()) < 0 or size != os.fstat(file.fileno()).st_size - file.tell():
         raise ValueError("the size is wrong")
@@ -88,7 +90,7 @@ def read_fingerprint(file: BinaryIO) -> Fingerprint:
 
 @contextmanager
 def decoding_json() -> Iterator[None]:
-    """Raise `ValueError` if a field that the `with` block converts is missing, or has another type."""
+    """Convert errors caused by missing or mistyped JSON fields in the `with` block to `ValueError`."""
     try:
         yield
     except (KeyError, TypeError, OverflowError) as problem:

@@ -1,6 +1,7 @@
-"""Finds the states that no other state contains, as git finds the heads among commits. Pure.
+"""Finds the recovery candidates that no other candidate contains, like the heads of a git commit graph.
 
-If one is left, it is the right one. If several are left, each has data that the others lack, and only a person can choose.
+A single head is the correct choice. If there are several, each contains data that the others are missing, and the
+operator must choose. This module does no I/O.
 """
 
 import math
@@ -15,29 +16,33 @@ from backstay.history.relation import Relation, compare, missing_keys
 
 @dataclass(kw_only=True, eq=False)
 class KnownState:
-    """A state of an etcd that a recovery could use, and what is known about its origin."""
+    """A version of etcd's data that a recovery could use, with information about its origin."""
 
     fingerprint: Fingerprint
     base: Fingerprint | None = None
-    """The backup from which a log or an archive leads to this state. That proves their relation even without a witness."""
+    """The backup on which this data is based, if it was rebuilt from a WAL or change archive. This establishes ancestry
+    even without a shared write.
+    """
     is_backup: bool = False
-    """Whether it is a backup. Then a loss of keys between it and the next backup has caused a hold."""
+    """Whether the data is a backup. If so, any loss of keys between it and the next backup would have triggered a
+    retention hold.
+    """
     compared_since: int | None = None
-    """For a backup of this host: the revision from which on the host has compared each backup with the next."""
+    """For a backup taken by this host, the revision since which the host has compared each backup with the next."""
     is_before_loss: bool = False
-    """Whether a break or a mass deletion follows, about which nobody has decided."""
+    """Whether this data precedes a history break or mass deletion that has not been resolved."""
     is_partial: bool = False
-    """Whether records may be missing, as in a salvage. A key that it lacks may never have been deleted."""
+    """Whether records may be missing, as in a salvaged database. If so, a missing key was not necessarily deleted."""
     is_doubtful: bool = False
-    """Whether it may belong to a clone of the cluster. Then it replaces nothing."""
+    """Whether the data may come from a clone of the cluster. If so, it never supersedes another candidate."""
 
     @cached_property
     def _relations(self) -> dict[KnownState, Relation]:
-        """The results of `relation_to`. This is not a field, so that it is not sent to other hosts."""
+        """The cache for `relation_to`. It is not a dataclass field, so that it is not sent to other hosts."""
         return {}
 
     def relation_to(self, other: KnownState) -> Relation:
-        """What this state is to `other`, as `compare` finds it. It is computed once."""
+        """Return how this data relates to `other`, as determined by `compare`. The result is cached."""
         if other not in self._relations:
             relation = compare(self.fingerprint, other.fingerprint)
             if relation is Relation.UNKNOWN and self.base and compare(self.base, other.fingerprint).contains:
@@ -46,7 +51,7 @@ class KnownState:
         return self._relations[other]
 
     def replaces(self, other: KnownState, max_key_loss: float) -> bool:
-        """Whether nobody would choose `other` instead of this state."""
+        """Check whether this candidate supersedes `other`, so that there is no reason to recover from `other`."""
         if self.is_doubtful or not self.relation_to(other).contains:
             return False
         if self.is_partial:
@@ -59,7 +64,9 @@ class KnownState:
 
 
 def find_heads(states: Sequence[KnownState], max_key_loss: float) -> list[KnownState]:
-    """The states that no other one replaces, the highest revision first. Of equal states, the first in `states` stays."""
+    """Return the recovery candidates that no other candidate supersedes, highest revision first. Among equal
+    candidates, the first in `states` is kept.
+    """
     ordered = sorted(states, key=lambda state: (-state.fingerprint.revision, state.is_doubtful, state.is_partial))
     heads: list[KnownState] = []
     for number, state in enumerate(ordered):
@@ -68,7 +75,7 @@ def find_heads(states: Sequence[KnownState], max_key_loss: float) -> list[KnownS
         if furthest is None:
             heads.append(state)
         elif state.is_before_loss and not any(head.replaces(state, max_key_loss) for head in heads):
-            # Several small steps must not hide the loss.
+            # A series of small deletions must not hide the overall loss.
             heads.append(furthest)
             if missing_keys(furthest.fingerprint, state.fingerprint):
                 heads.append(state)
@@ -76,17 +83,17 @@ def find_heads(states: Sequence[KnownState], max_key_loss: float) -> list[KnownS
 
 
 def without_suspicions(heads: Sequence[KnownState]) -> list[KnownState]:
-    """The first of `heads` alone, if the cluster went to it from all others; otherwise all of them.
+    """Return only the first head if it descends from all the others. Otherwise return all `heads`.
 
-    The others are then heads only because many keys were deleted after them. That is a suspicion, which must not stop a recovery
-    that discards no write.
+    In the first case, the others are heads only because many keys were deleted after them. That is only a suspected
+    loss, and must not block a recovery that discards no writes.
     """
     is_newest = bool(heads) and not (heads[0].is_partial or heads[0].is_doubtful or heads[0].fingerprint.is_empty)
     return list(heads[:1] if is_newest and contained_in(heads[0], heads) >= set(heads) else heads)
 
 
 def contained_in(head: KnownState, states: Sequence[KnownState]) -> set[KnownState]:
-    """`head`, and those of `states` from which the cluster went to it, directly or through the others."""
+    """Return `head` and its direct and indirect ancestors among `states`."""
     contained = [head]
     for state in sorted(states, key=lambda state: -state.fingerprint.revision):
         if state is not head and any(later.relation_to(state).contains for later in contained):

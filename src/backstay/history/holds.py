@@ -1,6 +1,7 @@
-"""The rules about a backup that is held after a break: what a person is told, and when deleted keys count as back.
+"""Reports backups that are on hold after a history break, and decides when deleted keys count as restored.
 
-Repositories and plain copies differ only in how they store a hold: see `repository_holds` and `backups.plain.holds`.
+Repositories and plain-file destinations differ only in how they store a hold: see `repository_holds` and
+`backups.plain.holds`.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -17,40 +18,44 @@ lazy from backstay.history.last_backups import LastBackup, LastBackups
 
 
 class LastState(NamedTuple):
-    """The state just before a deletion, as SOURCE and --at take it."""
+    """The restore point just before a deletion, as values for the SOURCE argument and `--at`."""
 
     source: str
     at: str
     is_plain: bool
     is_found_by_name: bool
-    """Whether `kube restore` finds it without --at, as it does for one namespace that is still gone."""
+    """Whether `kube restore` can find this restore point without `--at`, as it can for a single namespace that is still
+    deleted.
+    """
     time: datetime | None = None
-    """When the deletion began, if etcd's history has told that."""
+    """The time at which the deletion started, if it can be determined from etcd's history."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KeptBackup:
-    """The last backup before a loss in one place. It was made at `since`, and the loss was noticed at `until`."""
+    """The last backup in one destination before a data loss. It was taken at `since`, and the loss was detected at `until`."""
 
     name: str
     source: str
-    """The backup as --from takes it."""
+    """The value to pass to `--from` to select the backup."""
     since: datetime
     until: datetime
     kind: BreakKind | None = None
-    """None if nothing was compared with the backup. It then stays without a hold."""
+    """The kind of history break. None if the backup was never compared, in which case it is retained without a hold."""
     hold: str = ""
-    """The id of its hold in a repository."""
+    """The ID of the backup's retention hold, if it is in a repository."""
     is_plain: bool = False
     cluster_to_name: str = ""
-    """Its cluster, if the repository also has others."""
+    """The cluster name, if it must be specified because the repository contains several clusters."""
     deletion: MassDeletion | None = None
     counts: tuple[int, ...] = ()
-    """The numbers of users' keys before and after the loss, if they are known."""
+    """The number of user keys before and after the loss, if known."""
     last_state: LastState | None = None
-    """A later state than this backup, if this host knows that one was saved."""
+    """A restore point that is newer than this backup, if this host knows of one."""
     saved_until: datetime | None = None
-    """If etcd has left this history: the time of its last state in this place, in a later backup or in the archive."""
+    """If etcd has diverged from this history, the time of the latest data saved in this destination, in either a later
+    backup or the change archive.
+    """
 
     @property
     def is_deletion(self) -> bool:
@@ -59,13 +64,13 @@ class KeptBackup:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LossFinding(Finding):
-    """A finding about one place. `history.events` joins those of all places into one message."""
+    """A data loss finding for one destination. `history.events` merges the findings from all destinations into one message."""
 
     kept: KeptBackup | None = None
 
     @staticmethod
     def of(finding: Finding, kept: KeptBackup | None) -> LossFinding:
-        """`finding` with the backup that it is about."""
+        """Return a copy of `finding` with the affected backup attached."""
         if isinstance(finding, LossFinding):
             return replace(finding, kept=kept)
         return LossFinding(finding.code, finding.severity, finding.subject, finding.evidence, finding.remedy, kept=kept)
@@ -73,14 +78,16 @@ class LossFinding(Finding):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Suspicion(LossFinding):
-    """A `HISTORY_BREAK` that rests only on the number of keys. It must not be called a loss of data, or lead to a recovery."""
+    """A `HISTORY_BREAK` finding based only on a drop in the key count. It must not be reported as confirmed data loss
+    or trigger a recovery.
+    """
 
     backup: str
-    """The last backup with these keys, as --from takes it."""
+    """The last backup that contains the missing keys, in the format accepted by `--from`."""
 
 
 def suspicion_finding(subject: str, evidence: str, backup: str, if_intended: str) -> Suspicion:
-    """The finding about many keys that are gone since `backup`, which is named as --from takes it."""
+    """Create the finding that many keys have disappeared since `backup`, which must be in the format accepted by `--from`."""
     inspect_command = advice(
         "check what is missing with `sudo backstay kube lost --from {}`, or with `sudo backstay keys {}` if you do "
         "not use Kubernetes",
@@ -99,7 +106,7 @@ def suspicion_finding(subject: str, evidence: str, backup: str, if_intended: str
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OpenHold:
-    """A hold about which nobody has decided. `source` is its `backup` as --from takes it."""
+    """An unresolved retention hold. `source` identifies the held backup in the format accepted by `--from`."""
 
     backup: str
     source: str
@@ -107,12 +114,12 @@ class OpenHold:
     is_suspicion: bool
     has_most_keys_back: bool
     removal: str
-    """The step with which a person ends it."""
+    """The instruction that tells the operator how to remove the hold."""
     kept: KeptBackup | None
 
 
 def hold_finding(place: str, hold: OpenHold) -> LossFinding:
-    """A warning about `hold`, or only a note once most keys are back."""
+    """Return the finding for a retention hold: a warning, or a note once most keys have been restored."""
     if hold.has_most_keys_back:
         evidence = (
             f"backup {hold.backup} remains on hold because it may contain deleted keys that have not been restored"
@@ -130,31 +137,33 @@ def hold_finding(place: str, hold: OpenHold) -> LossFinding:
 
 
 def warnings_among(findings: Iterable[Finding]) -> list[Finding]:
-    """`findings` without the deletions whose warning has ended."""
+    """Return the findings that are warnings or errors, which excludes deletions whose warning has cleared."""
     return [finding for finding in findings if finding.severity > Severity.NOTE]
 
 
 class KeysBack(NamedTuple):
-    """The held backups of one deletion whose keys are back, by the rules of `deletions`."""
+    """The backups on hold for one deletion whose keys have been restored, as defined in the `deletions` module."""
 
     mostly: Sequence[str]
-    """One of these ends the warning."""
+    """The backups with most of their deleted keys restored. Any one of them clears the warning."""
     wholly: Sequence[str]
-    """These need their hold only for `KEPT_AFTER_RESTORE` more."""
+    """The backups with all of their deleted keys restored. They stay on hold for a further `KEPT_AFTER_RESTORE`."""
 
 
 class DeletionHolds(Protocol):
-    """The holds for the deletions of one cluster in one place."""
+    """The retention holds caused by mass deletions, for one cluster and destination."""
 
     def held_backups(self) -> Mapping[str, Sequence[str]]:
-        """The backups that are held for each open deletion, by any name of that deletion."""
+        """Return the backups on hold for each unresolved deletion, keyed by an identifier for the deletion."""
 
     def record(self, deletion: str, back: KeysBack, new: LastBackup) -> None:
-        """Store what the `new` backup has shown, for all hosts."""
+        """Record which deleted keys the `new` backup contains again, so that all hosts can see the result."""
 
 
 def settle_deletions(holds: DeletionHolds, host: LastBackups, new: LastBackup, max_key_loss: float) -> None:
-    """Compare the `new` backup with each open deletion. Raises the errors of the storage and of writing."""
+    """Check the `new` backup against each unresolved deletion to see which keys have been restored. Storage and write
+    errors are propagated.
+    """
     held = holds.held_backups()
     host.deletions.keep_only([backup for backups in held.values() for backup in backups])
     for name, backups in held.items():

@@ -1,7 +1,8 @@
-"""The one rule for a loss of keys: the number of users' lasting keys has fallen by more than a share. Pure.
+"""Detects a mass loss of keys: a drop of more than `max_key_loss` in the number of non-expiring user keys.
 
-Which keys they are does not matter, so new keys that replace old ones are never a loss. The price is that a deletion goes
-unnoticed if as many new keys hide it. A fall is only a suspicion: a deleted namespace and a planned clean-up look alike.
+Only the count matters, so replacing old keys with new ones is never a loss. The trade-off is that a deletion goes
+undetected if as many new keys are created. A drop is only a suspected loss, because an accidentally deleted namespace
+looks the same as a planned clean-up. This module does no I/O.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -15,27 +16,28 @@ lazy from backstay.history.relation import missing_keys
 _NAMED_RESOURCES = 3
 _MOST_COUNTS = 500
 _SMALL_CHANGE = 0.02
-"""A count that differs from the last one by less than this share is not stored, so that the stored ones span months."""
+"""The relative change below which a new key count is not stored, so that the stored counts can span months."""
 
 
 class KeyCount(NamedTuple):
-    """How many counted keys a backup of this time had."""
+    """A backup's time and its number of keys that count towards `max_key_loss`."""
 
     time: datetime
     keys: int
 
 
 CountsSince = Callable[[datetime], Iterable[KeyCount]]
-"""Yields the counts of a cluster's backups after a time. It reads nothing until the first one is needed."""
+"""A callable that lazily yields the key counts of a cluster's backups after a given time."""
 
 
 def has_lost_keys(
     state: Fingerprint, earlier: Fingerprint, max_key_loss: float, between: Iterable[KeyCount] = ()
 ) -> bool:
-    """Whether the number of counted keys has fallen by more than `max_key_loss` from `earlier` to `state`.
+    """Check whether the key count dropped by more than `max_key_loss` between `earlier` and `state`.
 
-    `between` has the counts of later backups, by any host and in any repository; it is read only after such a fall. If no single
-    step has lost that share, the cluster has shrunk gradually while this host or this repository was away.
+    `between` contains the counts of the intervening backups from any host or repository, and is read only if the count
+    has dropped. If no single step exceeds the threshold, the cluster shrank gradually while this host or repository was
+    unavailable, and the result is False.
     """
     if (counts := _comparable_counts(state, earlier)) is None or not has_fallen(*counts, max_key_loss):
         return False
@@ -46,9 +48,10 @@ def has_lost_keys(
 
 
 def has_keys_back(state: Fingerprint, earlier: Fingerprint, max_key_loss: float) -> bool:
-    """Whether `state` has the very keys of `earlier`, apart from workloads and the allowed share.
+    """Check whether `state` contains the same keys as `earlier`, apart from workloads and the fraction that
+    `max_key_loss` allows.
 
-    This is for a loss that is already reported, which new keys must not undo.
+    This compares key names rather than counts, so that unrelated new keys cannot clear a reported loss.
     """
     if (missing := missing_keys(state, earlier)) is None or has_lost_keys(state, earlier, max_key_loss):
         return False
@@ -59,7 +62,9 @@ def has_keys_back(state: Fingerprint, earlier: Fingerprint, max_key_loss: float)
 
 
 def describe_fall(state: Fingerprint, earlier: Fingerprint) -> str:
-    """What has shrunk, such as `users' keys fell from 300 to 20 (configmaps from 280 to 0)`."""
+    """Describe a drop in the key count, for example `the number of user keys dropped from 300 to 20 (configmaps from
+    280 to 0)`.
+    """
     counts = _comparable_counts(state, earlier)
     assert counts is not None and state.keys is not None
     before, now = _comparable_resources(earlier.keys or KeyTable(), state.keys)
@@ -70,7 +75,7 @@ def describe_fall(state: Fingerprint, earlier: Fingerprint) -> str:
 
 
 def with_count(counts: Sequence[KeyCount], time: datetime, state: Fingerprint) -> tuple[KeyCount, ...]:
-    """The `counts` of a host's earlier backups, and that of its new backup `state`."""
+    """Return `counts` with the key count of the new backup `state` appended, unless the count has barely changed."""
     keys = state.counted_keys
     if keys is None or (counts and abs(keys - counts[-1].keys) <= _SMALL_CHANGE * counts[-1].keys):
         return tuple(counts)
@@ -78,30 +83,31 @@ def with_count(counts: Sequence[KeyCount], time: datetime, state: Fingerprint) -
 
 
 def has_fallen(before: int, after: int, max_key_loss: float) -> bool:
-    """Whether a number of keys has lost more than the share `max_key_loss`."""
+    """Check whether the key count dropped by more than the fraction `max_key_loss`."""
     return before - after > max_key_loss * before
 
 
 def _comparable_counts(state: Fingerprint, earlier: Fingerprint) -> tuple[int, int] | None:
-    """The counts of `earlier` and of `state`; None if one is unknown.
+    """Return the key counts of `earlier` and `state`, or None if either is unknown.
 
-    Both are counted in the same way, or the first backup after an upgrade would look like a loss.
+    Both must be counted by the same method, or the first backup after an upgrade would appear to have lost keys.
     """
     if state.keys is None:
         return None
-    if earlier.keys is None:  # backstay 0.3.0 did not note which keys expire
+    if earlier.keys is None:  # backstay 0.3.0 did not record which keys expire.
         return None if earlier.key_count is None else (earlier.key_count, len(state.keys.hashes))
-    if earlier.counted_keys is None or state.counted_keys is None:  # up to 0.5.0, workloads were counted too
+    # Releases up to 0.5.0 included workloads in the count.
+    if earlier.counted_keys is None or state.counted_keys is None:
         return earlier.keys.count(KeyKind.USER), state.keys.count(KeyKind.USER)
     before, now = _comparable_resources(earlier.keys, state.keys)
     return sum(before.values()), sum(now.values())
 
 
 def _comparable_resources(*tables: KeyTable) -> list[dict[str, int]]:
-    """The counts of each table by resource, without what goes with a Pod.
+    """Return each table's key counts per resource, excluding objects owned by pods.
 
-    A table of 0.8.0 or earlier does not tell that. Then all count such objects, except those of a custom resource that is known to
-    have no others.
+    Tables from 0.8.0 or earlier do not record ownership. If there is such a table, all counts include pod-owned
+    objects, except for custom resources known to consist only of pod-owned objects.
     """
     counts = [table.resources_without_pods() for table in tables]
     if all(table.of_pods is not None for table in tables):

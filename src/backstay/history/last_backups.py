@@ -1,10 +1,11 @@
-"""What this host remembers of its last backups: their fingerprints, and the members of their cluster (docs/formats/history.md).
+"""This host's local record of its last backups: their fingerprints and the cluster's members (docs/formats/history.md).
 
     STATE/history/<cluster>/<destination>/<number>
-    STATE/history/<cluster>/<destination>/pending      the backup that is being stored; it explains a run that was killed
+    STATE/history/<cluster>/<destination>/pending      the backup being stored; identifies an interrupted run
 
-The file with the highest number belongs to the newest backup. The others belong to backups that no later one continues, and to the
-regular backup before an extra one. Reading them needs no key and no storage, and they survive the loss of etcd's disk.
+The highest-numbered file is for the latest backup. The others are for backups that no later backup continues, and for
+the regular backup that precedes an extra backup. The files can be read without a decryption key or access to backup
+storage, and they survive the loss of etcd's disk.
 """
 
 import contextlib
@@ -44,51 +45,69 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LastBackup:
-    """A backup that this host has made. `id` is as `RecoveryRecord.covers` takes it, and `name` as people know it."""
+    """A backup taken by this host. `id` has the format that `RecoveryRecord.covers` expects, and `name` is the name
+    shown to users.
+    """
 
     id: str
     name: str
     cluster: str
     location: str
     time: datetime
-    """When the backup was complete."""
+    """The time at which the backup completed."""
     members: tuple[Member, ...]
     state: Fingerprint
-    """If this was read from the file `path`, it has only the revisions: see `fingerprint`."""
+    """The backup's fingerprint. If it was loaded from `path`, it excludes the records and keys; call `fingerprint` to
+    read them.
+    """
     path: Path | None = None
     compared_since: int | None = None
-    """The revision of this host's first backup in this destination. No hold reports a loss of keys before it."""
+    """The revision of this host's first backup in this destination. Keys lost before that revision did not trigger a
+    retention hold.
+    """
     cluster_id: str = ""
-    """etcd's id of the cluster, in hex; empty if it is unknown."""
+    """The etcd cluster ID in hex, or empty if unknown."""
     series: str = ""
     number: int = 0
-    """As in `Comparison`. Both are missing if an earlier release or another host has made the backup."""
+    """The backup's series and its position in it (see `Comparison`). Both are unset if an older release or another host
+    took the backup.
+    """
     endpoint: str = ""
-    """The client URL from which the backup was taken; empty if it is unknown. Two etcds can agree in everything else."""
+    """The client URL from which the backup was taken, or empty if unknown. It distinguishes etcd instances that are
+    otherwise identical.
+    """
     key_counts: tuple[KeyCount, ...] = ()
-    """The counts of this backup and the earlier ones in its destination, for another destination that was away meanwhile."""
+    """The key counts of this backup and earlier ones in the same destination. They fill in the gap for another
+    destination that was unavailable.
+    """
     is_extra: bool = False
-    """Whether it is an extra backup that has found no break. Then the host also remembers the regular backup before it."""
+    """Whether this is an extra (unscheduled) backup that found no history break. If so, the host also keeps its record
+    of the preceding regular backup.
+    """
 
     def recorded_keys(self, *, is_break: bool) -> int | None:
-        """The count of keys for other hosts. That of an extra backup must not make a deletion look gradual to them."""
+        """Return the key count to publish for other hosts. It is omitted for an extra backup without a history break,
+        because it could make a mass deletion look gradual.
+        """
         return None if self.is_extra and not is_break else self.state.counted_keys
 
     @property
     def next_series(self) -> str:
-        """The series of the backup after this one. A host that is reverted to this one must arrive at the same id."""
+        """The series ID for the next backup. It is deterministic so that a host rolled back to this backup derives the same ID."""
         return self.series or series_of(self.id)
 
     @property
     def address(self) -> str:
-        """This backup as --from takes it. In a repository, a backup has no other name than its id."""
+        """The value to pass to `--from` to select this backup. In a repository, a backup's name is its ID."""
         return f"{self.location}@{self.id}" if self.name == self.id else f"{self.location.rstrip('/')}/{self.name}"
 
     def is_of_same_etcd(self, earlier: LastBackup) -> bool:
-        """Whether this backup was taken from the same etcd as an `earlier` one, which may have lost its data since.
+        """Check whether this backup was taken from the same etcd as `earlier`, even if that etcd has since lost its
+        data.
 
-        Equal ids alone prove nothing, because every etcd without settings has the same. Nor do the advertised addresses: all
-        containers may advertise localhost:2379, and be reached at other ports. Earlier releases noted no `endpoint`.
+        Matching IDs are not sufficient, because every etcd with the default configuration has the same IDs. Neither are
+        advertised addresses, because several containers may advertise localhost:2379 while being reached on different
+        ports. Older releases did not record `endpoint`.
         """
         if self.endpoint and earlier.endpoint and _socket_of(self.endpoint) == _socket_of(earlier.endpoint):
             return True
@@ -102,12 +121,14 @@ class LastBackup:
         return not before.is_empty and compare(self.fingerprint(), before).contains
 
     def _advertises(self, endpoint: str) -> bool:
-        """Whether `endpoint` is the address of a member, or the same port on the loopback interface."""
+        """Check whether `endpoint` is a member's client address, or the same port on the loopback interface."""
         advertised = [_socket_of(url) for member in self.members for url in member.client_urls]
         return any(_socket_of(endpoint) in ((host, port), (_LOOPBACK, port)) for host, port in advertised)
 
     def fingerprint(self) -> Fingerprint:
-        """The whole fingerprint: `state` with its records and keys. They stay unknown if the file is damaged."""
+        """Load the complete fingerprint, including records and keys. If the file is corrupt, return the fingerprint
+        without them.
+        """
         if self.path is None:
             return self.state
         try:
@@ -119,24 +140,29 @@ class LastBackup:
 
 
 class Memory(NamedTuple):
-    """What a host remembers, oldest first. `later` is the newest of its own backups, if the host does not remember that one.
+    """A host's local record of its backups, oldest first.
 
-    If a killed run explains it, `interrupted` has its fingerprint. Otherwise the host was reverted.
+    `later` is the host's latest stored backup, if it is missing from the record. If the backup run was killed,
+    `interrupted` holds its fingerprint. Otherwise the host was rolled back.
     """
 
     remembered: Sequence[LastBackup] = ()
     later: StoredBackup | None = None
     interrupted: LastBackup | None = None
     is_outdated: bool = False
-    """Whether a newer backup was made without a fingerprint, as on a filling disk. Only its number of keys is known."""
+    """Whether a newer backup was taken without saving a fingerprint, for example because the disk was full. Only its
+    key count is known.
+    """
 
     @property
     def forgotten(self) -> StoredBackup | None:
-        """The backup that proves that the host was reverted."""
+        """This host's stored backup that is missing from its local record, which shows that the host was rolled back."""
         return self.later if self.interrupted is None else None
 
     def comparison(self, previous: str, *, is_break: bool, seed: str) -> Comparison:
-        """What the next backup says about the `previous` one, which may be empty. `seed` is for a host's first series."""
+        """Build the comparison result to store in the next backup. `previous` may be empty. `seed` is used to derive
+        the ID of the host's first series.
+        """
         outcome = ComparisonResult.CONTINUES if previous else ComparisonResult.NOT_COMPARED
         if is_break:
             outcome = ComparisonResult.BREAK if self.forgotten is None else ComparisonResult.REVERTED
@@ -148,7 +174,7 @@ class Memory(NamedTuple):
 
 
 def last_regular(remembered: Sequence[LastBackup]) -> LastBackup:
-    """The last scheduled or manual one of the `remembered` backups; without such a backup, the last one."""
+    """Return the last regular (scheduled or manual) backup in `remembered`, or the last backup if all are extra backups."""
     return next((backup for backup in reversed(remembered) if not backup.is_extra), remembered[-1])
 
 
@@ -159,10 +185,11 @@ def break_after_last(
     max_key_loss: float,
     counts_since: CountsSince,
 ) -> tuple[LastBackup, Break | None]:
-    """The break in `state`, if any, and the backup that it follows. `before` is the fingerprint of the last `remembered` one.
+    """Return the baseline backup and the history break between it and `state`, if any. `before` is the fingerprint of
+    the last backup in `remembered`.
 
-    Keys are counted from the last regular backup. An extra one may lie in the middle of a mass deletion, and split it into two
-    small ones. It may also have the many keys of a pipeline, which are gone by night.
+    Key loss is measured from the last regular backup. An extra backup may fall in the middle of a mass deletion and
+    split it into two small ones, or it may include many temporary keys created by a pipeline.
     """
     last = remembered[-1]
     regular = last_regular(remembered)
@@ -173,9 +200,11 @@ def break_after_last(
 
 
 def check_memory(remembered: Sequence[LastBackup], pending: LastBackup | None, own: Iterable[StoredBackup]) -> Memory:
-    """Compare a host's memory with the stored backups that have its `own` signature. Pure.
+    """Compare a host's local record of its backups with `own`, the stored backups that it signed. This function does no
+    I/O.
 
-    Only its own series counts: the pods of a CronJob share a signing key, but each node has its own memory.
+    Only the host's own series is considered, because the pods of a CronJob share a signing key but each node keeps a
+    separate record.
     """
     if remembered:
         series, highest = remembered[-1].next_series, remembered[-1].number
@@ -193,9 +222,11 @@ def check_memory(remembered: Sequence[LastBackup], pending: LastBackup | None, o
 
 
 class LastBackups:
-    """The backups of one cluster in one destination. `destination` is the id of a repository, or the location of plain files.
+    """This host's local record of one cluster's backups in one destination. `destination` is a repository ID or the
+    location of plain files.
 
-    While it has none, the backup that `inherit` returns is the last one, and a new series follows it.
+    If the record is empty, the backup returned by `inherit` is treated as the last one, and a new series starts after
+    it.
     """
 
     def __init__(
@@ -215,25 +246,30 @@ class LastBackups:
         self.deletions = DeletionFiles(self._directory, disk)
 
     def read(self) -> list[LastBackup]:
-        """The backups, oldest first."""
+        """Return the recorded backups, oldest first."""
         if (own := _read_directory(self._directory)) or (inherited := self._inherit()) is None:
             return own
         return [replace(inherited, series=series_of(f"{self._directory.name} {inherited.id}"), number=0)]
 
     def recall(self, find_own: Callable[[Sequence[LastBackup]], Iterable[StoredBackup]]) -> Memory:
-        """What this host remembers, checked against the destination. Raises the errors of `find_own`.
+        """Load this host's record of its backups and check it against the destination. Errors from `find_own` are
+        propagated.
 
-        `find_own` gets the last backup and the pending one, as far as they exist, and returns this host's backups since then.
+        `find_own` receives the last backup and the pending backup, if they exist, and returns the backups that this
+        host has stored since.
         """
         known = list(filter(None, (*self.read()[-1:], self._pending())))
         own = list(find_own(known)) if known else []
-        # Another process of this host may have made one of these meanwhile. It is pending first, and then remembered.
+        # Read the local files again, because another process on this host may have just taken one of these backups.
+        # Read the pending file first, because it is written first.
         pending = self._pending()
         is_outdated = any(backup.comparison == NOT_COMPARED for backup in own)
         return check_memory(self.read(), pending, own)._replace(is_outdated=is_outdated)
 
     def counts_elsewhere(self, state: Fingerprint, since: datetime) -> Iterator[KeyCount]:
-        """The counts of the backups that this host has made in other destinations after `since`, if `state` continues them."""
+        """Yield the key counts of this host's backups in other destinations after `since`, if `state` follows on from
+        those backups.
+        """
         for backups in all_last_backups(self._state_directory):
             last = backups[-1]
             is_sibling = last.path is not None and last.path.parent.parent == self._directory.parent
@@ -241,7 +277,9 @@ class LastBackups:
                 yield from (count for count in last.key_counts if count.time > since)
 
     def under_former_names(self, configured: Collection[str]) -> list[LastBackup]:
-        """The last backup of the same etcd in this destination under each cluster name that is no longer `configured`."""
+        """Return this destination's last backup of the same etcd under each former cluster name, meaning one that is
+        not in `configured`.
+        """
         own, cluster = self.read()[-1:], self._directory.parent
         with contextlib.suppress(OSError):
             others = (
@@ -252,9 +290,11 @@ class LastBackups:
         return []
 
     def follow_deletions(self, held: Sequence[str], new: LastBackup, max_key_loss: float) -> list[MassDeletion]:
-        """Count which deleted keys of the backups that are `held` for one break are back in `new`. Raises the errors of writing.
+        """Update how many deleted keys have been restored in `new`, for the backups that are `held` for one history
+        break. Write errors are propagated.
 
-        Each host answers only for the backups that it remembers: those of the others may have keys that it has never seen.
+        A host evaluates only the backups that it has a record of, because other hosts' backups may contain keys that it
+        has never seen.
         """
         assert new.state.keys is not None
         found = []
@@ -271,7 +311,8 @@ class LastBackups:
         self, name: str, state: Fingerprint, max_key_loss: float, *, is_first: bool
     ) -> FollowedDeletion | None:
         backup = next((backup for backup in self.read() if backup.name == name), None)
-        # A spare machine remembers another host's backup, and has its keys after a recovery. Production may still lack them.
+        # A spare machine may have inherited another host's backup and recovered its keys, while production is still
+        # missing them.
         if backup is None or (not backup.series and state.recoveries_since(backup.state)):
             return None
         before = backup.fingerprint()
@@ -282,7 +323,9 @@ class LastBackups:
         )
 
     def begin(self, backup: LastBackup) -> None:
-        """Note a backup before it is stored. Its `time` is that of the stored backup. Raises the errors of writing."""
+        """Record a backup as pending before it is stored. Its `time` must match the stored backup's time. Write errors
+        are propagated.
+        """
         with translated(self._directory):
             make_directories(self._disk, self._directory, 0o700)
             with durable_file(self._disk, self._directory / _PENDING, replaces=True) as file:
@@ -290,7 +333,7 @@ class LastBackups:
                     file.write([piece])
 
     def add(self, backup: LastBackup, continued: LastBackup | None) -> None:
-        """Remember `backup`, and forget the backup that it has `continued`. Raises the errors of writing."""
+        """Record `backup` and drop the record of `continued`, the backup that it supersedes. Write errors are propagated."""
         counts: Sequence[KeyCount] = ()
         remembered = self.read()
         replaced = [] if continued is None else [continued]
@@ -312,7 +355,7 @@ class LastBackups:
             make_directories(self._disk, self._directory, 0o700)
             older = _numbered(self._directory)
             position = int(older[-1].name) + 1 if older else 1
-            # If the name is taken, another process of this host has just remembered its own backup.
+            # If the file exists, another process on this host has just recorded its own backup.
             with (
                 contextlib.suppress(errors.TargetExists),
                 durable_file(self._disk, self._directory / f"{position:016d}") as file,
@@ -327,13 +370,13 @@ class LastBackups:
                 (self._directory / _PENDING).unlink(missing_ok=True)
 
     def forget(self, backup: LastBackup) -> None:
-        """Forget a backup that `read` has returned, if its file can be removed."""
+        """Remove the record of a backup returned by `read`, ignoring errors."""
         if backup.path is not None:
             with contextlib.suppress(OSError):
                 backup.path.unlink()
 
     def clear(self) -> None:
-        """Forget all backups, as far as their files can be removed."""
+        """Remove the records of all backups, ignoring errors."""
         with contextlib.suppress(OSError):
             for path in _numbered(self._directory):
                 path.unlink()
@@ -343,7 +386,9 @@ class LastBackups:
 
 
 def all_last_backups(state_directory: Path) -> list[list[LastBackup]]:
-    """The backups of each cluster in each destination, oldest first. The list with the newest backup comes first."""
+    """Return one list of recorded backups per cluster and destination, each oldest first. The list with the most recent
+    backup comes first.
+    """
     with contextlib.suppress(OSError):
         found = filter(
             None, map(_read_directory, sorted(file_status.glob(StateDirectory(state_directory).fingerprints, "*/*")))
@@ -353,7 +398,9 @@ def all_last_backups(state_directory: Path) -> list[list[LastBackup]]:
 
 
 def _socket_of(url: str) -> tuple[str, int]:
-    """The host and the port of `url`, with one name for all loopback addresses. Without a host, the whole text stands for it."""
+    """Return the host and port of `url`, normalising loopback addresses to `localhost`. If `url` has no host part, the
+    whole string is used as the host.
+    """
     host = host_of(url) or url
     return _LOOPBACK if is_loopback(host) else host, port_of(url)
 
@@ -369,7 +416,10 @@ def _read_directory(directory: Path) -> list[LastBackup]:
 
 
 def _read_file(path: Path) -> LastBackup | None:
-    """The backup in a file; None if it cannot be read. That backup then gets no proof, so it stays, and `status` reports it."""
+    """Read a backup record, or return None if the file is unreadable.
+
+    A backup with an unreadable record is never compared, so it does not expire and `status` reports it.
+    """
     try:
         with path.open("rb") as file:
             return _read_backup(file, path)

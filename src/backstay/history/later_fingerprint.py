@@ -1,6 +1,7 @@
-"""The fingerprint of a later state, from that of a backup and the last change of each key. Pure.
+"""Derives a later fingerprint from a backup's fingerprint and the last change to each key.
 
-It equals the fingerprint of the restored state, except for the order of its keys. So a plan needs no record of the backup.
+The result matches the fingerprint of the restored data except for key order, so a recovery plan does not have to read
+the backup's records. This module does no I/O.
 """
 
 from array import array
@@ -27,13 +28,15 @@ from backstay.repository.records import StoredRecord, record_digest
 from backstay.sources.source import EntryFields
 
 _IndexRow = tuple[int, int, int, int]
-"""The four numbers of one record in a `RecordIndex`."""
+"""One row of a `RecordIndex`: main revision, sub-revision with tombstone flag, record digest and key hash."""
 
 
 def fingerprint_after(backup: Fingerprint, changes: Iterable[StoredRecord], revision: int) -> Fingerprint | None:
-    """The state at `revision`, compacted there. `changes` has the last record of each changed key, in the order of keys.
+    """Return the fingerprint at `revision`, as if compacted there. `changes` must contain the last record of each
+    changed key, in key order.
 
-    None if the fingerprint of the `backup` lacks something for that. Raises `FormatError`.
+    Return None if the `backup` fingerprint does not have enough information. Raises `FormatError` if a record is
+    malformed.
     """
     old = backup.keys
     if backup.records is None or old is None or old.resources is None or old.of_pods is None or not old.folders:
@@ -43,9 +46,9 @@ def fingerprint_after(backup: Fingerprint, changes: Iterable[StoredRecord], revi
         changed.add(record)
     new = KeyTable.of(changed.entries, changed.managed.__contains__, changed.of_pods)
     if len(old.resources) + len(new.resources or ()) >= MOST_RESOURCES:
-        return None  # a table may have counted some resources together
+        return None  # At this limit, a table may have merged the counts of several resources.
     if new.count(*LASTING) and not new.folders:
-        return None  # there are too many of them
+        return None  # There were too many resource and namespace groups to record.
     return replace(
         backup,
         revision=revision,
@@ -57,12 +60,12 @@ def fingerprint_after(backup: Fingerprint, changes: Iterable[StoredRecord], revi
 
 
 class _Changes:
-    """What a fingerprint needs of the changed keys. It keeps no value."""
+    """The metadata of the changed keys that is needed to update a fingerprint. Values are not retained."""
 
     def __init__(self, revision: int) -> None:
         self._revision = revision
         self.names: dict[int, bytes] = {}
-        """All changed keys, by their hashes."""
+        """All changed keys, indexed by hash."""
         self.rows: list[_IndexRow] = []
         self.entries: list[EntryFields] = []
         self.managed: set[bytes] = set()
@@ -72,7 +75,7 @@ class _Changes:
         hashed = key_hash(record.key)
         self.names[hashed] = record.key
         if record.tombstone and record.main < self._revision:
-            return  # a compaction keeps only the deletions of its own revision
+            return  # Compaction keeps only the tombstones at the compact revision itself.
         digest = int.from_bytes(record_digest(record)[:8], "big")
         self.rows.append((record.main, record.sub << 1 | record.tombstone, digest, hashed))
         if record.tombstone:
@@ -86,7 +89,9 @@ class _Changes:
 
 
 def _compacted(old: RecordIndex, changed: Container[int], later: Iterable[_IndexRow]) -> RecordIndex:
-    """The last put of each key in `old` that still exists and has not `changed`, and then the `later` records."""
+    """Return a compacted record index: the last put of each live key in `old` that is not in `changed`, followed by the
+    `later` records.
+    """
     last = dict(zip(old.keys, range(len(old.keys)), strict=True))
     is_kept = bytearray(len(old.keys))
     for key, at in last.items():
@@ -106,7 +111,7 @@ def _compacted(old: RecordIndex, changed: Container[int], later: Iterable[_Index
 
 
 def _without(table: KeyTable, names: dict[int, bytes]) -> KeyTable:
-    """`table` without some keys, whose `names` are given by their hashes."""
+    """Return a copy of `table` without the keys in `names`, which maps hashes to keys."""
     is_kept = bytes(key not in names for key in table.hashes)
     removed = [at for at, stays in enumerate(is_kept) if not stays]
     resources = Counter(table.resources)
@@ -135,7 +140,7 @@ def _without(table: KeyTable, names: dict[int, bytes]) -> KeyTable:
 
 
 def _joined(first: KeyTable, second: KeyTable) -> KeyTable:
-    """The keys of `first`, and then those of `second`."""
+    """Concatenate two key tables."""
     offset = len(first.hashes)
     of_pods = {resource: list(positions) for resource, positions in (first.of_pods or {}).items() if positions}
     for resource, positions in (second.of_pods or {}).items():

@@ -1,6 +1,8 @@
-"""What `break_check` needs of a place with backups. A repository and a folder of plain files each have a `Ledger`.
+"""The storage interface that `break_check` uses. There is a `Ledger` implementation for repositories and one for
+directories of plain files.
 
-A ledger answers from what its format records, and stores what the sequence has decided. It calls a backup by its `LastBackup.name`.
+A ledger answers queries from the metadata that its format records, and stores the decisions of the check. Backups are
+identified by `LastBackup.name`.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -22,34 +24,36 @@ from backstay.history.proof import StoredBackup
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Compared:
-    """A `new` backup, and how it follows the earlier ones of its host."""
+    """The result of comparing a new backup with the earlier backups from the same host."""
 
     new: LastBackup
     memory: Memory
     interrupted: str = ""
-    """The name of the backup of a killed run, which the new one follows."""
+    """The name of the preceding backup, if the run that took it was killed."""
     finished: Sequence[LastBackup] = ()
-    """What the host remembered without that backup."""
+    """The host's recorded backups, excluding the interrupted backup."""
     last: LastBackup | None = None
-    """The backup whose fingerprint was compared; None if the host remembers none."""
+    """The backup whose fingerprint was used as the baseline, or None if the host has no recorded backup."""
     after_last: Break | None = None
-    """The break that this fingerprint shows."""
+    """The history break found by comparing with `last`, if any."""
     previous: str = ""
-    """The name of the backup before the new one: that of `last`, unless a reverted host has forgotten a later one."""
+    """The name of the preceding backup. This is `last`, unless the host was rolled back and has no record of a later backup."""
     broken: Break | None = None
-    """The break after `previous`."""
+    """The history break after the `previous` backup, if any."""
     was_empty: bool = False
-    """Whether `last` has no keys of users, so that nothing after it is a break."""
+    """Whether the baseline backup contains no user keys, in which case no later change counts as a history break."""
     has_left_history: bool = False
-    """Whether etcd has left the history of `last`, and no recovery explains that."""
+    """Whether etcd has diverged from the history of the baseline backup without a recovery that explains it."""
     is_overtaken: bool = False
-    """Whether this host has saved a newer state while the new backup was being read."""
+    """Whether this host stored a backup with newer data while the new backup was being read."""
     comparison: Comparison = NOT_COMPARED
-    """What the stored backup must say. It has no series if the host will not remember the backup."""
+    """The comparison result to store with the backup. It has no series if the host will not record the backup locally."""
 
 
 class BreakHold(NamedTuple):
-    """An open hold for a break. The first of its `backups` is the last one that the reporting host had made."""
+    """An active retention hold for a history break. The first item in `backups` is the last backup that the reporting
+    host took before the break.
+    """
 
     id: str
     backups: Sequence[str]
@@ -58,7 +62,9 @@ class BreakHold(NamedTuple):
 
 
 class KnownBreaks(NamedTuple):
-    """Which of the `backups` were `ever_held` for a break, are `still_held`, or were `given_up` one by one."""
+    """The hold status of `backups`: which were ever held for a history break, which are still held, and which were
+    released individually.
+    """
 
     backups: Sequence[StoredBackup] = ()
     ever_held: Collection[str] = ()
@@ -67,14 +73,16 @@ class KnownBreaks(NamedTuple):
 
 
 class LastCopy(NamedTuple):
-    """A backup that may have the last data before a break. `is_later` if it has gone on in the history that etcd has left."""
+    """A backup that may contain the last data before a history break. `is_later` is true if it is a later backup of the
+    history that etcd has diverged from.
+    """
 
     name: str
     is_later: bool
 
 
 class ReleaseReason(Enum):
-    """Why a backup may expire, although the comparison of no later one names it."""
+    """The reason why a backup may expire even though no later backup records a comparison with it."""
 
     CONTINUED = auto()
     OVERTAKEN = auto()
@@ -82,73 +90,79 @@ class ReleaseReason(Enum):
 
 
 class Ledger(Protocol):
-    """The backups, holds and releases of one cluster in one place. All methods raise the errors of the storage."""
+    """The backups, retention holds and releases of one cluster in one destination. All methods propagate storage errors."""
 
     holds_first: bool
-    """Whether holds are stored before the new backup. A plain file's record names them; a repository's hold may name the backup."""
+    """Whether holds are stored before the new backup. A plain-file backup's record refers to its holds, whereas a
+    repository's hold may refer to the new backup.
+    """
 
     # --- backups ---
 
     def backups(self) -> Sequence[StoredBackup]:
-        """The backups of all hosts, each lineage in its order."""
+        """Return the backups from all hosts, in order within each lineage."""
 
     def own_backups_since(self, known: Sequence[LastBackup]) -> Iterable[StoredBackup]:
-        """This host's backups since those that are `known`, for `LastBackups.recall`."""
+        """Return the backups that this host has stored since the `known` ones. Used by `LastBackups.recall`."""
 
     def backup_before(self, new: LastBackup) -> StoredBackup | None:
-        """The last backup before `new` that this host may have made."""
+        """Return the last backup before `new` that this host may have taken."""
 
     def last_copies(self, found: Compared) -> Sequence[LastCopy]:
-        """The previous backup, and the later ones that may also come before the break. Oldest first."""
+        """Return the previous backup and any later backups that may also predate the history break, oldest first."""
 
     def measures(self, backup: StoredBackup) -> Measures | None:
-        """What can be read of `backup` without a key; None if it is damaged."""
+        """Return the metadata of `backup` that is readable without a decryption key, or None if it is corrupt."""
 
     def counts_since(self, time: datetime) -> Iterable[KeyCount]:
-        """The counts of keys in the backups of all hosts after `time`."""
+        """Return the key counts of all hosts' backups taken after `time`."""
 
     def lineage_of(self, name: str) -> str:
-        """The lineage of a backup. All plain files have the same."""
+        """Return the lineage of a backup. All plain-file backups belong to the same lineage."""
 
     # --- recoveries ---
 
     def id_of(self, name: str) -> str:
-        """A backup as `RecoveryRecord.covers` takes it; empty if that is unknown."""
+        """Return a backup's ID in the format that `RecoveryRecord.covers` expects, or an empty string if it is unknown."""
 
     def is_new_host(self, found: Compared, name: str) -> bool:
-        """Whether this host made no backups of the cluster of `name` before the recovery. Then it may be a spare machine."""
+        """Check whether this host took no backups of the cluster of backup `name` before the recovery, which means that
+        it may be a spare machine.
+        """
 
     def has_revoked_host(self, recovery: RecoveryRecord) -> bool:
-        """Whether a person has declared a host lost whose backups `recovery` has seen."""
+        """Check whether an operator has revoked a host whose backups `recovery` considered."""
 
     def released_by(self, recoveries: Sequence[RecoveryRecord], found: Compared) -> Sequence[str]:
-        """The existing backups whose holds these recoveries have ended."""
+        """Return the existing backups whose holds were released by these recoveries."""
 
     # --- holds and releases ---
 
     def known_breaks(self) -> KnownBreaks:
-        """The breaks that any host has reported."""
+        """Return the history breaks reported by any host."""
 
     def open_holds(self) -> Sequence[BreakHold]:
-        """The holds for breaks about which nobody has decided. Those that a person has made are not among them."""
+        """Return the unresolved retention holds for history breaks. Holds created by an operator are not included."""
 
     def accepted(self) -> Collection[str]:
-        """The backups whose loss is no news."""
+        """Return the backups after which a data loss is already known and does not need to be reported again."""
 
     def uncompared(self) -> Sequence[str]:
-        """The backups that still lack the proof on which they may expire."""
+        """Return the backups that cannot expire yet because they have not been compared with a later backup."""
 
     def deletion_holds(self) -> DeletionHolds:
-        """The open holds that end when deleted keys are back."""
+        """Return the active holds that are released when deleted keys are restored."""
 
     def hold(self, names: Sequence[str], broken: Break, found: Compared) -> None:
-        """Hold the backups before a break."""
+        """Place a retention hold on the backups that precede a history break."""
 
     def end_by_recovery(self, hold: BreakHold, recovery: RecoveryRecord) -> None:
-        """End `hold`, because `recovery` has decided about its break."""
+        """Release `hold` because `recovery` has resolved its history break."""
 
     def record_return(self, hold: BreakHold, names: Sequence[str], new: LastBackup) -> None:
-        """Store that `new` contains these backups of `hold`. The hold ends when that is stored for all its backups."""
+        """Record that `new` contains the data of the held backups `names`. The hold is released once this has been
+        recorded for all of its backups.
+        """
 
     def release(self, names: Sequence[str], reason: ReleaseReason, later: LastBackup) -> None:
-        """Let backups expire on the proof of a `later` one. That ends no hold."""
+        """Allow backups to expire, based on the evidence of a `later` backup. Retention holds are not affected."""

@@ -1,4 +1,4 @@
-"""Finds the last revision before a mass deletion in the history of a store or of an archive."""
+"""Finds the last revision before a mass deletion, using the history in a database or change archive."""
 
 import re
 from bisect import bisect_left, bisect_right
@@ -20,13 +20,14 @@ _CASCADING = re.compile(rb"/(namespaces|customresourcedefinitions)/[^/]+$")
 _NEARLY_ALL = 0.9
 
 Life = tuple[int, int]
-"""The revisions at which a key was written, and deleted."""
+"""The lifetime of a key, as the revisions at which it was created and deleted."""
 
 
 def revision_before_deletion(source: Source, state: Fingerprint, since: int, max_key_loss: float) -> int | None:
-    """The last revision from `since` on before the loss of the keys which are deleted now; None if these are too few.
+    """Return the last revision before a mass deletion, searching from revision `since`. Return None if too few keys
+    were deleted.
 
-    `state` is the fingerprint of `source`. The deletion may have taken many revisions. Raises the errors of reading.
+    `state` is the fingerprint of `source`. The deletion may span many revisions. Read errors are propagated.
     """
     start = Revision(max(since, source.compact_revision, 1))
     if not may_have_mass_deletion(state, start, max_key_loss):
@@ -40,11 +41,15 @@ def revision_before_deletion(source: Source, state: Fingerprint, since: int, max
 
 
 def revision_before_fall(archive: RepositorySource, since: Revision, max_key_loss: float) -> int | None:
-    """As `revision_before_deletion`, without a fingerprint; None unless the keys have fallen by that share after `since`."""
+    """Return the last revision before a mass deletion in the change archive, without using a fingerprint.
+
+    Return None unless the key count dropped by more than `max_key_loss` after revision `since`.
+    """
     deleted = _count_deleted(archive, since)
     if not deleted:
         return None
-    enough = int(deleted / max_key_loss) + 1  # with so many keys, these deletions are no loss
+    # With at least this many keys, the deletions are below the loss threshold.
+    enough = int(deleted / max_key_loss) + 1
     backed_up = set(islice(_counted_keys(archive, since), enough))
     if len(backed_up) == enough:
         return None
@@ -57,9 +62,10 @@ def revision_before_fall(archive: RepositorySource, since: Revision, max_key_los
 
 
 def last_state(lives: Sequence[Life], seconds: Mapping[int, int]) -> tuple[int, int]:
-    """The revision before these keys were lost, and how many existed at once. `seconds` has an archive's revisions by time.
+    """Return the revision before these keys were deleted, and the largest number of them that existed at once.
 
-    If nearly all went without a pause, the others are everyday deletions. Going back for those would undo hours of writes.
+    `seconds` maps times to archived revisions. If nearly all keys were deleted in a single burst, the rest are treated
+    as routine deletions, because going back further for them would discard hours of writes.
     """
     revision, most = _revision_with_most(lives)
     for fall in _split_at_pauses(lives, seconds):
@@ -70,7 +76,7 @@ def last_state(lives: Sequence[Life], seconds: Mapping[int, int]) -> tuple[int, 
 
 
 def _split_at_pauses(lives: Sequence[Life], seconds: Mapping[int, int]) -> Iterator[list[Life]]:
-    """The `lives` in the order of their ends. A group ends where `seconds` prove a pause."""
+    """Group key lifetimes into bursts of deletions, in deletion order. A new group starts wherever `seconds` shows a pause."""
     times = sorted(seconds, key=lambda second: (seconds[second], second))
     revisions = [seconds[second] for second in times]
     ordered = sorted(lives, key=lambda life: life[1])
@@ -85,7 +91,7 @@ def _split_at_pauses(lives: Sequence[Life], seconds: Mapping[int, int]) -> Itera
 
 
 def _revision_with_most(lives: Iterable[Life]) -> tuple[int, int]:
-    """The last revision with the most of these `lives`, and their number."""
+    """Return the last revision at which the most keys in `lives` existed, and the number of those keys."""
     changes: Counter[int] = Counter()
     for created, deleted in lives:
         changes[created] += 1
@@ -100,7 +106,9 @@ def _revision_with_most(lives: Iterable[Life]) -> tuple[int, int]:
 
 
 def may_have_mass_deletion(state: Fingerprint, since: int, max_key_loss: float) -> bool:
-    """Whether a mass deletion after the revision `since` is possible. False if the fingerprint shows too few deletions."""
+    """Check whether a mass deletion may have occurred after revision `since`. Return False if the fingerprint shows too
+    few deletions.
+    """
     assert state.records is not None
     if since >= state.revision:
         return False
@@ -109,7 +117,9 @@ def may_have_mass_deletion(state: Fingerprint, since: int, max_key_loss: float) 
 
 
 def _count_deleted(archive: RepositorySource, start: Revision) -> int:
-    """At most so many counted keys were deleted after `start`. This is quick, although a day has millions of records."""
+    """Return an upper bound on the deletions after `start` that count towards `max_key_loss`. This is fast even with
+    the millions of records in a day's archive.
+    """
     return sum(is_counted(key, 0) for key in archive.deleted_keys(Revision(start + 1), seek_counted))
 
 
@@ -119,7 +129,10 @@ def _counted_keys(source: Source, revision: Revision) -> Iterator[bytes]:
 
 
 def _allowed_loss(state: Fingerprint, max_key_loss: float) -> float:
-    """How many keys may be deleted. A few that came and went while the store was young are not a mass deletion."""
+    """Return the number of keys that can be deleted without counting as a mass deletion.
+
+    The threshold is based on the current key count, so that a few short-lived keys in a new database are not reported.
+    """
     assert state.keys is not None
     if state.counted_keys is None:
         return max_key_loss * state.keys.count(KeyKind.USER)
@@ -127,7 +140,7 @@ def _allowed_loss(state: Fingerprint, max_key_loss: float) -> float:
 
 
 def _lives_of_deleted_keys(source: Source, start: Revision) -> list[Life]:
-    """The revisions at which each counted key that no longer exists was last created, and deleted."""
+    """Return the last create and delete revisions of each deleted key that counts towards `max_key_loss`."""
     counted = Selection(seek=seek_counted)
     of_pods = keys_of_pods(source, start)
     existing: dict[bytes, int] = {
@@ -138,7 +151,8 @@ def _lives_of_deleted_keys(source: Source, start: Revision) -> list[Life]:
     deleted: dict[bytes, Life] = {}
     for revision, item in source.records(counted, Revision(start + 1)):
         created = existing.pop(item.key, None)
-        # From a state in which a namespace is Terminating, Kubernetes would delete its objects again.
+        # Treat a Terminating namespace or CRD as deleted, because Kubernetes would delete its objects again after a
+        # restore.
         if revision.tombstone or (_CASCADING.search(item.key) and is_terminating(item)):
             if created is not None:
                 deleted[item.key] = (created, revision.main)

@@ -1,10 +1,12 @@
-"""A backup expires only on proof: a later backup was compared with it and showed no break, or a person has released it. Pure.
+"""Decides which backups may expire. A backup must either have been compared with a later one without a history break,
+or be released by an operator.
 
-Each backup says with which one its host has compared it (`formats.comparison`). The rule reads only that, and no host's memory. So
-the last backup of a host that was reverted, reinstalled or lost stays. Repositories and plain files follow the same rule.
+Each backup records which backup it was compared with (see `formats.comparison`). The rule uses only that information,
+not any host's local files, so the last backup of a host that was rolled back, reinstalled or lost is retained. The rule
+is the same for repositories and plain files.
 
-Earlier releases, imports and writers that keep no state compare nothing. Their backups count as compared, so that they do not pile
-up, except the last one of each signer in each lineage.
+Older releases, imports and stateless writers do not make comparisons. So that their backups do not accumulate, they are
+treated as compared, except for the last one per signer and lineage. This module does no I/O.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -15,7 +17,7 @@ from backstay.formats.comparison import Comparison, ComparisonResult
 
 
 class StoredBackup(NamedTuple):
-    """What is public about a backup. `id` is its id in a repository, or the name of its file."""
+    """The unencrypted metadata of a backup. `id` is its ID in a repository, or its file name."""
 
     id: str
     lineage: str
@@ -25,17 +27,19 @@ class StoredBackup(NamedTuple):
 
 
 class Releases(NamedTuple):
-    """`breaks` are the backups whose hold for a break has ended. `backups` were released one by one."""
+    """The released backups. `breaks` lists those whose hold for a history break was released, and `backups` lists those
+    released individually.
+    """
 
     breaks: Collection[str] = ()
     backups: Collection[str] = ()
 
 
 def uncompared(backups: Sequence[StoredBackup], releases: Releases, lost: Collection[str] = ()) -> frozenset[str]:
-    """The ids of the backups that must not expire.
+    """Return the IDs of the backups that must not expire because they have been neither compared nor released.
 
-    `backups` has each lineage in its order, including the backups that have expired. The `lost` ones cannot be restored. If such a
-    backup would have to stay, the one that it continues stays instead.
+    `backups` must list each lineage in order, including expired backups. The `lost` backups cannot be restored, so if
+    one of them would have to be retained, its predecessor is retained instead.
     """
     accepted = before_breaks(backups, releases.breaks)
     settled = {*releases.breaks, *releases.backups, *_counted_as_compared(backups)}
@@ -56,9 +60,11 @@ def uncompared(backups: Sequence[StoredBackup], releases: Releases, lost: Collec
 
 
 def before_breaks(backups: Sequence[StoredBackup], held: Collection[str]) -> set[str]:
-    """The backups whose hosts will find the breaks for which `held` were held: nobody needs to be asked again.
+    """Return the backups that precede the same history breaks as the `held` backups, so that the operator is not asked
+    about a break twice.
 
-    These are the held ones, and the earlier ones in their lineages, as far back as a chain of comparisons shows no other break.
+    The result contains the held backups and their predecessors in the same lineage, as far back as the chain of
+    comparisons shows no other break.
     """
     found = set(held)
     positions = {backup.id: position for position, backup in enumerate(backups)} if held else {}
@@ -74,9 +80,10 @@ def before_breaks(backups: Sequence[StoredBackup], held: Collection[str]) -> set
 
 
 def _counted_as_compared(backups: Sequence[StoredBackup]) -> Iterable[str]:
-    """The backups that were made without a state, except the last one of each signer in each lineage.
+    """Yield the backups taken without persistent local state, except for the last one per signer and lineage.
 
-    The first backup of a host looks like them, until a second one shows that the host keeps its state.
+    A host's first backup is indistinguishable from these until a second backup shows that the host keeps its state
+    directory.
     """
     comparisons = [(backup.signer, backup.comparison) for backup in backups if backup.comparison]
     followed = {own.other for _, own in comparisons if own.outcome is not ComparisonResult.REPLACES}

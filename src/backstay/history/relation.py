@@ -1,7 +1,8 @@
-"""How two states of an etcd are related. A pure function of records, revisions and raft indexes (docs/decisions/0093).
+"""Determines how two versions of etcd's data are related, using only records, revisions and Raft indexes
+(docs/decisions/0093).
 
-Clocks, names, addresses and sizes are no input. Revisions alone prove nothing either: a restore raises them or uses them twice,
-and an empty cluster counts them up by renewing its Leases.
+Clocks, names, addresses and sizes are not used. Revisions alone are not sufficient either, because a restore bumps or
+reuses them, and even an empty cluster increments its revision by renewing Leases.
 """
 
 from array import array
@@ -14,31 +15,31 @@ from backstay.history.fingerprint import BUMP_KEY, LASTING, Fingerprint, KeyKind
 from backstay.repository.points.source import RecordIndex
 
 _BLOCK = 1024
-"""So many records are compared at once, as long as two states agree."""
+"""The number of records to compare at once while two fingerprints match."""
 
 
 class Relation(Enum):
-    """What one state is to another."""
+    """The relationship between two versions of etcd's data."""
 
     SAME = "same"
     AHEAD = "ahead"
-    """The cluster went from the other state to this one."""
+    """This data descends from the other data."""
     BEHIND = "behind"
     DIVERGED = "diverged"
-    """Both have a common past, but neither came from the other by writes alone."""
+    """The two share a common history, but neither descends from the other through writes alone."""
     UNRELATED = "unrelated"
-    """They contradict each other, and no record shows a common past."""
+    """The two contradict each other, and no record indicates a common history."""
     UNKNOWN = "unknown"
-    """Nothing contradicts a common history, and nothing proves it."""
+    """A common history can be neither confirmed nor ruled out."""
 
     @property
     def contains(self) -> bool:
-        """Whether this state has every write of the other."""
+        """Whether the relation implies that this data includes every write in the other data."""
         return self in (Relation.SAME, Relation.AHEAD)
 
 
 def compare(state: Fingerprint, other: Fingerprint) -> Relation:
-    """What `state` is to `other`."""
+    """Return the relationship of `state` to `other`, such as ahead, behind or diverged."""
     if state is other and state.records is not None:
         return Relation.SAME
     if state.revision < other.revision:
@@ -56,12 +57,12 @@ def compare(state: Fingerprint, other: Fingerprint) -> Relation:
 
 
 def may_continue(state: Fingerprint, earlier: Fingerprint) -> bool:
-    """Whether the cluster may have gone from `earlier` to `state`. False only if the opposite is proven."""
+    """Check whether `state` could descend from `earlier`. Return False only if the evidence rules it out."""
     return state.revision >= earlier.revision and compare(state, earlier) not in (Relation.DIVERGED, Relation.UNRELATED)
 
 
 def missing_keys(state: Fingerprint, other: Fingerprint) -> int | None:
-    """How many lasting keys of `other` do not exist in `state`; None if that is unknown."""
+    """Return the number of non-expiring keys in `other` that are missing from `state`, or None if unknown."""
     if state.keys is None or other.keys is None:
         return None
     if state is other:
@@ -71,7 +72,7 @@ def missing_keys(state: Fingerprint, other: Fingerprint) -> int | None:
 
 
 def last_common_write(state: Fingerprint, other: Fingerprint) -> int:
-    """The highest revision at which a key of both states was created or last modified in both; 0 if none is known."""
+    """Return the highest create or mod revision on which both fingerprints agree for the same key, or 0 if none is known."""
     own = state.keys
     others = other.keys
     if own is None or others is None:
@@ -85,7 +86,7 @@ def last_common_write(state: Fingerprint, other: Fingerprint) -> int:
 
 
 def unique_keys(state: Fingerprint, others: Iterable[Fingerprint]) -> int | None:
-    """How many keys of `state` exist in none of the `others`; None if that is unknown."""
+    """Return the number of keys in `state` that are not in any of `others`, or None if unknown."""
     tables = [other.keys for other in others]
     if state.keys is None or None in tables:
         return None
@@ -93,31 +94,36 @@ def unique_keys(state: Fingerprint, others: Iterable[Fingerprint]) -> int | None
 
 
 def differing_values(state: Fingerprint, other: Fingerprint) -> int:
-    """How many writes have the same key and revision in both states, but other bytes. Within one history, that is damage."""
+    """Count the writes that have the same key and revision in both fingerprints but different content. Within a single
+    history, this indicates corruption.
+    """
     return _overlap(state, other).rewritten
 
 
 @dataclass(slots=True)
 class _Overlap:
-    """The records of two states up to the revision of the earlier one. The arrays have positions in a `RecordIndex`."""
+    """The result of comparing two fingerprints' records up to the earlier one's revision. The arrays contain indexes
+    into a `RecordIndex`.
+    """
 
     has_witness: bool = False
-    """Whether both have the same write of a user, which proves a common past."""
+    """Whether both fingerprints contain the same user write, which confirms a common history."""
     rewritten: int = 0
-    """How many revisions have the same key in both, but another value."""
+    """The number of records that have the same revision and key in both fingerprints, but different values."""
     has_other_keys: bool = False
-    """Whether one revision has written different keys."""
+    """Whether the two fingerprints have different keys at the same revision."""
     only_earlier: array[int] = field(default_factory=lambda: array("Q"))
     only_later: array[int] = field(default_factory=lambda: array("Q"))
 
 
 def _overlap(later: Fingerprint, earlier: Fingerprint) -> _Overlap:
-    """Compare the records of two states, revision by revision."""
+    """Compare the records of two fingerprints, revision by revision."""
     overlap = _Overlap()
     old, new = earlier.records, later.records
     if old is None or new is None:
         return overlap
-    # Every new cluster may write the same built-in keys at the same revisions, so they are no witnesses.
+    # Any new cluster may write the same built-in keys at the same revisions, so these keys are not evidence of a common
+    # history.
     built_in = {BUMP_KEY}
     for table in filter(None, (earlier.keys, later.keys)):
         built_in.update(table.hashes_of(KeyKind.BUILT_IN, KeyKind.BUILT_IN_EXPIRING))
@@ -132,7 +138,10 @@ def _overlap(later: Fingerprint, earlier: Fingerprint) -> _Overlap:
 
 
 def _pairs(old: RecordIndex, new: RecordIndex, revision: int, overlap: _Overlap) -> Iterator[tuple[int, int]]:
-    """The positions of records with equal revisions. `overlap` gets the others. Once it has a witness, equal blocks are skipped."""
+    """Yield the index pairs of records that have the same revision, and add unmatched records to `overlap`.
+
+    Once a common history has been confirmed, identical blocks are skipped.
+    """
     at_old = 0
     end = bisect_right(new.mains, revision)
     for block in range(0, end, _BLOCK):
@@ -154,12 +163,12 @@ def _pairs(old: RecordIndex, new: RecordIndex, revision: int, overlap: _Overlap)
 
 
 def has_revision_of(later: Fingerprint, earlier: Fingerprint) -> bool:
-    """Whether `later` can still be read at the revision of `earlier`, so that the two can be compared completely."""
+    """Check whether `later` can still be read at the revision of `earlier`, which allows a complete comparison."""
     return later.records is not None and earlier.records is not None and later.compact_revision <= earlier.revision
 
 
 def _may_follow(later: Fingerprint, earlier: Fingerprint, overlap: _Overlap) -> bool:
-    """Whether writes, compactions and recorded recoveries can have turned `earlier` into `later`."""
+    """Check whether writes, compactions and recorded recoveries could have turned `earlier` into `later`."""
     if overlap.rewritten or overlap.has_other_keys:
         return False
     if not _revisions_fit(later, earlier) or not _compaction_explains(later, earlier, overlap):
@@ -168,19 +177,20 @@ def _may_follow(later: Fingerprint, earlier: Fingerprint, overlap: _Overlap) -> 
 
 
 def _revisions_fit(later: Fingerprint, earlier: Fingerprint) -> bool:
-    """Whether writes and recorded recoveries explain the revisions between the two states."""
+    """Check whether writes and recorded recoveries account for the revisions between the two fingerprints."""
     if recoveries := later.recoveries_since(earlier):
         return earlier.revision <= recoveries[0].source_revision and later.raised_to <= recoveries[-1].raised_to
     if later.raised_to > earlier.revision:
         return False
     if has_revision_of(later, earlier) or later.raft_index is None or earlier.raft_index is None:
         return True
-    # Each revision takes a raft entry. etcd 3.5.0 to 3.5.2 may store the index of an entry before its effect.
+    # Each revision requires a Raft entry. Allow one extra because etcd 3.5.0 to 3.5.2 may store an entry's index before
+    # applying it.
     return later.revision - earlier.revision <= max(0, later.raft_index - earlier.raft_index + 1)
 
 
 def _compaction_explains(later: Fingerprint, earlier: Fingerprint, overlap: _Overlap) -> bool:
-    """Whether a compaction can have removed each record that only one of the states has."""
+    """Check whether compaction can account for every record that appears in only one of the two fingerprints."""
     old, new = earlier.records, later.records
     if old is None or new is None:
         return True
@@ -192,7 +202,7 @@ def _compaction_explains(later: Fingerprint, earlier: Fingerprint, overlap: _Ove
         return False
     if not overlap.only_earlier or earlier.keys is None or not has_revision_of(later, earlier):
         return True
-    # Each key that existed then must still be readable at that revision.
+    # Every key that existed at the earlier revision must still be readable at that revision.
     removed = {old.keys[at]: old.mains[at] for at in overlap.only_earlier}
     rows = zip(earlier.keys.hashes, earlier.keys.mod_revisions, strict=True)
     return not any(removed.get(key) == modified and not _has_write(new, key, modified) for key, modified in rows)
@@ -203,7 +213,9 @@ def _has_write(records: RecordIndex, key: int, revision: int) -> bool:
 
 
 def _old_keys_fit(new: KeyTable, old: KeyTable, revision: int) -> bool:
-    """Whether each key of `new` that was created up to `revision` is in `old`, unchanged or with a lower version."""
+    """Check whether every key in `new` that was created at or before `revision` is also in `old`, either unchanged or
+    with a lower version.
+    """
     at = 0
     positions = None if new.is_sorted and old.is_sorted else {key: at for at, key in enumerate(old.hashes)}
     rows = zip(new.hashes, new.create_revisions, new.mod_revisions, new.versions, strict=True)

@@ -1,4 +1,4 @@
-"""Decides when a hold for a break ends without a person, and when an uncompared backup may expire, in every kind of place."""
+"""Decides when a hold for a history break is released automatically, and when a backup that was never compared may expire."""
 
 from collections.abc import Iterator
 from contextlib import suppress
@@ -13,9 +13,11 @@ from backstay.history.relation import may_continue
 
 
 def end_settled_holds(ledger: Ledger, host: LastBackups, found: Compared, max_key_loss: float) -> None:
-    """End the holds whose data the new backup has. It must be stored. Raises the errors of the storage and of writing.
+    """Release the holds whose data is contained in the new backup, which must already be stored. Storage and write
+    errors are propagated.
 
-    etcd keeps its history in a deletion, so every later backup contains the held one. Such a hold waits for the very keys.
+    A deletion does not change etcd's history, so every later backup descends from the held one. A hold for a deletion
+    is therefore kept until the deleted keys themselves are restored.
     """
     holds = ledger.open_holds()
     if any(hold.kind.is_deletion for hold in holds):
@@ -23,18 +25,21 @@ def end_settled_holds(ledger: Ledger, host: LastBackups, found: Compared, max_ke
     else:
         host.deletions.keep_only(())
     if not found.comparison.series:
-        return  # a backup that the host does not remember would get no hold if the data were lost again
+        return  # This backup is not recorded locally, so it would not be put on hold if the data were lost again.
     for hold in holds:
         if hold.kind.is_deletion:
             continue
-        if hold.kind is BreakKind.CHANGES_LOST:  # etcd has never lacked the backup itself, but what came after it
+        # etcd lost only the changes made after the backup, so containing the backup does not resolve the hold.
+        if hold.kind is BreakKind.CHANGES_LOST:
             continue
         if names := list(_contained(hold, found, max_key_loss)):
             ledger.record_return(hold, names, found.new)
 
 
 def apply_recoveries(ledger: Ledger, found: Compared, max_key_loss: float) -> None:
-    """End the holds, and release the backups, about which a person has decided in a recovery. After an error, they stay."""
+    """Release the holds and backups that an operator has resolved through a recovery. If an error occurs, they are left
+    in place.
+    """
     if not (recoveries := found.new.state.recoveries):
         return
     with suppress(errors.BackstayError):
@@ -52,21 +57,24 @@ def release_if_continued(
     max_key_loss: float,
     reason: ReleaseReason = ReleaseReason.CONTINUED,
 ) -> None:
-    """Release `older` if there is no break between it and `newer`. Raises the errors of the storage."""
+    """Allow `older` to expire if there is no history break between it and `newer`. Storage errors are propagated."""
     earlier = older.fingerprint()
     if earlier.keys is not None and find_break(newer.fingerprint(), earlier, "", max_key_loss) is None:
         ledger.release([older.name], reason, newer)
 
 
 def _contained(hold: BreakHold, found: Compared, max_key_loss: float) -> Iterator[str]:
-    """The backups of `hold` that the new one contains. A host answers only for those that it remembers."""
+    """Yield the backups in `hold` whose data the new backup contains. Only backups that this host has a record of are
+    considered.
+    """
     remembered = found.memory.remembered
     for position, backup in enumerate(remembered):
         if backup.name not in hold.backups:
             continue
         held = backup.fingerprint()
         since = remembered[position + 1 :]
-        # A spare machine remembers another host's backup, and has never lacked its data. Production may still lack it.
+        # A spare machine may have inherited another host's backup and never lost its data, while production is still
+        # missing it.
         if not backup.series and all(may_continue(later.fingerprint(), held) for later in since):
             continue
         if has_returned_to(found.new.state, held, (later.fingerprint() for later in since), max_key_loss):
@@ -74,7 +82,7 @@ def _contained(hold: BreakHold, found: Compared, max_key_loss: float) -> Iterato
 
 
 def _is_decided(ledger: Ledger, hold: BreakHold, found: Compared, max_key_loss: float) -> bool:
-    """Whether a recovery has decided about the break of `hold`, and this host may act on that."""
+    """Check whether a recovery has resolved the history break for `hold`, and whether this host is allowed to release the hold."""
     state = found.new.state
     if not all(is_accepted(state, ledger.id_of(name), max_key_loss) for name in hold.backups):
         return False
@@ -87,7 +95,10 @@ def _is_decided(ledger: Ledger, hold: BreakHold, found: Compared, max_key_loss: 
 
 
 def _release_recovered(ledger: Ledger, found: Compared, max_key_loss: float) -> None:
-    """Release the uncompared backups that a recovery has compared or named. That reads much, so it waits for news."""
+    """Release the uncompared backups that a recovery compared or explicitly discarded.
+
+    This is expensive, so it runs only for the first backup after a recovery or after a host has been revoked.
+    """
     state = found.new.state
     recovery = state.recoveries[-1]
     is_first = all(state.recoveries_since(last.state) for last in found.memory.remembered[-1:])

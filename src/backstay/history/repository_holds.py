@@ -1,4 +1,4 @@
-"""Reads the open holds of a repository for the findings of `holds`, without a key."""
+"""Reads a repository's active retention holds and reports them as findings. No decryption key is needed."""
 
 from collections.abc import Callable
 from contextlib import suppress
@@ -22,18 +22,20 @@ lazy from backstay.repository.archive.timeline import Timeline
 lazy from backstay.repository.record.segments import read_recent
 
 FindDeletion = Callable[[str, str], MassDeletion | None]
-"""What this host knows about the deletion after a backup. It gets the cluster, and the id of the backup."""
+"""A callback that takes a cluster and a backup ID, and returns this host's record of the mass deletion after that backup."""
 
 
 def break_findings(repository: Repository, name: str, cluster: str = "") -> list[Finding]:
-    """The warnings among the `hold_findings`."""
+    """Return the findings for a repository's holds, excluding those that are only notes."""
     return warnings_among(hold_findings(repository, name, cluster))
 
 
 def hold_findings(
     repository: Repository, name: str, cluster: str = "", find_deletion: FindDeletion = lambda *_: None
 ) -> list[Finding]:
-    """A finding for each of the `open_breaks`. `name` is the repository as the user types it. Raises the storage's errors."""
+    """Return a finding for each unresolved history break in a repository. `name` is the repository as the user would
+    specify it. Storage errors are propagated.
+    """
     damage: list[errors.BackstayError] = []
     try:
         holds = open_breaks(repository, cluster, damage)
@@ -75,7 +77,7 @@ def _kept(repository: Repository, hold: Hold, name: str, find_deletion: FindDele
     counts: list[int] = []
     is_shared = False
     saved_until = None
-    with suppress(errors.BackstayError):  # the warning matters more than its details
+    with suppress(errors.BackstayError):  # Still report the warning if its details cannot be read.
         if hold.is_for_deletion:
             is_shared = any(other.cluster != point.cluster for other in read_catalogue(repository).points)
             entries = (entry for entry in read_recent(repository, point.cluster, point.time) if entry.time <= hold.time)
@@ -97,23 +99,26 @@ def _kept(repository: Repository, hold: Hold, name: str, find_deletion: FindDele
 
 
 def _end_of_history(repository: Repository, hold: Hold, held: Manifest) -> datetime:
-    """The time of the last state that continues the `held` backup. Needs no key. Raises the errors of the storage."""
+    """Return the time of the latest restore point that continues the `held` backup's history. No decryption key is
+    needed. Storage errors are propagated.
+    """
     points = []
     for point in read_catalogue(repository).points:
         if point.lineage != held.lineage or point.time > hold.time:
             continue
         continues = point.comparison is not None and point.comparison.outcome is ComparisonResult.CONTINUES
-        # A host without the archive finds that etcd continues its own backup, also after the loss of later changes.
+        # A host without the change archive reports that etcd continues its own backup, even if later changes were lost.
         is_before_loss = continues and hold.break_kind is not BreakKind.CHANGES_LOST
         if point.sequence > held.sequence and not is_before_loss:
             break
         points.append(point)
     timeline = Timeline(repository, points)
     if hold.break_kind is BreakKind.CHANGES_LOST and (abandoned := timeline.abandoned_at(held)) is not None:
-        return abandoned  # an earlier release has continued the archive with the new history
+        return abandoned  # An older release continued the change archive with the new history.
     archived = timeline.archive_end().time if points else None
     times = [held.time, *(point.time for point in points)]
-    # The clock of a reverted host may be behind. After lost changes, no later batch is added to these backups.
+    # The clock of a rolled-back host may be behind. If changes were lost, the archive end is reliable anyway, because
+    # no later batch is added to these backups.
     if archived is not None and (archived <= hold.time or hold.break_kind is BreakKind.CHANGES_LOST):
         times.append(archived)
     return max(times)

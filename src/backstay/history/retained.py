@@ -1,4 +1,6 @@
-"""Applies the rules of `proof` and `chain` to a repository, without a key. All functions raise the errors of the storage."""
+"""Applies the expiry rules in `proof` and the gap detection in `chain` to a repository. No decryption key is needed,
+and storage errors are propagated.
+"""
 
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
@@ -24,7 +26,9 @@ lazy from backstay.repository.record.segments import read_recent
 
 
 def uncompared_points(repository: Repository, catalogue: Catalogue, *, at: datetime | None = None) -> frozenset[str]:
-    """The ids of the backups that must not expire, or that had to stay `at` an earlier time."""
+    """Return the IDs of the backups that cannot expire because they have not been compared or released, either now or
+    as of time `at`.
+    """
 
     def counts(time: datetime) -> bool:
         return at is None or time <= at
@@ -39,10 +43,11 @@ def uncompared_points(repository: Repository, catalogue: Catalogue, *, at: datet
 def released_backups(
     repository: Repository, catalogue: Catalogue | None = None, *, rolled_back: Collection[str] = ()
 ) -> frozenset[str]:
-    """The ids of the backups that a person has released, or after which a person has accepted a break.
+    """Return the IDs of the backups that an operator has released, or after which an operator has accepted a history
+    break.
 
-    On every host and for every command, it is no news that etcd lacks their data. The decisions of the recoveries in `rolled_back`
-    do not count.
+    No host or command needs to report that etcd is missing their data. Decisions made by the recoveries in
+    `rolled_back` are ignored.
     """
     holds = _break_holds(repository)
     in_force = [hold for hold in holds if hold.release is None or recovery_that_released(hold) in rolled_back]
@@ -57,10 +62,10 @@ def released_backups(
 
 
 def held_before_breaks(holds: Iterable[Hold], catalogue: Catalogue) -> set[str]:
-    """The ids of the backups whose loss `holds` report.
+    """Return the IDs of the backups in `holds` that precede the history break.
 
-    A hold ends with the first backup after its break if that one has the archive up to the break. Whoever accepts the break has not
-    given up that backup, unless a recovery has replaced its data.
+    A hold also includes the first backup after the break if that backup contains the change archive up to the break.
+    Accepting the break does not release that backup, unless a recovery has replaced its data.
     """
     found: set[str] = set()
     for hold in holds:
@@ -78,9 +83,10 @@ def _has_archive_of_break(name: str, catalogue: Catalogue) -> bool:
 
 
 def left_behind(repository: Repository, catalogue: Catalogue) -> dict[str, str]:
-    """For each backup that stays because its host has not come back to it: a sentence that says so, by its id.
+    """Return an explanation, keyed by backup ID, for each backup that cannot expire because its host never compared it
+    with a later one.
 
-    The last backup of a host that is only waiting for its turn is left out, and so is one that is held for a break.
+    This excludes the last backup of a host that is only waiting for its turn, and backups on hold for a history break.
     """
     waiting = uncompared_points(repository, catalogue)
     held = _points_of(hold for hold in _break_holds(repository) if hold.release is None)
@@ -107,7 +113,9 @@ def left_behind(repository: Repository, catalogue: Catalogue) -> dict[str, str]:
 
 
 def _takes_over(repository: Repository, first: Manifest, older: Manifest) -> bool:
-    """Whether a host's `first` backup leaves an `older` one behind. A host that only joins in the turns does not."""
+    """Check whether the host that took `first`, its first backup, replaces the host that took `older`, as opposed to
+    joining the rotation.
+    """
     if first.cluster != older.cluster:
         return False
     is_gone = older.comparison is None or is_revoked(repository, older.writer)
@@ -122,9 +130,10 @@ def _host_of(repository: Repository, point: Manifest) -> str:
 def points_before_gaps(
     repository: Repository, catalogue: Catalogue, cluster: str, remembered: Sequence[LastBackup] = ()
 ) -> list[Manifest]:
-    """The backups of `cluster` that nothing was compared with, although the backups have gone on. Held ones are left out.
+    """Return the backups of `cluster` that were never compared even though backups have continued since, excluding
+    those on hold.
 
-    A gap after a backup that this host has `remembered` closes with its next backup.
+    This host's `remembered` backups are also excluded, because its next backup will close the gap after them.
     """
     points = {point.id: point for point in catalogue.points if point.cluster == cluster}
     admitted = [writer.key for writer in repository.trust.writers]
@@ -136,15 +145,20 @@ def points_before_gaps(
         return is_newer_host and later.lineage != last.lineage and not is_explained(last)
 
     def is_explained(last: StoredBackup) -> bool:
-        """This host was set up by a recovery. Whether the host of `last` still runs is unknown until it is revoked."""
+        """Check whether this host was set up by a recovery that considered `last`. If so, the host that took `last` may
+        still be running until it is revoked.
+        """
         return any(recovery.covers(last.id) for own in remembered[-1:] for recovery in own.state.recoveries)
 
     def time_of_deleted(name: str, last: StoredBackup) -> datetime | None:
-        """A sweep deletes the oldest manifests of a lineage first."""
+        """Estimate the time of a deleted backup. Pruning deletes the oldest manifests of a lineage first, so one from
+        the same lineage is no later than `last`.
+        """
         return last.time if name.startswith(last.lineage) else None
 
     backups = stored_backups(catalogue, cluster)
-    # The manifests alone show that most repositories have no gap. Only otherwise are the holds and the releases read.
+    # In most repositories, the manifests alone show that there is no gap. Read the holds and releases only if there
+    # might be one.
     unproven = (uncompared(backups, Releases()) & points.keys()) - {backup.id for backup in remembered}
     if not (found := before_gaps(backups, unproven, is_successor=is_successor, time_of_deleted=time_of_deleted)):
         return []
@@ -161,9 +175,10 @@ def gap_findings(
     remembered: Sequence[LastBackup],
     max_key_loss: float,
 ) -> tuple[Finding, ...]:
-    """A finding for each of the `points_before_gaps` with a sign of loss, and one if a host keeps no memory.
+    """Return findings for gaps in the comparison chain that show signs of data loss, and for a host that keeps losing
+    its state directory.
 
-    `name` is the repository as the user types it.
+    `name` is the repository as the user would specify it.
     """
     backups = stored_backups(catalogue, cluster)
     findings = forgetful_findings(name, backups)
@@ -194,13 +209,13 @@ def gap_findings(
 
 
 def is_revoked(repository: Repository, key: str) -> bool:
-    """Whether a person has declared that the host with this signing key makes no more backups."""
+    """Check whether an operator has revoked the signing key, declaring that its host no longer takes backups."""
     writer = repository.trust.writer(key)
     return writer is not None and writer.revoked is not None
 
 
 def proofs_of(catalogue: Catalogue, points: Iterable[Manifest]) -> frozenset[str]:
-    """The ids of the backups whose manifests show that one of `points` was compared. A sweep keeps these manifests."""
+    """Return the IDs of the backups whose manifests record a comparison with one of `points`. Pruning keeps these manifests."""
     originals = ((point.id, point.original) for point in points)
     names = {name for own, (lineage, sequence) in originals for name in (own, f"{lineage}-{sequence}")}
     backups = stored_backups(catalogue)
@@ -208,7 +223,7 @@ def proofs_of(catalogue: Catalogue, points: Iterable[Manifest]) -> frozenset[str
 
 
 def stored_backups(catalogue: Catalogue, cluster: str = "") -> list[StoredBackup]:
-    """Every backup of `cluster`, or of all clusters, that has a manifest, also if it has expired."""
+    """Return every backup that still has a manifest, including expired backups, for `cluster` or for all clusters."""
     manifests = (manifest for lineage in catalogue.lineages for manifest in lineage.manifests)
     return [
         stored_backup(manifest)
@@ -218,12 +233,14 @@ def stored_backups(catalogue: Catalogue, cluster: str = "") -> list[StoredBackup
 
 
 def stored_backup(point: Manifest) -> StoredBackup:
-    """The public facts of a manifest that the rules need."""
+    """Extract the unencrypted manifest fields that the expiry rules need."""
     return StoredBackup(point.id, point.lineage, point.writer, point.time, point.comparison)
 
 
 def _break_holds(repository: Repository) -> list[Hold]:
-    """All holds for breaks; none while one is damaged, so that nothing counts as accepted. `status` reports the damage."""
+    """Return all holds for history breaks. If any is corrupt, return an empty list so that no loss is treated as
+    accepted; `status` reports the corruption.
+    """
     with suppress(*DAMAGE):
         return read_break_holds(repository)
     return []

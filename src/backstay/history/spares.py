@@ -1,7 +1,8 @@
-"""Tells the backups and the recorded work of a spare machine from those of production, which uses the same repository.
+"""Distinguishes the backups and recorded activity of a spare machine from those of production when both use the same
+repository.
 
-A recovery on a spare machine begins a lineage in which only newly admitted hosts write. If these have replaced the earlier hosts,
-the keys of those are revoked.
+A recovery on a spare machine starts a backup lineage that only newly admitted hosts write to. If the new hosts have
+instead replaced the old ones, the old hosts' signing keys are revoked.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -16,15 +17,18 @@ from backstay.repository.repository import Repository
 
 
 def lineages_of_spares(repository: Repository, points: Sequence[Manifest], remembered: Collection[str]) -> set[str]:
-    """The lineages among `points` that belong to another installation than the backups which this host has `remembered`."""
+    """Return the lineages in `points` that were written by spare machines rather than by the installation that took
+    this host's `remembered` backups.
+    """
     return _of_newer_hosts(repository, ((point.lineage, point.writer) for point in points), remembered)
 
 
 def without_spares(repository: Repository, record: Record, remembered: Collection[str] = ()) -> Record:
-    """`record` without the entries of spare machines, apart from their deletions, which concern everybody.
+    """Return `record` without the entries from spare machines, except for deletions, which affect all hosts.
 
-    New hosts may also have replaced lost ones. So they count as spares only if an earlier lineage has gone on after theirs began:
-    it has a later backup, or this host has `remembered` it as its present one.
+    New hosts may also be replacements for lost ones, so they count as spares only if an earlier lineage continued after
+    theirs started. That is the case if the earlier lineage has a later backup, or if `remembered` shows that it is this
+    host's current lineage.
     """
     backups = [
         entry for entry in record.entries if entry.kind is Kind.BACKUP and entry.subject and not entry.repository
@@ -49,7 +53,9 @@ def without_spares(repository: Repository, record: Record, remembered: Collectio
 def _of_newer_hosts(
     repository: Repository, signed: Iterable[tuple[str, str]], own_backups: Collection[str]
 ) -> set[str]:
-    """The lineages whose hosts were all admitted after those in the lineages of `own_backups`. `signed` pairs lineages and keys."""
+    """Return the lineages whose hosts were all admitted after the hosts in the lineages of `own_backups`. `signed`
+    contains (lineage, signing key) pairs.
+    """
     signers: dict[str, set[str]] = {}
     for lineage, key in signed:
         signers.setdefault(lineage, set()).add(key)

@@ -1,19 +1,21 @@
-"""The machine that etcd runs on: its installation, processes, units, containers and static pods.
+"""Inspects and controls the machine that etcd runs on: its installation, processes, systemd units, containers and
+static pods.
 
-    interface                 the interface of a host; `local` implements it for this machine
-    discovery/                finds the etcd of a host, from its files
-    procfs                    processes and sockets; `systemd`, `journald`, `containers` and `accounts` read the other parts
-    logs                      parses the end of a log
-    ownership                 gives restored data to the user that etcd runs as
-    silent_mounts             file systems whose server does not answer; `boot_mounts` finds those that are not mounted
-    cri                       asks the kubelet's container runtime; `images` says which images the static pods lack
-    image_stores              finds an image in a runtime's files; `image_layers` finds a program in it
-    executables               which programs may be run although nobody has named them
-    control_plane             the programs of a control plane, and the supervisor of each
-    member/                   inspects, stops and starts etcd and these programs; `commands` runs systemctl and the like
-    bootstrap_guard_manifest  keeps etcd from creating a cluster on an empty disk; `bootstrap_guard_unit` does the same for a unit
+    interface                 the host interface; `local` implements it for this machine
+    discovery/                finds a host's etcd installation from its files
+    procfs                    processes and sockets; `systemd`, `journald`, `containers` and `accounts` cover the rest
+    logs                      parses the tail of a log file
+    ownership                 changes the owner of restored data to the user that etcd runs as
+    silent_mounts             finds unresponsive network file systems; `boot_mounts` finds unmounted file systems
+    cri                       queries the kubelet's container runtime; `images` finds missing static pod images
+    image_stores              finds an image in a runtime's files; `image_layers` finds a binary in the image
+    executables               decides which binaries may be run without the user specifying them
+    control_plane             the control-plane components and their supervisors
+    member/                   inspects, stops and starts those components; `commands` runs tools such as systemctl
+    bootstrap_guard_manifest  stops etcd from creating a cluster on an empty disk; `bootstrap_guard_unit` does so for units
 
-All code that reads or changes a host uses the interface, so tests can run this code on a temporary directory with real processes.
+All code that reads or modifies a host goes through the interface, so tests can run it against a temporary directory
+with real processes.
 """
 
 lazy from backstay.host.interface import (

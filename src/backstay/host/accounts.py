@@ -1,4 +1,4 @@
-"""The ids of a host's users and groups, from this machine's account database, or from `etc/passwd` and `etc/group` below a root."""
+"""Looks up user and group IDs in the system account database, or in `etc/passwd` and `etc/group` under an alternative root."""
 
 import contextlib
 import grp
@@ -7,7 +7,9 @@ from pathlib import Path
 
 
 def ids_of(root: Path, user: str, group: str = "") -> tuple[int, int] | None:
-    """The ids of `user` and of `group`, or of the user's primary group if `group` is empty. None if one of them does not exist."""
+    """Return the UID of `user` and the GID of `group`, which defaults to the user's primary group. Return None if
+    either does not exist.
+    """
     found = _user(root, user)
     if found is None:
         return None
@@ -16,7 +18,7 @@ def ids_of(root: Path, user: str, group: str = "") -> tuple[int, int] | None:
 
 
 def groups_of(root: Path, user: str) -> frozenset[int]:
-    """The ids of the groups that list `user` as a member in `etc/group` below `root`."""
+    """Return the IDs of the groups that list `user` as a member in `etc/group` under `root`."""
     try:
         rows = [line.split(":") for line in (root / "etc/group").read_text(errors="replace").splitlines()]
     except OSError:
@@ -45,7 +47,7 @@ def _group(root: Path, name: str) -> int | None:
 
 
 def _rows(path: Path, fields: int) -> list[list[str]]:
-    """Rows like `etcd:x:998:998:...` with valid ids."""
+    """Parse a passwd or group file, returning the rows with valid IDs (such as `etcd:x:998:998:...`)."""
     try:
         rows = [line.split(":") for line in path.read_text(errors="replace").splitlines()]
     except OSError:

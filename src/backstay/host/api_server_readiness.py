@@ -1,7 +1,7 @@
-"""Asks the API server of this machine whether it is ready: over loopback, or at its --bind-address.
+"""Checks whether the local Kubernetes API server is ready, using the loopback address or its `--bind-address`.
 
-recover and doctor use this module. The request needs no credentials: on a kubeadm cluster /readyz answers everyone, and
-401 or 403 also show that the server runs.
+Used by `recover` and `doctor`. No credentials are needed: kubeadm clusters allow anonymous access to `/readyz`, and a
+401 or 403 response also shows that the server is running.
 """
 
 import contextlib
@@ -21,13 +21,15 @@ LOOPBACK = "127.0.0.1"
 _EVERYWHERE = ("", "0.0.0.0", "::")
 ANSWER_SECONDS = 2.0
 BUSY_SECONDS = 15.0
-"""The timeout of kubeadm's readiness probe. A ready API server answers late while its controllers start, as after a reboot."""
+"""The timeout of kubeadm's readiness probe. A ready API server can respond slowly while its controllers are starting,
+for example after a reboot.
+"""
 
 CLOSED = (401, 403)
-"""The HTTP statuses with which a working API server refuses requests without credentials.
+"""The HTTP status codes with which a healthy API server rejects anonymous requests.
 
-While it starts, an API server also refuses everybody until it has read its roles from etcd. So the answer must stay the same for
-`CLOSED_SECONDS`.
+An API server that is starting also rejects requests until it has loaded its roles from etcd, so the status must persist
+for `CLOSED_SECONDS`.
 """
 CLOSED_SECONDS = 15.0
 
@@ -36,30 +38,32 @@ _FAILED_CHECK = re.compile(r"^\[-\]([\w/.-]+) failed", re.MULTILINE)
 
 
 class Refusals:
-    """The latest answers of /readyz, as long as all of them are in `CLOSED`."""
+    """Tracks how long `/readyz` has continuously returned 401 or 403."""
 
     def __init__(self) -> None:
         self._since = math.inf
         self._seconds = -math.inf
 
     def record(self, status: int | None, now: float) -> None:
-        """Add an answer. `now` is in seconds of a monotonic clock."""
+        """Record a response status. `now` is a monotonic time in seconds."""
         self._since = min(self._since, now) if status in CLOSED else math.inf
         self._seconds = now - self._since
 
     @property
     def may_end(self) -> bool:
-        """Whether the server refuses, but may still be starting."""
+        """Whether the API server is rejecting requests but may still be starting."""
         return 0 <= self._seconds < CLOSED_SECONDS
 
     @property
     def have_lasted(self) -> bool:
-        """Whether the server has refused for so long that waiting is of no use."""
+        """Whether the API server has rejected requests for so long that there is no point in waiting."""
         return self._seconds >= CLOSED_SECONDS
 
 
 def settled_readiness(port: int, address: str, clock: Clock, seconds: float = BUSY_SECONDS) -> int | None:
-    """Like `readiness`, but a 403 counts only if it lasts. A 401 does not depend on roles, so waiting would not change it."""
+    """Return the HTTP status of `/readyz`, retrying a 403 for up to `CLOSED_SECONDS`. A 401 is not retried because it
+    does not depend on roles being loaded.
+    """
     status: int | None = None
     for _ in poll(clock, timeout=CLOSED_SECONDS):
         if (status := readiness(port, address, seconds)) != HTTPStatus.FORBIDDEN:
@@ -68,12 +72,12 @@ def settled_readiness(port: int, address: str, clock: Clock, seconds: float = BU
 
 
 def is_working(status: int | None) -> bool:
-    """Whether a result of `settled_readiness` shows an API server that works."""
+    """Check whether a status returned by `settled_readiness` indicates a working API server."""
     return status is not None and status < HTTPStatus.INTERNAL_SERVER_ERROR
 
 
 def address_of(flags: Mapping[str, str]) -> str:
-    """The address at which an API server with these flags can be reached from its own machine."""
+    """Return the address at which an API server with these flags is reachable from its own host."""
     bound = flags.get("bind-address", "")
     return LOOPBACK if bound in _EVERYWHERE else bound
 
@@ -81,27 +85,30 @@ def address_of(flags: Mapping[str, str]) -> str:
 def readiness(
     port: int, address: str = LOOPBACK, seconds: float = ANSWER_SECONDS, *, certificate: Path | None = None
 ) -> int | None:
-    """The HTTP status of /readyz at an address of this machine; None if there is no answer in time.
+    """Return the HTTP status of `/readyz` at a local address, or None if the request fails or times out.
 
-    `certificate` is a client certificate, with its key beside it as NAME.key. It is left out if it cannot be read.
+    `certificate` is an optional client certificate, whose key must be next to it as NAME.key. It is ignored if it
+    cannot be read.
     """
     response = _ask(port, address, seconds, certificate=certificate, limit=0)
     return response.status if response is not None else None
 
 
 def failed_checks(port: int, address: str) -> tuple[str, ...]:
-    """The names of the checks that /readyz reports as failed, such as `etcd`; none if it gives no such answer in time."""
+    """Return the names of the failed checks reported by `/readyz`, such as `etcd`. The result is empty if the request
+    fails or times out.
+    """
     response = _ask(port, address, ANSWER_SECONDS, certificate=None, limit=_REPORT_BYTES)
     return failed_checks_in(response.body.decode(errors="replace")) if response is not None else ()
 
 
 def failed_checks_in(report: str) -> tuple[str, ...]:
-    """The names of the failed checks in an answer of /readyz."""
+    """Extract the names of the failed checks from a `/readyz` response body."""
     return tuple(_FAILED_CHECK.findall(report))
 
 
 def describe_answer(status: int, failed: Sequence[str]) -> str:
-    """An answer of /readyz in words, with the first of its `failed` checks."""
+    """Describe a `/readyz` response, including up to three of its failed checks."""
     checks = f": {', '.join(failed[:3])} failed" if failed else ""
     return f"/readyz returns HTTP status {status}{checks}"
 

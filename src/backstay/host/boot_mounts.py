@@ -1,4 +1,4 @@
-"""Finds a disk that this host mounts at boot, but that is not mounted now."""
+"""Detects file systems that should be mounted at boot but are not currently mounted."""
 
 from pathlib import Path
 
@@ -7,7 +7,9 @@ from backstay.host.interface import Host
 
 
 def absent_disk(host: Host, directory: Path) -> Path | None:
-    """A mount point at or above `directory` that /etc/fstab or a unit names, and where nothing is mounted."""
+    """Return a mount point at or above `directory` that is configured in `/etc/fstab` or a systemd unit but is not
+    mounted, if any.
+    """
     in_table = (entry.point for entry in read_mount_table(host.path(str(FSTAB))) if "noauto" not in entry.options)
     points = map(host.path, (*in_table, *points_of_units(host.path(str(UNITS)))))
     above = (point for point in points if point != host.root and directory.is_relative_to(point))

@@ -1,14 +1,14 @@
-"""Guards a member's manifest, so that etcd never creates an empty cluster on an empty disk.
+"""Adds a bootstrap guard to a member's static pod manifest, so that etcd cannot create a new cluster on an empty disk.
 
     - --initial-cluster=cp1=https://10.0.0.1:2380      only the member itself
     - --initial-cluster-state=existing
 
-A member with a log ignores both flags. A member without a log obeys them, and with the flags that kubeadm writes after every
-upgrade, it creates a new cluster beside the old cluster, behind the same load balancer. With a guarded manifest, etcd refuses to
-start until it joins the cluster. Flags for a discovery service are removed, because etcd refuses them with --initial-cluster.
+etcd uses these flags only if it has no WAL. With the values that kubeadm writes after every upgrade, it would then
+create a new cluster next to the old one, behind the same load balancer. With the guard, etcd refuses to start until it
+rejoins the cluster. Discovery flags are removed because etcd rejects them in combination with `--initial-cluster`.
 
-This module changes only these lines of the manifest's text, so comments and order stay. recover uses it; doctor reports
-manifests that are not guarded.
+Only these lines of the manifest are edited, so comments and ordering are preserved. `recover` adds the guard, and
+`doctor` reports manifests that do not have it.
 """
 
 import re
@@ -20,7 +20,7 @@ from backstay.host.discovery.pod_manifest import read_pod
 MEMBERS, STATE = "initial-cluster", "initial-cluster-state"
 EXISTING = "existing"
 DISCOVERY = "discovery"
-"""The names of all flags for a discovery service or DNS begin with this word."""
+"""The prefix of all etcd flags that configure a discovery service or DNS discovery."""
 
 _ITEM = re.compile(
     r"""^(?P<head>\s*-\s+)(?P<quote>['"]?)--(?P<name>initial-cluster(?:-state)?|discovery[\w-]*)"""
@@ -29,7 +29,9 @@ _ITEM = re.compile(
 
 
 def guarded_manifest(manifest: str, name: str, peer_urls: Iterable[str]) -> str:
-    """`manifest` with the two flags of a guarded member. Raises `ValueError` if they cannot be changed line by line."""
+    """Return `manifest` with the flags that stop etcd from bootstrapping a new cluster. Raises `ValueError` if they
+    cannot be edited line by line.
+    """
     wanted = {MEMBERS: ",".join(f"{name}={url}" for url in peer_urls), STATE: EXISTING}
     lines, missing = [], dict(wanted)
     for line in manifest.splitlines():
@@ -51,17 +53,17 @@ def guarded_manifest(manifest: str, name: str, peer_urls: Iterable[str]) -> str:
 
 
 def guarded_settings(settings: Mapping[str, str], wanted: Mapping[str, str]) -> dict[str, str]:
-    """etcd's `settings` with the `wanted` settings, and without the settings for discovery."""
+    """Return etcd's `settings` with the `wanted` values applied and the discovery settings removed."""
     return {name: value for name, value in settings.items() if not name.startswith(DISCOVERY)} | dict(wanted)
 
 
 def is_guarded(settings: Mapping[str, str]) -> bool:
-    """Whether an etcd with these flags creates no cluster on an empty disk."""
+    """Check whether these settings prevent etcd from creating a new cluster on an empty disk."""
     return settings.get(STATE) == EXISTING
 
 
 def _with_more(lines: list[str], missing: Mapping[str, str]) -> list[str]:
-    """`lines` with the `missing` flags added after etcd's first flag, in the same form as this flag."""
+    """Return `lines` with the `missing` flags inserted after etcd's first flag, using the same indentation."""
     for number, line in enumerate(lines):
         found = re.match(r"^(\s*-\s+)--[a-z-]+=", line)
         if found is not None:

@@ -1,5 +1,7 @@
-"""Guards a member that systemd runs. The guard is written where etcd's settings are, so that it replaces them for every reader,
-and disappears with them when somebody uninstalls the cluster:
+"""Adds a bootstrap guard to a member managed by systemd, so that etcd cannot create a new cluster on an empty disk.
+
+The guard is written where etcd's settings are defined, so that every tool that reads them sees it and uninstalling the
+cluster removes it:
 
     --config-file        etcd ignores everything else, so both settings are written into that file
     an environment file  if it sets one of the two settings, or if docker reads it with --env-file, as with kubespray
@@ -9,11 +11,12 @@ and disappears with them when somebody uninstalls the cluster:
         [Service]
         Environment=ETCD_INITIAL_CLUSTER=cp1=https://10.0.0.1:2380 ETCD_INITIAL_CLUSTER_STATE=existing
 
-etcd exits if both a flag and its variable are set. So if a flag sets one of the two settings, the drop-in replaces ExecStart: the
-new command has both flags, and the variables are removed. Settings for a discovery service are removed in every form.
+etcd exits if a flag and its environment variable are both set. If either setting is given as a flag, the drop-in
+therefore replaces `ExecStart` with a command that has both flags, and unsets the environment variables. Discovery
+settings are removed in all cases.
 
-A form is used only if the merged settings, read again as systemd and docker read them, are guarded and do not conflict.
-recover uses this module; `bootstrap_guard_manifest` explains the purpose of the guard.
+A method is used only if the resulting settings, re-read as systemd and Docker would read them, include the guard and do
+not conflict. This module is used by `recover`. See `bootstrap_guard_manifest` for why the guard is needed.
 """
 
 import re
@@ -33,7 +36,9 @@ from backstay.host.discovery import (
 from backstay.host.discovery.systemd import read_unit
 
 DROP_IN = "sealed-by-backstay.conf"
-"""The last drop-in in alphabetical order takes precedence, so this name comes after `override.conf` of `systemctl edit`."""
+"""The file name of the systemd drop-in. The alphabetically last drop-in wins, so this name sorts after the
+`override.conf` that `systemctl edit` creates.
+"""
 
 _WHY = """\
 # Written by `backstay recover`: on an empty disk this etcd waits until it joins its cluster again.
@@ -47,15 +52,19 @@ _SETTING = re.compile(r"""["']?(?P<name>initial-cluster(?:-state)?|discovery[\w-
 
 
 def guard_file(files: HostFiles, unit: str) -> Path:
-    """etcd's --config-file, or else the drop-in. Raises `OSError`, and `ValueError` if the unit cannot be parsed."""
+    """Return the file for the bootstrap guard: etcd's `--config-file` if it has one, otherwise the systemd drop-in.
+
+    Raises `OSError`, or `ValueError` if the unit cannot be parsed.
+    """
     settings = read_unit(files, _unit_file(files, unit)).flags.get("config-file")
     return files.path(settings or f"{systemd_unit.DIRECTORIES[0]}/{unit}.d/{DROP_IN}")
 
 
 def environment_file(files: HostFiles, unit: str) -> Path | None:
-    """The environment file that `guard_unit` may change; None if there is none. Raises the errors of `guard_file`."""
+    """Return the environment file that `guard_unit` may edit, or None if there is none. Raises the same errors as `guard_file`."""
     service = shell_scripts.unwrapped(files, systemd_unit.read_service(files, _unit_file(files, unit)))
-    if container_commands.container_of(service.words) is not None:  # the unit's variables do not reach a container
+    # The unit's environment variables are not passed to the container.
+    if container_commands.container_of(service.words) is not None:
         found = container_commands.environment_files(service.words)
     else:
         found = [
@@ -67,16 +76,17 @@ def environment_file(files: HostFiles, unit: str) -> Path | None:
 
 
 def guard_unit(files: HostFiles, unit: str, name: str, peer_urls: Iterable[str], disk: Disk) -> None:
-    """Make sure that the etcd of `unit` creates no cluster on an empty disk.
+    """Configure the etcd in `unit` so that it does not create a new cluster on an empty disk.
 
-    Raises the errors of `guard_file`, and `ValueError` if no guard has an effect.
+    Raises `OSError`, or `ValueError` if the unit cannot be parsed or its settings cannot be overridden.
     """
     wanted = {MEMBERS: ",".join(f"{name}={url}" for url in peer_urls), STATE: EXISTING}
     drop_in, unit_file = guard_file(files, unit), _unit_file(files, unit)
     if drop_in.name != DROP_IN:
         rewrite(disk, drop_in, _with_settings(drop_in.read_text(), wanted).encode())
         return
-    drop_in.unlink(missing_ok=True)  # remove an earlier guard, because the new guard depends on the settings without it
+    # Remove any previous guard, because the new one must be based on the original settings.
+    drop_in.unlink(missing_ok=True)
     if _is_guarded(files, unit_file, wanted):
         return
     if (environment := environment_file(files, unit)) is not None:
@@ -95,7 +105,7 @@ def guard_unit(files: HostFiles, unit: str, name: str, peer_urls: Iterable[str],
 
 
 class _WithChangedFile(HostFiles):
-    """The files of a host as they would be after one change."""
+    """A view of the host's files in which the content of one file is replaced."""
 
     def __init__(self, root: Path, changed: Path, content: bytes) -> None:
         super().__init__(root)
@@ -135,7 +145,9 @@ def _variable(name: str) -> str:
 
 
 def _with_flags(command: str, wanted: Mapping[str, str]) -> str:
-    """`command` with these flags: existing flags are changed, and missing flags are added directly after the program."""
+    """Return `command` with the `wanted` flags. Existing flags are updated, and missing flags are inserted directly
+    after the etcd binary.
+    """
     changed = _FLAG.sub(lambda found: f"--{found['name']}={wanted[found['name']]}", _DISCOVERY.sub("", command))
     present = {found["name"] for found in _FLAG.finditer(command)}
     missing = "".join(f" --{name}={value}" for name, value in wanted.items() if name not in present)
@@ -143,7 +155,9 @@ def _with_flags(command: str, wanted: Mapping[str, str]) -> str:
 
 
 def _with_variables(content: bytes, wanted: Mapping[str, str]) -> bytes:
-    """An environment file with these settings. The values have no quotes, because docker would keep them as part of the value."""
+    """Return the environment file with the `wanted` settings applied. Values are not quoted, because Docker would treat
+    the quotes as part of the value.
+    """
     lines, missing = [], {_variable(name): value for name, value in wanted.items()}
     for line in content.decode("utf-8", "surrogateescape").removesuffix("\n").split("\n"):
         found = _ASSIGNMENT.match(line)
@@ -156,7 +170,9 @@ def _with_variables(content: bytes, wanted: Mapping[str, str]) -> bytes:
 
 
 def _with_settings(text: str, wanted: Mapping[str, str]) -> str:
-    """The text of a --config-file with these settings and all other lines unchanged. Raises `ValueError` if that is impossible."""
+    """Return etcd's config file with the `wanted` settings applied and unrelated lines preserved. Raises `ValueError`
+    if it cannot be edited line by line.
+    """
     lines, missing = [], dict(wanted)
     for line in text.splitlines():
         found = _SETTING.match(line)
@@ -174,5 +190,5 @@ def _with_settings(text: str, wanted: Mapping[str, str]) -> str:
 
 
 def _escaped(text: str) -> str:
-    """`text` for a unit file, in which % begins a specifier."""
+    """Escape `text` for a systemd unit file, in which `%` introduces a specifier."""
     return text.replace("%", "%%")

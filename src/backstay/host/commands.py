@@ -1,4 +1,4 @@
-"""Runs a program of the host, such as systemctl, and writes the call to the diagnostic log."""
+"""Runs host commands such as `systemctl` and records each call in the diagnostic log."""
 
 import logging
 import shlex
@@ -11,14 +11,16 @@ from backstay.telemetry.log import Stopwatch, log_result
 _log = logging.getLogger(__name__)
 
 TIMED_OUT = -1000
-"""The exit status of a program that took too long. No signal has this number."""
+"""The exit status reported for a command that timed out. It cannot be confused with a signal number."""
 NOT_STARTED = 127
 
 
 def run_command(
     command: Sequence[str], *, variables: Sequence[str], timeout: float | None
 ) -> subprocess.CompletedProcess[str]:
-    """Run `command` without input, and with only the usual and these `variables`. Every failure is an exit status."""
+    """Run `command` with no stdin and a minimal environment plus `variables`. Timeouts and failures to start are
+    reported as exit statuses.
+    """
     stopwatch = Stopwatch()
     try:
         done = subprocess.run(

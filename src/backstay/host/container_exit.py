@@ -1,4 +1,6 @@
-"""How a container has last ended, as its runtime reports it. A program that crashes at once leaves no other trace."""
+"""Reads a container's last exit status from its runtime. This may be the only evidence left by a process that crashes
+at startup.
+"""
 
 import contextlib
 import json
@@ -15,13 +17,15 @@ from backstay.host.images import ANSWER_SECONDS, runtime_socket
 from backstay.host.interface import Host
 
 _SIGNALLED = 128
-"""A runtime adds the number of the signal that has ended a program to this status."""
+"""Container runtimes report a process killed by a signal as this value plus the signal number."""
 _PLAIN_REASONS = ("", "Error", "Completed")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ContainerExit:
-    """`reason` is the runtime's word, such as `OOMKilled`, and `message` its sentence."""
+    """The details of a container's exit. `reason` is the runtime's reason code, such as `OOMKilled`, and `message` is
+    its description.
+    """
 
     status: int
     reason: str = ""
@@ -37,7 +41,9 @@ class ContainerExit:
 
 
 def last_exit(host: Host, etcd: Installation, name: str) -> ContainerExit | None:
-    """The last end of etcd's container, whose `name` is that in a pod. None if there is none, or if the runtime does not tell."""
+    """Return the last exit of etcd's container, or None if it has not exited or the runtime does not report it. `name`
+    is the container's name in the pod.
+    """
     if etcd.container:
         return _of_docker(host, etcd.container)
     if etcd.manifest is None or not (socket := runtime_socket(host)):

@@ -1,4 +1,4 @@
-"""Lists and stops containers with `crictl`. Some hosts do not have it, because kubeadm no longer installs it."""
+"""Lists and stops containers using `crictl`. Some hosts do not have `crictl`, because kubeadm no longer installs it."""
 
 import json
 import os
@@ -11,12 +11,14 @@ from backstay.host.interface import Container
 
 COMMAND_SECONDS = 30.0
 _POD_UID = "io.kubernetes.pod.uid"
-"""The label with the uid of a pod, which has no dashes if the pod is static. Container names do not prove that a pod is static."""
+"""The label that holds a pod's UID. Static pods are identified by a UID without dashes, because container names are not
+reliable for this.
+"""
 _SETTINGS = ("CONTAINER_RUNTIME_ENDPOINT", "IMAGE_SERVICE_ENDPOINT", "CRI_CONFIG_FILE")
 
 
 class Crictl:
-    """Containers by their Kubernetes name."""
+    """A `crictl` wrapper that looks up containers by their Kubernetes name."""
 
     def __init__(self, crictl: Path) -> None:
         self._crictl = str(crictl)
@@ -41,7 +43,7 @@ class Crictl:
             return ()
 
     def inspect(self, container: Container) -> str:
-        """The status of a container as JSON; empty if the runtime does not tell."""
+        """Return the container's status as JSON, or an empty string if the runtime does not report it."""
         return self._run("inspect", container.id).stdout
 
     def stop(self, container: Container, timeout_seconds: int) -> None:

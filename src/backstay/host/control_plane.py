@@ -1,14 +1,14 @@
-"""The programs of a control plane on one host, and the supervisor that keeps each of them running.
+"""The control-plane components on a host, and the supervisors that keep them running.
 
-    static pod    the kubelet runs it as long as its manifest is in the manifests directory
-    unit          systemd runs it
-    container     docker runs it
-    pod           it belongs to a StatefulSet
-    k0s           k0s runs it, and systemd runs k0s
-    person        somebody starts it by hand
+    static pod    run by the kubelet while its manifest is in the manifests directory
+    unit          run by systemd
+    container     run by Docker
+    pod           part of a StatefulSet
+    k0s           run by k0s, which is run by systemd
+    person        started manually
 
-recover stops them in `STOP_ORDER` and starts them in reverse order. A `Component` is what a plan records of a program;
-`member/` inspects and controls it.
+`recover` stops the components in `STOP_ORDER` and starts them in reverse order. A recovery plan records each one as a
+`Component`, and the `member` package inspects and controls it.
 """
 
 import fcntl
@@ -21,14 +21,14 @@ ETCD = "etcd"
 API_SERVER = "kube-apiserver"
 CONTROLLERS = ("kube-controller-manager", "kube-scheduler")
 STOP_ORDER = (API_SERVER, *CONTROLLERS, ETCD)
-"""Clients of etcd stop first, etcd last."""
+"""The order in which to stop the control-plane components: etcd's clients first, then etcd."""
 
 KUBELET = "kubelet.service"
-"""Static pods run only while this unit runs."""
+"""The kubelet's systemd unit, which must be running for static pods to run."""
 
 
 class Supervisor(Enum):
-    """What restarts a component when it ends."""
+    """The mechanism that restarts a control-plane component when it exits."""
 
     STATIC_POD = "static pod"
     UNIT = "unit"
@@ -39,17 +39,19 @@ class Supervisor(Enum):
 
     @property
     def has_files(self) -> bool:
-        """Whether it reads the settings of a component from files of the host at each start."""
+        """Whether the supervisor reads the component's configuration from host files on every start."""
         return self in (Supervisor.STATIC_POD, Supervisor.UNIT)
 
 
 @dataclass(frozen=True, slots=True)
 class Component:
-    """One program. `place` is the name of its unit, container or pod, or the path at which this process can open its manifest.
-    If a person starts the program, `place` is the command for that.
+    """A control-plane component on a host.
 
-    `data_directories` are the possible values of the process's --data-dir: the path in its container, and the path on the host.
-    `data_directories` is empty for all programs except etcd.
+    `place` is the name of its unit, container or pod, or the local path of its manifest. For a manually started
+    component, it is the start command.
+
+    `data_directories` contains the possible values of etcd's `--data-dir`: the path inside the container and the path
+    on the host. It is empty for other components.
     """
 
     name: str
@@ -63,7 +65,7 @@ class Component:
 
 
 def is_locked(database: Path) -> bool:
-    """Whether a process holds etcd's lock on its database."""
+    """Check whether any process holds the file lock on etcd's database."""
     try:
         descriptor = os.open(database, os.O_RDONLY | os.O_CLOEXEC)
     except OSError:
@@ -73,7 +75,7 @@ def is_locked(database: Path) -> bool:
     except BlockingIOError:
         return True
     except OSError:
-        return False  # a file system without locks
+        return False  # The file system does not support locks.
     finally:
         os.close(descriptor)
     return False

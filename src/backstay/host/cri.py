@@ -1,7 +1,8 @@
-"""A client of the Container Runtime Interface (CRI), through which the kubelet uses containerd, CRI-O and cri-dockerd.
+"""A read-only client for the Container Runtime Interface (CRI), which the kubelet uses to control containerd, CRI-O and
+cri-dockerd.
 
-It only asks, and it asks on the kubelet's own socket: so it gets the answers that the kubelet gets, and needs no `crictl`.
-The numbers of the fields are those of `runtime.v1` in k8s.io/cri-api.
+It connects to the same socket as the kubelet, so it sees the same state and does not need `crictl`. Field numbers are
+from `runtime.v1` in k8s.io/cri-api.
 """
 
 import contextlib
@@ -28,15 +29,15 @@ _POD_UID = "io.kubernetes.pod.uid"
 
 
 class RuntimeDown(Exception):
-    """Nothing listens on the socket, or the runtime reports that it is not ready."""
+    """Raised if nothing is listening on the container runtime's socket, or if the runtime reports that it is not ready."""
 
 
 class NoAnswer(Exception):
-    """The runtime may work, but this user got no usable answer in time."""
+    """Raised if the container runtime may be working but the current user did not receive a usable response in time."""
 
 
 class Exit(NamedTuple):
-    """How a container has ended, after so many `restarts`."""
+    """A container's exit status and restart count."""
 
     status: int
     reason: str
@@ -45,24 +46,26 @@ class Exit(NamedTuple):
 
 
 class RuntimeClient:
-    """A connection whose calls share one deadline. Every method raises `NoAnswer`."""
+    """A CRI connection whose calls share a single deadline. Any method can raise `NoAnswer`."""
 
     def __init__(self, connection: Connection, deadline: float) -> None:
         self._connection = connection
         self._deadline = deadline
 
     def name(self) -> str:
-        """`containerd`, `cri-o` or `docker`."""
+        """Return the runtime's name: `containerd`, `cri-o` or `docker`."""
         return _text(self._call("RuntimeService/Version"), 2)
 
     def require_ready(self) -> None:
-        """Raise `RuntimeDown` if RuntimeReady is false. NetworkReady does not matter: static pods use the host's network."""
+        """Raise `RuntimeDown` if the `RuntimeReady` condition is false. `NetworkReady` is ignored because static pods
+        use the host network.
+        """
         for condition in _messages(self._call("RuntimeService/Status"), 1, 1):
             if _text(condition, 1) == "RuntimeReady" and not any(_values(condition, 2)):
                 raise RuntimeDown(_text(condition, 4) or _text(condition, 3) or "it reports that it is not ready")
 
     def pause_image(self) -> str:
-        """The image with which every pod begins; "" if the runtime does not report it, like containerd 2.0."""
+        """Return the pod sandbox (pause) image, or an empty string if the runtime does not report it, as with containerd 2.0."""
         answer = self._call("RuntimeService/Status", int_field(1, 1))
         information = {_text(entry, 1): _text(entry, 2) for entry in _messages(answer, 2)}
         try:
@@ -71,19 +74,21 @@ class RuntimeClient:
             return ""
 
     def has_image(self, name: str) -> bool:
-        """Whether a container of this image can start without a download."""
+        """Check whether the image is available locally, so that a container can start without pulling it."""
         return any(_messages(self._call("ImageService/ImageStatus", bytes_field(1, bytes_field(1, name.encode()))), 1))
 
     def image_names(self) -> list[str]:
-        """The tags of all images."""
+        """Return the tags of all local images."""
         return [tag.decode(errors="replace") for tag in _messages(self._call("ImageService/ListImages"), 1, 2)]
 
     def image_directory(self) -> str:
-        """A directory on the file system of the images; "" if the runtime names none."""
+        """Return a directory on the runtime's image file system, or an empty string if the runtime does not report one."""
         return _text(self._call("ImageService/ImageFsInfo"), 1, 2, 1)
 
     def last_exit(self, name: str) -> Exit | None:
-        """The newest ended container with this name in a static pod, whose uid has no dashes. None if there is none."""
+        """Return the exit status of the latest exited container named `name` in a static pod, or None. Static pods have
+        a UID without dashes.
+        """
         label = bytes_field(1, b"io.kubernetes.container.name") + bytes_field(2, name.encode())
         containers = []
         for container in _messages(
@@ -113,7 +118,9 @@ class RuntimeClient:
 
 @contextlib.contextmanager
 def connected(path: Path, seconds: float) -> Iterator[RuntimeClient]:
-    """A client of the runtime at the socket `path`, which may be used for `seconds`. Raises `RuntimeDown` and `NoAnswer`."""
+    """Connect to the container runtime at socket `path` and yield a client with a deadline of `seconds`. Raises
+    `RuntimeDown` or `NoAnswer` on failure.
+    """
     deadline = time.monotonic() + seconds
     try:
         connection = _connect(path, seconds)
@@ -130,8 +137,9 @@ def connected(path: Path, seconds: float) -> Iterator[RuntimeClient]:
 def _connect(path: Path, seconds: float) -> Connection:
     descriptor = os.open(path, os.O_PATH | os.O_CLOEXEC)
     try:
-        short = f"/proc/self/fd/{descriptor}"  # the address of a socket may have only 107 bytes
-        with socket.socket(socket.AF_UNIX) as probe:  # unlike `dial`, this tells a refusal from other failures
+        short = f"/proc/self/fd/{descriptor}"  # Unix socket paths are limited to 107 bytes.
+        # Connect directly first because `dial` does not distinguish a refused connection from other failures.
+        with socket.socket(socket.AF_UNIX) as probe:
             probe.settimeout(seconds)
             probe.connect(short)
         options = replace(ConnectionOptions.of([f"unix://{short}"]), dial_timeout_seconds=seconds)
@@ -148,7 +156,7 @@ def _values(message: bytes, number: int) -> list[int | bytes]:
 
 
 def _messages(message: bytes, *numbers: int) -> list[bytes]:
-    """All values of a nested field; `numbers` lead to it from the outermost message."""
+    """Return all values of a nested protobuf field. `numbers` is the path of field numbers from the outermost message."""
     found = [message]
     for number in numbers:
         found = [value for outer in found for value in _values(outer, number) if isinstance(value, bytes)]

@@ -1,4 +1,6 @@
-"""Runs the docker of a host. A host below another root than / never gets the docker of this machine."""
+"""Runs Docker commands on a host. The binary is looked up under the host's root, so an alternative root never uses this
+machine's `docker`.
+"""
 
 import os
 import shutil
@@ -14,12 +16,12 @@ _DIRECTORIES = ("/usr/local/bin", "/usr/bin", "/snap/bin")
 
 
 def run_docker(host: Host, *words: str, timeout: float | None = None) -> str:
-    """The output of a command of docker. Raises `HostRefused`."""
+    """Run a `docker` command and return its output. Raises `HostRefused` on failure."""
     return _run(host, "docker", words, timeout)
 
 
 def run_compose(host: Host, *words: str) -> None:
-    """Run docker's plugin for compose, or else the older program. Raises `HostRefused`."""
+    """Run `docker compose`, falling back to the standalone `docker-compose`. Raises `HostRefused` on failure."""
     try:
         run_docker(host, "compose", "version", timeout=ANSWER_SECONDS)
     except errors.HostRefused:
@@ -29,7 +31,7 @@ def run_compose(host: Host, *words: str) -> None:
 
 
 def is_container_running(host: Host, name: str) -> Maybe[bool]:
-    """A container that is paused, or that docker is about to restart, counts as running."""
+    """Check whether a Docker container is running. A paused or restarting container counts as running."""
     try:
         words = ("inspect", "--type", "container", "--format", "{{.State.Running}}", name)
         return run_docker(host, *words, timeout=ANSWER_SECONDS).strip() != "false"

@@ -1,7 +1,8 @@
-"""Decides which programs backstay may run although nobody has named them, and keeps a program that has no path available.
+"""Decides which binaries backstay may run without the user specifying them, and keeps binaries that have no path
+available for execution.
 
-backstay usually runs as root, and any user or pod can call a program `etcd`. So a program is trusted only if nobody except root
-and this user can have chosen its content.
+backstay usually runs as root, and any user or pod can name a binary `etcd`. A binary is therefore trusted only if its
+content can have been chosen only by root or the current user.
 """
 
 import os
@@ -16,11 +17,13 @@ from backstay.runtime.memory import create_in_memory
 
 _PROC = Path("/proc")
 _held: dict[tuple[int, int], Path] = {}
-"""The programs that this process keeps open, by device and inode."""
+"""The binaries that this process keeps open, keyed by device and inode."""
 
 
 def trusted_file(path: Path) -> Path | None:
-    """`path` without links, if only root and this user can change the file or replace it; else None."""
+    """Return `path` with symlinks resolved if only root and the current user can modify or replace the file. Otherwise
+    return None.
+    """
     try:
         resolved = path.resolve(strict=True)
         return resolved if all(_is_protected(part.lstat()) for part in (resolved, *resolved.parents)) else None
@@ -29,13 +32,14 @@ def trusted_file(path: Path) -> Path | None:
 
 
 def program_of(process: Process, proc: Path = _PROC) -> Path | None:
-    """A path that runs the program of `process`, even after the process has ended; None if the program is not trusted.
+    """Return a path to the executable of `process` that stays valid after the process exits, or None if the executable
+    is not trusted.
 
-    Root or this user must have started the process, on the host itself, in a static pod or in backstay's own pod: in any other
-    container, root may be a stranger.
+    The process must belong to root or the current user, and must run on the host, in a static pod or in backstay's own
+    pod. Root in any other container is not trusted.
     """
     try:
-        # Everything is read through one descriptor, so that it is about one process even if its id is used again.
+        # Read everything through one directory descriptor, so that PID reuse cannot mix up two processes.
         directory = os.open(proc / str(process.pid), os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     except OSError:
         return None
@@ -54,20 +58,23 @@ def program_of(process: Process, proc: Path = _PROC) -> Path | None:
 
 
 def in_memory(content: IO[bytes], name: str) -> Path:
-    """A path that runs `content` for as long as this process lives. Raises `OSError`."""
+    """Copy `content` to an in-memory file and return an executable path that is valid until this process exits. Raises
+    `OSError` on failure.
+    """
     with open(create_in_memory(name), "wb") as file:
         shutil.copyfileobj(content, file)
         file.flush()
-        return _hold(_path_of(file.fileno()))  # opened again, because the kernel runs no file that is open for writing
+        # Reopen the file read-only, because the kernel refuses to execute a file that is open for writing.
+        return _hold(_path_of(file.fileno()))
 
 
 def is_stale(path: Path) -> bool:
-    """Whether another process of backstay has made `path`. Its id may now belong to anybody."""
+    """Check whether `path` is a `/proc/PID/fd` path created by another backstay process, whose PID may since have been reused."""
     return path.match("/proc/*/fd/*") and path not in _held.values()
 
 
 def _is_sidecar(entry: Path, proc: Path) -> bool:
-    """Whether this process runs in a pod whose containers share their processes, and `entry` is one of them."""
+    """Check whether the process at `entry` runs in the same pod as this process, with a shared PID namespace."""
     has_same_pids = os.readlink(entry / "ns" / "pid") == os.readlink(proc / "self" / "ns" / "pid")
     return has_same_pids and (proc / "1" / "comm").read_bytes().strip() in (b"pause", b"pod")
 
@@ -82,7 +89,7 @@ def _hold(path: Path) -> Path:
 
 
 def _path_of(descriptor: int) -> Path:
-    """The path of one of our descriptors, as our children see it too."""
+    """Return a `/proc` path for one of this process's file descriptors that is also valid in child processes."""
     return _PROC / os.readlink(_PROC / "self") / "fd" / str(descriptor)
 
 

@@ -1,7 +1,8 @@
-"""Finds the rule of this host's firewall that drops every new connection to a port, in the output of `nft list ruleset`.
+"""Searches the output of `nft list ruleset` for a firewall rule that drops all new connections to a port.
 
-Such a rule does no harm until a connection ends, and no connection from this host can show it. A rule with a condition that is not
-understood here may admit the connection, but never counts as dropping it. So the answer errs towards silence.
+Such a rule goes unnoticed until an existing connection closes, and it cannot be detected by connecting from this host.
+The analysis avoids false alarms: a rule with an unrecognised condition may count as accepting the connection, but never
+as dropping it.
 """
 
 import re
@@ -13,7 +14,7 @@ from enum import IntEnum
 from backstay.host.commands import run_command
 
 COMMAND_SECONDS = 1.0
-"""A node with many Services has so many rules that nobody should wait for them."""
+"""The timeout for `nft` and `ip`. It is short because listing the rules can be very slow on a node with many Services."""
 
 _TABLE = re.compile(r"^table (\S+) \S+ \{$(.*?)^\}", re.MULTILINE | re.DOTALL)
 _CHAIN = re.compile(r"^\tchain (\S+) \{$(.*?)^\t\}", re.MULTILINE | re.DOTALL)
@@ -35,7 +36,7 @@ class _Match(IntEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NewConnection:
-    """The first packet of a TCP connection to `port`, which arrives on `interface`."""
+    """The first packet of an incoming TCP connection to `port` on `interface`."""
 
     port: int
     interface: str
@@ -43,7 +44,9 @@ class NewConnection:
 
 
 def read_dropping_rule(port: int, source: str) -> str:
-    """The rule against connections from the IP address `source`; empty if there is none, or if nft is missing or slow."""
+    """Return the firewall rule that drops connections to `port` from IP address `source`. The result is empty if there
+    is none, or if `nft` is missing or times out.
+    """
     nft = shutil.which("nft")
     ip = shutil.which("ip")
     if nft is None or ip is None:
@@ -57,7 +60,9 @@ def read_dropping_rule(port: int, source: str) -> str:
 
 
 def dropping_rule(ruleset: str, connection: NewConnection) -> str:
-    """The rule or the policy that certainly drops `connection`, after the name of its chain; else empty. Pure."""
+    """Return the chain and the rule or policy in `ruleset` that definitely drops `connection`, or an empty string if
+    there is none.
+    """
     families = ("inet", "ip6" if connection.is_ipv6 else "ip")
     for family, table in _TABLE.findall(ruleset):
         chains = {name: body.strip().splitlines() for name, body in _CHAIN.findall(table) if family in families}
@@ -76,12 +81,15 @@ def dropping_rule(ruleset: str, connection: NewConnection) -> str:
 def _walk(
     name: str, chains: Mapping[str, Sequence[str]], connection: NewConnection, reached: _Match, *, depth: int
 ) -> str | None:
-    """The rule that drops the packet. It is empty if the packet may be admitted, and None if the chain decides nothing."""
+    """Evaluate a chain and return the rule that drops the packet. Return an empty string if the packet may be accepted,
+    or None if the chain makes no decision.
+    """
     if depth > _MOST_JUMPS:
         return ""
     for line in chains.get(name, ()):
         rule = " ".join(_WITHOUT_EFFECT.sub("", line).split())
-        if " vmap " in rule or "xt target" in rule:  # its verdict is not read
+        # These rules are not evaluated, so assume that they may accept the packet.
+        if " vmap " in rule or "xt target" in rule:
             return ""
         verdict = _VERDICT.search(rule)
         if verdict is None or _INPUT_HOOK.search(rule):

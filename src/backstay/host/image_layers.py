@@ -1,7 +1,7 @@
-"""Finds a program in the layers of an image, without mounting or unpacking the image.
+"""Finds a binary in the layers of a container image without mounting or unpacking the image.
 
-A higher layer hides a lower one. Symbolic links are followed inside the image, and never lead to the files of the host.
-A program in an unpacked layer runs where it is. A program in a packed layer is copied into memory, so it needs no room on a disk.
+Upper layers hide lower ones. Symlinks are resolved within the image and never lead to host files. A binary in an
+unpacked layer is run in place, and a binary in a tar layer is copied into memory, so no disk space is needed.
 """
 
 import contextlib
@@ -22,11 +22,15 @@ from backstay.runtime import file_status
 _MOST_LINKS = 16
 _ZSTD_MAGIC = b"\x28\xb5\x2f\xfd"
 _WHITEOUT = ".wh."
-"""In a tar file, a name with this prefix deletes a file of a lower layer. In a directory, a character device does that."""
+"""The whiteout prefix, which marks a lower layer's file as deleted in a tar layer. Unpacked layers use a character
+device instead.
+"""
 
 
 class _Entry(NamedTuple):
-    """A name in a layer. `kind` is one of `stat.S_IF...`; `target` is the text of a link, or the name that has a file's content."""
+    """A file in an image layer. `kind` is a `stat.S_IF*` constant. `target` is a symlink's target, or the name of the
+    entry that holds a file's content.
+    """
 
     layer: Path
     kind: int
@@ -34,7 +38,9 @@ class _Entry(NamedTuple):
 
 
 def program_in(layers: Sequence[Path], path: str) -> Path | None:
-    """A path at which the file `path` of the image can be run; None if the image has no such file, or cannot be read."""
+    """Return an executable path for the file at `path` in the image, or None if the file does not exist or the image
+    cannot be read.
+    """
     try:
         entry = _resolve(layers, path)
         if entry is None or entry.kind != stat.S_IFREG:
@@ -48,7 +54,7 @@ def program_in(layers: Sequence[Path], path: str) -> Path | None:
 
 
 def _resolve(layers: Sequence[Path], path: str) -> _Entry | None:
-    """The entry of `path`, found one name at a time, as the kernel does."""
+    """Resolve `path` within the image one component at a time, as the kernel does."""
     ahead, directory, links, entry = path.split("/"), "", 0, None
     while ahead:
         name = posixpath.normpath(f"/{directory}/{ahead.pop(0)}".replace("//", "/")).lstrip("/")
@@ -73,14 +79,16 @@ def _entry(layer: Path, name: str) -> _Entry | None:
         return _index(layer).get(name)
     path = layer / name
     if path.parent.resolve() != layer.resolve() / posixpath.dirname(name) or not os.path.lexists(path):
-        return None  # in this layer a parent is a link, which a higher layer has replaced by a directory
+        # The file is missing, or its parent is a symlink in this layer that an upper layer has replaced with a
+        # directory.
+        return None
     kind = stat.S_IFMT(path.lstat().st_mode)
     return _Entry(layer, kind, os.readlink(path) if kind == stat.S_IFLNK else name)
 
 
 @functools.lru_cache(maxsize=64)
 def _index(layer: Path) -> dict[str, _Entry]:
-    """The entries of a packed layer. Its file is named by its digest, so it never changes."""
+    """Return the entries of a tar layer. The result can be cached because layer files are content-addressed."""
     entries: dict[str, _Entry] = {}
     with _opened(layer) as archive:
         for member in archive:
@@ -94,7 +102,7 @@ def _index(layer: Path) -> dict[str, _Entry]:
                 entries[name] = _Entry(layer, stat.S_IFREG, _normal(member.linkname) if member.islnk() else name)
             elif member.isdir():
                 directory = name
-            while directory:  # a tar file need not list the directories
+            while directory:  # Add the parent directories, which a tar file does not have to list.
                 entries.setdefault(directory, _Entry(layer, stat.S_IFDIR, directory))
                 directory = posixpath.dirname(directory)
     return entries
@@ -102,7 +110,7 @@ def _index(layer: Path) -> dict[str, _Entry]:
 
 @functools.cache
 def _copy_to_memory(file: Path) -> Path | None:
-    """For a layer on a file system that is mounted `noexec`."""
+    """Copy a binary into memory so that it can be run even if its layer is on a `noexec` file system."""
     with file.open("rb") as content:
         return in_memory(content, file.name)
 

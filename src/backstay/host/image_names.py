@@ -1,18 +1,18 @@
-"""The names of container images. Pure.
+"""Helpers for container image names.
 
-REGISTRY/PATH:TAG@DIGEST        everything except the path may be left out
+A name has the form `REGISTRY/PATH:TAG@DIGEST`, in which everything except the path is optional.
 """
 
 
 def full_name(name: str) -> str:
-    """`name` as containerd stores it: with a registry, and with either a tag or a digest."""
+    """Normalise an image name to the form that containerd stores, with a registry and either a tag or a digest."""
     tagged, _, digest = name.partition("@")
     tag = tagged.rpartition("/")[2].partition(":")[2]
     return f"{repository_of(name)}@{digest}" if digest else f"{repository_of(name)}:{tag or 'latest'}"
 
 
 def repository_of(name: str) -> str:
-    """The registry and the path: `docker.io/library/busybox` for `busybox:1.36`."""
+    """Return the registry and path of an image name, for example `docker.io/library/busybox` for `busybox:1.36`."""
     *parents, last = name.partition("@")[0].split("/")
     if not parents or not ("." in parents[0] or ":" in parents[0] or parents[0] == "localhost"):
         parents.insert(0, "docker.io")

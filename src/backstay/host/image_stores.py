@@ -1,15 +1,16 @@
-"""Finds the layers of an image in the files of containerd, docker, CRI-O and podman.
+"""Finds the layers of an image in the on-disk storage of containerd, Docker, CRI-O and Podman.
 
-It needs no daemon and writes nothing, so it works while the runtime is down or its disk is full. An image's configuration lists
-the digests of its layers (`diff_ids`); a *chain id* is a digest of a layer with all layers below it.
+This is read-only and needs no daemon, so it works while the runtime is down or its disk is full. An image's
+configuration lists the digests of its layers (`diff_ids`). A *chain ID* is the digest of a layer together with all
+layers below it.
 
-    containerd   meta.db (bbolt)      name -> manifest, and chain id -> the name of a snapshot
+    containerd   meta.db (bbolt)      name -> manifest, and chain ID -> the name of a snapshot
                  content/blobs/       manifests, configurations, and packed layers unless they were discarded
                  metadata.db (bbolt)  the name of a snapshot -> its number: snapshots/NUMBER/fs
     docker       repositories.json    name -> configuration; layerdb/CHAIN/cache-id -> overlay2/ID/diff
     CRI-O        images.json          name -> top layer; layers.json: layer -> parent; overlay/LAYER/diff
 
-None of these layouts is a public interface. A store that looks different has no images for us.
+None of these layouts is a public interface. Image storage with an unrecognised layout is treated as empty.
 """
 
 import contextlib
@@ -45,14 +46,16 @@ type Wanted = Callable[[str], bool]
 
 @dataclass(frozen=True, slots=True)
 class StoredImage:
-    """An image by its full name. Each of its `layers` is a directory or a tar file; the lowest comes first."""
+    """A locally stored image, identified by its full name. `layers` lists its layer directories or tar files, lowest first."""
 
     name: str
     layers: tuple[Path, ...]
 
 
 def stored_images(files: HostFiles, is_wanted: Wanted) -> list[StoredImage]:
-    """The images whose full names are wanted, from all stores that this user can read. An image may appear several times."""
+    """Return the images whose full names satisfy `is_wanted`, from all image storage that the current user can read. An
+    image may appear more than once.
+    """
     docker = _setting(files, "/etc/docker/daemon.json", json.loads, "data-root") or "/var/lib/docker"
     containerd = _setting(files, "/etc/containerd/config.toml", tomllib.loads, "root")
     roots = dict.fromkeys(filter(None, (containerd, *_CONTAINERD_ROOTS, f"{docker}/containerd/daemon")))
@@ -69,7 +72,11 @@ def stored_images(files: HostFiles, is_wanted: Wanted) -> list[StoredImage]:
 
 
 def _containers_roots(files: HostFiles) -> list[str]:
-    """CRI-O's own settings override storage.conf, which podman still uses. An `imagestore` has the same layout as a root."""
+    """Return the storage roots of CRI-O and Podman.
+
+    CRI-O's own configuration overrides `storage.conf`, which Podman still uses. An `imagestore` has the same layout as
+    a storage root.
+    """
     roots: list[object] = []
     for text in reversed(runtime_settings(files, "cri-o")):
         with contextlib.suppress(*_UNREADABLE):
@@ -97,7 +104,7 @@ def _of_containerd(root: Path, is_wanted: Wanted) -> Iterator[StoredImage]:
             target = _value(database, "v1", namespace, "images", name, "target", "digest").decode()
             for manifest, configuration in _manifests(blobs, target):
                 for snapshotter in _keys(database, "v1", namespace, "snapshots"):
-                    with contextlib.suppress(*_UNREADABLE):  # the image was not unpacked for this snapshotter
+                    with contextlib.suppress(*_UNREADABLE):  # Skip snapshotters for which the image was not unpacked.
                         snapshots = [
                             _value(database, "v1", namespace, "snapshots", snapshotter, chain_id, "name").decode()
                             for chain_id in _chain_ids(configuration)
@@ -111,7 +118,9 @@ def _of_containerd(root: Path, is_wanted: Wanted) -> Iterator[StoredImage]:
 
 
 def _manifests(blobs: Path, digest: str) -> Iterator[tuple[Any, Any]]:
-    """The manifests below `digest`, each with its configuration. Of an index, only the platforms that were pulled exist."""
+    """Yield each image manifest under `digest` with its configuration. For a multi-platform index, only the platforms
+    that were pulled are present.
+    """
     with contextlib.suppress(FileNotFoundError):
         document = _json(_by_digest(blobs, digest))
         for platform in document.get("manifests", ()):
@@ -153,7 +162,7 @@ def _of_containers_storage(root: Path, is_wanted: Wanted) -> Iterator[StoredImag
 
 
 def _layer(driver: Path, identifier: str) -> Path:
-    """The directory of a layer in a storage driver of docker or CRI-O."""
+    """Return the directory of a layer in a Docker or CRI-O storage driver."""
     places = {"vfs": f"dir/{identifier}", "btrfs": f"subvolumes/{identifier}"}
     return driver / places.get(driver.name, f"{identifier}/diff")
 
@@ -183,7 +192,7 @@ def _bucket(database: Database, *path: str) -> Bucket | None:
 
 
 def _keys(database: Database, *path: str) -> list[str]:
-    """The keys of a nested bucket; none if `path` does not lead to a bucket."""
+    """Return the keys of a nested bbolt bucket, or an empty list if `path` is not a bucket."""
     try:
         bucket = _bucket(database, *path)
         return [key.decode() for key, _ in bucket.items()] if bucket is not None else []
@@ -192,7 +201,7 @@ def _keys(database: Database, *path: str) -> list[str]:
 
 
 def _value(database: Database, *path: str) -> bytes:
-    """The value of the last key of `path`. Raises `KeyError`."""
+    """Return the value at `path` in a bbolt database. Raises `KeyError` if it does not exist."""
     bucket = _bucket(database, *path[:-1])
     if bucket is None or (value := bucket.get(path[-1].encode())) is None:
         raise KeyError(path)

@@ -1,7 +1,8 @@
-"""The images that static pods need, and whether the kubelet's container runtime has them.
+"""Checks whether the kubelet's container runtime has the images that the static pods need.
 
-A running container does not need its image, so an image can be missing for months before anybody notices. The kubelet itself
-deletes images when their disk is nearly full. recover and doctor use this module. It changes nothing, and raises no error.
+A running container does not need its image, so a missing image can go unnoticed for months. The kubelet also deletes
+images when their disk is nearly full. The check is read-only and does not raise errors. It is used by `recover` and
+`doctor`.
 """
 
 import contextlib
@@ -36,7 +37,7 @@ _SOCKETS = (
     "/run/k0s/containerd.sock",
 )
 _COLLECTS_AT_PERCENT = 85
-"""The kubelet's default for imageGCHighThresholdPercent."""
+"""The kubelet's default value for `imageGCHighThresholdPercent`."""
 _RUNTIME_SETTINGS = {"containerd": "/etc/containerd/config.toml", "cri-o": "/etc/crio/crio.conf"}
 _DROP_INS = {"containerd": "conf.d/*.toml", "cri-o": "crio.conf.d/*"}
 _PAUSE_SETTING = re.compile(r"""^\s*(?:sandbox|sandbox_image|pause_image)\s*=\s*["']([^"']+)""", re.MULTILINE)
@@ -44,10 +45,10 @@ _PAUSE_SETTING = re.compile(r"""^\s*(?:sandbox|sandbox_image|pause_image)\s*=\s*
 
 @dataclass(frozen=True, slots=True)
 class NeededImage:
-    """An image and the names of the pods that need it. `is_present` is None if that is unknown.
+    """A container image and the names of the pods that need it. `is_present` is None if unknown.
 
-    The name of the pause image is "" if the runtime does not tell it. `is_always_pulled`: the kubelet asks the registry at each
-    start, even if the image is present.
+    For the pause image, `name` is empty if the runtime does not report it. `is_always_pulled` is true if the kubelet
+    contacts the registry on every start, even if the image is present.
     """
 
     name: str
@@ -57,7 +58,7 @@ class NeededImage:
 
     @property
     def is_pause(self) -> bool:
-        """Whether this is the image with which the runtime begins every pod."""
+        """Whether this is the pause (sandbox) image, which every pod needs."""
         return self.needed_by == (EVERY_POD,)
 
     def __str__(self) -> str:
@@ -66,10 +67,11 @@ class NeededImage:
 
 @dataclass(frozen=True, slots=True)
 class ImageState:
-    """The container runtime of the kubelet, and its images.
+    """The status of the kubelet's container runtime and its images.
 
-    `endpoint` is "" if no runtime was found. `answers` is False if the runtime is down, and None if that is unknown; then `why`
-    has the reason. `is_collecting`: the `disk` of the images is so full that the kubelet deletes every image that is not in use.
+    `endpoint` is empty if no runtime was found. `answers` is False if the runtime is down and None if its status is
+    unknown; in both cases `why` gives the reason. `is_collecting` is true if the image `disk` is so full that the
+    kubelet garbage-collects unused images.
     """
 
     endpoint: str
@@ -82,11 +84,13 @@ class ImageState:
 
     @property
     def missing(self) -> tuple[NeededImage, ...]:
-        """The images that the runtime certainly lacks."""
+        """The images that are known to be missing from the runtime."""
         return tuple(image for image in self.images if image.is_present is False)
 
     def pull_command(self, image: NeededImage) -> Command:
-        """A command that downloads `image`. crictl is preferred, because it uses the runtime's mirrors, as the kubelet does."""
+        """Return a command that pulls `image`. `crictl` is preferred because, like the kubelet, it uses the runtime's
+        registry mirrors.
+        """
         if not image.name:
             return suggest(ROUTINE, "sudo kubeadm config images pull")
         if self.runtime == "docker":
@@ -98,7 +102,9 @@ class ImageState:
 
 
 def check_images(host: Host, manifests: Iterable[Path], seconds: float = ANSWER_SECONDS) -> ImageState:
-    """Ask the runtime for the images of the pods in `manifests`, and for the pause image. This takes at most about `seconds`."""
+    """Check whether the runtime has the pause image and the images of the pods in `manifests`. The check times out
+    after about `seconds`.
+    """
     files = HostFiles(host.root)
     settings = _kubelet_settings(host, files)
     socket = runtime_socket(host)
@@ -125,7 +131,7 @@ def check_images(host: Host, manifests: Iterable[Path], seconds: float = ANSWER_
 
 
 def runtime_socket(host: Host) -> str:
-    """The path of the socket of the kubelet's container runtime; empty if it is not clear."""
+    """Return the socket path of the kubelet's container runtime, or an empty string if it is unknown or ambiguous."""
     files = HostFiles(host.root)
     named = _kubelet_settings(host, files).get("containerRuntimeEndpoint", "container-runtime-endpoint")
     sockets = [named.removeprefix("unix://")] if named else [path for path in _SOCKETS if files.is_present(path)]
@@ -133,7 +139,9 @@ def runtime_socket(host: Host) -> str:
 
 
 def configured_images(files: HostFiles, manifests: Iterable[Path]) -> list[str]:
-    """The images of the pods in `manifests`, and the pause images that the runtimes' settings name. No runtime is asked."""
+    """Return the images of the pods in `manifests` and the pause images in the runtimes' configuration files, without
+    querying a runtime.
+    """
     pauses = (_configured_pause(files, runtime) for runtime in _RUNTIME_SETTINGS)
     return [*(image.name for image in _needed(manifests)), *filter(None, pauses)]
 
@@ -144,7 +152,7 @@ def _configured_pause(files: HostFiles, runtime: str) -> str:
 
 
 def runtime_settings(files: HostFiles, runtime: str) -> list[str]:
-    """The texts of a container runtime's configuration and of its drop-ins. A later one overrides the earlier ones."""
+    """Return the contents of a container runtime's configuration file and its drop-ins. Later files override earlier ones."""
     if runtime not in _RUNTIME_SETTINGS:
         return []
     main = _RUNTIME_SETTINGS[runtime]
@@ -161,7 +169,7 @@ def runtime_settings(files: HostFiles, runtime: str) -> list[str]:
 
 
 def _kubelet_settings(host: Host, files: HostFiles) -> KubeletSettings:
-    """The settings with which the kubelet runs, or else would start."""
+    """Return the settings of the running kubelet or, if it is not running, the settings that it would start with."""
     kubelets = (found for found in host.processes() if os.path.basename(found.arguments[0]) == "kubelet")
     kubelet = next((found for found in kubelets if found.uid in (0, os.geteuid()) and not found.is_workload), None)
     flags = flags_in_unit(files) if kubelet is None else of_words(kubelet.arguments[1:])
@@ -181,7 +189,9 @@ def _needed(manifests: Iterable[Path]) -> tuple[NeededImage, ...]:
 
 
 def _containers(manifests: Iterable[Path]) -> Iterator[tuple[str, Mapping[str, object]]]:
-    """The containers and init containers, each with the name of its pod. Like the kubelet, this skips files that are not pods."""
+    """Yield (pod name, container) for each container and init container. As in the kubelet, files that are not pod
+    manifests are skipped.
+    """
     for path in manifests:
         try:
             pod = mapping_of(load_yaml(HostFiles(path.parent).read_bytes(path.name)))
@@ -196,6 +206,6 @@ def _pause(runtime: cri.RuntimeClient, runtime_name: str, files: HostFiles) -> N
     name = runtime.pause_image() or _configured_pause(files, runtime_name)
     if name:
         return NeededImage(name, (EVERY_POD,), runtime.has_image(name))
-    # The runtime uses its built-in default, whose version we do not know.
+    # The runtime uses its built-in default pause image, whose version is unknown.
     has_some = any("pause" in repository_of(other) for other in runtime.image_names())
     return NeededImage("", (EVERY_POD,), None if has_some else False)

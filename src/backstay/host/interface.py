@@ -1,7 +1,8 @@
-"""The interface of a host: information about it, and a few actions.
+"""The interface for inspecting a host and performing a few actions on it.
 
-Requests for information never change anything. If the host has no `/proc` or no systemd, or if this user lacks a permission, they
-return less information instead of raising an error. Only `member/` uses the actions (`signal`, `UnitControl`, `ContainerControl`).
+Queries have no side effects. If `/proc` or systemd is unavailable, or permission is denied, they return partial
+information instead of raising an error. Only the `member` package uses the actions (`signal`, `UnitControl`,
+`ContainerControl`).
 """
 
 from collections.abc import Mapping, Sequence
@@ -16,24 +17,25 @@ lazy from backstay.host.silent_mounts import Mount
 lazy from backstay.https.loopback import is_loopback
 
 LOG_LINES = 2000
-"""How many lines are usually read from the end of a log."""
+"""The default number of lines to read from the end of a log file or journal."""
 
 
 def is_proxy(words: Sequence[str]) -> bool:
-    """Whether a command line starts one of etcd's proxies, which have no data, and are no members."""
+    """Check whether a command line starts etcd's gRPC proxy or gateway, neither of which stores data or is a cluster member."""
     return not {("grpc-proxy", "start"), ("gateway", "start")}.isdisjoint(pairwise(words))
 
 
 @dataclass(frozen=True, slots=True)
 class Process:
-    """A running process. `arguments` is the whole command line, with the program's name in `arguments[0]`.
+    """A running process. `arguments` is the full command line, including the command name in `arguments[0]`.
 
-    `is_workload`: it runs in a pod created through the API server, or in a lab, so it is not one of the host's own programs.
-    `is_stopped`: a signal has halted it, and it does nothing until it is continued. `unit` and `static_pod` (a uid) come from its
-    control group, and are empty if that names none.
+    `is_workload` is true if the process runs in a pod created through the API server or in a lab, and is therefore not
+    a host process. `is_stopped` is true if it has been suspended by a signal. `unit` and `static_pod` (a pod UID) are
+    derived from its cgroup, and are empty if not applicable.
 
-    `variables`, `working_directory` and `container_root` are read only for the programs of a control plane, and only if this user
-    may. `container_root` leads to the files of the process if they are not those of the host.
+    `variables`, `working_directory` and `container_root` are read only for control-plane components, and only if the
+    current user has permission. `container_root` is the path to the process's file system if it differs from the
+    host's.
     """
 
     pid: int
@@ -49,15 +51,15 @@ class Process:
     working_directory: str = ""
     container_root: Path | None = None
     has_other_network: bool = False
-    """Whether it is known to be in another network namespace than this process."""
+    """Whether the process is known to be in a different network namespace from backstay."""
 
     def runs(self, *programs: str) -> bool:
-        """Whether it runs one of the `programs` for this host: not in a user's pod or in a lab, and not as a proxy."""
+        """Check whether the process runs one of `programs`, excluding processes in user pods or labs, and etcd proxies."""
         has_name = self.name in programs or PurePath(self.arguments[0]).name in programs
         return has_name and not self.is_workload and not is_proxy(self.arguments)
 
     def flag(self, name: str) -> str | None:
-        """The value of `--name=value` or `--name value` on the command line; None if it is not given."""
+        """Return the value of `--name=value` or `--name value` on the command line, or None if the flag is absent."""
         for position, argument in enumerate(self.arguments):
             bare = argument.lstrip("-")
             if argument.startswith("-") and bare == name and position + 1 < len(self.arguments):
@@ -67,14 +69,16 @@ class Process:
         return None
 
     def setting(self, name: str, default: str) -> str:  # used by: programs
-        """The value of one of etcd's settings, from the command line or from its `ETCD_` variable."""
+        """Return an etcd setting from the command line or the corresponding `ETCD_` environment variable, falling back
+        to `default`.
+        """
         variable = f"ETCD_{name.upper().replace('-', '_')}"
         return self.flag(name) or self.variables.get(variable) or default
 
 
 @dataclass(frozen=True, slots=True)
 class Listener:
-    """A listening TCP socket. `pid` is None if this user has no permission to see its process."""
+    """A listening TCP socket. `pid` is None if the current user does not have permission to see the owning process."""
 
     address: str
     port: int
@@ -82,13 +86,13 @@ class Listener:
 
     @property
     def is_loopback(self) -> bool:
-        """Whether only this machine can connect to the socket."""
+        """Whether the socket is bound to a loopback address."""
         return is_loopback(self.address)
 
 
 @dataclass(frozen=True, slots=True)
 class Connection:
-    """An established TCP connection to a local port; `pid` is the process at the other end if it is on this machine."""
+    """An established TCP connection to a local port. `pid` is the client process, if it runs on this machine."""
 
     local_port: int
     remote_address: str
@@ -98,7 +102,9 @@ class Connection:
 
 @dataclass(frozen=True, slots=True)
 class DiskSpace:
-    """The file system of a path; sizes are in bytes. `inodes_total` is 0 if the file system has no fixed number."""
+    """The capacity and usage of a file system. Sizes are in bytes. `inodes_total` is 0 if the file system has no fixed
+    inode limit.
+    """
 
     mount_point: str
     file_system: str
@@ -108,19 +114,21 @@ class DiskSpace:
     inodes_available: int
     is_read_only: bool
     eviction_limit: int = 0
-    """With less free space, the kubelet evicts pods. 0 if no kubelet watches this file system."""
+    """The free space, in bytes, below which the kubelet evicts pods, or 0 if no kubelet monitors this file system."""
 
 
 @dataclass(frozen=True, slots=True)
 class ClockState:
-    """Whether a service such as NTP synchronizes the kernel's clock; None if the system does not report it."""
+    """The synchronisation status of the system clock, for example by NTP. `is_synchronized` is None if the system does
+    not report it.
+    """
 
     is_synchronized: bool | None
     max_error_seconds: float | None = None
 
 
 class UnitState(Enum):
-    """The state of a unit in the service manager."""
+    """The state of a systemd unit."""
 
     ACTIVE = "active"
     INACTIVE = "inactive"
@@ -130,36 +138,38 @@ class UnitState(Enum):
 
 
 class UnitControl(Protocol):
-    """The service manager."""
+    """The interface to the host's service manager (systemd)."""
 
     def state(self, unit: str) -> Maybe[UnitState]:
-        """The state of `unit`; unknown if the manager does not answer. It never raises."""
+        """Return the state of `unit`, or unknown if the service manager does not respond. This method does not raise."""
         ...
 
     def restarts(self, unit: str) -> int:
-        """How often the manager has restarted the unit by itself; 0 if that is unknown."""
+        """Return the number of times that the service manager has automatically restarted the unit, or 0 if unknown."""
         ...
 
     def stop(self, unit: str) -> None:
-        """Stop the unit, and wait until it has stopped. Raises `HostRefused`."""
+        """Stop the unit and wait until it has stopped. Raises `HostRefused` on failure."""
         ...
 
     def start(self, unit: str) -> None:
-        """Start the unit and wait until the manager reports success. Raises `HostRefused`."""
+        """Start the unit and wait until the service manager reports success. Raises `HostRefused` on failure."""
         ...
 
     def restart(self, unit: str) -> None:
-        """Stop and start the unit in one job, which the manager finishes even if this process ends. Raises `HostRefused`."""
+        """Restart the unit as a single job, which the service manager completes even if this process exits. Raises
+        `HostRefused` on failure.
+        """
         ...
 
     def reload(self) -> None:
-        """Reload all unit files. Raises `HostRefused`."""
+        """Reload all unit files. Raises `HostRefused` on failure."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class Container:
-    """A container of the node's runtime; `state` is the runtime's own word, such as `CONTAINER_RUNNING`."""
+    """A container in the node's runtime. `state` is the value that the runtime reports, such as `CONTAINER_RUNNING`."""
 
     id: str
     name: str
@@ -172,95 +182,107 @@ class Container:
 
 
 class ContainerControl(Protocol):
-    """The functions of a container runtime that a recovery needs."""
+    """The container runtime operations that a recovery needs."""
 
     def list(self, name: str) -> tuple[Container, ...]:
-        """All containers of static pods with this Kubernetes container name, including stopped ones."""
+        """Return all static pod containers with this Kubernetes container name, including stopped ones."""
         ...
 
     def stop(self, container: Container, timeout_seconds: int) -> None:
-        """Stop `container`. Raises `HostRefused`."""
+        """Stop `container`. Raises `HostRefused` on failure."""
         ...
 
 
 class LockHolder(NamedTuple):
-    """A process that has locked a file, and the processes that wait for the lock."""
+    """The process that holds a file lock, and the processes that are waiting for it."""
 
     pid: int
     waiting: tuple[int, ...] = ()
 
 
 class Host(Protocol):
-    """One machine."""
+    """The interface for inspecting and controlling a machine."""
 
     root: Path
 
     @property
     def units(self) -> UnitControl | None:
-        """The service manager; None if there is none."""
+        """The host's service manager, or None if it has none."""
         ...
 
     @property
     def containers(self) -> ContainerControl | None:
-        """The container runtime; None if there is none."""
+        """The host's container runtime, or None if it has none."""
         ...
 
     def path(self, absolute: str | PurePath) -> Path:
-        """The path below `root` for an absolute path of the host."""
+        """Translate an absolute host path to the corresponding path under `root`."""
         ...
 
     def processes(self) -> tuple[Process, ...]:
-        """All processes that this user can see; if `root` is not `/`, only those with a path below `root` in their command line."""
+        """Return the processes visible to the current user. If `root` is not `/`, include only those whose command line
+        contains a path under `root`.
+        """
         ...
 
     def listeners(self) -> tuple[Listener, ...]:
-        """All listening TCP sockets; if `root` is not `/`, only those of `processes`."""
+        """Return the listening TCP sockets. If `root` is not `/`, include only sockets owned by this host's `processes`."""
         ...
 
     def connections(self, port: int) -> tuple[Connection, ...]:
-        """The connections to local `port`."""
+        """Return the established TCP connections to the local `port`."""
         ...
 
     def addresses(self) -> frozenset[str]:
-        """The IP addresses of this machine; empty if the system does not provide them."""
+        """Return this machine's IP addresses, or an empty set if they are unavailable."""
         ...
 
     def lock_holder(self, path: Path) -> LockHolder | None:
-        """The process that has locked the file at `path`; None if there is no lock, or if the system does not report locks."""
+        """Return the process that holds a lock on the file at `path`, or None if it is not locked or the system does
+        not report locks.
+        """
         ...
 
     def open_files(self, pid: int) -> Mapping[Path, str]:
-        """For each descriptor of a process, the link that leads to its file, and the file's name. Empty if they cannot be read."""
+        """Return a mapping from each of a process's file descriptor links to the name of the open file. The result is
+        empty if they cannot be read.
+        """
         ...
 
     def journal(self, unit: str, lines: int = LOG_LINES) -> tuple[str, ...]:
-        """The newest lines of `unit` in systemd's journal, oldest first, each after its time; empty if there is no journal."""
+        """Return the latest systemd journal lines for `unit`, oldest first and prefixed with timestamps. The result is
+        empty if there is no journal.
+        """
         ...
 
     def kernel_log(self) -> tuple[str, ...]:
-        """Like `journal`, for the messages of the kernel."""
+        """Return the latest kernel messages, in the same format as `journal`."""
         ...
 
     def dropping_rule(self, port: int, source: str) -> str:
-        """The rule of the firewall that drops new connections from the address `source`; empty if none is known."""
+        """Return the firewall rule that drops new connections to `port` from `source`, or an empty string if none is known."""
         ...
 
     def disk(self, path: Path) -> DiskSpace | None:
-        """The file system of `path` or of its nearest existing parent; None if unknown."""
+        """Return the disk space of the file system that contains `path` or its nearest existing parent, or None if unknown."""
         ...
 
     def silent_mounts(self) -> tuple[Mount, ...]:
-        """The file systems whose server does not answer. They are examined once. A call on one of their paths may never return."""
+        """Return the mounts whose file server is not responding. They are checked only once. Accessing a path on one of
+        them may block indefinitely.
+        """
         ...
 
     def clock(self) -> ClockState:
-        """Whether the clock is synchronized."""
+        """Return the synchronisation status of the system clock."""
         ...
 
     def signal(self, pid: int, number: int) -> None:
-        """Send a signal; it is not an error if the process has already ended. Raises `HostRefused` without permission."""
+        """Send a signal to a process, ignoring processes that have already exited. Raises `HostRefused` if permission
+        is denied.
+        """
         ...
 
     def is_running(self, pid: int) -> bool:
-        """Whether the process exists and is not a zombie."""
+        """Check whether the process exists and is not a zombie."""
         ...

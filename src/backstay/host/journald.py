@@ -1,7 +1,7 @@
-"""Reads the newest lines of a unit from systemd's journal with `journalctl`. `LocalHost` uses it.
+"""Reads a unit's latest lines from the systemd journal using `journalctl`. Used by `LocalHost`.
 
-2026-12-24T18:30:07+0000 cp1 etcd[222]: {"level":"fatal"}        a line of journalctl
-2026-12-24T18:30:07+0000 {"level":"fatal"}                       the same line as `read_journal` returns it
+2026-12-24T18:30:07+0000 cp1 etcd[222]: {"level":"fatal"}        a line from journalctl
+2026-12-24T18:30:07+0000 {"level":"fatal"}                       the same line as returned by `read_journal`
 """
 
 import re
@@ -13,23 +13,25 @@ from backstay.host.interface import LOG_LINES
 COMMAND_SECONDS = 15.0
 _DIRECTORY = "var/log/journal"
 KLOG = re.compile(r"(?:^|\s)([IWEF])\d{4} \d\d:\d\d:\d\d\.\d+ ")
-"""Programs of Kubernetes begin a line with its level and time: `E1224 18:30:07.123456`."""
+"""Matches the level and timestamp at the start of a Kubernetes klog line, such as `E1224 18:30:07.123456`."""
 _ORIGIN = re.compile(r"^(\d{4}-\d\d-\d\dT\S+) \S+ \S+?(?:\[\d+\])?: ")
 
 
 def read_journal(journalctl: Path, root: Path, selector: str, lines: int) -> tuple[str, ...]:
-    """The newest `lines` that an option selects, oldest first. If `root` is not `/`, they come from the files below `root`."""
+    """Return the last `lines` journal lines that match the `selector` option, oldest first. If `root` is not `/`, read
+    the journal files under `root`.
+    """
     directory_flags = [] if root == Path("/") else ["--directory", str(root / _DIRECTORY)]
     return tuple(map(without_origin, _lines(journalctl, "--output=short-iso", selector, *directory_flags, lines=lines)))
 
 
 def read_run(journalctl: Path, run: str) -> tuple[str, ...]:
-    """The output of one run of a unit. `run` is systemd's invocation id."""
+    """Return the output of one invocation of a unit. `run` is the systemd invocation ID."""
     return _lines(journalctl, "--output=cat", f"_SYSTEMD_INVOCATION_ID={run}")
 
 
 def last_run(journalctl: Path, unit: str) -> str:
-    """The invocation id of the last run of `unit` that has printed something; "" if there is none."""
+    """Return the ID of the last invocation of `unit` that produced output, or an empty string if there is none."""
     ids = _lines(journalctl, "--output=cat", "--output-fields=_SYSTEMD_INVOCATION_ID", f"_SYSTEMD_UNIT={unit}")
     return ids[-1] if ids else ""
 
@@ -41,5 +43,7 @@ def _lines(journalctl: Path, *chosen: str, lines: int = LOG_LINES) -> tuple[str,
 
 
 def without_origin(line: str) -> str:
-    """The time and the message of a line, without the names of the host and the program. A message may have several lines."""
+    """Strip the hostname and process name from a journal line, keeping the timestamp and message. A message may span
+    several lines.
+    """
     return _ORIGIN.sub(r"\1 ", line).lstrip()

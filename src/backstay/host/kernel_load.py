@@ -1,4 +1,4 @@
-"""What the kernel knows about an overloaded host. A kernel that does not count something gives 0, or no text."""
+"""Reads the kernel's statistics on host load. A statistic that the kernel does not provide is returned as 0 or an empty string."""
 
 import contextlib
 import os
@@ -15,7 +15,7 @@ _STEAL_COLUMN = 8
 
 
 def processor_wait_seconds(host: Host, pids: Iterable[int]) -> float:
-    """A counter: how long the threads of these processes have waited to run, and each processor for the hypervisor (steal)."""
+    """Return the cumulative run queue wait time of these processes' threads, plus the average steal time per CPU, in seconds."""
     seconds = 0.0
     with contextlib.suppress(OSError, ValueError, IndexError):
         ticks = int(host.path("/proc/stat").read_text(encoding="ascii").split()[_STEAL_COLUMN])
@@ -26,7 +26,9 @@ def processor_wait_seconds(host: Host, pids: Iterable[int]) -> float:
 
 
 def pressure_text(host: Host) -> str:
-    """The resources for which programs have waited much in the last minute (pressure stall information), or ""."""
+    """Describe the resources under high pressure in the last minute, based on pressure stall information (PSI). Return
+    an empty string if there are none.
+    """
     waits = []
     for name, resource in _RESOURCES.items():
         with contextlib.suppress(OSError):

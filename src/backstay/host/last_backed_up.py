@@ -1,6 +1,8 @@
-"""Which data directory a backup has last read at an address, if no unit, manifest or container of this host explains it.
+"""Records which data directory was last backed up at each address, for an etcd that has no systemd unit, manifest or
+container on this host.
 
-The saved command lines cannot tell that: the timer's service may not read the settings of a process with more capabilities.
+The saved command lines are not sufficient, because the timer's service is not allowed to read the settings of a process
+that has more capabilities.
 """
 
 import hashlib
@@ -24,7 +26,9 @@ _SUFFIX = ".last"
 
 
 class LastBackedUp(NamedTuple):
-    """`directory` is None if it is unknown. Backups have read that etcd `since` then, in seconds since 1970."""
+    """A record of the etcd that is being backed up at `endpoints`. `directory` is its data directory, or None if
+    unknown. `since` is the Unix time from which it has been backed up.
+    """
 
     file: Path
     endpoints: tuple[str, ...]
@@ -33,13 +37,17 @@ class LastBackedUp(NamedTuple):
 
 
 def last_backed_up(state: Path, configuration: str, endpoints: Sequence[str]) -> LastBackedUp | None:
-    """What the backstay.toml `configuration` has last backed up at one of the `endpoints`. It is "" for a backup without one."""
+    """Return the record of the etcd last backed up at one of `endpoints`. `configuration` identifies the backstay.toml,
+    and is empty if none was used.
+    """
     found = (last for last in _records(state, configuration) if share_an_endpoint(last.endpoints, endpoints))
     return max(found, key=lambda last: last.since, default=None)
 
 
 def save_backed_up(state: Path, configuration: str, endpoints: Sequence[str], directory: Path | None) -> None:
-    """Raises nothing, because a backup must not fail for it."""
+    """Record the data directory that was backed up at `endpoints`. Errors are only logged, because they must not cause
+    the backup to fail.
+    """
     last = last_backed_up(state, configuration, endpoints)
     if last is not None and last.directory == directory:
         return
@@ -55,7 +63,7 @@ def save_backed_up(state: Path, configuration: str, endpoints: Sequence[str], di
 
 
 def forget_backed_up(last: LastBackedUp) -> None:
-    """An installed etcd has taken over the address."""
+    """Delete the record for an address that has been taken over by an installed etcd."""
     with suppress(OSError):
         last.file.unlink()
 

@@ -1,4 +1,4 @@
-"""This machine as a `Host`, or for tests and rehearsals a directory that stands for the root of a host."""
+"""The `Host` implementation for this machine, or for a directory that simulates a host's root in tests and rehearsals."""
 
 import ctypes
 import os
@@ -35,10 +35,10 @@ _UNSYNCHRONIZED = 0x40
 
 
 class LocalHost:
-    """The machine below `root`.
+    """A host whose file system is at `root`.
 
-    If `root` is not `/`, the host has only the processes with a path below `root` in their command line. It then has no service
-    manager and no container runtime, unless `units` and `containers` are given.
+    If `root` is not `/`, only processes whose command line contains a path under `root` are visible, and there is no
+    service manager or container runtime unless `units` and `containers` are passed.
     """
 
     def __init__(
@@ -163,7 +163,7 @@ class LocalHost:
             adjtimex = ctypes.CDLL(None, use_errno=True).adjtimex
         except OSError, AttributeError:
             return ClockState(None)
-        buffer = ctypes.create_string_buffer(512)  # modes = 0: only read
+        buffer = ctypes.create_string_buffer(512)  # A zeroed buffer sets modes = 0, which makes the call read-only.
         if adjtimex(buffer) < 0:
             return ClockState(None)
         _, _, _, max_error, _, status = procfs.ADJTIMEX_BUFFER.unpack_from(buffer.raw)
@@ -191,7 +191,7 @@ class LocalHost:
         return procfs.socket_owners(self._proc) if file_status.is_dir(self._proc) else {}
 
     def _mount_of(self, path: Path) -> tuple[str, str]:
-        """The mount point and type of the file system of `path`: the longest mount point that contains `path`."""
+        """Return the mount point and file system type for `path`, using the longest mount point that contains it."""
         resolved = str(path.resolve())
         best = ("/", "")
         try:

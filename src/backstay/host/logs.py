@@ -1,4 +1,6 @@
-"""The end of a log of etcd, the kubelet, k3s or RKE2 as a value, and its lines in a readable form. Pure."""
+"""Parses the tail of the log output of etcd, the kubelet, k3s or RKE2, and formats its lines for display. This module
+does no I/O.
+"""
 
 import contextlib
 import json
@@ -12,9 +14,11 @@ from typing import NamedTuple
 from backstay.text.plural import counted
 
 LONGEST = 300
-"""Longer messages are cut after this number of characters."""
+"""The maximum length of a quoted log message, in characters."""
 SHORT_LIFE_SECONDS = 600
-"""If etcd does not serve within some minutes after its start, the kubelet or systemd ends it."""
+"""The lifetime below which an etcd process counts as short-lived. The kubelet or systemd kills etcd if it is not ready
+within a few minutes of starting.
+"""
 BEGINS = re.compile(r"starting an etcd server|etcd Version: ")
 SERVES = "ready to serve client requests"
 FATAL = re.compile(r'"level":"(?:fatal|panic)"| C \| |^panic: |^fatal error: |level=fatal ')
@@ -22,7 +26,7 @@ OUT_OF_MEMORY = "killed by the kernel OOM killer"
 
 _BY_SIGNAL = "stopped by a signal"
 _STAMP = re.compile(r"^\d{4}-\d\d-\d\dT\S+ (?:std(?:err|out) [FP] )?")
-"""The time that the container runtime or the journal has put before a line."""
+"""Matches the timestamp prefix that the container runtime or the journal adds to a line."""
 _MOMENT = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:?\d\d)")
 _TIME_OF_3_4 = re.compile(r"(?:raft)?(\d{4}[-/]\d\d[-/]\d\d \d\d:\d\d:\d\d(?:\.\d+)?)")
 _PANIC = re.compile(r'"level":"panic".*?"msg":"([^"]*)"')
@@ -34,7 +38,9 @@ _ERROR = re.compile(
     r"|Error: failed to start "
 )
 _NO_ERROR = re.compile(r"setting up serving from embedded etcd failed|use of closed network|No such container")
-"""etcd logs the first two when a signal ends it, and docker the last when a unit deletes a container that does not exist."""
+"""Matches harmless errors. etcd logs the first two when it is stopped by a signal, and Docker logs the third when a
+unit removes a container that does not exist.
+"""
 _FAILED = re.compile(r"Main process exited, code=(?:exited, status=[1-9]|dumped)")
 _EXIT = re.compile("Main process exited")
 _FATAL_OF_KUBERNETES = re.compile(r'^Error: |^F\d{4} |"command failed"')
@@ -50,11 +56,11 @@ _ORDERLY_END = re.compile(r"received (?:\w+ )?signal[;,] shutting down|^Stopping
 _CLOSES = re.compile(r"closing etcd server|permanently removed")
 _KILLED_FOR_MEMORY = re.compile("OOM killer|oom-kill")
 _LINES_OF_A_START = 80
-"""etcd logs fewer lines than these before it says that it starts, although it logs each of its variables."""
+"""An upper bound on the number of lines that etcd logs before its startup message, including one line per environment variable."""
 
 
 class DatedLine(NamedTuple):
-    """A line as etcd wrote it, and its time in seconds since 1970."""
+    """A line of etcd's log output with its Unix timestamp."""
 
     time: float
     text: str
@@ -62,7 +68,11 @@ class DatedLine(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Life:
-    """One process of etcd in a log. `started` is None if the log begins later, and `replaced` if no process has followed."""
+    """The lifetime of one etcd process, reconstructed from log output.
+
+    `started` is None if the log begins after the process started, and `replaced` is None if no later process has
+    started.
+    """
 
     started: float | None
     replaced: float | None
@@ -71,18 +81,20 @@ class Life:
     has_served: bool
     has_error: bool
     is_stopped: bool
-    """Whether another program has told it to end. etcd logs that only while it serves."""
+    """Whether the process was asked to shut down. etcd logs this only if it is already serving requests."""
     has_closed: bool
     last_words: str
-    """Why it has failed, if it or its supervisor has logged that."""
+    """The reason for the failure, if the process or its supervisor logged one."""
 
 
 @dataclass(frozen=True, slots=True)
 class Log:
-    """The lines since etcd last served, oldest first, and their times. `place` is the file or the command that shows them.
+    """The log lines since etcd last became ready, oldest first, with their timestamps. `place` is the log file or the
+    command that displays it.
 
-    `killed` is how many times in a row etcd was ended within minutes of its start. A line without a time has that of the line
-    before it. The last `undated` lines are of this kind, and `modified` is the time of their file.
+    `killed` is the number of consecutive times that etcd was stopped within minutes of starting. A line without a
+    timestamp inherits the previous line's. `undated` is the number of such lines at the end, and `modified` is the log
+    file's modification time.
     """
 
     place: str
@@ -93,12 +105,13 @@ class Log:
     undated: int = 0
     modified: datetime | None = None
     restarts: int = 0
-    """How often the kubelet or systemd has started the program again."""
+    """The number of times that the kubelet or systemd has restarted the process."""
 
     def is_older(self, number: int, moment: datetime) -> bool:
-        """Whether a line is known to be older than `moment`.
+        """Check whether line `number` is known to be older than `moment`.
 
-        Undated lines at the end may be from a later start than the line before them: etcd refuses a flag before it has a logger.
+        Trailing lines without timestamps may be from a later start than the preceding line, because etcd rejects
+        invalid flags before it sets up its logger.
         """
         is_undated = self.modified is not None and number >= len(self.lines) - self.undated
         written = self.modified if is_undated else self.times[number]
@@ -106,7 +119,9 @@ class Log:
 
     @property
     def last_error(self) -> str:
-        """The newest error with its time, else etcd's last line before systemd has reported a failure; "" if there is none."""
+        """The latest error with its timestamp or, failing that, etcd's last line before systemd reported a failure.
+        Empty if there is neither.
+        """
         numbers = range(len(self.lines) - 1, -1, -1)
         errors = [number for number in numbers if is_error(self.lines[number])]
         failed = next((number for number in numbers if _FAILED.search(self.lines[number])), 0)
@@ -115,16 +130,17 @@ class Log:
 
     @property
     def last_words(self) -> str:
-        """How a program that is down has ended: its own error, else its supervisor's report or a signal; "" if unknown."""
+        """The reason why the process exited: its own error, otherwise its supervisor's report or a signal. Empty if unknown."""
         for is_relevant in (_FATAL_OF_KUBERNETES.search, is_error, _EXIT.search):
             if line := next(filter(is_relevant, reversed(self.lines)), ""):
                 return message_of(_KLOG_FIELDS.sub(_plain_error, _KLOG_HEADER.sub("", line)))
         return _BY_SIGNAL if any(map(_ORDERLY_END.search, self.lines)) else ""
 
     def how_ended(self, quote: Callable[[str], str] = str) -> str:
-        """The `last_words`, or else the last line. `quote` marks the program's own words.
+        """Describe why the process exited, falling back to its last log line. `quote` is applied to text taken from the
+        log.
 
-        A program that refuses a flag says so before pages of help.
+        An invalid flag is checked for first, because that error is followed by pages of help text.
         """
         numbers = range(len(self.lines) - 1, -1, -1)
         started = next((number for number in numbers if BEGINS.search(self.lines[number])), -1)
@@ -137,13 +153,13 @@ class Log:
 
     @property
     def ending(self) -> str:
-        """How often a program that is down was restarted, and how it has last ended; "" if neither is known."""
+        """A description of a stopped process's restart count and last exit. Empty if neither is known."""
         restarts = max(self.restarts, sum(BEGINS.search(line) is not None for line in self.lines) - 1)
         return "; ".join(filter(None, (counted(restarts, "restart") if restarts else "", self.how_ended())))
 
     @property
     def last_complaint(self) -> str:
-        """The newest warning or error of a program of Kubernetes; "" if there is none."""
+        """The latest warning or error logged by a Kubernetes component, or an empty string if there is none."""
         line = next(filter(_KLOG_COMPLAINT.search, reversed(self.lines)), "")
         reason = _GRPC_REASON.search(line)
         if reason is not None:
@@ -152,18 +168,20 @@ class Log:
 
     @property
     def dated(self) -> list[DatedLine]:
-        """The lines that have a time."""
+        """The log lines that have a timestamp."""
         lines = zip(self.times, self.lines, strict=True)
         return [DatedLine(time.timestamp(), text) for time, text in lines if time is not None]
 
     def since(self, moment: datetime) -> Log:
-        """Without the lines that are known to be older than `moment`."""
+        """Return a copy of the log without the lines that are known to be older than `moment`."""
         older = (number + 1 for number, time in enumerate(self.times) if time is not None and time < moment)
         first = max(older, default=0)
         return Log(self.place, self.lines[first:], self.times[first:])
 
     def error_since(self, moment: datetime) -> str:
-        """Like `last_error`, without older lines. Without an error, a warning counts: a failed connection is only that."""
+        """Return the latest error logged since `moment`. If there is none, fall back to a warning, because etcd logs
+        connection failures as warnings.
+        """
         recent = self.since(moment.replace(microsecond=0))
         warnings = [
             number for number, line in enumerate(recent.lines) if '"error":' in line and not _NO_ERROR.search(line)
@@ -171,16 +189,16 @@ class Log:
         return recent.last_error or (recent.quote(warnings[-1]) if warnings else "")
 
     def quote(self, number: int) -> str:
-        """The message of a line, after its time."""
+        """Return the message in line `number`, prefixed with its timestamp."""
         written = self.times[number]
         return (f"{written:%Y-%m-%d %H:%M} UTC: " if written is not None else "") + message_of(self.lines[number])
 
 
 def parse_log(place: str, raw_lines: Sequence[str], modified: datetime | None = None, restarts: int = 0) -> Log:
-    """The part of a log that can explain a failure. Lines from before etcd last served prove nothing."""
+    """Parse the log lines that may explain a failure. Lines from before etcd last became ready are irrelevant and are dropped."""
     plain = [plain_line(line) for line in raw_lines]
     first = max((number + 1 for number, line in enumerate(plain) if SERVES in line), default=0)
-    # Go repeats the message of a panic in a later line, but without the reason.
+    # Go repeats a panic message in a later line without the reason, so skip the duplicate.
     repeated = {f"panic: {found[1]}" for line in plain[first:] if (found := _PANIC.search(line))}
     lines: list[str] = []
     times: list[datetime | None] = []
@@ -204,12 +222,12 @@ def parse_log(place: str, raw_lines: Sequence[str], modified: datetime | None = 
 
 
 def message_of(line: str) -> str:
-    """The message and the error of a line, without its other fields."""
+    """Extract the message and error from a log line, dropping its other fields."""
     try:
         fields = json.loads(line) if line.startswith("{") else {}
     except ValueError:
         fields = {}
-    if not fields:  # the line may be cut, or follow other text
+    if not fields:  # The JSON may be truncated or preceded by other text.
         fields = dict(reversed(_JSON_FIELD.findall(line)))
     message = ": ".join(str(fields[name]) for name in ("msg", "error") if fields.get(name))
     return _GO_STRUCT.sub("", message or fatal_text(line) or line.strip())[:LONGEST]
@@ -220,18 +238,18 @@ def _plain_error(fields: re.Match[str]) -> str:
 
 
 def fatal_text(line: str) -> str:
-    """The message with which k3s, RKE2 or k0s ends; "" for other lines."""
+    """Extract the message from a fatal k3s, RKE2 or k0s log line. Return an empty string for any other line."""
     found = _FATAL_OF_SERVER.search(line)
     return found[1].replace('\\"', '"') if found is not None else ""
 
 
 def is_error(line: str) -> bool:
-    """Whether a line has the level error or higher, or is a panic of Go."""
+    """Check whether a log line has level error or higher, or is a Go panic."""
     return _ERROR.search(line) is not None and _NO_ERROR.search(line) is None
 
 
 def time_of(raw_line: str) -> float | None:
-    """When a line was written, in seconds since 1970. etcd 3.4 writes the local time, without a zone."""
+    """Return the timestamp of a log line as Unix time, or None if it has none. etcd 3.4 logs local time without a time zone."""
     with contextlib.suppress(ValueError):
         if local := _TIME_OF_3_4.match(raw_line):
             return datetime.fromisoformat(local[1].replace("/", "-")).timestamp()
@@ -241,7 +259,7 @@ def time_of(raw_line: str) -> float | None:
 
 
 def plain_line(line: str) -> str:
-    """The line as its program wrote it, without the additions of the container runtime or k0s."""
+    """Return the original log line, without the prefixes and wrapping added by the container runtime or k0s."""
     line = _STAMP.sub("", line)
     if line.startswith('{"log":'):
         try:
@@ -252,7 +270,9 @@ def plain_line(line: str) -> str:
 
 
 def dated_lines(raw_lines: Sequence[str]) -> list[DatedLine]:
-    """The lines from the first one with a time. A line without one, as of a panic, gets that of the line before it."""
+    """Return the log lines with their timestamps, starting at the first line that has one. A line without a timestamp,
+    such as panic output, inherits the previous line's.
+    """
     lines = []
     time = None
     for raw in raw_lines:
@@ -262,7 +282,7 @@ def dated_lines(raw_lines: Sequence[str]) -> list[DatedLine]:
 
 
 def lives_in(lines: Sequence[DatedLine]) -> list[Life]:
-    """The processes that have written a log, oldest first. Every count of restarts in a log comes from here."""
+    """Split log output into the lifetimes of the etcd processes that wrote it, oldest first."""
     begins = [number for number, line in enumerate(lines) if BEGINS.search(line.text)]
     earlier = lines[: begins[0]] if begins else lines
     if len(earlier) > _LINES_OF_A_START or any(SERVES in line.text for line in earlier):
@@ -272,7 +292,8 @@ def lives_in(lines: Sequence[DatedLine]) -> list[Life]:
 
 
 def _life_of(lines: Sequence[DatedLine], replaced: float | None) -> Life:
-    texts = [line.text for line in lines if '"level":"warn"' not in line.text]  # none is about a start or an end
+    # Warnings never indicate a start or an exit.
+    texts = [line.text for line in lines if '"level":"warn"' not in line.text]
     started = lines[0].time if BEGINS.search(lines[0].text) else None
     end = next(
         (text for text in texts if _ORDERLY_END.search(text) or FATAL.search(text) or "Main process exited" in text), ""
@@ -293,7 +314,9 @@ def _life_of(lines: Sequence[DatedLine], replaced: float | None) -> Life:
 
 
 def _killed(lives: Sequence[Life]) -> int:
-    """How many of the last processes were ended soon after their start. The newest one may still run."""
+    """Count the most recent consecutive processes that were stopped soon after starting. The latest process may still
+    be running.
+    """
     count = 0
     for life in reversed(lives):
         is_short = life.started is not None and life.last_line - life.started < SHORT_LIFE_SECONDS

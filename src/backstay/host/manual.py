@@ -1,7 +1,7 @@
-"""The etcds of this host that somebody has started by hand, such as `backstay serve` in a terminal.
+"""Finds manually started etcd processes on this host, such as `backstay serve` in a terminal.
 
-Only the process has the settings of such an etcd, and the process is gone when a recovery needs them. So each backup saves its
-command line: a `ManualStart` as JSON, in one file for each data directory.
+The settings of such an etcd exist only in its process, which has usually exited by the time a recovery needs them. Each
+backup therefore saves the command line as a JSON `ManualStart`, in one file per data directory.
 """
 
 import hashlib
@@ -35,12 +35,12 @@ _MOST_SAVED = 32
 _VARIABLE = re.compile(r"ETCD_[A-Z0-9_]+")
 _SECRET_NAME = re.compile(r"PASS|SECRET|CRED|_(PWD?|USER|AUTH|KEY|KEY_ID|TOKEN)$")
 _HARMLESS_NAME = re.compile(r"ETCD_(INITIAL_CLUSTER_TOKEN|AUTH_TOKEN|(PEER_)?CLIENT_CERT_AUTH)")
-"""Settings of etcd that only sound like secrets."""
+"""Matches etcd settings whose names look like secrets but whose values are not secret."""
 _LOGIN_IN_URL = re.compile(r"://[^/,]*@")
 
 
 class ManualEtcd(NamedTuple):
-    """An etcd, how it was started, and each backstay.toml that has backed it up."""
+    """A manually started etcd, with its start command and the backstay.toml files that have been used to back it up."""
 
     etcd: Installation
     start: ManualStart
@@ -49,16 +49,17 @@ class ManualEtcd(NamedTuple):
 
     @property
     def data_directory(self) -> Path:
-        """Its data directory, with links resolved."""
+        """etcd's data directory, with symlinks resolved."""
         assert self.etcd.data_dir is not None
         return self.etcd.data_dir.resolve()
 
 
 class ManualHost(LocalHost):
-    """The host of one etcd that was started by hand. Its journals are in the user's `state` directory, and so need no root.
+    """The host of a manually started etcd. Its journals are stored in the user's `state` directory, so root is not
+    required.
 
-    `neighbours` are the data directories of the other etcds that are known here. `former` are those that this one had before:
-    a store seems to be empty if somebody starts it in another working directory.
+    `neighbours` are the data directories of the other known etcd instances. `former` are the directories that this etcd
+    used previously, which matter because a server started from a different working directory appears to be empty.
     """
 
     def __init__(
@@ -78,14 +79,18 @@ class ManualHost(LocalHost):
 
 
 def running_etcds(host: Host) -> list[ManualEtcd]:
-    """The etcds that run outside of containers. The caller knows which of them belong to a unit."""
+    """Return the etcd processes that run outside containers. The caller must determine which of them belong to a systemd unit."""
     found = list(_read_processes(host))
     etcds = with_own_addresses([one.etcd for one in found])
     return [one._replace(etcd=with_working_address(etcd, host.root)) for one, etcd in zip(found, etcds, strict=True)]
 
 
 def trusted_etcds(host: Host) -> list[ManualEtcd]:
-    """Return the `running_etcds`, but another user's only if that user owns its directory: a process can name any directory."""
+    """Return the running etcd processes whose settings can be trusted.
+
+    Another user's process is trusted only if that user owns its data directory, because a process can claim any
+    directory.
+    """
 
     def is_trusted(found: ManualEtcd) -> bool:
         if not found.start.user:
@@ -100,16 +105,18 @@ def trusted_etcds(host: Host) -> list[ManualEtcd]:
 
 
 def hidden_etcds(host: Host) -> list[Process]:
-    """The etcds of which this process may read only the command line, although it is root or their user.
+    """Return the etcd processes for which only the command line is readable, even though backstay runs as root or as
+    the same user.
 
-    Linux hides the variables, the working directory and the files of a process that has more capabilities.
+    Linux hides the environment, working directory and open files of a process that has more capabilities than the
+    caller.
     """
     own = (one for one in _etcd_processes(host) if os.geteuid() in (0, one.uid))
     return [process for process in own if not process.working_directory]
 
 
 def saved_etcds(state: Path) -> Iterator[ManualEtcd]:
-    """The etcds of `save_start`, the one that was seen last first."""
+    """Yield the etcd instances recorded by `save_start`, most recently seen first."""
     for path in _saved_files(state):
         try:
             fields = json.loads(read_small(path))
@@ -121,7 +128,7 @@ def saved_etcds(state: Path) -> Iterator[ManualEtcd]:
 
 
 def save_start(found: ManualEtcd, state: Path) -> None:
-    """Save how a running etcd was started. Raises nothing, because a backup must not fail for it."""
+    """Record how a running etcd was started. Errors are only logged, because they must not cause the backup to fail."""
     directory = StateDirectory(state).manual_starts
     path = directory / f"{hashlib.sha256(bytes(found.data_directory)).hexdigest()[:16]}.json"
     content = json.dumps({**found.start._asdict(), "configurations": sorted(found.configurations)}).encode()
@@ -138,7 +145,10 @@ def save_start(found: ManualEtcd, state: Path) -> None:
 
 
 def is_printable_setting(name: str, value: str) -> bool:
-    """Whether a variable is saved and printed. etcd takes no secret from a variable, but scripts and clients around it do."""
+    """Check whether an environment variable is safe to save and print.
+
+    etcd itself does not read secrets from its environment, but wrapper scripts and clients do.
+    """
     if not _VARIABLE.fullmatch(name) or _LOGIN_IN_URL.search(value):
         return False
     return bool(_HARMLESS_NAME.fullmatch(name)) or not _SECRET_NAME.search(name)

@@ -1,7 +1,8 @@
-"""Gives a restored tree to the user that etcd runs as. This is safe even if that user tries to replace files at the same time.
+"""Changes the owner of a restored directory tree to the user that etcd runs as.
 
-The top directory changes its owner last: as long as it belongs to root, no other user can enter the tree. With SELinux, the tree
-also gets the label of the old data. Without this label, the container of etcd could not read the tree.
+This is safe even if that user tries to replace files concurrently: the top directory is changed last, and no other user
+can enter the tree while root owns it. With SELinux, the tree also receives the label of the old data, because the etcd
+container could not read it otherwise.
 """
 
 import contextlib
@@ -17,16 +18,17 @@ _LABEL = "security.selinux"
 
 
 def label_of(path: Path) -> str:
-    """The label that SELinux has given `path`; "" where there is none."""
+    """Return the SELinux label of `path`, or "" if it has none."""
     with contextlib.suppress(OSError, UnicodeDecodeError):
         return os.getxattr(path, _LABEL).rstrip(b"\0").decode("ascii")
     return ""
 
 
 def owner_of_restored(directory: Path) -> tuple[int, int] | None:
-    """The owner for a data directory that root makes; None if root should own it.
+    """Return the UID and GID that should own a data directory created by root, or None if no change of owner is needed.
 
-    The owner is the user of the etcd that is configured to use the directory, else the owner of the parent directory.
+    The owner is the user of the etcd installation that is configured to use the directory, falling back to the owner of
+    the parent directory.
     """
     if os.geteuid() != 0:
         return None
@@ -46,7 +48,9 @@ def owner_of_restored(directory: Path) -> tuple[int, int] | None:
 
 
 def give_restored(directory: Path, *paths: Path | None) -> None:
-    """Give `paths`, which were restored, to the owner for the data directory `directory`. Raises `TargetUnwritable`."""
+    """Change the owner of the restored `paths` to the user who should own the data directory `directory`. Raises
+    `TargetUnwritable`.
+    """
     owner = owner_of_restored(directory)
     for path in paths:
         if owner is not None and path is not None:
@@ -55,13 +59,14 @@ def give_restored(directory: Path, *paths: Path | None) -> None:
 
 
 def give_tree(root: Path, user: int, group: int, *, mode: int | None = None, label: str = "") -> None:
-    """If this process runs as root, give the tree to `user` and `group`, and set its SELinux `label`.
+    """Recursively set the owner, group and SELinux label of a directory tree, if this process is running as root.
 
-    Then set the `mode` of the top directory. Raises `OSError`.
+    Also apply `mode` to the top directory. Raises `OSError`.
     """
     held = os.open(root, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC)
     try:
-        if os.geteuid() == 0 == os.fstat(held).st_uid:  # otherwise, an earlier run has already changed the owner
+        # If root does not own the directory, an earlier attempt has already changed the owner.
+        if os.geteuid() == 0 == os.fstat(held).st_uid:
             for _, folders, files, dir_fd in os.fwalk(".", topdown=False, dir_fd=held):
                 for name in (*folders, *files):
                     _label(f"/proc/self/fd/{dir_fd}/{name}", label)
@@ -75,7 +80,7 @@ def give_tree(root: Path, user: int, group: int, *, mode: int | None = None, lab
 
 
 def _label(path: str, label: str) -> None:
-    """Set the label. Errors are ignored, because some file systems have no labels."""
+    """Set the SELinux label, ignoring errors because some file systems do not support labels."""
     if label:
         with contextlib.suppress(OSError):
             os.setxattr(path, _LABEL, label.encode("ascii") + b"\0", follow_symlinks=False)

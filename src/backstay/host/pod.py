@@ -1,4 +1,4 @@
-"""The volume of one pod of a StatefulSet as a `Host`. backstay runs in another pod, which has mounted the same volume."""
+"""A `Host` implementation for the volume of a StatefulSet pod. backstay runs in a separate pod that mounts the same volume."""
 
 from collections.abc import Callable
 from enum import StrEnum
@@ -8,20 +8,22 @@ from backstay.durable.state_directory import CLUSTER_JOURNALS, RECOVERY_JOURNALS
 from backstay.host.local import LocalHost
 
 STATE = ".backstay"
-"""The directory on the volume for the journals and the locks. Everything else ends with backstay's pod."""
+"""The directory on the volume that stores journals and locks. Files outside the volume are lost when backstay's pod is deleted."""
 
 _ON_VOLUME = (PurePosixPath(RECOVERY_JOURNALS), PurePosixPath(CLUSTER_JOURNALS))
 
 
 class PodRequest(StrEnum):
-    """What only the administrator's machine can do with etcd's pod, because backstay's pod has no access to the API server."""
+    """An operation on the etcd pod that the administrator's machine must perform, because backstay's pod cannot access
+    the API server.
+    """
 
     STOP = "stop"
     START = "start"
 
 
 class PodHost(LocalHost):
-    """`volume` is the mount point of the claim. `request` returns when the request is done."""
+    """A host backed by a PVC that is mounted at `volume`. The `request` callback blocks until the pod operation has completed."""
 
     def __init__(self, root: Path, volume: str, request: Callable[[PodRequest], None]) -> None:
         super().__init__(root)

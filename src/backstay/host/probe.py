@@ -1,7 +1,8 @@
-"""Asks the host a question, and stops waiting if the call hangs.
+"""Runs checks on the host with a deadline, so that a hung call does not block the caller.
 
-A call on a dead NFS mount cannot be interrupted. So each probe has a thread of its own, which is left behind if it does not return.
-The deadline limits waiting, not work: a probe that is still reading a large database may finish.
+A call on an unresponsive NFS mount cannot be interrupted, so each probe runs in its own thread, which is abandoned if
+it does not return. The deadline only applies to blocked probes: a probe that is still reading a large database is
+allowed to finish.
 """
 
 import contextvars
@@ -15,15 +16,15 @@ from backstay.errors.suggest import Command
 from backstay.errors.unknown import Maybe, Unknown
 
 PROGRAM_SECONDS = 8.0
-"""For a probe that calls a program, such as systemctl."""
+"""The timeout for a probe that runs an external command, such as systemctl."""
 
 _POLL_SECONDS = 0.5
 _BUSY_SECONDS = 0.002
-"""A probe that uses this much processor time between two looks is working, and not waiting."""
+"""A probe that uses more than this much CPU time between two polls is considered busy rather than blocked."""
 
 
 class Probe[T]:
-    """A function that runs in the background."""
+    """A function call that runs in a background thread with a deadline."""
 
     def __init__(self, what: str, work: Callable[[], T], deadline: float, inspect_command: Command) -> None:
         self._what, self._deadline, self._check = what, deadline, inspect_command
@@ -32,14 +33,14 @@ class Probe[T]:
         self._thread.start()
 
     def result(self) -> Maybe[T]:
-        """The result; unknown if the probe hangs or fails."""
+        """Return the probe's result, or `Unknown` if the probe hangs or fails."""
         try:
             return self.result_or_error()
         except (BackstayError, OSError) as problem:
             return Unknown(self._what, str(problem), self._check)
 
     def result_or_error(self) -> Maybe[T]:
-        """The result; unknown if the probe hangs. Raises the error of the probe."""
+        """Return the probe's result, or `Unknown` if the probe hangs. Exceptions from the probe are re-raised."""
         while not self._result.done():
             before = self._processor_seconds()
             self._thread.join(_POLL_SECONDS)
@@ -51,11 +52,13 @@ class Probe[T]:
     def _run(self, work: Callable[[], T]) -> None:
         try:
             self._result.set_result(work())
-        except BaseException as problem:  # raised again in the thread that asks for the result
+        except BaseException as problem:  # The exception is re-raised in the thread that requests the result.
             self._result.set_exception(problem)
 
     def _processor_seconds(self) -> float:
-        try:  # Linux names the clock of a thread by its id; pthread_getcpuclockid may crash once the thread has ended
+        # Derive the Linux CPU clock ID from the thread ID, because `pthread_getcpuclockid` may crash if the thread has
+        # exited.
+        try:
             return time.clock_gettime(~(self._thread.native_id or 0) << 3 | 6)
         except OSError:
             return 0.0

@@ -1,15 +1,16 @@
-"""Reads `/proc`: processes, TCP sockets and their owners.
+"""Reads processes, TCP sockets and socket owners from `/proc`.
 
     /proc/net/tcp:  sl  local_address rem_address   st ... inode
                      0: 0100007F:094B 00000000:0000 0A ... 31337
 
-Addresses are in hex, in the byte order of the machine, one 32-bit word at a time; state 0A is listening, 01 is established. The
-owner of a socket is the process with `socket:[INODE]` among its descriptors; other users' descriptors are hidden.
+Addresses are hex-encoded 32-bit words in host byte order. State 0A is LISTEN and 01 is ESTABLISHED. A socket's owner is
+the process that has `socket:[INODE]` among its file descriptors; other users' descriptors are not visible.
 
-A process in a pod has the pod's uid in its control group. The uid of a static pod has 32 hex digits and no dashes. All other pods
-have a UUID from the API server; systemd replaces its dashes by underscores.
+The cgroup path of a process in a pod contains the pod UID. A static pod's UID has 32 hex digits and no dashes. Other
+pods have a UUID assigned by the API server, in which systemd replaces dashes with underscores.
 
-The kernel returns the table in pieces. If a socket is opened or closed while the table is read, a row may appear twice.
+The kernel returns the socket table in chunks, so a row may appear twice if a socket is opened or closed during the
+read.
 """
 
 import contextlib
@@ -39,7 +40,7 @@ _STATIC_UID_LENGTH = 32
 
 
 class Socket(NamedTuple):
-    """One row of a TCP table."""
+    """A row of `/proc/net/tcp` or `/proc/net/tcp6`."""
 
     local_address: str
     local_port: int
@@ -50,12 +51,16 @@ class Socket(NamedTuple):
 
     @property
     def identity(self) -> tuple[object, ...]:
-        """The two ends of the socket, and for a listener also its inode, because several sockets can listen at one address."""
+        """The socket's local and remote endpoints. A listener's inode is included too, because several sockets can
+        listen on one address.
+        """
         return (*self[:4], self.inode if self.state == LISTEN else None)
 
 
 def processes(proc: Path, containing: str = "") -> Iterator[Process]:
-    """Every process with a command line, if that is `containing` a text; kernel threads have none."""
+    """Yield the processes whose command line contains the string `containing`. Kernel threads are skipped because they
+    have no command line.
+    """
     uptime, own_pod, wanted = _uptime_seconds(proc), _pod_of(proc / "self"), os.fsencode(containing)
     for pid in _pids(proc):
         try:
@@ -68,7 +73,7 @@ def processes(proc: Path, containing: str = "") -> Iterator[Process]:
             name, state, started = _name_state_and_start(entry)
             pod = _pod_of(entry)
         except OSError:
-            continue  # it has ended in the meantime
+            continue  # The process has exited in the meantime.
         arguments = tuple(part.decode(errors="surrogateescape") for part in command_line.rstrip(b"\0").split(b"\0"))
         if serve_arguments(arguments) is not None:
             name = "etcd"
@@ -78,7 +83,7 @@ def processes(proc: Path, containing: str = "") -> Iterator[Process]:
             arguments=arguments,
             uid=uid,
             started_seconds_ago=uptime - started if uptime is not None else None,
-            # The whole host may run in a pod, including this process.
+            # The entire host, including this process, may be running inside a pod.
             is_workload=len(pod) > _STATIC_UID_LENGTH and pod != own_pod,
             is_stopped=_is_stopped(entry, state),
             unit=_last_in_cgroup(entry, _UNIT),
@@ -108,7 +113,10 @@ def _with_environment(process: Process, entry: Path) -> Process:
 
 
 def sockets(proc: Path) -> tuple[Socket, ...]:
-    """Every TCP socket of this network namespace that listens or is connected, once. A busy node has thousands of closed ones."""
+    """Return the listening and established TCP sockets in this network namespace, without duplicates.
+
+    Closed sockets are skipped because a busy node has thousands of them.
+    """
     return tuple({row.identity: row for row in _rows(proc)}.values())
 
 
@@ -135,26 +143,28 @@ def _rows(proc: Path) -> Iterator[Socket]:
 
 
 def descriptors(proc: Path, pid: int) -> Iterator[tuple[str, str]]:
-    """The link of each descriptor of a process, with its target. The name of a deleted file ends with " (deleted)"."""
+    """Yield the symlink path and target of each file descriptor of a process. The target of a deleted file ends with "
+    (deleted)".
+    """
     directory = f"{proc}/{pid}/fd"
     try:
         numbers = os.listdir(directory)
     except OSError:
-        return  # another user's process, or it has ended
+        return  # The process belongs to another user or has exited.
     for number in numbers:
-        # A descriptor that was closed in the meantime is skipped. In our own process, there is always such a descriptor,
-        # because listing the directory needs one.
+        # Skip descriptors that have been closed since the listing. This always happens for the current process, because
+        # listing the directory uses a temporary descriptor.
         with contextlib.suppress(OSError):
             yield f"{directory}/{number}", os.readlink(f"{directory}/{number}")
 
 
 def socket_owners(proc: Path) -> dict[str, int]:
-    """The process id for the inode of each socket. Sockets of processes that this user may not see are missing."""
+    """Map socket inodes to the PIDs of their owners. Processes that the current user cannot inspect are omitted."""
     return {name[8:-1]: pid for pid in _pids(proc) for _, name in descriptors(proc, pid) if name.startswith("socket:[")}
 
 
 def addresses(proc: Path) -> frozenset[str]:
-    """The addresses of this machine: IPv4 addresses from the routing table, IPv6 addresses from `net/if_inet6`."""
+    """Return this machine's IP addresses: IPv4 from the routing table and IPv6 from `net/if_inet6`."""
     found: set[str] = set()
     with contextlib.suppress(OSError):
         found.update(addresses_in((proc / "net/fib_trie").read_text(encoding="ascii")))
@@ -165,13 +175,13 @@ def addresses(proc: Path) -> frozenset[str]:
 
 
 def lock_holder(proc: Path, file: os.stat_result) -> LockHolder | None:
-    """The process that has locked a whole file, and the processes that wait for the lock.
+    """Return the process that holds a whole-file lock and the processes waiting for it, as listed in `/proc/locks`.
 
-    1: FLOCK  ADVISORY  WRITE 2011 fe:00:5327139 0 EOF
-    1: -> FLOCK  ADVISORY  WRITE 2044 fe:00:5327139 0 EOF
+        1: FLOCK  ADVISORY  WRITE 2011 fe:00:5327139 0 EOF
+        1: -> FLOCK  ADVISORY  WRITE 2044 fe:00:5327139 0 EOF
 
-    On btrfs, this table names the device of the file system, and `stat` that of the subvolume. Only the open file then shows
-    whether a lock is on this file: its copy in another subvolume has the same inode.
+    On btrfs, this table shows the file system's device, whereas `stat` returns the subvolume's device. The holder's
+    open files must then be checked, because a copy of the file in another subvolume has the same inode number.
     """
     mark = f"{os.major(file.st_dev):02x}:{os.minor(file.st_dev):02x}:{file.st_ino}"
     try:
@@ -186,7 +196,7 @@ def lock_holder(proc: Path, file: os.stat_result) -> LockHolder | None:
 
 
 def _has_locked(proc: Path, holder: int, mark: str, file: os.stat_result) -> bool:
-    """Whether a descriptor with the lock `mark` leads to `file`. The holder -1 may be any process."""
+    """Check whether the lock holder has a descriptor for `file` with the lock `mark`. If `holder` is -1, search all processes."""
     for pid in [holder] if holder > 0 else _pids(proc):
         for link, _ in descriptors(proc, pid):
             with contextlib.suppress(OSError):
@@ -197,7 +207,11 @@ def _has_locked(proc: Path, holder: int, mark: str, file: os.stat_result) -> boo
 
 
 def _is_stopped(entry: Path, state: str) -> bool:
-    """A debugger stops all threads. A tracer such as strace stops single ones for a moment, and the process works on."""
+    """Check whether the process is stopped by a signal or a debugger.
+
+    A debugger stops all threads, whereas a tracer such as strace only pauses individual threads briefly while the
+    process keeps running.
+    """
     with contextlib.suppress(OSError):
         return state == "T" or (
             state == "t" and all(_stat_fields(task)[0] == "t" for task in file_status.glob(entry, "task/*"))
@@ -206,7 +220,7 @@ def _is_stopped(entry: Path, state: str) -> bool:
 
 
 def is_running(proc: Path, pid: int) -> bool:
-    """Whether the process exists and is not a zombie."""
+    """Check whether the process exists and is not a zombie."""
     try:
         return _stat_fields(proc / str(pid))[0] not in ("Z", "X")
     except OSError:
@@ -214,18 +228,22 @@ def is_running(proc: Path, pid: int) -> bool:
 
 
 def user_ids(entry: Path) -> set[int]:
-    """The real, effective, saved and file system uid of the process whose directory is `entry`. Raises `OSError`."""
+    """Return the real, effective, saved and file system UIDs of the process with the `/proc` directory `entry`. Raises
+    `OSError`.
+    """
     rows = (entry / "status").read_text(errors="replace").split("\n")
     return {int(word) for row in rows if row.startswith("Uid:") for word in row.split()[1:]}
 
 
 def is_in_static_pod(entry: Path) -> bool:
-    """Whether the process whose directory is `entry` runs in a static pod."""
+    """Check whether the process with the `/proc` directory `entry` runs in a static pod."""
     return len(_pod_of(entry)) == _STATIC_UID_LENGTH
 
 
 def start_ticks(proc: Path, pid: int) -> int | None:
-    """The start of the process, in clock ticks after boot. Until the next boot, `pid` and this start identify the process."""
+    """Return the process start time in clock ticks since boot. Together with the PID, it uniquely identifies the
+    process until the next reboot.
+    """
     try:
         return int(_stat_fields(proc / str(pid))[19])
     except OSError, ValueError, IndexError:
@@ -254,14 +272,14 @@ def _pids(proc: Path) -> list[int]:
 
 
 def _name_state_and_start(entry: Path) -> tuple[str, str, float]:
-    """The short name, the letter of the state, and the start in seconds after boot."""
+    """Return the process name, state code and start time in seconds since boot."""
     name = (entry / "comm").read_text(errors="replace").rstrip("\n")
     fields = _stat_fields(entry)
     return name, fields[0], int(fields[19]) / os.sysconf("SC_CLK_TCK")
 
 
 def _variables(entry: Path) -> dict[str, str]:
-    """The environment of a process; empty if this user may not read it."""
+    """Return the environment variables of a process, or an empty dict if they cannot be read."""
     try:
         rows = (entry / "environ").read_bytes().decode(errors="replace").split("\0")
     except OSError:
@@ -270,7 +288,7 @@ def _variables(entry: Path) -> dict[str, str]:
 
 
 def _pod_of(entry: Path) -> str:
-    """The uid of the innermost pod in which a process runs; "" if the process runs in no pod, or if the pod is hidden."""
+    """Return the UID of the innermost pod that contains the process, or "" if there is none or it is not visible."""
     return _last_in_cgroup(entry, _POD)
 
 
@@ -283,10 +301,12 @@ def _last_in_cgroup(entry: Path, pattern: re.Pattern[str]) -> str:
 
 
 def _stat_fields(entry: Path) -> list[str]:
-    """The fields of `stat` after the name of the process, which may contain spaces and parentheses."""
+    """Return the fields of `/proc/PID/stat` that follow the process name, which may itself contain spaces and parentheses."""
     text = (entry / "stat").read_text(errors="replace")
     return text.rpartition(")")[2].split()
 
 
 ADJTIMEX_BUFFER = struct.Struct("@i4xqqqqi")
-"""The start of `struct timex` on 64-bit machines: modes, offset, frequency, maximum and estimated error (microseconds), status."""
+"""The leading fields of `struct timex` on 64-bit machines: modes, offset, frequency, maximum and estimated error
+(microseconds), status.
+"""

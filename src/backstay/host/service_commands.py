@@ -1,8 +1,10 @@
-"""Commands that start, stop and show a service, for the service manager that its host uses. Doctor and recover suggest them.
+"""Builds the commands that `doctor` and `recover` suggest for starting, stopping and inspecting a service.
 
-systemd        sudo systemctl start k3s
-OpenRC         sudo rc-service k3s start      Alpine, Gentoo
-init scripts   sudo service k3s start         old hosts without systemd, and containers
+The command depends on the host's service manager:
+
+    systemd        sudo systemctl start k3s
+    OpenRC         sudo rc-service k3s start      Alpine, Gentoo
+    init scripts   sudo service k3s start         old hosts without systemd, and containers
 """
 
 from enum import Enum
@@ -13,7 +15,7 @@ from backstay.runtime import file_status
 
 
 class ServiceManager(Enum):
-    """The service managers. Each value is the name of its control program."""
+    """A service manager. Each value is the name of its command-line tool."""
 
     SYSTEMD = "systemctl"
     OPENRC = "rc-service"
@@ -24,7 +26,9 @@ _DIRECTORIES = ("sbin", "usr/sbin", "bin", "usr/bin")
 
 
 def manager_of(root: Path) -> ServiceManager:
-    """The service manager of the host below `root`. A host may have `systemctl` and not run systemd."""
+    """Detect the service manager of the host whose file system is at `root`. A host may have `systemctl` installed
+    without running systemd.
+    """
     if file_status.is_dir(root / "run/systemd/system"):
         return ServiceManager.SYSTEMD
     for manager in (ServiceManager.OPENRC, ServiceManager.INIT_SCRIPTS):
@@ -34,9 +38,10 @@ def manager_of(root: Path) -> ServiceManager:
 
 
 def control(manager: ServiceManager, action: str, service: str, *, waits: bool = True) -> Command:
-    """The command that starts, stops or restarts a service; `action` is `start`, `stop` or `restart`.
+    """Return the command that starts, stops or restarts a service. `action` is `start`, `stop` or `restart`.
 
-    Set `waits` to False if the service cannot become ready yet. systemctl would wait until the start timeout, and then fail.
+    Set `waits` to False if the service cannot become ready yet, because systemctl would otherwise block until the start
+    timeout and then fail.
     """
     if manager is ServiceManager.SYSTEMD:
         return suggest(ROUTINE, "sudo systemctl {} {}{}", action, Command("" if waits else "--no-block "), service)
@@ -46,7 +51,7 @@ def control(manager: ServiceManager, action: str, service: str, *, waits: bool =
 
 
 def restart_changed(manager: ServiceManager, service: str, *, waits: bool = True) -> Command:
-    """The command that restarts a service after a change of its unit file. `waits` is as in `control`."""
+    """Return the command that restarts a service after its unit file has changed. See `control` for `waits`."""
     if manager is not ServiceManager.SYSTEMD:
         return control(manager, "restart", service)
     return suggest(
@@ -58,7 +63,7 @@ def restart_changed(manager: ServiceManager, service: str, *, waits: bool = True
 
 
 def show_log(manager: ServiceManager, service: str) -> Command:
-    """The command that shows the newest lines in the log of a service."""
+    """Return the command that shows the most recent log lines of a service."""
     if manager is ServiceManager.SYSTEMD:
         return suggest(READ_ONLY, "sudo journalctl --no-pager -n 50 -u {}", _name(service))
     return suggest(READ_ONLY, "sudo tail -n 50 {}", Path(f"/var/log/{_name(service)}.log"))

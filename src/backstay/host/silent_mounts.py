@@ -1,7 +1,8 @@
-"""Finds mounted file systems whose server does not answer, and keeps `doctor` and `recover` from waiting for them for ever.
+"""Detects mounts whose server is unresponsive, so that `doctor` and `recover` do not hang on them.
 
-A call on such a file system cannot be interrupted. So it runs in a thread of its own, which is left behind if it does not return.
-`Host.silent_mounts` keeps the result for the whole command. Only Linux lists its mounts in /proc.
+A call on an unresponsive mount cannot be interrupted, so it runs in its own thread, which is abandoned if it does not
+return. `Host.silent_mounts` caches the result for the duration of the command. Detection only works on Linux, which
+lists its mounts in /proc.
 """
 
 import contextlib
@@ -18,7 +19,7 @@ from backstay.durable.mounts import read_mount_table
 ANSWER_SECONDS = 3.0
 _MOST_LINKS = 40
 WITH_SERVER = re.compile(r"nfs4?$|cifs|smb|9p|vboxsf|virtiofs|fuse(?!ctl)|gluster|ceph|vmhgfs|prl_fs|lustre")
-"""The types of file systems whose files are kept by another machine or process."""
+"""The file system types that are served by another machine or process."""
 
 
 class Mount(NamedTuple):
@@ -30,7 +31,9 @@ class Mount(NamedTuple):
 
 
 def find(table: Path) -> tuple[Mount, ...]:
-    """The mounts in `table` (/proc/mounts) that do not answer in time. An error, such as a missing permission, is an answer."""
+    """Return the mounts in `table` (/proc/mounts) that do not respond in time. A mount that returns an error, such as
+    permission denied, is considered responsive.
+    """
     asked = {mount: threading.Thread(target=_ask, args=(mount.place,), daemon=True) for mount in _with_server(table)}
     for thread in asked.values():
         thread.start()
@@ -41,7 +44,9 @@ def find(table: Path) -> tuple[Mount, ...]:
 
 
 def is_below(path: Path, mounts: Iterable[Mount]) -> bool:
-    """Whether the way to `path` leads into one of `mounts`. Links are followed one by one, so that no such mount is touched."""
+    """Check whether resolving `path` would enter one of `mounts`. Symlinks are resolved one at a time to avoid
+    accessing those mounts.
+    """
     places = {mount.place for mount in mounts}
     if not places:
         return False
@@ -52,7 +57,7 @@ def is_below(path: Path, mounts: Iterable[Mount]) -> bool:
         current = Path(os.path.normpath(current / remaining.pop(0)))
         if current in places:
             return True
-        with contextlib.suppress(OSError):  # it is not a link
+        with contextlib.suppress(OSError):  # `readlink` fails if the path is not a symlink.
             remaining[:0] = current.readlink().parts
             current = current.parent
             links += 1
@@ -66,4 +71,4 @@ def _with_server(table: Path) -> list[Mount]:
 
 def _ask(path: Path) -> None:
     with contextlib.suppress(OSError):
-        os.statvfs(path)  # NFS always asks its server for this, whereas it may answer `stat` from its cache
+        os.statvfs(path)  # On NFS, `statvfs` always contacts the server, whereas `stat` may be served from the cache.

@@ -1,6 +1,7 @@
-"""systemd as the service manager of a host, through `systemctl`.
+"""Controls systemd units through `systemctl`.
 
-A large etcd takes minutes to start and stop, so this module waits until systemd gives up (TimeoutStartSec=, TimeoutStopSec=).
+A large etcd takes minutes to start and stop, so this module waits until systemd itself times out (`TimeoutStartSec=`,
+`TimeoutStopSec=`).
 """
 
 import os
@@ -18,7 +19,7 @@ from backstay.host.journald import last_run, read_run
 from backstay.runtime import file_status, machine
 
 COMMAND_SECONDS = 90.0
-"""If `systemctl` takes longer, it is called again. The new call waits for the same job."""
+"""The timeout for one `systemctl` call. After a timeout, the call is repeated and waits for the same systemd job."""
 
 _STATES = {
     "active": UnitState.ACTIVE,
@@ -32,13 +33,15 @@ _STATES = {
 
 
 def running_systemd() -> Systemd | None:
-    """systemd, if it manages this host. Some hosts have `systemctl` but do not run systemd."""
+    """Return a `Systemd` instance if systemd manages this host, or None. Some hosts have `systemctl` installed but do
+    not run systemd.
+    """
     found = shutil.which("systemctl")
     return Systemd(Path(found)) if found and file_status.is_dir(machine.root() / "run/systemd/system") else None
 
 
 class Systemd:
-    """The units of this machine."""
+    """An interface to the systemd units on this machine."""
 
     def __init__(self, systemctl: Path) -> None:
         self._systemctl = str(systemctl)
@@ -74,25 +77,27 @@ class Systemd:
         self._act("daemon-reload")
 
     def enable(self, units: Sequence[str]) -> None:
-        """Start the units, now and at every boot. Raises `HostRefused`."""
+        """Enable the units and start them immediately. Raises `HostRefused`."""
         self._act("enable", "--now", *units)
 
     def disable(self, units: Sequence[str]) -> None:
-        """Stop the units, and do not start them at boot any more. Raises `HostRefused`."""
+        """Disable the units and stop them immediately. Raises `HostRefused`."""
         self._act("disable", "--now", *units)
 
     def output(self, unit: str) -> tuple[str, ...]:
-        """What the last run of `unit` printed; empty if this host has no journal."""
+        """Return the output of the last invocation of `unit`, or an empty tuple if this host has no journal."""
         if (found := shutil.which("journalctl")) is None:
             return ()
-        # systemd forgets the id of a run that has succeeded, unless another unit refers to this one.
+        # systemd discards the invocation ID after a unit exits successfully, unless another unit references it.
         run = self._run("show", "--property=InvocationID", "--value", unit).stdout.strip() or last_run(
             Path(found), unit
         )
         return read_run(Path(found), run) if run else ()
 
     def exit_status(self, unit: str) -> int | None:
-        """The exit status of the last run of `unit`; None if that is unknown, or if a signal has ended the run."""
+        """Return the exit status of the last invocation of `unit`, or None if it is unknown or the process was killed
+        by a signal.
+        """
         done = self._run("show", "--property=ExecMainCode,ExecMainStatus", unit)
         properties = dict(line.partition("=")[::2] for line in done.stdout.splitlines())
         status = properties.get("ExecMainStatus", "")

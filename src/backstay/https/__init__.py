@@ -1,4 +1,4 @@
-"""HTTP requests with urllib3, AWS requests with botocore, and the rules for TLS and proxies that all connections share.
+"""HTTP requests with urllib3, AWS requests with botocore, and the TLS and proxy handling shared by all connections.
 
-This package does not depend on the content of requests, and never raises a `BackstayError`.
+This package is independent of the request content and never raises `BackstayError`.
 """

@@ -1,8 +1,9 @@
-"""A botocore client that builds, signs and parses the requests to an AWS service.
+"""A botocore client that builds and signs AWS requests and parses the responses.
 
-botocore ignores the process environment and `~/.aws` here, because `AwsCredentials` has already read the settings that apply.
-`request.exchange` sends the requests, so they follow the same rules for TLS, proxies, timeouts and response sizes as all others.
-Creating a client takes about 0.3 s of CPU time, so botocore is not imported until the first call.
+botocore is configured to ignore the process environment and `~/.aws`, because `AwsCredentials` has already read the
+relevant settings. Requests are sent through `request.exchange`, so they get the same TLS, proxy, timeout and response
+size handling as other requests. Creating a client takes about 0.3 s of CPU time, so botocore is imported lazily on the
+first call.
 """
 
 import hashlib
@@ -24,11 +25,11 @@ from backstay.https.request import NoAnswer
 from backstay.telemetry.library_logs import libraries_muted
 
 type Sender = Callable[[str, str, bytes, Mapping[str, str]], HttpResponse]
-"""Sends a request, given its method, URL, body and headers."""
+"""A function that sends a request, given its method, URL, body and headers."""
 
 
 class AwsResponse(NamedTuple):
-    """A response of any status. `fields` is empty for an error, and for a body that botocore cannot parse."""
+    """A successful or failed AWS response. `fields` is empty if the request failed or botocore could not parse the body."""
 
     status: int
     body: bytes
@@ -38,12 +39,14 @@ class AwsResponse(NamedTuple):
 
     @property
     def reason(self) -> str:
-        """The server's error message and code, or else the status."""
+        """The server's error message and code, falling back to the HTTP status."""
         return f"{self.message} ({self.code})" if self.message else self.code or f"status {self.status}"
 
 
 class AwsClient:
-    """A client of one service. Thread-safe. An empty `endpoint` selects AWS, and `config` is passed to botocore's `Config`."""
+    """A thread-safe client for one AWS service. An empty `endpoint` selects the default AWS endpoint. `config` is
+    passed to botocore's `Config`.
+    """
 
     def __init__(self, service: str, credentials: AwsCredentials, endpoint: str, send: Sender, **config: Any) -> None:
         self._service = service
@@ -68,10 +71,11 @@ class AwsClient:
         except ClientError as refusal:
             error = refusal.response.get("Error", {})
         except (BotoCoreError, ResponseParserError, ValueError, TypeError, AttributeError) as problem:
-            # botocore raises the built-in errors for an invalid endpoint, and for a response with fields of the wrong type.
+            # botocore raises built-in exceptions if the endpoint is invalid or a response field has the wrong type.
             if self._this_thread.response is None:
                 raise NoAnswer(str(problem)) from problem
-        # botocore changes the status of an unparsable response to 500, and uses the status if there is no error code.
+        # Use the original response, because botocore changes the status to 500 if it cannot parse the body. botocore
+        # also substitutes the HTTP status for a missing error code.
         response: HttpResponse = self._this_thread.response
         code = str(error.get("Code") or "")[:64]
         if not code or code.isdigit():
@@ -121,7 +125,7 @@ def _isolated_session() -> Any:
 
 
 def _adapt_to_other_servers(params: dict[str, Any], context: dict[str, Any], **_: object) -> None:
-    """Send Content-MD5 instead of CRC32, which many S3-compatible servers reject, and do not follow a redirect to a region."""
+    """Send Content-MD5 instead of CRC32, which many S3-compatible servers reject, and disable region redirects."""
     context.pop("checksum", None)
     if params["body"]:
         params["headers"]["Content-MD5"] = b64encode(

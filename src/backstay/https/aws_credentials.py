@@ -1,7 +1,8 @@
-"""AWS credentials for buckets, their locks and KMS: the key in the environment, or else whatever botocore finds.
+"""Provides AWS credentials for S3, Object Lock and KMS, from the access key in the environment or else from botocore.
 
-botocore has the rules of the `aws` command: profiles, SSO, roles, `credential_process`, IRSA, Pod Identity and the machine's role.
-It runs in a child process (`botocore_credentials`), because it reads only `os.environ`, and a helper program may hang.
+botocore supports the same sources as the `aws` command: profiles, SSO, roles, `credential_process`, IRSA, Pod Identity
+and instance roles. It runs in a child process (`botocore_credentials`), because it only reads settings from
+`os.environ` and because a credential helper may hang.
 """
 
 import json
@@ -33,14 +34,15 @@ _DOMAINS = {
     "us-iso-": "c2s.ic.gov",
     "eu-isoe-": "cloud.adc-e.uk",
 }
-"""The domains by the beginning of the region's name. All other regions use amazonaws.com.
+"""AWS domains by region name prefix. All other regions use amazonaws.com.
 
-obstore needs S3's address in every run, and an idle run must not import botocore to look it up.
+They are hard-coded because obstore needs the S3 endpoint on every scheduled run, and a run with nothing to do must not
+pay the cost of importing botocore.
 """
 
 
 class NoCredentials(Exception):
-    """No credentials were found; the text gives the reason."""
+    """No credentials were found. The message contains the reason."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +59,7 @@ class Credentials:
 
 @dataclass(frozen=True, slots=True)
 class ExpiringCredentials:
-    """Credentials and their expiry time; a permanent key has none. `region` and `settings` are those of the profile."""
+    """Credentials with their expiry time, which is None for a long-term key. `region` and `settings` come from the AWS profile."""
 
     credentials: Credentials
     until: datetime | None = None
@@ -66,7 +68,7 @@ class ExpiringCredentials:
 
 
 class AwsCredentials:
-    """The credentials for `environment`. The first call looks them up. Thread-safe."""
+    """A thread-safe provider of the AWS credentials for `environment`. The credentials are looked up on first use."""
 
     def __init__(self, environment: Mapping[str, str], clock: Clock, *, region: str = "") -> None:
         self._environment = environment
@@ -75,18 +77,20 @@ class AwsCredentials:
         self._lock = Lock()
         self._cached: ExpiringCredentials | None = None
         self.own: Credentials | None = None
-        """The key in the environment; None if botocore must find credentials."""
+        """The access key from the environment, or None if botocore must look up the credentials."""
         if key := environment.get("AWS_ACCESS_KEY_ID"):
             token = environment.get("AWS_SESSION_TOKEN", "")
             self.own = Credentials(key, environment.get("AWS_SECRET_ACCESS_KEY", ""), token)
             self._cached = ExpiringCredentials(self.own)
 
     def region(self) -> str:
-        """The given region, else that of the environment, else that of the profile."""
+        """Return the explicitly configured region, falling back to the environment, the profile and then us-east-1."""
         return self._region or (self._profile and self._profile.region) or "us-east-1"
 
     def endpoint(self, service: str) -> str:
-        """The address that a variable or the profile names for `service`; empty if it is at AWS."""
+        """Return the custom endpoint URL for `service` from the environment or the profile, or "" to use the default
+        AWS endpoint.
+        """
         names = (f"AWS_ENDPOINT_URL_{service.upper()}", "AWS_ENDPOINT_URL")
         if given := next(filter(None, map(self._environment.get, names)), ""):
             return given
@@ -95,7 +99,7 @@ class AwsCredentials:
         return next(filter(None, map(self._profile.settings.get, names)), "")
 
     def s3_address(self) -> str:
-        """Return the address of S3 at AWS."""
+        """Return the AWS endpoint URL for S3."""
         name = "s3-fips" if self.is_on("AWS_USE_FIPS_ENDPOINT") else "s3"
         dual_stack = ".dualstack" if self.is_on("AWS_USE_DUALSTACK_ENDPOINT") else ""
         region = self.region()
@@ -103,11 +107,11 @@ class AwsCredentials:
         return f"https://{name}{dual_stack}.{region}.{domain}"
 
     def ca_bundle(self) -> str:
-        """The file with the CAs that a variable or the profile names; empty for those of the machine."""
+        """Return the CA bundle path from the environment or the profile, or "" to use the system CAs."""
         return os.path.expanduser(self._setting("AWS_CA_BUNDLE"))
 
     def is_on(self, name: str) -> bool:
-        """Check whether the variable `name`, or the same setting in the profile, is true."""
+        """Check whether the environment variable `name` or the corresponding profile setting is true."""
         return self._setting(name).lower() == "true"
 
     def _setting(self, name: str) -> str:
@@ -115,17 +119,22 @@ class AwsCredentials:
 
     @cached_property
     def _profile(self) -> ExpiringCredentials | None:
-        """A profile counts only together with its credentials: the key in the environment may be for another server."""
+        """The AWS profile's credentials and settings. Profile settings are ignored when the access key comes from the
+        environment, because that key may belong to another server.
+        """
         variables = self._variables()
         usual = os.path.join(variables.get("HOME") or os.path.expanduser("~"), ".aws")
         paths = (variables.get(name, os.path.join(usual, file)) for name, file in _FILES.items())
         if any(os.path.isfile(os.path.expanduser(path)) for path in paths):
-            with suppress(NoCredentials):  # the first request reports it
+            with suppress(NoCredentials):  # The first request will report the error.
                 return self.current()
         return None
 
     def current(self) -> ExpiringCredentials:
-        """Credentials that stay valid for some minutes, or at least are valid now. Raises `NoCredentials`."""
+        """Return valid credentials, refreshing them a few minutes before they expire.
+
+        If the refresh fails, the cached credentials are used until they expire. Raises `NoCredentials`.
+        """
         with self._lock:
             cached = self._cached
             now = self._clock.now()
@@ -138,9 +147,14 @@ class AwsCredentials:
             return cached
 
     def _variables(self) -> dict[str, str]:
-        """The environment for botocore. A `credential_process` may need any variable, except the secrets of backstay and etcd."""
+        """Build the environment for the botocore child process.
+
+        A `credential_process` may need any environment variable, so variables are passed through, except for Python
+        settings and the secrets of backstay and etcd.
+        """
         given = self._environment
-        # A program may pass only some variables. Its process still decides where botocore may look.
+        # The caller may pass a partial environment, so inherit the settings that restrict where botocore searches for
+        # credentials.
         inherited = ("AWS_EC2_METADATA_DISABLED", *(() if "HOME" in given else _FILES))
         return {
             "AWS_METADATA_SERVICE_TIMEOUT": "2",

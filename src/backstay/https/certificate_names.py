@@ -1,4 +1,4 @@
-"""The host names and IP addresses for which a certificate is valid."""
+"""Extracts and matches the host names and IP addresses for which a certificate is valid."""
 
 import contextlib
 from ipaddress import ip_address
@@ -7,7 +7,9 @@ from cryptography import x509
 
 
 def is_valid_for(names: frozenset[str], host: str) -> bool:
-    """Whether a certificate with these `names` is valid for `host`. `*.example.com` is valid for `cp1.example.com`."""
+    """Check whether a certificate with these `names` is valid for `host`. For example, `*.example.com` matches
+    `cp1.example.com`.
+    """
     with contextlib.suppress(ValueError):
         return str(ip_address(host)) in names
     host = host.lower().removesuffix(".")
@@ -29,7 +31,7 @@ def hosts_of(certificate: x509.Certificate) -> tuple[str, ...]:
 
 
 def names_of(certificate: x509.Certificate) -> frozenset[str]:
-    """Return `hosts_of` as a set."""
+    """Return the certificate's DNS names and IP addresses as a set."""
     return frozenset(hosts_of(certificate))
 
 

@@ -1,7 +1,7 @@
-"""Direct, single-use connections of `http.client`, for health checks and metrics.
+"""Direct, single-use `http.client` connections for health checks and metrics.
 
-An idle `run` and the probes of `doctor` use them, and importing urllib3 would add 40 ms of CPU time to each run. Requests that
-may need a proxy use `request.py` or `pools.py`.
+`doctor` probes and idle scheduled runs use these connections, because importing urllib3 would add 40 ms of CPU time to
+each run. Requests that may need a proxy use `request.py` or `pools.py`.
 """
 
 import contextlib
@@ -16,11 +16,11 @@ from backstay.telemetry.log import log_request
 _log = logging.getLogger(__name__)
 
 HTTP_FAILURES = (OSError, http.client.HTTPException)
-"""What a request raises if the server cannot be reached, or does not answer in HTTP."""
+"""The exceptions raised if the server is unreachable or does not return a valid HTTP response."""
 
 
 class HttpResponse(NamedTuple):
-    """The answer."""
+    """The status, body and headers of an HTTP response."""
 
     status: int
     body: bytes
@@ -30,7 +30,7 @@ class HttpResponse(NamedTuple):
 def http_connection(
     host: str, port: int | None, *, timeout: float, tls: ssl.SSLContext | None = None
 ) -> http.client.HTTPConnection:
-    """Return a connection that is not open yet."""
+    """Create an HTTP or HTTPS connection without opening it."""
     if tls is None:
         return http.client.HTTPConnection(host, port, timeout=timeout)
     return http.client.HTTPSConnection(host, port, timeout=timeout, context=tls)
@@ -46,10 +46,12 @@ def send_once(
     limit: int,
 ) -> HttpResponse:
     """Send one request, read at most `limit` bytes of the response's body, and close the connection. Raises `HTTP_FAILURES`."""
-    request = f"{method} to {connection.host}:{connection.port}"  # the target may be a secret
+    # Do not log the request target, which may contain a secret.
+    request = f"{method} to {connection.host}:{connection.port}"
     with contextlib.closing(connection), log_request(_log, request):
         connection.request(method, target, body, headers or {})
         response = connection.getresponse()
         _log.log(logging.INFO if response.status >= 400 else logging.DEBUG, "%s: status %d", request, response.status)
-        content = response.read(limit) if limit else b""  # even `read(0)` waits for the size of the first chunk
+        # Even `read(0)` would block until the size of the first chunk arrives.
+        content = response.read(limit) if limit else b""
         return HttpResponse(response.status, content, dict(response.headers))

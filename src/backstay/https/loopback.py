@@ -1,10 +1,10 @@
-"""Tells whether an address belongs to this host. Backups, keys and tokens may be sent over plain http only to such an address."""
+"""Detects loopback addresses, the only addresses to which backups, keys and tokens may be sent over plain HTTP."""
 
 import ipaddress
 
 
 def is_loopback(host: str) -> bool:
-    """Whether `host`, a name or an IP address, is this host itself."""
+    """Check whether `host` is `localhost` or a loopback IP address."""
     if host == "localhost":
         return True
     try:

@@ -1,4 +1,4 @@
-"""Connection pools of urllib3, direct or through a proxy. They never retry a request or follow a redirect."""
+"""urllib3 connection pools with optional proxy support. The pools do not retry requests or follow redirects."""
 
 import http.client
 import ssl
@@ -18,16 +18,16 @@ _IDLE_CONNECTIONS = 32
 
 
 class Pool:
-    """Connections to the server at `address`. Thread-safe.
+    """A thread-safe pool of connections to the server at `address`.
 
-    `proxy` is a URL with the scheme http, https or socks5. With `server_name`, the certificate must have this name instead of
-    the host in `address`.
+    `proxy` is an http, https or socks5 URL. If `server_name` is set, the certificate is verified against that name
+    instead of the host in `address`.
     """
 
     def __init__(self, address: str, tls: ssl.SSLContext | None, *, proxy: str = "", server_name: str = "") -> None:
         through = urlsplit(proxy)
         self._proxy = through.netloc.rpartition("@")[2]
-        if tls is not None and not tls.check_hostname:  # the user has turned verification off
+        if tls is not None and not tls.check_hostname:  # The user has disabled certificate verification.
             warnings.simplefilter("ignore", urllib3.exceptions.InsecureRequestWarning)
         settings = {"maxsize": _IDLE_CONNECTIONS, "ssl_context": tls, "server_hostname": server_name or None}
         if through.scheme in ("http", "https"):
@@ -54,7 +54,7 @@ class Pool:
     ) -> HttpResponse:
         """Send one request and read at most `limit` bytes of the response body.
 
-        Raises `HTTP_FAILURES`, or a `ValueError` that may quote a header or the URL.
+        Raises one of `HTTP_FAILURES`, or a `ValueError` whose message may contain a header or the URL.
         """
         try:
             with libraries_muted():
@@ -69,10 +69,10 @@ class Pool:
                     preload_content=False,
                     decode_content=False,
                 )
-                with response:  # closes the connection unless the whole body has been read
+                with response:  # Leaving this block closes the connection unless the whole body has been read.
                     content = response.read(limit)
                     if len(content) != limit:
-                        content += response.read()  # raises an error if the body is truncated
+                        content += response.read()  # This read raises an error if the body is truncated.
                     return HttpResponse(response.status, content, response.headers)
         except urllib3.exceptions.LocationValueError:
             raise ValueError("the URL is invalid") from None
@@ -87,7 +87,9 @@ class Pool:
 
 
 def _cause_of(problem: BaseException) -> Exception:
-    """Return the socket, TLS or HTTP error that urllib3 has wrapped. Unlike the wrapper, it never quotes the URL."""
+    """Return the socket, TLS or HTTP error that urllib3 has wrapped. Unlike the wrapper, the underlying error does not
+    include the URL.
+    """
     cause: BaseException | None = problem
     while cause is not None:
         if isinstance(cause, OSError | http.client.HTTPException):

@@ -1,7 +1,8 @@
-"""Finds the proxy for a request, from `HTTPS_PROXY`, `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY`, as Go's and AWS' tools read them.
+"""Selects the proxy for a request from `HTTPS_PROXY`, `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY`, as Go and the AWS tools
+do.
 
-The names of these variables may be in upper or lower case. Requests to this host, and requests for the credentials of the machine's
-role, never go through a proxy, because the proxy could read the token.
+The variable names may be upper or lower case. Requests to loopback addresses and requests for instance role credentials
+always bypass the proxy, because the proxy could read the token.
 """
 
 import ipaddress
@@ -24,11 +25,11 @@ _NEVER_PROXIED = "localhost,127.0.0.0/8,::1,169.254.0.0/16,metadata.google.inter
 
 
 class UnsupportedProxy(Exception):
-    """An environment variable names a proxy of a kind that is not supported."""
+    """An environment variable specifies an unsupported type of proxy."""
 
 
 class Proxy(NamedTuple):
-    """A proxy that speaks plain HTTP, and the headers with which this client logs in to it."""
+    """A plain HTTP proxy and the headers used to authenticate with it."""
 
     host: str
     port: int
@@ -36,18 +37,22 @@ class Proxy(NamedTuple):
 
 
 def proxy_variables(environment: Mapping[str, str]) -> dict[str, str]:
-    """The settings for proxies in `environment`. A program may pass only credentials; then those of its process count."""
+    """Return the proxy settings in `environment`. If it does not set a proxy, for example because it only contains
+    credentials, fall back to `os.environ`.
+    """
     chosen = environment if any(map(environment.get, PROXY_VARIABLES)) else {**os.environ, **environment}
     return {name: chosen[name] for name in (*PROXY_VARIABLES, *NO_PROXY_VARIABLES) if name in chosen}
 
 
 def direct_hosts(environment: Mapping[str, str]) -> str:
-    """The hosts that get no proxy, as a list for a client that also asks other servers for its tokens."""
+    """Return the comma-separated hosts that bypass the proxy, including the metadata services from which a client may
+    fetch tokens.
+    """
     return ",".join(filter(None, (_NEVER_PROXIED, _value("no_proxy", environment))))
 
 
 def named_proxy(address: str, environment: Mapping[str, str]) -> str:
-    """The URL of the proxy that the environment names for a URL; empty for a direct connection."""
+    """Return the proxy URL that the environment specifies for `address`, or "" for a direct connection."""
     parts = urlsplit(address)
     host, port = (parts.hostname or "").rstrip("."), parts.port or _DEFAULT_PORTS.get(parts.scheme, 0)
     named = _value(f"{parts.scheme}_proxy", environment) or _value("all_proxy", environment)
@@ -57,7 +62,7 @@ def named_proxy(address: str, environment: Mapping[str, str]) -> str:
 
 
 def proxy_for(address: str, environment: Mapping[str, str] = os.environ) -> Proxy | None:
-    """The proxy for a URL; None for a direct connection. Raises `UnsupportedProxy`."""
+    """Return the proxy for a URL, or None for a direct connection. Raises `UnsupportedProxy`."""
     named = named_proxy(address, environment)
     if not named:
         return None
@@ -68,7 +73,7 @@ def proxy_for(address: str, environment: Mapping[str, str] = os.environ) -> Prox
 
 
 def tunnel(proxy: Proxy, address: str, seconds: float) -> socket.socket:
-    """A connection to `HOST:PORT` through the proxy. Raises `OSError`."""
+    """Open a tunnel to `HOST:PORT` through the proxy. Raises `OSError`."""
     plain = socket.create_connection((proxy.host, proxy.port), timeout=seconds)
     try:
         _request_tunnel(plain, proxy, address)
@@ -79,13 +84,14 @@ def tunnel(proxy: Proxy, address: str, seconds: float) -> socket.socket:
 
 
 def _request_tunnel(connection: socket.socket, proxy: Proxy, address: str) -> None:
-    """Make a connection to the proxy lead to `HOST:PORT` (RFC 9110, 9.3.6). Raises `OSError`."""
+    """Send a CONNECT request for `HOST:PORT` to the proxy (RFC 9110, 9.3.6). Raises `OSError`."""
     lines = [f"CONNECT {address} HTTP/1.1", f"Host: {address}"]
     lines += [f"{name}: {value}" for name, value in proxy.headers.items()]
     connection.sendall("\r\n".join([*lines, "", ""]).encode())
     answer = b""
     while not answer.endswith(b"\r\n\r\n"):
-        byte = connection.recv(1)  # one at a time, because the bytes after the answer belong to the tunnel
+        # Read one byte at a time, because any data after the response belongs to the tunnel.
+        byte = connection.recv(1)
         if not byte or len(answer) > _LONGEST_ANSWER:
             raise ConnectionAbortedError(f"the proxy {proxy.host}:{proxy.port} sent an incomplete response")
         answer += byte
@@ -99,7 +105,7 @@ def _value(name: str, environment: Mapping[str, str]) -> str:
 
 
 def proxy_headers(proxy: SplitResult) -> Mapping[str, str]:
-    """Return the header that authenticates with the user name and password in a proxy's URL."""
+    """Return the `Proxy-Authorization` header for the user name and password in a proxy URL."""
     if proxy.username is None:
         return {}
     credentials = f"{unquote(proxy.username)}:{unquote(proxy.password or '')}"

@@ -1,4 +1,6 @@
-"""One request and its answer: bounded in time and size, without redirects, through the proxy that the environment names."""
+"""Sends a single HTTP request with a timeout and a response size limit. Uses the proxy from the environment and does
+not follow redirects.
+"""
 
 import logging
 import os
@@ -19,7 +21,7 @@ LARGEST_ANSWER = 1 << 20
 
 
 class NoAnswer(Exception):
-    """No answer arrived in time, or the answer is too long; the text gives the reason."""
+    """The request failed or timed out, or the response was too large. The message contains the reason."""
 
 
 def exchange(
@@ -33,12 +35,14 @@ def exchange(
     timeout: float = TIMEOUT_SECONDS,
     environment: Mapping[str, str] = os.environ,
 ) -> HttpResponse:
-    """Send one request. The CAs in the file `authority` or in `authority_pem` replace the machine's CAs. Raises `NoAnswer`."""
+    """Send one request. CAs given in the file `authority` or in `authority_pem` are used instead of the system CAs.
+    Raises `NoAnswer`.
+    """
     parts = urlsplit(address)
     if parts.hostname is None:
         raise NoAnswer("the URL does not contain a host")
     variables = proxy_variables(environment)
-    request = f"{method} to {parts.netloc.rpartition('@')[2]}"  # the path may be a secret
+    request = f"{method} to {parts.netloc.rpartition('@')[2]}"  # Do not log the path, which may contain a secret.
     try:
         proxy = named_proxy(address, variables) if proxy_for(address, variables) else ""
         tls = client_context(authority, authority_pem) if parts.scheme == "https" else None
@@ -52,7 +56,7 @@ def exchange(
     except HTTP_FAILURES as problem:
         raise NoAnswer(str(problem) or type(problem).__name__) from problem
     except ValueError:
-        # The message quotes the header that cannot be sent, which may be a token.
+        # Discard the original message, because it includes the invalid header, which may contain a token.
         raise NoAnswer("the URL or a header is invalid (for example, a token contains a line break)") from None
     if len(response.body) > LARGEST_ANSWER:
         raise NoAnswer("the response is too large")

@@ -1,9 +1,9 @@
-"""A connection to a server whose certificate is its own CA, which is the default of `openssl req -x509`.
+"""A local relay for servers whose certificate is also its own CA, as created by `openssl req -x509` by default.
 
-obstore's TLS rejects such a certificate even if it is explicitly trusted; OpenSSL, Go and curl accept it. So obstore sends
-plain HTTP to this relay on the loopback of this host, as to a proxy. The relay connects to the server with TLS, and
-verifies it with the given certificate. It only forwards bytes. Another user of this host could reach the server through the relay,
-but has no credentials for the server.
+obstore's TLS library rejects these certificates even if they are explicitly trusted, although OpenSSL, Go and curl
+accept them. obstore therefore sends plain HTTP to this loopback relay, using it as a proxy. The relay connects to the
+server over TLS, verifies it against the given certificate, and forwards bytes unchanged. Other local users could reach
+the server through the relay, but do not have credentials for it.
 """
 
 import contextlib
@@ -25,12 +25,12 @@ _PIECE = 1 << 18
 
 
 def is_own_authority(authority_pem: bytes, address: str) -> bool:
-    """Whether one of the given certificates names the server at `address`, and is also a CA."""
+    """Check whether one of the given certificates is both a CA and valid for the server at `address`."""
     url = urlsplit(address)
     if url.scheme != "https" or not authority_pem:
         return False
     with warnings.catch_warnings():
-        warnings.simplefilter("ignore")  # CA bundles contain certificates that violate today's rules
+        warnings.simplefilter("ignore")  # CA bundles contain certificates that do not conform to current standards.
         try:
             certificates = x509.load_pem_x509_certificates(authority_pem)
             host = url.hostname or ""
@@ -48,7 +48,7 @@ def _signs(certificate: x509.Certificate) -> bool:
 
 
 class Relay:
-    """Listens on a port of its own, from its creation until `close`."""
+    """A TLS relay that listens on an ephemeral loopback port until `close` is called."""
 
     def __init__(self, server: str, authority_pem: bytes, proxy: Proxy | None) -> None:
         self._proxy = proxy
@@ -60,7 +60,7 @@ class Relay:
         threading.Thread(target=self._accept, name="backstay-relay", daemon=True).start()
 
     def close(self) -> None:
-        """Accept no more connections. Open connections end when their clients close them."""
+        """Stop accepting connections. Existing connections stay open until their clients close them."""
         with contextlib.suppress(OSError):
             self._listening.shutdown(socket.SHUT_RDWR)
         self._listening.close()
@@ -80,7 +80,7 @@ class Relay:
         return tunnel(self._proxy, f"[{host}]:{port}" if ":" in host else f"{host}:{port}", CONNECT_SECONDS)
 
     def _carry(self, client: socket.socket) -> None:
-        """Forward both directions on one thread, because two threads must not use a TLS connection at once."""
+        """Forward data in both directions on one thread, because a TLS connection must not be used by two threads at once."""
         with client, contextlib.suppress(OSError):
             plain = self._connect()
             for side in (client, plain):
@@ -96,14 +96,15 @@ class Relay:
 
 
 def _carry_once(client: socket.socket, server: ssl.SSLSocket, ready: set[object]) -> bool:
-    """Forward the data that has arrived on either side; returns whether the connection continues."""
+    """Forward pending data in both directions. Return False once either side has closed the connection."""
     if client in ready:
         piece = client.recv(_PIECE)
         if not piece:
             return False
         server.settimeout(None)
         server.sendall(piece)
-    # The server's side can be ready because of half a record or a session ticket; a blocking read could then wait forever.
+    # Use a non-blocking read, because the socket may be readable with only a partial TLS record or a session ticket. A
+    # blocking read could then hang forever.
     server.settimeout(0)
     with contextlib.suppress(ssl.SSLWantReadError):
         while piece := server.recv(_PIECE):

@@ -1,4 +1,4 @@
-"""Connects through a SOCKS5 proxy (RFC 1928). urllib3 needs PySocks for this, which was last released in 2019."""
+"""A SOCKS5 client (RFC 1928). urllib3's own SOCKS support requires PySocks, which was last released in 2019."""
 
 import contextlib
 import socket
@@ -13,7 +13,7 @@ def route_through_socks(pool: urllib3.HTTPConnectionPool, proxy: SplitResult) ->
     """Make `pool` open its connections through `proxy`, which also resolves the server's name."""
 
     class SocksConnection(pool.ConnectionCls):  # type: ignore[name-defined,misc]
-        def _new_conn(self) -> socket.socket:  # the hook that `urllib3.contrib.socks` also overrides
+        def _new_conn(self) -> socket.socket:  # `urllib3.contrib.socks` overrides the same hook.
             return _connect(proxy, self.host, self.port, self.timeout)
 
     pool.ConnectionCls = SocksConnection
@@ -48,7 +48,7 @@ def _request_socks(connection: socket.socket, proxy: SplitResult, host: str, por
 
     connection.sendall(b"\x05\x01\x00" if proxy.username is None else b"\x05\x02\x00\x02")
     method = answer(2)[1]
-    if method == 2:  # user name and password, RFC 1929
+    if method == 2:  # Username/password authentication (RFC 1929).
         connection.sendall(b"\x01" + counted(unquote(proxy.username or "")) + counted(unquote(proxy.password or "")))
         method = answer(2)[1]
     if method:

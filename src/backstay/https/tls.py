@@ -7,31 +7,34 @@ PEM_RULE = (
     "a PEM file must be complete and encoded as ASCII or UTF-8 with LF or CRLF line endings; indentation and blank "
     "lines are not allowed"
 )
-"""The explanation for a file that OpenSSL rejects. OpenSSL's own messages, such as "PEM lib", do not give the cause."""
+"""The hint shown when OpenSSL rejects a PEM file, because OpenSSL's own messages, such as "PEM lib", do not give the cause."""
 
 
 class Trust(Enum):
-    """Which server certificates a client accepts if it is not given a CA."""
+    """The server certificates that a client accepts when no CA is specified."""
 
     SYSTEM = auto()
-    """Those signed by a CA of this machine."""
+    """Accept certificates signed by a CA in the system trust store."""
     NONE = auto()
-    """None, until the caller loads CAs into the context."""
+    """Reject all certificates until the caller loads CAs into the context."""
     ANY = auto()
-    """All of them, without verification. A given CA is ignored."""
+    """Accept any certificate without verification, even if a CA is specified."""
 
 
 def pem_text(content: bytes) -> str:
-    """Decode a PEM file. Bytes outside ASCII can only be a byte-order mark or part of a comment, and `ssl` rejects them."""
+    """Decode a PEM file, dropping non-ASCII bytes. `ssl` rejects these bytes, which can only belong to a byte-order
+    mark or a comment.
+    """
     return content.decode("ascii", "ignore")
 
 
 def client_context(authority: str = "", authority_pem: str = "", *, trust: Trust = Trust.SYSTEM) -> ssl.SSLContext:
-    """Return a client context that trusts the CAs in the file `authority` and in `authority_pem`, or else those of `trust`.
+    """Return a client context that trusts the CAs in the file `authority` and in `authority_pem`. If neither is given,
+    `trust` applies.
 
-    Like Go and curl, it accepts a CA without the `keyUsage` extension, which `openssl req -x509` omits and
-    `ssl.create_default_context` requires. An intermediate or a server certificate can also serve as the trust anchor.
-    Raises `OSError` or `ValueError` if a CA cannot be loaded.
+    Like Go and curl, the context accepts a CA without the `keyUsage` extension, which `openssl req -x509` omits and
+    `ssl.create_default_context` requires. An intermediate or server certificate can also be the trust anchor. Raises
+    `OSError` or `ValueError` if a CA cannot be loaded.
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN

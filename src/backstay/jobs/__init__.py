@@ -1,6 +1,6 @@
-"""Carries out commands, independently of the interface that started them.
+"""Implements the commands, independently of the user interface that invokes them.
 
-A job opens its inputs through `resolve`, and then plans and performs the work with the lower packages. It does not use the
-terminal: it sends messages to a `Reporter`, and the caller passes a function for each question. There is one package for each
-group of commands.
+A job opens its inputs through `resolve`, then plans and performs the work using the lower-level packages. Jobs do not
+use the terminal: they send messages to a `Reporter`, and the caller supplies a callback for each prompt. There is one
+subpackage per command group.
 """

@@ -1,4 +1,4 @@
-"""The kinds of objects that grant access or intercept requests, which a restore must not bring back by accident."""
+"""Identifies the kinds of objects that grant access or intercept requests, which must not be restored unintentionally."""
 
 from backstay.kube.helm import revision_of
 from backstay.kube.values import Identity, KubernetesObject
@@ -11,13 +11,15 @@ _CREDENTIALS = ("secrets", "serviceaccounts")
 def requires_name(identity: Identity) -> bool:
     """Check whether the object is a role binding, webhook configuration, admission policy or APIService.
 
-    Outside the selection, such an object is restored only if the user specifies its name.
+    If such an object is outside the selection, it is only restored when the user specifies it by name.
     """
     is_binding = identity.group == _RBAC and identity.resource.endswith("rolebindings")
     return is_binding or identity.group in _NAMED_ONLY_GROUPS
 
 
 def grants_access(obj: KubernetesObject) -> bool:
-    """Check whether deleting the object is a way to revoke access. Helm's release records are Secrets, but grant nothing."""
+    """Check whether deleting the object would revoke access. Helm release records are excluded, because they are
+    Secrets that do not grant access.
+    """
     identity = obj.identity
     return identity.group == _RBAC or (identity.group_resource in _CREDENTIALS and not revision_of(obj.json))

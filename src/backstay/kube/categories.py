@@ -1,4 +1,4 @@
-"""Groups kinds of objects as people learn them: workloads, services, configuration, storage, and so on."""
+"""Groups Kubernetes kinds into familiar categories, such as workloads, services, configuration and storage."""
 
 from enum import Enum
 
@@ -6,7 +6,7 @@ from backstay.kube.values import Identity
 
 
 class Category(Enum):
-    """What an object is for, in the order of display."""
+    """The functional category of an object. Members are defined in display order."""
 
     WORKLOADS = "workloads"
     SERVICES = "services"
@@ -42,10 +42,10 @@ _BY_RESOURCE = {resource: category for category, resources in _MEMBERS.items() f
 
 
 def category_of(identity: Identity, *, is_custom: bool) -> Category:
-    """The category of an object. `is_custom`: whether a CustomResourceDefinition defines its kind."""
+    """Return the category of an object. `is_custom` is true if its kind is defined by a CustomResourceDefinition."""
     if not identity.resource:
         return Category.OTHER
     if is_custom or not identity.kind:
-        # An unknown kind belongs to a CustomResourceDefinition that was deleted, or to another release of Kubernetes.
+        # An unknown kind belongs to a deleted CustomResourceDefinition or to another Kubernetes release.
         return Category.CUSTOM
     return _BY_RESOURCE.get(identity.resource, Category.CLUSTER)

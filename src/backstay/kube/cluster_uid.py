@@ -1,11 +1,13 @@
-"""Tells clusters apart by the uid of their namespace kube-system, which nobody can delete."""
+"""Identifies clusters by the UID of their kube-system namespace, which cannot be deleted."""
 
 from backstay.kube.objects import Objects
 from backstay.kube.safe_access import text
 
 
 def why_other_cluster(before: Objects, after: Objects) -> str:
-    """Why `after` does not look like a later state of `before`; empty if it does, or if that is unknown."""
+    """Return the reason why `after` appears to be a different cluster from `before`, or "" if it is the same or this
+    cannot be determined.
+    """
     old, new = (objects.get(objects.find("namespaces"), "kube-system") for objects in (before, after))
     if old is None:
         return ""
@@ -17,7 +19,9 @@ def why_other_cluster(before: Objects, after: Objects) -> str:
 
 
 def is_same_etcd(one: Objects, other: Objects) -> bool:
-    """Whether both have the same kube-system, created at the same revision. Only then can their revisions be compared."""
+    """Check whether both sources have the same kube-system namespace, created at the same revision. Their revisions are
+    only comparable if they do.
+    """
     own, others = (objects.get(objects.find("namespaces"), "kube-system") for objects in (one, other))
     if own is None or others is None:
         return False

@@ -1,15 +1,17 @@
-"""Converts CustomResourceDefinitions (CRDs) to the form that API servers print, and finds the resources that they define.
+"""Converts CustomResourceDefinitions (CRDs) to the form that API servers return, and lists the resources that they
+define.
 
-Every release up to 1.37 stores CRDs as v1beta1 JSON, where several versions can share one schema, but prints v1. In v1beta1 a
-schema, the subresources and the columns are each either at the top level or in every version, never both.
+Every release up to 1.37 stores CRDs as v1beta1 JSON, in which several versions can share one schema, but serves them as
+v1. In v1beta1, the schema, subresources and columns are each specified either at the top level or per version, never
+both.
 
-    stored v1beta1                                          printed v1
+    stored v1beta1                                          served v1
     spec.validation                                         spec.versions[*].schema
     spec.subresources, additionalPrinterColumns, ...        spec.versions[*].subresources, ...
     spec.additionalPrinterColumns[].JSONPath                jsonPath
     spec.conversion.webhookClientConfig                     spec.conversion.webhook.clientConfig
-    spec.preserveUnknownFields absent                       true; false is not printed
-    spec.version                                            not printed; names the only version if spec.versions is empty
+    spec.preserveUnknownFields absent                       true; false is omitted
+    spec.version                                            omitted; used as the only version if spec.versions is empty
 """
 
 from collections.abc import Iterable, Iterator
@@ -27,12 +29,12 @@ _PER_VERSION = ("subresources", "selectableFields")
 
 
 def is_v1beta1(value: JsonObject) -> bool:
-    """Whether `value` is a CRD in the form in which it is stored."""
+    """Check whether `value` is a CRD in its stored v1beta1 form."""
     return value.get("apiVersion") == V1BETA1 and value.get("kind") == KIND
 
 
 def as_v1(value: JsonObject) -> JsonObject:
-    """A stored CRD as v1. Parts with an unexpected shape stay as they are: a malformed CRD raises nothing."""
+    """Convert a stored CRD to v1. Malformed parts are left unchanged instead of raising an error."""
     spec = value.get("spec")
     if not isinstance(spec, dict):
         return {**value, "apiVersion": V1}
@@ -90,7 +92,9 @@ def _conversion(value: JsonObject) -> JsonObject:
 
 
 def resources_of(definitions: Iterable[JsonObject]) -> Iterator[Resource]:
-    """The resource that each CRD (stored or printed form) adds; CRDs without a usable name are left out."""
+    """Yield the resource that each CRD defines, accepting both the stored and the served form. CRDs without a valid
+    name are skipped.
+    """
     for definition in definitions:
         spec = definition.get("spec")
         names = spec.get("names") if isinstance(spec, dict) else None
@@ -98,7 +102,8 @@ def resources_of(definitions: Iterable[JsonObject]) -> Iterator[Resource]:
             continue
         group, plural, kind = spec.get("group"), names.get("plural"), names.get("kind")
         if not (_is_name(group) and "." in group and _is_name(plural) and isinstance(kind, str)):
-            continue  # a custom group has a dot; without a dot, its keys could be those of a built-in resource
+            # A custom group must contain a dot; otherwise, its etcd keys could collide with a built-in resource.
+            continue
         singular = names.get("singular")
         yield Resource(
             group,

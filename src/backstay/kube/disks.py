@@ -1,4 +1,4 @@
-"""The disk that a PersistentVolume stands for. The name of a volume says nothing about it: anybody can use that name again."""
+"""Identifies the disk that backs a PersistentVolume. The volume's name cannot be used for this, because names can be reused."""
 
 import json
 import posixpath
@@ -19,7 +19,7 @@ _ANY_STORAGE = "the disk, or a snapshot of it, may still exist in the storage ba
 
 
 def source_of(volume: JsonObject | None) -> JsonObject:
-    """The fields of a volume's specification that identify its disk."""
+    """Return the fields of a PersistentVolume's spec that identify its disk."""
     spec = mapping(volume, "spec")
     if "csi" in spec:
         return {"csi": {name: text(spec, "csi", name) for name in ("driver", "volumeHandle")}}
@@ -31,35 +31,39 @@ def source_of(volume: JsonObject | None) -> JsonObject:
 
 
 def disk_of(volume: JsonObject | None) -> str:
-    """A text that is equal for two volumes of the same disk; empty if the volume has no source."""
+    """Return a string that identifies the volume's disk, or "" if the volume has no source."""
     source = source_of(volume)
     return json.dumps(source, sort_keys=True) if source else ""
 
 
 def is_same_disk(volume: JsonObject | None, other: JsonObject | None) -> bool:
-    """Whether two volumes are one object, or have the same disk."""
+    """Check whether two PersistentVolumes are the same object or are backed by the same disk."""
     uid = text(volume, "metadata", "uid")
     return (bool(uid) and uid == text(other, "metadata", "uid")) or disk_of(volume) == disk_of(other)
 
 
 def is_on_a_node(volume: JsonObject | None) -> bool:
-    """Whether the disk is a path on one machine."""
+    """Check whether the volume is backed by a path on a single node (`hostPath` or `local`)."""
     return any(kind in mapping(volume, "spec") for kind in _ON_A_NODE)
 
 
 def differ_in_attributes(volume: JsonObject | None, other: JsonObject | None) -> bool:
-    """Whether two CSI volumes differ in an attribute that both have, such as the server. A handle is unique only in one cluster."""
+    """Check whether two CSI volumes have different values for a shared attribute, such as the server. A volume handle
+    is only unique within one cluster.
+    """
     own, others = (mapping(each, "spec", "csi", "volumeAttributes") for each in (volume, other))
     return any(own[name] != others[name] for name in (own.keys() & others.keys()) - {_PROVISIONER})
 
 
 def loses_data(volume: JsonObject | None) -> bool:
-    """Whether the reclaim policy tells the storage to delete the data together with the claim."""
+    """Check whether the volume's reclaim policy deletes its data when the PVC is deleted."""
     return text(volume, "spec", "persistentVolumeReclaimPolicy") in ("Delete", "Recycle")
 
 
 def where_data_may_lie(volume: JsonObject | None) -> str:
-    """Where to look for the data of a deleted volume. Some provisioners only rename it, and backstay cannot ask the storage."""
+    """Return a hint on where the data of a deleted volume may still exist. Some provisioners only rename the directory,
+    and backstay cannot query the storage backend.
+    """
     if nfs := mapping(volume, "spec", "nfs"):
         parent, name = posixpath.split(text(nfs, "path").rstrip("/"))
         share = f"{text(nfs, 'server')}:{parent}"
@@ -73,6 +77,6 @@ def where_data_may_lie(volume: JsonObject | None) -> str:
 
 
 def claim_named_by(volume: JsonObject | None) -> tuple[str, str] | None:
-    """The namespace and the name of the claim that has the volume, or for which it is reserved; None for a free volume."""
+    """Return the namespace and name of the PVC that the volume is bound to or reserved for, or None if it is unclaimed."""
     claim = mapping(volume, "spec", "claimRef")
     return (text(claim, "namespace"), text(claim, "name")) if claim else None

@@ -1,15 +1,17 @@
-"""Detects the encoding of a value from its first bytes: protobuf in Kubernetes' envelope, JSON, CBOR, YAML, text, or encrypted.
+"""Detects the encoding of a value from its first bytes: protobuf in the Kubernetes envelope, JSON, CBOR, YAML, text or
+encrypted.
 
-6b 38 73 00                  "k8s" NUL, then a runtime.Unknown:
-    0a len  { 0a apiVersion, 12 kind }      runtime.TypeMeta: 1 apiVersion, 2 kind (but meta/v1.TypeMeta: 1 kind, 2 apiVersion)
-    12 len  object                          the message that apiVersion and kind name
-    1a 00   contentEncoding                 22 00   contentType: both always empty
-d9 d9 f7                     CBOR (gate CBORServingAndStorage)
-7b                           JSON, ends with a newline
-"k8s:enc:"                   encrypted at rest: see `encryption`
-"azhzAA"                     protobuf in base64, left over from etcd 2
+    6b 38 73 00                  "k8s" NUL, then a runtime.Unknown:
+        0a len  { 0a apiVersion, 12 kind }      runtime.TypeMeta: 1 apiVersion, 2 kind
+                                                (meta/v1.TypeMeta differs: 1 kind, 2 apiVersion)
+        12 len  object                          the message identified by apiVersion and kind
+        1a 00   contentEncoding                 22 00   contentType: both always empty
+    d9 d9 f7                     CBOR (feature gate CBORServingAndStorage)
+    7b                           JSON, ends with a newline
+    "k8s:enc:"                   encrypted at rest: see `encryption`
+    "azhzAA"                     base64-encoded protobuf, left over from etcd 2
 
-6b 38 73 00  0a 09 0a 02 76 31 12 03 50 6f 64  12 02 0a 00  1a 00 22 00       v1 Pod with empty metadata
+    6b 38 73 00  0a 09 0a 02 76 31 12 03 50 6f 64  12 02 0a 00  1a 00 22 00       v1 Pod with empty metadata
 """
 
 import base64
@@ -28,7 +30,7 @@ _YAML_STARTS = (b"apiVersion:", b"kind:", b"---", b"metadata:", b"spec:", b"data
 
 
 class Envelope(NamedTuple):
-    """An opened protobuf value: its type, and the object's start and end in `data`."""
+    """A parsed protobuf envelope: the object's type, and its start and end offsets in `data`."""
 
     api_version: str
     kind: str
@@ -39,7 +41,7 @@ class Envelope(NamedTuple):
 
 
 def encoding_of(value: bytes) -> tuple[Encoding, bytes]:
-    """The encoding of a plain value, and the value itself. Protobuf in base64 is returned as plain protobuf."""
+    """Detect the encoding of an unencrypted value and return it with the value. Base64-encoded protobuf is returned decoded."""
     if value.startswith(PROTOBUF_MAGIC):
         return Encoding.PROTOBUF, value
     if value.startswith(CBOR_MAGIC):
@@ -58,7 +60,7 @@ def encoding_of(value: bytes) -> tuple[Encoding, bytes]:
 
 
 def open_envelope(value: bytes) -> Envelope:
-    """The protobuf envelope in `value`, which begins with the magic. Raises `FormatError`."""
+    """Parse the protobuf envelope in `value`, which must begin with the magic bytes. Raises `FormatError`."""
     api_version = kind = encoding = ""
     start = end = len(value)
     position, size = len(PROTOBUF_MAGIC), len(value)

@@ -1,12 +1,12 @@
-"""The time of a Kubernetes Event."""
+"""Determines when a Kubernetes Event last occurred."""
 
 from backstay.kube.safe_access import text
 from backstay.kube.values import JsonObject
 
 
 def last_observed(event: JsonObject) -> str:
-    """Return when `event` last occurred, or "" if it has no time.
+    """Return the time at which `event` last occurred, or "" if it has no timestamp.
 
-    The scheduler updates only `series` when an Event repeats, so `eventTime` is the time of its first occurrence.
+    The scheduler only updates `series` when an Event repeats, so `eventTime` is the time of the first occurrence.
     """
     return text(event, "series", "lastObservedTime") or text(event, "lastTimestamp") or text(event, "eventTime")

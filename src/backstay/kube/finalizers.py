@@ -1,6 +1,7 @@
-"""Objects that are being deleted: which finalizers hold them, and what happens when the controllers of those finalizers run.
+"""Describe terminating objects: which finalizers block their deletion, and what the finalizers' controllers will do.
 
-Nothing can take a deletion back, so such an object counts as lost. `kube lost`, `kube restore` and the console use these words.
+A deletion cannot be cancelled, so a terminating object is treated as lost. `kube lost`, `kube restore` and the console
+share these descriptions.
 """
 
 from typing import NamedTuple
@@ -21,7 +22,7 @@ OWN_FINALIZERS = frozenset(
         "snapshot.storage.kubernetes.io/volumesnapshotcontent-bound-protection",
     )
 )  # fmt: skip
-"""Finalizers that Kubernetes' own controllers add to every new object that needs them."""
+"""The finalizers that Kubernetes controllers add automatically to new objects that need them."""
 _CONSEQUENCES = {
     "kubernetes": "Kubernetes deletes every object in the namespace",
     "foregroundDeletion": "Kubernetes deletes the objects that it owns",
@@ -42,14 +43,14 @@ _UNKNOWN = (
 
 
 class PendingDeletion(NamedTuple):
-    """A deletion that has begun and has not ended."""
+    """A deletion that has started but not yet completed."""
 
     since: str
     finalizers: tuple[str, ...]
 
     @property
     def consequence(self) -> str:
-        """What happens when the deletion goes on."""
+        """A description of what will happen when the deletion proceeds."""
         known = (_CONSEQUENCES.get(name) or _CONSEQUENCES.get(name.partition("/")[0]) for name in self.finalizers)
         return (
             "; ".join(dict.fromkeys(words or _UNKNOWN for words in known))
@@ -61,17 +62,17 @@ class PendingDeletion(NamedTuple):
 
 
 def is_terminating(json: JsonObject | None) -> bool:
-    """Whether the deletion of the object has begun."""
+    """Check whether the object has a deletion timestamp."""
     return bool(text(json, "metadata", "deletionTimestamp"))
 
 
 def is_gone(json: JsonObject | None) -> bool:
-    """Whether the object is missing, or is being deleted."""
+    """Check whether the object is missing or terminating."""
     return json is None or is_terminating(json)
 
 
 def is_same_and_whole(before: JsonObject | None, now: JsonObject | None) -> bool:
-    """Whether `now` is still the object `before`, and is not being deleted. `before` is None if it cannot be read."""
+    """Check whether `now` is the same object as `before` and is not terminating. Pass None for `before` if it cannot be read."""
     return (
         now is not None
         and not is_terminating(now)
@@ -80,7 +81,7 @@ def is_same_and_whole(before: JsonObject | None, now: JsonObject | None) -> bool
 
 
 def pending_deletion(json: JsonObject | None) -> PendingDeletion | None:
-    """The deletion of the object; None if it is not being deleted."""
+    """Return the object's pending deletion, or None if the object is not terminating."""
     if not is_terminating(json):
         return None
     parts = ("metadata", "spec") if text(json, "kind") == "Namespace" else ("metadata",)
@@ -90,22 +91,25 @@ def pending_deletion(json: JsonObject | None) -> PendingDeletion | None:
 
 
 def finalizers_of(json: JsonObject | None) -> tuple[str, ...]:
-    """The finalizers in the metadata of an object that an API server has returned."""
+    """Return the `metadata.finalizers` of an object received from the API server."""
     return tuple(mapping(json, "metadata").get("finalizers") or ())
 
 
 def foreign_finalizers(json: JsonObject | None) -> tuple[str, ...]:
-    """The finalizers that only a program other than Kubernetes removes."""
+    """Return the object's third-party finalizers, which Kubernetes itself does not remove."""
     return tuple(name for name in finalizers_of(json) if name not in OWN_FINALIZERS)
 
 
 def cleanup_finalizers(json: JsonObject | None) -> tuple[str, ...]:
-    """The `foreign_finalizers` whose controller may delete something. That of an attacher only waits for a detachment."""
+    """Return the third-party finalizers whose controllers may delete resources.
+
+    CSI attacher finalizers are omitted because they only wait for a volume to be detached.
+    """
     return tuple(name for name in foreign_finalizers(json) if not name.startswith("external-attacher/"))
 
 
 def without_deletion(json: JsonObject) -> JsonObject:
-    """The object as it was before its deletion began."""
+    """Return a copy of the object as it was before its deletion started."""
     marks = ("deletionTimestamp", "deletionGracePeriodSeconds")
     metadata = {name: value for name, value in mapping(json, "metadata").items() if name not in marks}
     if "finalizers" in metadata:
@@ -114,5 +118,5 @@ def without_deletion(json: JsonObject) -> JsonObject:
 
 
 def unfinished_deletion(change: ObjectChange) -> PendingDeletion | None:
-    """The deletion of an object that counts as deleted, although the later state still has it."""
+    """Return the pending deletion of an object that is reported as deleted but is still terminating, or None for other changes."""
     return pending_deletion(change.after.json) if change.change is Change.DELETED and change.after is not None else None

@@ -1,4 +1,4 @@
-"""Recognizes objects that Argo CD or Flux keep equal to a git repository."""
+"""Detect objects that Argo CD or Flux synchronises from a Git repository."""
 
 from backstay.kube.safe_access import mapping, mappings, text
 from backstay.kube.values import JsonObject
@@ -11,9 +11,9 @@ TRACKING = {
     "helm.toolkit.fluxcd.io/name": "Flux",
     "helm.toolkit.fluxcd.io/namespace": "Flux",
 }
-"""The labels and annotations by which each tool finds its objects."""
+"""The labels and annotations that each GitOps tool uses to track its objects."""
 INSTANCE_LABEL = "app.kubernetes.io/instance"
-"""By default, Argo CD before 3.0 finds its objects by this label. Helm charts set it too, so it does not identify the tool."""
+"""The default tracking label of Argo CD before version 3.0. Helm charts also set this label, so it does not identify the tool."""
 MANAGERS = {
     "argocd-controller": "Argo CD",
     "argocd-application-controller": "Argo CD",
@@ -22,7 +22,7 @@ MANAGERS = {
 
 
 def gitops_tool(obj: JsonObject | None) -> str:
-    """The name of the tool that manages the object; empty if there is none."""
+    """Return the name of the GitOps tool that manages the object, or an empty string if there is none."""
     metadata = mapping(obj, "metadata")
     tools = [TRACKING.get(name) for part in ("labels", "annotations") for name in mapping(metadata, part)]
     tools += [MANAGERS.get(text(entry, "manager")) for entry in mappings(metadata, "managedFields")]

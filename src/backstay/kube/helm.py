@@ -1,4 +1,4 @@
-"""Helm's releases in a cluster. Helm keeps one record for each revision of a release, as a Secret or a ConfigMap."""
+"""Read the Helm releases in a cluster. Helm stores each revision of a release as a release record in a Secret or ConfigMap."""
 
 import base64
 import zlib
@@ -13,24 +13,26 @@ from backstay.kube.values import JsonObject
 RECORD_KINDS = ("Secret", "ConfigMap")
 RECORD_PREFIX = "sh.helm.release.v1."
 LARGEST_BYTES = 24 << 20
-"""The unpacked size of a record. Kubernetes stores at most 1 MiB, and charts compress by a factor of about ten."""
+"""The maximum decompressed size of a Helm release record. Kubernetes stores at most 1 MiB, and charts compress by a
+factor of about ten.
+"""
 _GZIP = 16 + zlib.MAX_WBITS
 
 
 class HelmRelease(NamedTuple):
-    """The name of a release."""
+    """The namespace and name of a Helm release."""
 
     namespace: str
     name: str
 
     @property
     def record_prefix(self) -> str:
-        """What the names of its records begin with."""
+        """The name prefix of the Secrets or ConfigMaps that store this release's revisions."""
         return f"{RECORD_PREFIX}{self.name}.v"
 
 
 def revision_of(obj: JsonObject | None) -> int:
-    """The revision that a record describes; 0 for any other object."""
+    """Return the revision number of a Helm release record, or 0 for any other object."""
     labels = mapping(obj, "metadata", "labels")
     version = text(labels, "version")
     is_record = text(obj, "kind") in RECORD_KINDS and text(labels, "owner") == "helm" and version.isdecimal()
@@ -38,17 +40,22 @@ def revision_of(obj: JsonObject | None) -> int:
 
 
 def is_uninstalling(obj: JsonObject | None) -> bool:
-    """Whether it is a record with the mark that `helm uninstall` sets first. Helm cannot upgrade a release with this mark."""
+    """Check whether the object is a Helm release record with the status `uninstalling`.
+
+    `helm uninstall` sets this status first, and Helm cannot upgrade a release that has it.
+    """
     return bool(revision_of(obj)) and text(obj, "metadata", "labels", "status") == "uninstalling"
 
 
 def is_pending(obj: JsonObject | None) -> bool:
-    """Whether it is the record of an upgrade or a rollback that has not ended. Helm refuses to begin another one."""
+    """Check whether the object is the Helm release record of an unfinished upgrade or rollback, which prevents Helm
+    from starting another.
+    """
     return bool(revision_of(obj)) and text(obj, "metadata", "labels", "status").startswith("pending-")
 
 
 def release_of(obj: JsonObject | None) -> HelmRelease | None:
-    """The release that an object or a record belongs to."""
+    """Return the Helm release to which an object or release record belongs, if any."""
     metadata = mapping(obj, "metadata")
     if revision_of(obj):
         return HelmRelease(namespace=text(metadata, "namespace"), name=text(metadata, "labels", "name"))
@@ -58,7 +65,7 @@ def release_of(obj: JsonObject | None) -> HelmRelease | None:
 
 
 def manifests_of(record: JsonObject) -> list[JsonObject] | None:
-    """The objects that Helm has rendered for the revision of `record`; None if they cannot be read."""
+    """Return the manifests that Helm rendered for a release record, or None if they cannot be decoded."""
     try:
         packed = base64.b64decode(text(record, "data", "release"))
         if text(record, "kind") == "Secret":

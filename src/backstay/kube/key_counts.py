@@ -1,10 +1,9 @@
-"""Counts keys and bytes by directory, from names and sizes alone.
+"""Count etcd keys and value bytes by directory, without reading the values.
 
-    /registry/pods/default/web      the directory is /registry/pods/default
-                                    its nodes: /registry, pods, default
+    /registry/pods/default/web      directory: /registry/pods/default
+                                    tree nodes: /registry, pods, default
 
-The keys of one directory follow each other, so a path is split into its nodes once for each directory, not once for each key. No
-value is read.
+Keys in the same directory are adjacent in sort order, so paths are split once per directory instead of once per key.
 """
 
 from collections.abc import Iterable, Iterator
@@ -13,7 +12,7 @@ from typing import NamedTuple, Protocol
 
 
 class Sized(Protocol):
-    """A key with the size of its value."""
+    """An etcd key and the size of its value."""
 
     @property
     def key(self) -> bytes: ...
@@ -22,7 +21,9 @@ class Sized(Protocol):
 
 
 class Directory(NamedTuple):
-    """The number and size of all keys directly in one directory. `example` is one of these keys; it shows the resource."""
+    """The number and total value size of the keys directly in one directory. `example` is one of the keys, and is used
+    to identify the resource type.
+    """
 
     path: bytes
     keys: int
@@ -32,7 +33,7 @@ class Directory(NamedTuple):
 
 @dataclass(slots=True)
 class Branch:
-    """A node of the tree: a directory with everything below it, or a key."""
+    """A node in the key tree: either a directory with its descendants, or a single key."""
 
     name: str
     keys: int = 0
@@ -40,7 +41,7 @@ class Branch:
     children: dict[str, Branch] = field(default_factory=dict)
 
     def below(self, name: str) -> Branch:
-        """The child with that name; created if it does not exist."""
+        """Return the child with the given name, creating it if necessary."""
         child = self.children.get(name)
         if child is None:
             child = self.children[name] = Branch(name)
@@ -48,9 +49,9 @@ class Branch:
 
 
 def directories(entries: Iterable[Sized]) -> Iterator[Directory]:
-    """The directories of `entries`, which are sorted by key.
+    """Yield the totals for each directory in `entries`, which must be sorted by key.
 
-    A directory appears more than once if the keys of a subdirectory come between its own keys.
+    A directory is yielded more than once if the keys of a subdirectory sort between its own keys.
     """
     current, keys, size, example = None, 0, 0, b""
     for entry in entries:
@@ -67,7 +68,7 @@ def directories(entries: Iterable[Sized]) -> Iterator[Directory]:
 
 
 def tree(entries: Iterable[Sized], depth: int) -> Branch:
-    """The tree of `entries`, `depth` levels deep. Its nodes are the directories and the keys on these levels."""
+    """Build a tree of the directories and keys in `entries`, limited to `depth` levels."""
     root = Branch("")
     for found in _with_keys(entries, depth):
         path, keys, size = found
@@ -85,7 +86,7 @@ def _add(branch: Branch, keys: int, size: int) -> None:
 
 
 def _with_keys(entries: Iterable[Sized], depth: int) -> Iterator[tuple[bytes, int, int]]:
-    """One entry for each directory on the lowest level of the tree or deeper, and one for each key in the other directories."""
+    """Yield one entry for each directory at or below the tree's deepest level, and one for each key in a shallower directory."""
     current, is_deep, keys, size = None, False, 0, 0
     for entry in entries:
         key = entry.key
@@ -105,7 +106,7 @@ def _with_keys(entries: Iterable[Sized], depth: int) -> Iterator[tuple[bytes, in
 
 
 def _segments(path: bytes) -> list[str]:
-    """`/registry/pods` as `/registry`, `pods`; bytes that are not UTF-8 are escaped."""
+    """Split a path into segments, so that `/registry/pods` becomes `/registry` and `pods`. Invalid UTF-8 bytes are escaped."""
     text = path.decode("utf-8", "backslashreplace")
     first, *others = text.removeprefix("/").split("/")
     return [f"/{first}" if text.startswith("/") else first, *others]

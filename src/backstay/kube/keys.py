@@ -1,11 +1,15 @@
-"""Converts keys to object names and back: `/registry/services/specs/default/web` is service `web` in namespace `default`.
+"""Map between etcd keys and Kubernetes object names. For example, `/registry/services/specs/default/web` is the Service
+`web` in the namespace `default`.
 
-    /<prefix>/<stored below>/<namespace>/<name>          /registry/pods/default/web
-    /<prefix>/<stored below>/<name>                      /registry/minions/node-1
+    /<prefix>/<resource path>/<namespace>/<name>         /registry/pods/default/web
+    /<prefix>/<resource path>/<name>                     /registry/minions/node-1
 
-The number of remaining segments tells whether an object has a namespace, even for an unknown resource. If the first segment
-has a dot, it is an API group: custom groups must have a dot, and no built-in directory has one. Names never contain a slash.
-The prefix is the API server's `--etcd-prefix`: usually `/registry`; on OpenShift `/kubernetes.io` and `/openshift.io`.
+Names cannot contain a slash, so the number of segments shows whether an object is namespaced, even if its resource is
+unknown. A first segment that contains a dot is an API group, because custom groups must contain a dot and built-in
+directories do not.
+
+The prefix is the API server's `--etcd-prefix`. It is usually `/registry`, but OpenShift uses `/kubernetes.io` and
+`/openshift.io`.
 """
 
 import functools
@@ -16,17 +20,17 @@ lazy from backstay.kube.values import Identity
 
 REGISTRY = "/registry"
 PREFIXES = (REGISTRY, "/kubernetes.io", "/openshift.io")
-"""The prefixes that are tried by default."""
+"""The etcd key prefixes that are tried by default."""
 
 COMPACTION_KEY = b"compact_rev_key"
-"""API servers write this key to agree on compactions; it is outside every prefix."""
+"""The key that API servers write to coordinate compaction. It is not under the API server's key prefix."""
 
 _DIRECTORY_LIMIT = 100_000
 _make = tuple.__new__
 
 
 def clean_prefix(text: str) -> str:
-    """A prefix in the API server's form: one slash at the start, no slash at the end, no double slashes."""
+    """Normalise a key prefix as the API server does, with one leading slash and no trailing or repeated slashes."""
     return "/" + "/".join(part for part in text.split("/") if part)
 
 
@@ -36,23 +40,27 @@ def _built_in() -> Resources:
 
 
 class Layout:
-    """Where the objects of a cluster are in its etcd. `resources` include those that its CRDs define."""
+    """The mapping between a cluster's objects and their etcd keys. `resources` includes the resources defined by the
+    cluster's CRDs.
+    """
 
     def __init__(self, prefixes: Iterable[str] = PREFIXES, resources: Resources | None = None) -> None:
         self.prefixes = tuple(dict.fromkeys(clean_prefix(prefix) for prefix in prefixes))
         self.resources = resources or _built_in()
         self._starts = tuple(f"{prefix}/".encode() for prefix in self.prefixes)
-        # Directory (everything up to the last slash) -> (group, resource, kind, namespace). Keys of one directory
-        # follow each other, and a store has few directories, so nearly every key costs one lookup.
+        # Cache of (group, resource, kind, namespace) by key directory, which is everything before the last slash. A
+        # database has few directories, so nearly every key needs only one dictionary lookup.
         self._directories: dict[bytes, tuple[str, str, str, str] | None] = {}
 
     def use(self, resources: Resources) -> None:
-        """From now on, use `resources`, which include the custom resources of the cluster."""
+        """Replace the known resources with `resources`, which include the cluster's custom resources, and clear the cache."""
         self.resources = resources
         self._directories.clear()
 
     def identify(self, key: bytes) -> Identity | None:
-        """The object that `key` belongs to; None if the key is outside the prefixes or names no object."""
+        """Return the identity of the object stored at `key`, or None if the key is outside the prefixes or is not an
+        object key.
+        """
         directory, _, name = key.rpartition(b"/")
         try:
             known = self._directories[directory]
@@ -63,25 +71,25 @@ class Layout:
         if known is None or not name:
             return None
         group, resource, kind, namespace = known
-        # Made as a tuple, which is faster: a listing does this for every key.
+        # Call `tuple.__new__` directly for speed, because this runs for every key in a listing.
         return _make(Identity, (group, "", resource, kind, namespace, name.decode("utf-8", "backslashreplace")))
 
     def key(self, resource: Resource, name: str, namespace: str = "", *, prefix: str = "") -> bytes:
-        """The key of an object. If `prefix` is empty, the first prefix of the layout is used."""
+        """Return the etcd key of an object. If `prefix` is empty, the layout's first prefix is used."""
         return self.directory(resource, namespace, prefix=prefix) + name.encode("utf-8", "surrogateescape")
 
     def directory(self, resource: Resource, namespace: str = "", *, prefix: str = "") -> bytes:
-        """The common start of all keys of a resource, or of its keys in one namespace. It ends with a slash."""
+        """Return the key prefix of a resource, optionally limited to one namespace. The result ends with a slash."""
         parts = [clean_prefix(prefix or self.prefixes[0]), resource.stored_below]
         if namespace and resource.namespaced:
             parts.append(namespace)
         return "/".join(parts).replace("//", "/").encode("utf-8", "surrogateescape") + b"/"
 
     def candidates(self, text: str) -> Iterator[bytes]:
-        """Keys that a person may mean by `text`, most likely first; the first one is `text` itself.
+        """Yield the etcd keys that the user may mean by `text`, most likely first, starting with `text` itself.
 
-        `/registry/services/default/web` means `/registry/services/specs/default/web`; `nodes/a` is
-        `/registry/minions/a`; `deployments.apps/default/web` and `deploy/default/web` work as well.
+        For example, `/registry/services/default/web` resolves to `/registry/services/specs/default/web`, and `nodes/a`
+        to `/registry/minions/a`. The forms `deployments.apps/default/web` and `deploy/default/web` are also accepted.
         """
         written = text.encode("utf-8", "surrogateescape")
         seen = {written}
@@ -91,7 +99,8 @@ class Layout:
         for prefix in (*self.prefixes, *PREFIXES):
             if text.startswith(f"{prefix}/"):
                 inside = text[len(prefix) + 1 :]
-                # If the cluster does not use the prefix in `text`, try the same names below its own prefixes.
+                # If the cluster does not use the prefix in `text`, try the same path under the prefixes that it does
+                # use.
                 prefixes = (prefix,) if prefix in self.prefixes else self.prefixes
                 break
         segments = [part for part in inside.split("/") if part]
@@ -129,7 +138,8 @@ class Layout:
                 if len(namespaces) > 1:
                     return None
                 return resource.group, resource.resource, resource.kind, "".join(namespaces)
-        # The resource is unknown. If the first segment has a dot, it is the group, and the plural follows.
+        # For an unknown resource, a first segment that contains a dot is the API group and is followed by the plural
+        # name.
         group, rest = (segments[0], segments[1:]) if "." in segments[0] else ("", segments)
         if not rest or not rest[0] or len(rest) > 2:
             return None

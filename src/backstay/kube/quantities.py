@@ -1,9 +1,10 @@
-"""Quantities (`500m`, `1Gi`, `1e3`) by value, and the fields that hold them.
+"""Parse and compare Kubernetes resource quantities such as `500m`, `1Gi` and `1e3`, and identify the fields that
+contain them.
 
     1Gi = 1024Mi = 1073741824          0.5 = 500m          1e3 = 1k
 
-The text comes from a file that anyone may have written, so exponents and digits are limited. Text that is not a quantity is
-compared as text.
+The input is untrusted, so the exponent and the number of digits are limited. Values that are not quantities are
+compared as strings.
 """
 
 import re
@@ -25,7 +26,7 @@ _MAPS = frozenset(
 _FIELDS = frozenset(
     ("sizeLimit", "averageValue", "divisor", "maximumVolumeSize", "targetAverageValue", "storage", "cpu", "memory")
 )
-"""Fields that are quantities themselves."""
+"""Fields whose value is a single quantity."""
 
 _TEXTS = frozenset(
     (
@@ -33,11 +34,13 @@ _TEXTS = frozenset(
         "parameters",
     )
 )  # fmt: skip
-"""Maps with free keys: `memory` in a ConfigMap can have any meaning."""
+"""Maps with user-defined keys, whose values are not treated as quantities. For example, `memory` in a ConfigMap can
+mean anything.
+"""
 
 
 def quantity(text: str) -> Fraction | None:
-    """The value of a quantity; None if `text` is not one."""
+    """Parse a Kubernetes quantity, or return None if `text` is not a valid quantity."""
     found = _TEXT.fullmatch(text)
     if found is None:
         return None
@@ -56,11 +59,11 @@ def quantity(text: str) -> Fraction | None:
 
 
 def is_quantity_field(parent: str, name: str) -> bool:
-    """Whether the field `name` below `parent` holds a quantity in Kubernetes' own types."""
+    """Check whether the field `name` of `parent` holds a quantity in the built-in Kubernetes types."""
     return parent in _MAPS or (name in _FIELDS and parent not in _TEXTS)
 
 
 def same_quantity(before: Any, after: Any) -> bool:
-    """Whether two values are quantities of the same size, in any notation."""
+    """Check whether two values are equal quantities, regardless of notation."""
     mine, other = (quantity(str(value)) if isinstance(value, str | int) else None for value in (before, after))
     return mine is not None and mine == other

@@ -1,10 +1,10 @@
-"""Removes the values of Secrets from objects, so that they can be shown on a screen or in a log.
+"""Redact Secret values so that objects can be displayed or logged safely.
 
     data.password: c2VjcmV0      ->  data.password: <redacted: 6 bytes>
 
-Key names, sizes and metadata stay. Annotations in which `kubectl apply` and other tools keep a copy of the whole object are
-redacted too, and so is every annotation that contains a value of the Secret in any encoding. An object
-whose etcd key is that of a Secret counts as a Secret, even if its `kind` is different.
+Key names, sizes and metadata are kept. Annotations are also redacted if they contain a copy of the object, as written
+by `kubectl apply` and other tools, or an encoded or plain Secret value. An object that is stored under a Secret's etcd
+key is treated as a Secret regardless of its `kind`.
 """
 
 import re
@@ -16,23 +16,25 @@ lazy from backstay.kube.secret_values import SecretValues
 
 REDACTED = "<redacted>"
 _COPIES = ("last-applied", "kapp.k14s.io/original", "objectset.rio.cattle.io/applied")
-"""Parts of the names of annotations that hold a copy of the applied object, as text or compressed."""
+"""Name fragments of the annotations that contain a plain or compressed copy of the applied object."""
 _FIELDS_OF_VALUES = re.compile(r"(?<![\w.-])(?:data|stringData)[\"'\\]*\s*[:/]")
-"""Finds fields with a Secret's values, present or former, in JSON, YAML, escaped JSON and the paths of a patch."""
+"""A pattern that matches a Secret's `data` and `stringData` fields in JSON, YAML, escaped JSON and patch paths. It
+detects copies of both current and previous values.
+"""
 _SECRET_TEXT = '"Secret"'
 _HARMLESS = frozenset({"kind", "apiVersion", "metadata", "type", "immutable"})
 
 
 def is_secret(identity: Identity, json: JsonObject | None) -> bool:
-    """Whether an object is a Secret according to its etcd key or its `kind`."""
+    """Check whether an object is a Secret, based on its etcd key or its `kind`."""
     if identity.resource == "secrets" and not identity.group:
         return True
-    # An apiVersion without `/` belongs to the core group. The version itself does not matter.
+    # An `apiVersion` without a slash belongs to the core group, whatever the version.
     return json is not None and json.get("kind") == "Secret" and "/" not in str(json.get("apiVersion", ""))
 
 
 def redacted(json: JsonObject) -> JsonObject:
-    """A copy of a Secret without its values."""
+    """Return a copy of a Secret with its values redacted."""
     shown: JsonObject = {name: value if name in _HARMLESS else _without(value) for name, value in json.items()}
     metadata = shown.get("metadata")
     annotations = metadata.get("annotations") if isinstance(metadata, dict) else None
@@ -44,7 +46,7 @@ def redacted(json: JsonObject) -> JsonObject:
 
 
 def holds_copy(annotation: str, value: object, values: SecretValues) -> bool:
-    """Whether an annotation of a Secret contains a copy of it, judged by its name or its content."""
+    """Check whether an annotation contains a copy of a Secret's data, based on the annotation's name or value."""
     if any(marker in annotation for marker in _COPIES):
         return True
     text = value if isinstance(value, str) else ""
@@ -52,8 +54,8 @@ def holds_copy(annotation: str, value: object, values: SecretValues) -> bool:
 
 
 def redact(obj: KubernetesObject) -> KubernetesObject:
-    """`obj` without its values if it is a Secret; other objects stay as they are."""
-    # Damaged JSON is decoded as text if its key is outside the prefix of Kubernetes. It may still be a Secret.
+    """Return `obj` with its values redacted if it is a Secret, or unchanged otherwise."""
+    # Corrupt JSON outside the Kubernetes key prefix is decoded as plain text, but may still be a Secret.
     if not is_secret(obj.identity, obj.json) and _SECRET_TEXT not in obj.text:
         return obj
     json = redacted(obj.json) if obj.json is not None else None

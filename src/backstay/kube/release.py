@@ -1,8 +1,8 @@
-"""A release of Kubernetes, which decides how objects are printed: each release has its own set of fields.
+"""Kubernetes release numbers. The release determines which fields an object has and how it is printed.
 
     1.34, v1.34.4, 1.34.4+k3s1 -> Release(1, 34)
 
-Only the minor release matters: patch releases neither add fields nor change how they are printed.
+The patch version is ignored because patch releases do not add fields or change how they are printed.
 """
 
 import re
@@ -14,14 +14,14 @@ _TEXT = re.compile(r"v?(\d{1,3})\.(\d{1,4})(?:[.+-].*)?", re.ASCII)
 
 
 class Release(NamedTuple):
-    """A minor release; releases can be compared."""
+    """A Kubernetes minor release, ordered by version number."""
 
     major: int
     minor: int
 
     @classmethod
     def parse(cls, text: str) -> Release:
-        """The release in `text`, as users and `gitVersion` write it. Raises `Usage`."""
+        """Parse a Kubernetes version such as `1.34` or `v1.34.4`, or raise `Usage` if it is invalid."""
         found = _TEXT.fullmatch(text.strip())
         if found is None:
             raise errors.Usage(
@@ -34,6 +34,6 @@ class Release(NamedTuple):
 
 
 OLDEST = Release(1, 17)
-"""The oldest release in the table of fields."""
+"""The oldest Kubernetes release in the bundled field table."""
 SHELL_BUILD = "+backstay"
-"""The end of the `gitVersion` by which the API of `kube shell` differs from a cluster."""
+"""The `gitVersion` suffix that distinguishes the `kube shell` API from a real cluster."""

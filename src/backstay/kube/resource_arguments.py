@@ -1,7 +1,9 @@
-"""Finds the objects for words such as `pods web`, `deploy,svc`, `all`, `pod/web` or `/registry/pods/default/web`.
+"""Resolve command-line arguments such as `pods web`, `deploy,svc`, `all`, `pod/web` or `/registry/pods/default/web` to
+objects.
 
-The grammar is kubectl's: either types and then names, or words TYPE/NAME, or whole keys. The namespace is `default`
-unless the user chooses another namespace, or all namespaces. If nothing is found, this module also writes the hint on stderr.
+As in kubectl, the arguments are either types followed by names, or TYPE/NAME pairs. Full etcd keys are also accepted.
+The namespace is `default` unless the user selects another namespace or all namespaces. This module also prints a hint
+to stderr when no objects match.
 """
 
 import difflib
@@ -23,12 +25,12 @@ lazy from backstay.sources import Selection
 
 DEFAULT_NAMESPACE = "default"
 _COMPARED = 2000
-"""At most this number of names is searched for a similar name, because an error message must not take long."""
+"""The maximum number of names to search for a "did you mean" suggestion, so that errors are reported quickly."""
 _MOST_NAMED = 5
 
 
 class ObjectRequest(NamedTuple):
-    """One requested thing: all objects of a resource, one name, or one key."""
+    """A request for all objects of a resource type, one named object, or one etcd key."""
 
     resource: Resource | None = None
     name: str = ""
@@ -37,18 +39,20 @@ class ObjectRequest(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """Everything that one command line requests. `namespace` None means all namespaces."""
+    """The objects requested on one command line. A `namespace` of None means all namespaces."""
 
     requests: tuple[ObjectRequest, ...]
     namespace: str | None
 
     @property
     def is_single(self) -> bool:
-        """Whether one object was requested by its name or key. This object is then printed without a list around it."""
+        """Whether a single object was requested by name or key, in which case it is printed without an enclosing List."""
         return len(self.requests) == 1 and bool(self.requests[0].name or self.requests[0].key)
 
     def found(self, request: ObjectRequest, objects: Objects) -> Iterator[KubernetesObject]:
-        """The objects of one request, in the order of their keys. Raises `ObjectNotFound` for a missing name or key."""
+        """Yield the objects that match a request, in key order. Raise `ObjectNotFound` if a requested name or key does
+        not exist.
+        """
         if request.key:
             yield objects.look_up(request.key)
             return
@@ -71,7 +75,9 @@ class Question:
 
 
 def ask(words: Sequence[str], objects: Objects, *, namespace: str | None, everywhere: bool) -> Question:
-    """Parse the words of a command line. Raises `Usage` and `ResourceUnknown`."""
+    """Parse the resource arguments of a command. Raise `Usage` if they are malformed, or `ResourceUnknown` if a type
+    does not exist.
+    """
     if not words:
         raise errors.Usage(
             "a resource type or an etcd key is required",
@@ -104,7 +110,8 @@ def _slashed(word: str, objects: Objects) -> ObjectRequest:
             next_step="specify every object as TYPE/NAME (pods/web), or specify one type followed by names (pods web db)",
         )
     if "/" in name:
-        return ObjectRequest(key=word)  # `services/default/web`: a key without its prefix
+        # Treat an argument such as `services/default/web` as an etcd key without its prefix.
+        return ObjectRequest(key=word)
     return ObjectRequest(objects.find(kind), name)
 
 
@@ -114,14 +121,16 @@ def _meant(word: str, objects: Objects) -> tuple[Resource, ...]:
 
 
 def not_found(resource: Resource, name: str, namespace: str | None, objects: Objects) -> errors.BackstayError:
-    """The error for an object that was not found, with a hint, such as another namespace with an object of this name."""
+    """Build an `ObjectNotFound` error with a hint, such as another namespace that contains an object with the same name."""
     what = f'{resource.group_resource} "{name}" not found'
     where = f"namespace {namespace}" if namespace else f"revision {objects.revision}"
     return errors.ObjectNotFound(what, where=where, next_step=_hint(resource, name, namespace, objects))
 
 
 def _hint(resource: Resource, name: str, namespace: str | None, objects: Objects) -> str:
-    """A hint: another namespace, the time of the deletion, or a similar name; empty if nothing is known."""
+    """Return a hint for a missing object: another namespace that has it, the revision at which it was deleted, or a
+    similar name. Return an empty string if none applies.
+    """
     others: list[str] = []
     for head in objects.heads(Choice(resource)):
         identity = head.identity
@@ -146,20 +155,23 @@ def _hint(resource: Resource, name: str, namespace: str | None, objects: Objects
 
 
 IsAdded = Callable[["Resource", str, str], bool]
-"""Whether the running cluster has the object of this resource, namespace and name, which the source lacks."""
+"""A function that checks whether an object that is missing from the source exists in the live cluster, given its
+resource, namespace and name.
+"""
 
 
 class Wanted(NamedTuple):
-    """All objects of `resources`, or only those with `keys`."""
+    """A selection of objects: all objects of `resources`, or only those in `keys` if it is not empty."""
 
     resources: tuple[Resource, ...] = ()
     keys: frozenset[bytes] = frozenset()
 
 
 def chosen(words: Sequence[str], objects: Objects, namespace: str | None, is_added: IsAdded | None = None) -> Wanted:
-    """Parse the words of `kube export`: whole types, or single objects in any namespace.
+    """Parse the arguments of `kube export`, which are either resource types or individual objects in any namespace.
 
-    Raises `ResourceUnknown`, `ObjectNotFound`, and `Usage` if several namespaces have an object with that name.
+    Raise `ResourceUnknown` or `ObjectNotFound` if a type or object does not exist, and `Usage` if a name matches
+    objects in several namespaces.
     """
     words = [part for word in words for part in parts_of(word)]
     slashed = ["/" in word for word in words]
@@ -178,7 +190,9 @@ def chosen(words: Sequence[str], objects: Objects, namespace: str | None, is_add
 
 
 def requests_of(words: Sequence[str]) -> tuple[tuple[str, str], ...]:
-    """The words of `chosen` as pairs of a type and a name, for a search in states that may not have the objects."""
+    """Parse resource arguments into (type, name) pairs without resolving them, for searching backups that may not
+    contain the objects.
+    """
     requests = []
     for word in (part for argument in words for part in parts_of(argument)):
         kind, _, name = word.partition("/")
@@ -191,7 +205,9 @@ def requests_of(words: Sequence[str]) -> tuple[tuple[str, str], ...]:
 
 
 def parts_of(word: str) -> list[str]:
-    """The parts of `deploy,svc` and `cm/app,cm/web`; a key of etcd may contain commas."""
+    """Split a comma-separated argument such as `deploy,svc` or `cm/app,cm/web`. etcd keys are not split because they
+    may contain commas.
+    """
     parts = [part for part in word.split(",") if part]
     is_list = "/" not in word or all(part.count("/") == 1 for part in parts)
     return parts if is_list and not word.startswith("/") else [word]
@@ -200,9 +216,10 @@ def parts_of(word: str) -> list[str]:
 def replaced(
     words: Sequence[str], objects: Objects, namespace: str | None
 ) -> tuple[frozenset[bytes], frozenset[bytes]]:
-    """The keys of the objects that --overwrite selects: a set for single objects, and a set for whole types.
+    """Return two sets of etcd keys for `--overwrite`: the objects selected individually, and the objects selected by
+    type.
 
-    Raises what `chosen` raises.
+    Errors from `chosen` are propagated.
     """
     single, whole = set[bytes](), set[bytes]()
     for word in (part for argument in words for part in parts_of(argument)):
@@ -215,7 +232,9 @@ def replaced(
 
 
 def _type(word: str, objects: Objects) -> Resource:
-    """The resource for a word. Raises `ResourceUnknown`, with a hint if the word is the name of a namespace."""
+    """Resolve a resource type name, or raise `ResourceUnknown`. The error includes a hint if the argument is actually a
+    namespace.
+    """
     try:
         return objects.find(word)
     except errors.BackstayError as problem:
@@ -257,7 +276,7 @@ def _one(word: str, objects: Objects, namespace: str | None, is_added: IsAdded |
 
 
 def _some(names: Sequence[str]) -> str:
-    """The first names, and the number of the other names."""
+    """Format the first few names, followed by the number omitted."""
     more = f" and {len(names) - _MOST_NAMED} more" if len(names) > _MOST_NAMED else ""
     return ", ".join(names[:_MOST_NAMED]) + more
 
@@ -265,7 +284,9 @@ def _some(names: Sequence[str]) -> str:
 def compared(
     words: Sequence[str], before: Objects, after: Objects, namespace: str | None
 ) -> tuple[list[Resource], list[str]]:
-    """The resource and the name for each TYPE or TYPE/NAME. Raises `ObjectNotFound` for a name that neither source has."""
+    """Return the resources and names for TYPE or TYPE/NAME arguments. Raise `ObjectNotFound` if a named object is in
+    neither source.
+    """
     resources = [find_in_either(word.partition("/")[0], before, after) for word in words]
     names = [word.partition("/")[2] for word in words]
     for resource, name in zip(resources, names, strict=True):
@@ -276,7 +297,7 @@ def compared(
 
 
 def find_in_either(text: str, before: Objects, after: Objects) -> Resource:
-    """The resource that `text` names. It may be a custom resource that only one of the two sources defines."""
+    """Resolve a resource name in either source, because a custom resource may be defined in only one of them."""
     try:
         return after.find(text)
     except errors.BackstayError:
@@ -286,12 +307,12 @@ def find_in_either(text: str, before: Objects, after: Objects) -> Resource:
 def warn_if_absent(
     sources: Sequence[Objects], resources: Sequence[Resource], namespace: str | None, reporting: Reporter
 ) -> bool:
-    """Warn and return True if the sources have objects, but none that the user requested."""
+    """Warn and return True if the sources are not empty but do not contain any of the requested objects."""
     names = [resource.group_resource for resource in resources]
     wanted = namespace if any(resource.namespaced for resource in resources) or not resources else None
     found = []
     for source in sources:
-        _ = source.resources  # loads the names of custom resources
+        _ = source.resources  # Load the CRDs so that custom resources can be identified.
         if wanted and _has_objects_in(source, names, wanted):
             return False
         found.append(inventory(source.source.keys(Selection(), source.settings.at), source.layout))
@@ -307,7 +328,10 @@ def warn_if_absent(
 
 
 def _has_objects_in(objects: Objects, resources: Sequence[str], namespace: str) -> bool:
-    """Whether `namespace` has an object of `resources` (empty: of any). Of a repository, other namespaces are not read."""
+    """Check whether `namespace` contains an object of one of `resources`, or of any type if `resources` is empty.
+
+    If the source is a repository, other namespaces are not read.
+    """
     return any(
         head.identity.namespace == namespace and (not resources or head.identity.group_resource in resources)
         for head in objects.heads(seek=objects.seek([namespace]))
@@ -317,7 +341,10 @@ def _has_objects_in(objects: Objects, resources: Sequence[str], namespace: str) 
 def report_none_found(
     question: Question, resources: Sequence[Resource], objects: Objects, reporting: Reporter, *, is_chosen: bool
 ) -> None:
-    """Report that nothing was found, and where such objects exist. `is_chosen` is true if the user gave labels or fields."""
+    """Report that no resources were found, with a hint about where matching objects exist.
+
+    `is_chosen` is true if the user specified a label or field selector.
+    """
     asked = [request.resource for request in question.requests if request.resource is not None]
     if is_chosen:
         choices = (Choice(resource, question.namespace if resource.namespaced else None) for resource in asked)
@@ -351,7 +378,11 @@ def excluded_by(
     namespace: str | None,
     is_in_cluster: Callable[[Resource, str], bool] = lambda resource, name: False,
 ) -> Excluded:
-    """Parse the words of --exclude. Raises `Usage`, `ResourceUnknown` and `ObjectNotFound`: a typo would exclude nothing."""
+    """Parse the `--exclude` arguments.
+
+    Raise `Usage`, `ResourceUnknown` or `ObjectNotFound` for an invalid argument, so that a typo does not silently fail
+    to exclude an object.
+    """
     names = set()
     for word in (part for argument in words for part in parts_of(argument) or [argument]):
         kind, slash, name = word.partition("/")
@@ -372,7 +403,7 @@ def excluded_by(
 
 
 def refuse_excluded(excluded: Excluded, objects: Objects, resources: Sequence[Resource], keys: Set[bytes]) -> None:
-    """Raise `Usage` if the user has asked for a type or an object by name, and has also excluded it."""
+    """Raise `Usage` if the user both selected and excluded the same type or object."""
     identities = filter(None, map(objects.layout.identify, sorted(keys)))
     both = [str(identity) for identity in identities if excluded.has(identity)]
     if resources and all((resource.group_resource, "") in excluded.names for resource in resources):

@@ -1,12 +1,12 @@
-"""All resources, built-in ones and those of CRDs, with the part of the etcd key below which their objects are stored.
+"""The registry of built-in and custom resource types, and the etcd key path under which each is stored.
 
-    Resource        stored below            because
-    pods            pods                    the rule: the plural, without its group
-    nodes           minions                 older than the rule; see `_EXCEPTIONS`
-    services        services/specs          an exception too, with two segments
-    widgets.shop.x  shop.x/widgets          custom resources, CRDs and APIServices: group/plural
+    Resource        Key path                Reason
+    pods            pods                    default: the plural name without the group
+    nodes           minions                 a legacy name; see `_EXCEPTIONS`
+    services        services/specs          an exception with two segments
+    widgets.shop.x  shop.x/widgets          custom resources, CRDs and APIServices use group/plural
 
-Short names are kubectl's. The API version of a stored object is never part of its key.
+Short names match kubectl's. etcd keys do not include the object's API version.
 """
 
 from collections.abc import Iterable, Iterator
@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 
 class Resource(NamedTuple):
-    """A type of Kubernetes object. `stored_below` is the part of the etcd key between the prefix and the namespace or name."""
+    """A Kubernetes resource type. `stored_below` is the part of the etcd key between the prefix and the namespace or name."""
 
     group: str
     resource: str
@@ -25,16 +25,16 @@ class Resource(NamedTuple):
     singular: str = ""
     is_custom: bool = False
     is_special: bool = False
-    """Whether the objects are internal to the API server, which never serves them: allocators, and leases of API servers."""
+    """Whether the objects are internal to the API server and are not served, as with range allocations and API server leases."""
     categories: tuple[str, ...] = ()
 
     @property
     def group_resource(self) -> str:
-        """`pods`, `deployments.apps`."""
+        """The plural name qualified with its API group, such as `pods` or `deployments.apps`."""
         return f"{self.resource}.{self.group}" if self.group else self.resource
 
 
-# group: resource=Kind(short names); `*` marks resources without namespaces.
+# Each line has the format `group: resource=Kind(short names)`. A leading `*` marks a cluster-scoped resource.
 _BUILT_IN = """
 core: configmaps=ConfigMap(cm) endpoints=Endpoints(ep) events=Event(ev) limitranges=LimitRange(limits)
 core: *namespaces=Namespace(ns) *nodes=Node(no) persistentvolumeclaims=PersistentVolumeClaim(pvc)
@@ -98,7 +98,9 @@ _SPECIAL = (
     Resource("", "peerserverleases", "Endpoints", False, "peerserverleases", is_special=True),
 )
 SPECIAL = frozenset(resource.resource for resource in _SPECIAL)
-"""The allocators and leases of API servers. The key alone tells the type of such an object. Its value is never encrypted."""
+"""The names of the API server's internal resources (range allocations and leases). Their type is determined by the etcd
+key alone, and their values are never encrypted.
+"""
 
 _IN_ALL = frozenset(
     (
@@ -106,7 +108,7 @@ _IN_ALL = frozenset(
         "horizontalpodautoscalers", "cronjobs", "jobs",
     )
 )  # fmt: skip
-"""The built-in resources in `kubectl get all`."""
+"""The built-in resources that `kubectl get all` lists."""
 
 
 def _read_built_in() -> Iterator[Resource]:
@@ -133,26 +135,26 @@ BUILT_IN: tuple[Resource, ...] = (*_read_built_in(), *_SPECIAL)
 _GROUPS = frozenset(resource.group for resource in BUILT_IN) | {
     f"{name}.k8s.io" for name in ("auditregistration", "authentication", "authorization", "events", "settings")
 }
-"""The groups of the API server itself, also those without stored objects, and those that it has had."""
+"""The built-in API groups, including groups that have no stored objects and groups that have been removed."""
 
 
 def is_of_kubernetes(group: str) -> bool:
-    """Whether an API group is built into Kubernetes: `` (core), `apps`, `storage.k8s.io`.
+    """Check whether an API group is built into Kubernetes, such as the core group, `apps` or `storage.k8s.io`.
 
-    The group of a definition must have a dot, and may end with `k8s.io` too, as `snapshot.storage.k8s.io` does.
+    A CRD's group must contain a dot, but may also end in `k8s.io`, as `snapshot.storage.k8s.io` does.
     """
     return "." not in group or group in _GROUPS
 
 
 class Resources:
-    """All resources of a cluster: the built-in ones, then the custom ones in the given order."""
+    """The resource types of a cluster: the built-in types, followed by the custom types in the order given."""
 
     def __init__(self, custom: Iterable[Resource] = ()) -> None:
         self._all = (*BUILT_IN, *custom)
         self._by_place: dict[str, Resource] = {}
         self._by_name: dict[str, Resource] = {}
         for resource in self._all:
-            self._by_place.setdefault(resource.stored_below, resource)  # a CRD cannot replace a built-in resource
+            self._by_place.setdefault(resource.stored_below, resource)  # A CRD cannot override a built-in resource.
             for name in (resource.resource, resource.singular, resource.kind.lower(), *resource.short_names):
                 self._by_name.setdefault(f"{name}.{resource.group}", resource)
                 if not resource.is_special:
@@ -162,8 +164,10 @@ class Resources:
         return iter(self._all)
 
     def find(self, text: str) -> Resource | None:
-        """The resource for `deploy`, `Deployment`, `deployments.apps` or `deployments.v1.apps`; None if there is none."""
-        # Both groups of events are stored in the same place.
+        """Look up a resource by a name such as `deploy`, `Deployment`, `deployments.apps` or `deployments.v1.apps`.
+        Return None if it is unknown.
+        """
+        # Core Events and `events.k8s.io` Events are stored under the same keys.
         wanted = text.lower().removesuffix(".events.k8s.io")
         found = self._by_name.get(wanted)
         if found is None and wanted.count(".") > 1:
@@ -172,19 +176,19 @@ class Resources:
         return found
 
     def stored_at(self, prefix: str) -> Resource | None:
-        """The resource whose objects are stored below `prefix` (`pods`, `services/specs`, `shop.example.com/orders`)."""
+        """Return the resource stored under a key path such as `pods`, `services/specs` or `shop.example.com/orders`, if any."""
         return self._by_place.get(prefix)
 
     def of_kind(self, group: str, kind: str) -> Resource | None:
-        """The resource of a kind in a group, in any version; None if there is none."""
+        """Return the resource for an API group and kind, or None if it is unknown."""
         found = self._by_name.get(f"{kind.lower()}.{group}")
         return found if found is not None and found.kind == kind else None
 
     def in_category(self, name: str) -> tuple[Resource, ...]:
-        """The members of a category such as `all`, in order."""
+        """Return the resources in a category such as `all`, in registry order."""
         return tuple(resource for resource in self._all if name in resource.categories)
 
     @property
     def custom(self) -> tuple[Resource, ...]:
-        """The resources that CRDs add."""
+        """The custom resource types."""
         return tuple(resource for resource in self._all if resource.is_custom)

@@ -1,9 +1,9 @@
-"""Finds where an object contains a text, a label, a field or a JSONPath: pure functions over JSON.
+"""Search JSON objects by text, label selector, field selector or JSONPath.
 
     pods production/web    spec.containers[0].image    registry.example.com/web:1.4
 
-Each match is a path and the value at it. Objects are searched as given: callers that must not show the values of Secrets remove
-these values first.
+Each match consists of a path and its value. These functions are pure and do not redact anything, so callers that must
+hide Secret values have to remove them first.
 """
 
 import base64
@@ -19,24 +19,24 @@ from backstay.kube.safe_access import mapping
 from backstay.kube.values import JsonObject
 
 BASE64_FIELDS = {"Secret": "data", "ConfigMap": "binaryData"}
-"""The field whose values are also searched after decoding, by kind."""
+"""The base64-encoded field of each kind, whose values are also searched after decoding."""
 
 
 class Match(NamedTuple):
-    """A path in an object, and the value at it."""
+    """A search result: a path in an object and the value at that path."""
 
     path: str
     value: Any
     decoded: str = ""
-    """The text in a `value` of base64, if only that text matches."""
+    """The decoded text of a base64 `value`, if only the decoded text matched."""
 
 
 Search = Callable[[JsonObject], Iterator[Match]]
-"""A search that is applied to one object after the other."""
+"""A function that yields the matches in one object."""
 
 
 def for_text(wanted: str, *, ignore_case: bool) -> Search:
-    """Every value and every field name that contains the text `wanted`."""
+    """Return a search for values and field names that contain the text `wanted`."""
     wanted = wanted.casefold() if ignore_case else wanted
 
     def fits(text: str) -> bool:
@@ -61,7 +61,9 @@ def for_text(wanted: str, *, ignore_case: bool) -> Search:
 
 
 def for_label(selector: str) -> Search:
-    """Objects whose labels match a selector such as `app=web,tier in (a,b)`. Raises `FormatError`."""
+    """Return a search for objects that match a label selector such as `app=web,tier in (a,b)`. Raise `FormatError` if
+    the selector is invalid.
+    """
     wanted = read_label_selector(selector)
     names = tuple(requirement.name for requirement in wanted.requirements)
 
@@ -76,7 +78,9 @@ def for_label(selector: str) -> Search:
 
 
 def for_field(selector: str) -> Search:
-    """Objects whose fields match a selector such as `spec.nodeName=node-a`. Raises `FormatError`."""
+    """Return a search for objects that match a field selector such as `spec.nodeName=node-a`. Raise `FormatError` if
+    the selector is invalid.
+    """
     wanted = read_field_selector(selector)
 
     def search(item: JsonObject) -> Iterator[Match]:
@@ -88,14 +92,14 @@ def for_field(selector: str) -> Search:
 
 
 def for_jsonpath(path: str) -> Search:
-    """Objects in which a JSONPath finds something. Raises `FormatError` if `path` is not a path."""
+    """Return a search for the values that a JSONPath matches. Raise `FormatError` if `path` is invalid."""
     template = read_template(path if path.startswith("{") and path.count("{") > 1 else relaxed(path))
 
     def search(item: JsonObject) -> Iterator[Match]:
         try:
             found = template.find(item)
         except FormatError:
-            return  # the path does not apply to objects of this kind
+            return  # The path does not apply to this kind of object.
         for values in found:
             for value in values:
                 yield Match(path, value)
@@ -104,7 +108,7 @@ def for_jsonpath(path: str) -> Search:
 
 
 def _decoded_values(item: JsonObject) -> Iterator[tuple[str, str]]:
-    """The path and the text of each value in base64. A redacted value is not base64."""
+    """Yield the path and decoded text of each base64 value. Redacted values are skipped because they are not valid base64."""
     if field := BASE64_FIELDS.get(str(item.get("kind"))):
         for name, value in mapping(item, field).items():
             with suppress(ValueError, TypeError):

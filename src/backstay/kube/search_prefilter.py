@@ -1,11 +1,11 @@
-"""Finds the stored values that may contain a text, by their bytes, so that only a few values must be decoded.
+"""Prefilter stored values by their raw bytes, so that a text search needs to decode only a few of them.
 
-Most text of an object is stored byte for byte. Exceptions are field names, numbers, times, durations, base64, and escapes in
-JSON. If the searched text could be one of these, the sieve rejects fewer values, or none.
+Most of an object's text is stored verbatim. The exceptions are field names, numbers, times, durations, base64 and JSON
+escapes. If the search text could be one of these, the filter rejects fewer values or is disabled:
 
-    registry.example.com/web:1.4    is stored as it is
-    web                 may be in base64, so types with binary fields pass; and it is part of the field name `webhooks`
-    8080                may be a number, so everything passes
+    registry.example.com/web:1.4    stored verbatim, so it is filtered normally
+    web                             could be base64, and is also part of the field name `webhooks`
+    8080                            could be a number, so all values are decoded
 """
 
 import functools
@@ -28,17 +28,18 @@ _NUMBER_OR_TIME = re.compile(r"[-+0-9e]*\.?[-+0-9e]*|[-0-9TZ:]*\.?[-0-9TZ:]*|[-0
 _BASE64 = re.compile(r"[A-Za-z0-9+/]*=*")
 _ESCAPED = re.compile(r"[\x00-\x1f\x7f\"\\<>&\u2028\u2029\ufffd]")
 _ESCAPES = (b"\\u", b"\\/")
-"""If a JSON value contains one of these escapes, it may contain the searched text in escaped form."""
+"""JSON escape sequences that could hide the search text. Values that contain them are always decoded."""
 _ALWAYS_DECODED = (b"CustomResourceDefinition", *(f'"kind":"{kind}"'.encode() for kind in BASE64_FIELDS))
-"""In JSON, these kinds may have a text that is not stored as it is."""
+"""Markers of the kinds whose JSON is always decoded, because they can contain text that is not stored verbatim."""
 _TYPE_AT = 6
 _HIDDEN = "redacted: 0 bytes"
 
 
 def sieve_for(wanted: str, release: Release, *, shows_secrets: bool = True, is_default: bool = False) -> Sieve | None:
-    """The sieve for the text `wanted`, whose case matters; None if every value may contain the text.
+    """Return a prefilter for a case-sensitive search for `wanted`, or None if any value could match.
 
-    Without `shows_secrets`, the values of Secrets are hidden before the search. With `is_default`, all custom objects pass.
+    If `shows_secrets` is false, Secret values are assumed to be redacted before the search. If `is_default` is set, the
+    text may come from a CRD default, so all custom resources pass the filter.
     """
     if not wanted or _NUMBER_OR_TIME.fullmatch(wanted) or _ESCAPED.search(wanted) or _is_printed(wanted):
         return None
@@ -57,7 +58,7 @@ def sieve_for(wanted: str, release: Release, *, shows_secrets: bool = True, is_d
     def lets_through(head: bytes) -> bool:
         if head.startswith(b"{"):
             return is_default or b'"kind":"' not in head or any(kind in head for kind in _ALWAYS_DECODED)
-        # Keep only the type, which comes first. The byte before it is its length.
+        # Use only the type field at the start of the envelope. The byte before it holds its length.
         is_typed = head.startswith(PROTOBUF_MAGIC + b"\n") and len(head) > _TYPE_AT and head[_TYPE_AT - 1] < 0x80
         return not is_typed or is_let_through(head[: _TYPE_AT + head[_TYPE_AT - 1]])
 
@@ -65,7 +66,7 @@ def sieve_for(wanted: str, release: Release, *, shows_secrets: bool = True, is_d
 
 
 def may_be_default(wanted: str, objects: Objects) -> bool:
-    """Whether a definition may give custom objects a default with `wanted` in its name or value. Defaults are not stored."""
+    """Check whether `wanted` may occur in the name or value of a CRD default, which would not be present in the stored objects."""
     definitions = objects.objects(Choice(objects.find("customresourcedefinitions")))
     schemas = (json.dumps(mappings(obj.json, "spec", "versions"), ensure_ascii=False) for obj in definitions)
     return any(wanted in schema and '"default":' in schema for schema in schemas)
@@ -73,7 +74,7 @@ def may_be_default(wanted: str, objects: Objects) -> bool:
 
 @functools.cache
 def _names() -> str:
-    """The field names and other words that the decoder adds: a decoded object contains them, its stored bytes do not."""
+    """Return the field names and other words that appear in decoded objects but not in their stored bytes."""
     table = shipped_table()
     found = {"kind", "apiVersion", "metadata", "resourceVersion", "true", "false", UNDECODED}
     for name in table.names():
@@ -84,13 +85,13 @@ def _names() -> str:
 
 
 def _is_printed(wanted: str) -> bool:
-    """Whether `wanted` may be part of a field name, or of the text that replaces a Secret's value."""
+    """Check whether `wanted` may be part of a field name or of the placeholder for a redacted Secret value."""
     return wanted in _names() or re.sub(r"\d+", "0", wanted) in _HIDDEN
 
 
 @functools.cache
 def _holds_bytes(message: str, release: Release) -> bool | None:
-    """Whether a field in `message` is printed as base64; None if the message is unknown."""
+    """Check whether `message` contains a field that is printed as base64. Return None if the message is unknown."""
     table, waiting, seen = shipped_table(), [message], {message}
     if table.find(message) is None:
         return None

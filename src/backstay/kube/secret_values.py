@@ -1,7 +1,8 @@
-"""Tells whether a text contains a value of a Secret: as it is, in base64 or hex, in JSON or YAML, or in combinations of them.
+"""Detect Secret values in text, whether they appear verbatim, in base64, hex, JSON or YAML, or in a combination of
+these.
 
-Tools keep copies of whole objects in annotations, each in its own notation. So only the characters that all notations share are
-compared: without quotes, backslashes, spaces and line breaks. This may find a value where there is none, but hardly misses one.
+Tools store copies of whole objects in annotations in various formats, so the comparison ignores quotes, backslashes,
+spaces and line breaks. This can produce false positives, but rarely misses a value.
 """
 
 import base64
@@ -17,15 +18,17 @@ from backstay.kube.values import JsonObject
 _FIELDS = ("data", "stringData")
 _DEEPEST = 4
 LARGEST = 4 << 20
-"""How many characters are searched in all. A text that unpacks to more characters counts as a copy of the Secret."""
+"""The maximum total number of characters to search. Text that expands beyond this limit is assumed to contain the Secret."""
 _MIN_SECRET_LENGTH = 4
-"""A value with fewer characters is found only as a whole word: every date contains a `1`."""
+"""The minimum length at which a value is matched as a substring. Shorter values must match a whole word, because a
+value such as `1` occurs in almost any date.
+"""
 
 _CODED = re.compile(r"\\+(?:u([0-9a-fA-F]{4})|x([0-9a-fA-F]{2})|U([0-9a-fA-F]{8}))")
 _LAYOUT = re.compile(r"\\+[nrtbf]|[\s\"']+|\\")
-# Any number of lines with 40 characters or more, then a last line, which may be shorter.
+# Match any number of base64 lines of at least 40 characters, followed by a final line that may be shorter.
 _BASE64 = re.compile(r"(?:[A-Za-z0-9+/_-]{40,}(?:\\+[nr]|\s)+)*[A-Za-z0-9+/_-]{4,}")
-# Three bytes and more: `646566`, `64:65:66`, `0x64, 0x65, 0x66`.
+# Match three or more hex bytes, such as `646566`, `64:65:66` or `0x64, 0x65, 0x66`.
 _HEX = re.compile(r"(?:(?:0x|\\+x)?[0-9a-fA-F]{2}[\s:,-]*){3,}")
 _NO_DIGIT = re.compile(r"0x|[^0-9a-fA-F]+")
 _URL_SAFE = str.maketrans("-_", "+/")
@@ -33,7 +36,7 @@ _GZIP = b"\x1f\x8b"
 
 
 class SecretValues:
-    """The values of one Secret, or of several states of it."""
+    """A matcher for the values in one or more versions of a Secret."""
 
     def __init__(self, *states: JsonObject | None) -> None:
         values = {value for state in states for value in _values(state) if value}
@@ -43,7 +46,7 @@ class SecretValues:
         self._short = re.compile(rf"(?<![A-Za-z0-9])(?:{short})(?![A-Za-z0-9])") if short else None
 
     def occur_in(self, text: str) -> bool:
-        """Whether `text` contains one of the values in any encoding."""
+        """Check whether `text` contains any of the Secret's values in a supported encoding."""
         if not self._long and self._short is None:
             return False
         left = LARGEST
@@ -55,7 +58,8 @@ class SecretValues:
                 if left < 0 or self._stand_in(candidate):
                     return True
                 searched.append(candidate)
-            layer = chain.from_iterable(map(_unwrapped, searched))  # lazily, so that unpacking stops at the limit
+            # Decode lazily so that decoding stops at the size limit.
+            layer = chain.from_iterable(map(_unwrapped, searched))
         return False
 
     def _stand_in(self, text: str) -> bool:
@@ -99,10 +103,10 @@ def _text(value: bytes) -> str:
 
 
 def _unwrapped(text: str) -> Iterator[str]:
-    """The decoded base64 and hex strings in `text`; most results are not readable."""
+    """Yield the decoded form of each possible base64 or hex string in `text`. Most results are not meaningful text."""
     for found in _HEX.finditer(text):
         digits = _NO_DIGIT.sub("", found[0])
-        for start in (0, 1):  # a letter before the hex string may look like its first digit
+        for start in (0, 1):  # Try both alignments, because a preceding letter can look like the first hex digit.
             yield _text(_unpacked(bytes.fromhex(digits[start : len(digits) - (len(digits) - start) % 2])))
     for found in _BASE64.finditer(text.replace("\\/", "/")):
         data = _decoded(_LAYOUT.sub("", found[0])) or b""

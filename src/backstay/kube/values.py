@@ -1,6 +1,6 @@
-"""The common value types for Kubernetes objects: an object's name, and the result of reading it.
+"""Shared types for Kubernetes objects, including object identities and decoding results.
 
-Above the decoder, objects are always plain JSON values, as the API server prints them.
+Outside the decoder, objects are represented as plain JSON values in the form that the API server returns.
 """
 
 from dataclasses import dataclass
@@ -10,14 +10,17 @@ from typing import Any, NamedTuple
 from backstay.text.values import LeaseId, Revision
 
 JsonObject = dict[str, Any]
-"""A JSON object as `json.loads` returns it: exact integers; times and quantities are strings, bytes are base64."""
+"""A JSON object as returned by `json.loads`. Integers are exact, times and quantities are strings, and bytes are
+base64-encoded.
+"""
 
 
 class Identity(NamedTuple):
-    """The name of an object.
+    """The type, namespace and name of a Kubernetes object.
 
-    Strings are empty if they do not apply: core group, no namespace, unknown kind. `resource` is the plural in URLs (`pods`,
-    `nodes`). `version` is the API version of the stored value; it is empty if only the key was read.
+    A field is empty if it does not apply, as for the core group, a cluster-scoped object or an unknown kind. `resource`
+    is the plural name used in URLs, such as `pods`. `version` is the API version of the stored value, and is empty if
+    only the key was read.
     """
 
     group: str
@@ -29,12 +32,14 @@ class Identity(NamedTuple):
 
     @property
     def api_version(self) -> str:
-        """`v1`, `apps/v1`; empty if the version is unknown."""
+        """The `apiVersion` string, such as `v1` or `apps/v1`, or an empty string if the version is unknown."""
         return f"{self.group}/{self.version}" if self.group and self.version else self.version
 
     @property
     def group_resource(self) -> str:
-        """`pods`, `deployments.apps`, as in an EncryptionConfiguration and in RBAC."""
+        """The group-qualified resource name, such as `pods` or `deployments.apps`, as used in an
+        EncryptionConfiguration and in RBAC.
+        """
         return f"{self.resource}.{self.group}" if self.group else self.resource
 
     def __str__(self) -> str:
@@ -50,13 +55,13 @@ class Encoding(Enum):
     CBOR = "cbor"
     YAML = "yaml"
     TEXT = "text"
-    """Printable text that is not an object: `compact_rev_key`, a distribution's own keys."""
+    """Printable text that is not a Kubernetes object, such as the value of `compact_rev_key` or of a distribution-specific key."""
     BINARY = "binary"
     """An unknown format, or a value that could not be decrypted."""
 
 
 class Problem(NamedTuple):
-    """Why an object is not shown as the API server would show it. `code` is stable: a key of `PROBLEMS`."""
+    """The reason an object cannot be shown as the API server would show it. `code` is a stable identifier from `PROBLEMS`."""
 
     code: str
     text: str
@@ -75,19 +80,19 @@ PROBLEMS: dict[str, str] = {
     "damaged": "the stored value is corrupt; only the readable parts are shown",
     "no-object": "the value is not a Kubernetes object",
 }
-"""Every code that a `Problem` may have, with its meaning."""
+"""The possible `Problem` codes and their descriptions."""
 
 UNDECODED = "$fields"
-"""The key that holds the fields of an unknown or damaged message, by number."""
+"""The JSON key that holds the fields of an unknown or corrupt protobuf message, indexed by field number."""
 
 
 @dataclass(frozen=True, slots=True)
 class KubernetesObject:
-    """One stored value, decoded.
+    """A decoded etcd value.
 
-    `json` is what the API server would print, with `metadata.resourceVersion` set. It is None if the value is not an object or
-    could not be decrypted. If `json` is only a partial or generic view, `problem` says why. `notes` list fields of a newer release,
-    and text that is not UTF-8.
+    `json` is the object as the API server would return it, with `metadata.resourceVersion` set, or None if the value is
+    not an object or could not be decrypted. If `json` is partial or generic, `problem` gives the reason. `notes`
+    reports fields from a newer Kubernetes release and invalid UTF-8.
     """
 
     key: bytes
@@ -101,18 +106,24 @@ class KubernetesObject:
     """The size of the stored value in bytes."""
     encoding: Encoding
     encrypted: str
-    """The provider and key that encrypted it, as in `k8s:enc:aescbc:v1:key1`; empty if it is stored in plain text."""
+    """The provider and key that encrypted the value, such as `k8s:enc:aescbc:v1:key1`, or an empty string if it is not
+    encrypted.
+    """
     json: JsonObject | None
     problem: Problem | None = None
     notes: tuple[str, ...] = ()
     text: str = ""
-    """The value, if its encoding is `TEXT`."""
+    """The value as text, if `encoding` is `TEXT`."""
     stored_api_version: str = ""
-    """The apiVersion of the stored value. `json` may have a newer one (CRDs); `identity` has the group of the key."""
+    """The `apiVersion` of the stored value. For CRDs, `json` may use a newer version, and `identity` takes its group
+    from the etcd key.
+    """
 
 
 class Head(NamedTuple):
-    """An object of which only the key was read. `identity.version` is empty; `identity.kind` is empty if it is unknown."""
+    """An object's etcd key and metadata, without its value. `identity.version` is empty, and so is `identity.kind` if
+    the kind is unknown.
+    """
 
     key: bytes
     identity: Identity

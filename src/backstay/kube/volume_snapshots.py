@@ -1,8 +1,8 @@
-"""VolumeSnapshots and their contents, as the CSI snapshot controller treats them.
+"""Helpers for VolumeSnapshots and VolumeSnapshotContents that follow the behaviour of the CSI snapshot controller.
 
-A VolumeSnapshot that names a claim is an order to take a snapshot now. Created again, it would take a new one under the old name.
-So it comes back in the form that Kubernetes calls pre-provisioned: it names a VolumeSnapshotContent, and that content names the
-snapshot on the storage by its handle.
+Recreating a VolumeSnapshot that refers to a PVC would take a new snapshot under the old name. It is therefore restored
+as a pre-provisioned snapshot, which refers to a VolumeSnapshotContent that identifies the storage snapshot by its
+handle.
 """
 
 from backstay.kube.safe_access import mapping, text
@@ -11,33 +11,36 @@ from backstay.kube.values import JsonObject
 GROUP = "snapshot.storage.k8s.io"
 SNAPSHOTS, CONTENTS = f"volumesnapshots.{GROUP}", f"volumesnapshotcontents.{GROUP}"
 OF_GROUPS = tuple(f"{name}.group{GROUP}" for name in ("volumegroupsnapshots", "volumegroupsnapshotcontents"))
-"""The snapshots of several volumes at once. They would be taken anew too."""
+"""The volume group snapshot resources. Recreating one of these objects would also take a new snapshot."""
 RESTORED_SUFFIX = "-restored"
-"""Of the second content for a snapshot. The controller binds no new VolumeSnapshot to a content that it has made itself."""
+"""The name suffix of the second VolumeSnapshotContent that a restore creates.
+
+It is needed because the controller does not bind a new VolumeSnapshot to a content that it created itself.
+"""
 
 
 def content_name(snapshot: JsonObject | None) -> str:
-    """The name of the snapshot's content; empty if the snapshot has not been taken."""
+    """Return the name of the snapshot's VolumeSnapshotContent, or an empty string if the snapshot has not been taken."""
     named = text(snapshot, "spec", "source", "volumeSnapshotContentName")
     return named or text(snapshot, "status", "boundVolumeSnapshotContentName")
 
 
 def handle_of(content: JsonObject | None) -> str:
-    """The storage's name for the snapshot; empty if the storage has not taken it."""
+    """Return the storage backend's handle for the snapshot, or an empty string if the snapshot has not been taken."""
     return text(content, "spec", "source", "snapshotHandle") or text(content, "status", "snapshotHandle")
 
 
 def snapshot_named_by(content: JsonObject | None) -> tuple[str, str]:
-    """The namespace and the name of the content's VolumeSnapshot."""
+    """Return the namespace and name of the VolumeSnapshot that the content refers to."""
     snapshot = mapping(content, "spec", "volumeSnapshotRef")
     return text(snapshot, "namespace"), text(snapshot, "name")
 
 
 def is_pre_provisioned(content: JsonObject | None) -> bool:
-    """Whether a new VolumeSnapshot can name this content."""
+    """Check whether the VolumeSnapshotContent is pre-provisioned, so that a new VolumeSnapshot can bind to it."""
     return bool(text(content, "spec", "source", "snapshotHandle"))
 
 
 def is_retained(content: JsonObject | None) -> bool:
-    """Whether the storage keeps the snapshot when its VolumeSnapshot is deleted."""
+    """Check whether the storage snapshot is kept when its VolumeSnapshot is deleted."""
     return text(content, "spec", "deletionPolicy") == "Retain"

@@ -1,11 +1,13 @@
-"""Ten broken clusters to practise on. Each uses one directory and only loopback addresses. A judge checks the repair.
+"""Ten practice labs, each with a broken cluster to repair and an automated check (the judge). A lab uses one directory
+and only loopback addresses.
 
-definition, labs/    the definition of a lab, and the ten labs
-lifecycle, current   a learner's labs: begin, pause, resume, check; `state/` keeps them between two commands
-cluster/             the broken cluster: files, processes and a control plane, all children of the lab's `supervisor`
-isolation/           keeps commands in a lab from reaching anything outside it
-shell, tools/        the learner's shell, and the programs that replace real ones
-judge, store_files   how the judge decides, and how it reads files
-reference_solutions  solves labs with their reference solutions, for the project's tests
-quiz/, course/       questions about a running etcd, and the Kubernetes cluster whose data this etcd holds
+* `definition` and `labs/` define the labs.
+* `lifecycle` and `current` start, pause, resume and check a lab. `state/` persists it between commands.
+* `cluster/` provides the broken cluster's files and control plane, whose processes are children of the lab's
+  `supervisor`.
+* `isolation/` prevents lab commands from accessing anything outside the lab.
+* `shell` and `tools/` provide the learner's shell and the simulated command-line tools.
+* `judge` and `store_files` evaluate the repair and read the data files.
+* `reference_solutions` solves the labs for the project's tests.
+* `quiz/` asks questions about a running etcd, and `course/` provides the Kubernetes cluster data that it contains.
 """

@@ -1,4 +1,4 @@
-"""The learner's current lab: its texts, its directory, the attempt, and an inspection of what runs."""
+"""Tracks the lab that the learner is working on: its definition, directory, progress and running cluster."""
 
 from dataclasses import dataclass
 
@@ -14,18 +14,20 @@ from backstay.lab.state.directories import LabDirectory
 
 @dataclass(slots=True)
 class Current:
-    """The learner's current lab. `interrupted` is the reason why it no longer runs although it was not paused."""
+    """The learner's current lab. If the lab stopped without being paused, `interrupted` contains the reason."""
 
     lab: Lab
     place: LabDirectory
     attempt: Attempt
     interrupted: str = ""
     not_saved: str = ""
-    """Why the last change could not be saved. A full disk must not stop anyone from calling the judge."""
+    """The reason why the learner's progress could not be saved. The error is stored instead of raised so that a full
+    disk does not prevent grading.
+    """
 
     @property
     def settings(self) -> LabSettings:
-        """The settings of the lab's last start."""
+        """The settings from the lab's most recent start."""
         found = read_settings(self.place)
         if found is None:
             raise errors.LabFailed(
@@ -37,11 +39,13 @@ class Current:
         return found
 
     def scene(self) -> Scene:
-        """A new inspection of the lab."""
+        """Return a new `Scene` for inspecting the running lab."""
         return Scene(self.place, self.settings, host=self.settings.hosts[0])
 
     def keep(self) -> None:
-        """Save the attempt. If that fails, the old state stays, and `not_saved` holds the reason."""
+        """Save the learner's progress. On failure, the previously saved progress is kept and the error is stored in
+        `not_saved`.
+        """
         try:
             write_attempt(self.place, self.attempt)
         except BackstayError as problem:

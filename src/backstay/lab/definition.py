@@ -1,9 +1,10 @@
-"""The definition of a lab: its texts, its broken state, and the facts by which it is judged. Each lab has a folder in `labs/`.
+"""Defines a lab: its text, its failure scenario and the conditions on which it is graded. Each lab has a directory
+under `labs/`:
 
-labs/exam/words.toml            the text on the screen: story, question, hints, lesson
-          state.py              creates the state and breaks it
-          judge.py              the answer to the question, the facts, and a sentence for each known mistake
-          etcd.sh, backstay.sh  the two reference solutions, with explanations
+    words.toml            the displayed text: story, question, hints and lesson
+    state.py              sets up the cluster and injects the failure
+    judge.py              the correct answer, the success conditions and a diagnosis for each known mistake
+    etcd.sh, backstay.sh  the two reference solutions, with explanations
 """
 
 import functools
@@ -28,18 +29,20 @@ NAMES = (
     "quorum",
     "ransom",
 )
-"""All labs, from easy to hard."""
+"""The names of all labs, in order of increasing difficulty."""
 
 _FOLDER = Path(__file__).resolve().parent / "labs"
 
 
 class Unsolvable(Exception):
-    """The learner has destroyed something that is needed; the text names it."""
+    """Raised if the learner has destroyed something that is required to solve the lab. The message states what was lost."""
 
 
 @dataclass(frozen=True, slots=True)
 class Words:
-    """The texts of a lab. `answer` shows how to answer the opening question: `lab answer PORT`."""
+    """The text that a lab displays. `answer` shows the syntax for answering the opening question, for example
+    `lab answer PORT`.
+    """
 
     name: str
     title: str
@@ -55,10 +58,12 @@ class Words:
 
 @dataclass(frozen=True, slots=True)
 class Fact:
-    """A condition that must hold. `why_not` returns "" if it does, else one sentence about the problem.
+    """A success condition of a lab. `why_not` returns an empty string if the condition is met, otherwise a one-sentence
+    diagnosis.
 
-    If `is_kept`, the condition holds from the start and must still hold at the end. It is shown as met only after all facts before
-    it are met. Until then, `still_safe` tells the learner what is not lost.
+    If `is_kept` is set, the condition is true at the start and must still be true at the end. It is displayed as met
+    only after all preceding conditions are met. Until then, the `still_safe` message tells the learner what has not
+    been lost.
     """
 
     text: str
@@ -68,19 +73,20 @@ class Fact:
 
 
 def once(judge: Callable[[Scene], str]) -> Callable[[Scene], str]:
-    """Cache the result of a judge function that other facts of the same check use again."""
+    """Cache the result of a grading function so that several conditions can reuse it during the same check."""
     return functools.lru_cache(maxsize=2)(judge)
 
 
 def _nothing(scene: Scene) -> None:
-    """The default for labs that have nothing to do in this step."""
+    """Do nothing. This is the default for labs that do not need a separate failure injection step."""
 
 
 @dataclass(frozen=True, slots=True)
 class Lab:
-    """One lab. `build` creates the files of the host, and `harm` breaks the running cluster.
+    """A lab definition. `build` creates the host's files, and `harm` injects the failure into the running cluster.
 
-    `answer` takes the learner's answer to the opening question, and returns "" if it is correct, else a hint.
+    `answer` checks the learner's answer to the opening question. It returns an empty string if the answer is correct,
+    otherwise a hint.
     """
 
     words: Words
@@ -95,27 +101,27 @@ class Lab:
     disk_mebibytes: int = 0
     beside: str = ""
     variables: Mapping[str, str] = field(default_factory=dict)
-    """Variables of the shell; ports are inserted by name: `http://127.0.0.1:{side}`."""
+    """Environment variables for the lab's shell. Values can refer to ports by name, as in `http://127.0.0.1:{side}`."""
     watched_key: str = ""
-    """This key must not exist while the API server runs. If it does, `tools/api_server` records that for the judge."""
+    """An etcd key that must not exist while the API server is running. `tools/api_server` records violations for grading."""
 
     @property
     def name(self) -> str:
-        """The name that users type."""
+        """The lab's name, as used on the command line."""
         return self.words.name
 
     def solution(self, tools: str) -> str:
-        """The reference solution with etcd's tools or with backstay's."""
+        """Return the reference solution script for `tools`, which is either `etcd` or `backstay`."""
         return (_FOLDER / self.name / f"{tools}.sh").read_text()
 
 
 def name_of(typed: str) -> str:
-    """The name of the lab with this number in the list. Any other text is returned unchanged."""
+    """Convert a lab number to the lab's name. Any other input is returned unchanged."""
     return {str(number): name for number, name in enumerate(NAMES, start=1)}.get(typed, typed)
 
 
 def words_of(name: str) -> Words:
-    """The texts of a lab, without loading its code. Raises `LabUnknown`."""
+    """Load a lab's text without importing its code. Raises `LabUnknown` if the lab does not exist."""
     if name not in NAMES:
         raise errors.LabUnknown(
             f"the lab {name!r} does not exist", next_step=f"choose one of these labs: {', '.join(NAMES)}"
@@ -125,7 +131,7 @@ def words_of(name: str) -> Words:
 
 
 def load(name: str) -> Lab:
-    """A lab, ready to start. Raises `LabUnknown`."""
+    """Load the definition of a lab. Raises `LabUnknown` if the lab does not exist."""
     words = words_of(name)
     lab = importlib.import_module(f"backstay.lab.labs.{name}").make(words)
     assert isinstance(lab, Lab)

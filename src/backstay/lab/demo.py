@@ -1,7 +1,8 @@
-"""The sample cluster of `backstay demo`, and the commands of its story.
+"""The sample cluster and scripted walkthrough for `backstay demo`.
 
-It is the control plane of the labs, in a temporary directory: `backstay serve` is its etcd, and its API server is a stand-in. It
-has no network of its own, so that a browser can reach the console. The labs' fence keeps its commands from every other server.
+The cluster is the labs' control plane, running in a temporary directory with `backstay serve` as etcd and a simulated
+API server. It does not use a separate network namespace, so that a browser can reach the console. The labs' connection
+filter (`fence`) prevents its commands from reaching other servers.
 """
 
 import json
@@ -37,7 +38,7 @@ _MODULES = {"backstay": "backstay", "kubectl": "backstay.lab.tools.kubectl"}
 
 
 class Chapter(NamedTuple):
-    """A part of the story, with command lines as a person would type them."""
+    """A section of the demo walkthrough, with command lines as a user would type them."""
 
     title: str
     lines: tuple[str, ...]
@@ -86,12 +87,12 @@ TO_TRY = (
 
 
 class SampleCluster:
-    """A running sample cluster. Commands run in `directory`, with the variables in `environment`."""
+    """A running sample cluster. Commands run in `directory` with the environment variables in `environment`."""
 
     def __init__(self, scene: Scene, etcd: str | None) -> None:
         self._scene = scene
         self.etcd = etcd
-        """The real etcd of the drill; None if the user has none, in which case the embedded server is used."""
+        """The etcd binary to use for the restore test, or None to use the embedded server because the user has no etcd binary."""
         self._archived = 0
         self.directory = scene.host
         self.environment = {
@@ -103,10 +104,10 @@ class SampleCluster:
         }
 
     def play(self, chapter: Chapter) -> Iterator[str]:
-        """Prepare a chapter, and yield its lines for `run`.
+        """Prepare the cluster for a chapter of the demo and yield the command lines to pass to `run`.
 
-        As with Kubernetes, the compaction ends at a revision that the timer has saved. A lease may have expired since, and
-        a compaction of that change would end the archive.
+        As in a Kubernetes cluster, etcd is compacted only up to a revision that the timer has already archived. A lease
+        may have expired since then, and compacting that change would interrupt the change archive.
         """
         if chapter.is_after_compaction:
             self._archived = min(report.revision for report in read_reports(self._state(), "shop").values())
@@ -115,7 +116,7 @@ class SampleCluster:
         yield from chapter.lines
 
     def page_of_deletion(self) -> str:
-        """The page of the console that compares the states before and after the deletion."""
+        """Return the path of the console page that compares the data before and after the namespace deletion."""
         (deletion,) = read_log(self._state(), "shop").deletions
         assert deletion.saved is not None
         after = f"{deletion.saved.backup}@{self._archived}"
@@ -134,7 +135,9 @@ class SampleCluster:
         return path
 
     def run(self, line: str) -> str:
-        """Run a line of the story without the user's variables, and return its result. Raises `LabFailed`."""
+        """Run a demo command without the user's environment variables and return its output. Raises `LabFailed` if the
+        command fails.
+        """
         home = str(self.directory)
         words = command_of(line)
         if line == DRILL:
@@ -158,14 +161,16 @@ class SampleCluster:
 
 
 def command_of(line: str) -> list[str]:
-    """The program and the arguments for a line of the story."""
+    """Convert a demo command line into an argument list for a subprocess."""
     program, *arguments = line.split()
     return [sys.executable, "-P", "-m", _MODULES[program], *arguments]
 
 
 @contextmanager
 def sample_cluster(etcd: str | None = None) -> Iterator[SampleCluster]:
-    """Start the cluster, whose processes and files are gone after the block. Its drill uses `etcd`. Raises `LabFailed`."""
+    """Start the sample cluster, and remove its processes and files when the context exits. `etcd` is the binary to use
+    for the restore test. Raises `LabFailed` if startup fails.
+    """
     with tempfile.TemporaryDirectory(prefix="backstay-demo-") as directory:
         lab_dir = LabDirectory(Path(directory).resolve())
         lab_dir.make()
@@ -184,7 +189,9 @@ def sample_cluster(etcd: str | None = None) -> Iterator[SampleCluster]:
 
 
 def _add_teams(scene: Scene) -> None:
-    """Make production a small part of the cluster, as it is in most. The loss of half of all keys would be easy to notice."""
+    """Add team namespaces so that `production` is a small part of the cluster, as is typical. A deletion that removed
+    half of all keys would be too easy to detect.
+    """
     with scene.client() as etcd:
         existing = next(etcd.kv.range_pages(b"/registry/namespaces/", keys_only=True)).count
         for team in (f"team-{number + 1}" for number in range(NAMESPACES - existing)):

@@ -1,6 +1,6 @@
-"""The judge: decides which facts hold, and explains the first one that does not.
+"""Grades a lab by evaluating its success conditions and explaining the first one that is not met.
 
-The judge checks the state of the lab, never the typed commands, so learners may use any tool.
+Grading is based on the state of the lab, not on the commands that were typed, so learners can use any tool.
 """
 
 from dataclasses import dataclass
@@ -14,7 +14,7 @@ WAIT_SECONDS = 20.0
 
 
 class FactState(Enum):
-    """The state of a fact. Facts after the first one that does not hold have to wait for it."""
+    """The status of a lab's success condition. `WAITS` means that the condition is pending because an earlier one is not met."""
 
     YES = "yes"
     NO = "no"
@@ -23,7 +23,9 @@ class FactState(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """The judge's result for one fact. `why` is set only for the first fact that does not hold, and for the opening question."""
+    """The grading result for one success condition. `why` is set only for the first unmet condition and for the opening
+    question.
+    """
 
     text: str
     standing: FactState
@@ -32,7 +34,9 @@ class Row:
 
 @dataclass(frozen=True, slots=True)
 class Judgement:
-    """The result of one check. `unsolvable` names what the learner has lost permanently; `still_safe` lists what is not lost."""
+    """The result of grading a lab. `unsolvable` describes what the learner has permanently lost, and `still_safe` lists
+    what has not been lost.
+    """
 
     rows: tuple[Row, ...]
     unsolvable: str = ""
@@ -40,17 +44,17 @@ class Judgement:
 
     @property
     def held(self) -> int:
-        """How many facts hold."""
+        """The number of success conditions that are met."""
         return sum(row.standing is FactState.YES for row in self.rows)
 
     @property
     def is_solved(self) -> bool:
-        """Whether all facts hold."""
+        """Whether all of the lab's success conditions are met."""
         return not self.unsolvable and self.held == len(self.rows)
 
 
 def judge(lab: Lab, scene: Scene, *, answered: bool, wait_seconds: float = WAIT_SECONDS) -> Judgement:
-    """Judge the lab, after it has settled."""
+    """Wait for the lab's pods to stabilise, then evaluate its success conditions."""
     restless = "" if scene.wait_settled(wait_seconds) else _why_not_settled(scene, wait_seconds)
     rows = [Row("the opening question", FactState.YES if answered else FactState.NO, _unanswered(lab, answered))]
     has_stopped, unsolvable, safe = False, "", []
@@ -85,7 +89,7 @@ def _why_not(question: object, scene: Scene) -> str:
 
 
 def _why_not_settled(scene: Scene, seconds: float) -> str:
-    """Why the lab does not settle: a pod that keeps restarting."""
+    """Return a diagnosis if etcd or the API server keeps restarting, otherwise an empty string."""
     for pod in ("etcd", "kube-apiserver"):
         if scene.running(pod) is None and any(container.pod == pod for container in scene.containers):
             return f"{pod} has been restarting for {seconds:.0f} s; last log line: {scene.last_words(pod)}"

@@ -1,6 +1,6 @@
-"""Manages a learner's labs: start, pause, resume, reset and judge them. The progress is kept when labs are removed.
+"""Starts, pauses, resumes, resets and grades a learner's labs. Progress is kept when labs are deleted.
 
-The commands of `backstay lab` and the module `reference_solutions` use this module. Only one lab runs at a time.
+This module is used by the `backstay lab` commands and by `reference_solutions`. Only one lab can run at a time.
 """
 
 import contextlib
@@ -35,7 +35,9 @@ KILLED = "it was killed"
 
 @dataclass(frozen=True, slots=True)
 class Start:
-    """How a lab is started. `until` is when it ends by itself; `look_seconds` is how often its kubelet reads the manifests."""
+    """Options for starting a lab. `until` is the time at which the lab pauses automatically, and `look_seconds` is the
+    interval at which its kubelet polls the manifests.
+    """
 
     engine: EtcdProgram | None = None
     until: float = 0.0
@@ -45,7 +47,7 @@ class Start:
 
 
 class Practice:
-    """The labs of one user."""
+    """Manages the labs of one user."""
 
     def __init__(self, labs_dir: LabsDirectory, environment: Mapping[str, str]) -> None:
         self.place = labs_dir
@@ -53,11 +55,13 @@ class Practice:
 
     @property
     def progress(self) -> Progress:
-        """The results so far."""
+        """The learner's saved progress across all labs."""
         return read_progress(self.place)
 
     def current(self) -> Current | None:
-        """The lab that was started last and is not finished. If its supervisor was killed, cleans up and stops the clock."""
+        """Return the learner's current lab, or None if there is none. If the lab's supervisor is no longer running,
+        clean up its processes and stop the timer.
+        """
         name = self.progress.current
         if name not in NAMES:
             return None
@@ -78,7 +82,7 @@ class Practice:
         return current
 
     def left(self) -> dict[str, Attempt]:
-        """The attempts at labs that are paused and not solved yet, by the name of the lab."""
+        """Return the paused, unsolved attempts, keyed by lab name."""
         found = {}
         for name in NAMES:
             with contextlib.suppress(BackstayError):
@@ -88,7 +92,9 @@ class Practice:
         return found
 
     def inside(self) -> Current:
-        """Move this process into the namespaces of the running lab; returns the lab. Raises `LabAbsent`."""
+        """Move this process into the running lab's Linux namespaces and return the lab. Raises `LabAbsent` if no lab is
+        running or the namespaces cannot be joined.
+        """
         current = self.current()
         supervisor = find_supervisor(current.place) if current is not None else None
         if current is None or supervisor is None:
@@ -107,7 +113,7 @@ class Practice:
         return current
 
     def begin(self, lab: Lab, start: Start, watching: ProgressReport) -> tuple[Current, Supervisor]:
-        """Create the broken state and start the clock. A running lab is paused first."""
+        """Set up a lab's failure scenario and start the timer. Any running lab is paused first."""
         refuse_machine()
         refuse_full_disk(self.place)
         if lab.needs_etcd and start.engine is None:
@@ -154,7 +160,9 @@ class Practice:
             return current, supervisor
 
     def resume(self, start: Start, name: str = "") -> tuple[Current, Supervisor]:
-        """Continue the lab that was paused last, or the lab `name`; a running lab is paused. Raises `LabAbsent`."""
+        """Resume the lab `name`, or the most recently paused lab by default. If another lab is running, it is paused.
+        Raises `LabAbsent` if there is no attempt to resume.
+        """
         refuse_machine()
         if name and name != self.progress.current:
             if name not in self.left():
@@ -191,7 +199,7 @@ class Practice:
             return current, supervisor
 
     def pause(self) -> Current | None:
-        """Stop all processes and the clock of the running lab; returns this lab, or None if no lab was running."""
+        """Stop the running lab's processes and timer. Returns the lab, or None if no lab was running."""
         with self.place.held():
             return self._pause()
 
@@ -201,12 +209,13 @@ class Practice:
             return None
         current.attempt.note("paused", now())
         current.attempt.stop(now())
-        current.keep()  # save this first: otherwise another command could report that the supervisor was killed
+        # Save the paused state first, because another command could otherwise report that the supervisor was killed.
+        current.keep()
         stop_supervisor(current.place)
         return current
 
     def check(self, current: Current, *, wait_seconds: float = WAIT_SECONDS) -> Judgement:
-        """Judge the lab, and record the progress."""
+        """Grade the lab and record the learner's progress."""
         attempt = current.attempt
         judgement = judge(current.lab, current.scene(), answered=attempt.answered, wait_seconds=wait_seconds)
         attempt.checks += 1
@@ -222,13 +231,13 @@ class Practice:
             try:
                 self._achieve(attempt)
             except BackstayError as problem:
-                attempt.solved_after = None  # so that the next check tries again to record the result
+                attempt.solved_after = None  # Clear the result so that the next check tries to save it again.
                 current.not_saved = str(problem)
         current.keep()
         return judgement
 
     def needs_help(self, attempt: Attempt) -> bool:
-        """Whether to offer the hints: once, after five minutes and three checks without progress."""
+        """Check whether to offer hints. They are offered once, after five minutes and three checks without progress."""
         is_stuck = now() - attempt.held_since > STUCK_SECONDS and attempt.checks_since >= STUCK_CHECKS
         if not is_stuck or attempt.was_offered_help:
             return False
@@ -236,7 +245,7 @@ class Practice:
         return True
 
     def answer(self, current: Current, word: str) -> str:
-        """Judge an answer to the opening question; returns "" if it is right."""
+        """Check an answer to the lab's opening question. Returns a hint if the answer is wrong, otherwise an empty string."""
         why = current.lab.answer(current.scene(), word.strip())
         if not why and not current.attempt.answered:
             current.attempt.answered = True
@@ -247,7 +256,7 @@ class Practice:
         return why
 
     def hint(self, current: Current) -> str:
-        """The next hint; the last hint again if there are no more hints."""
+        """Return the next hint, or repeat the last hint if all have been shown."""
         hints = current.lab.words.hints
         if current.attempt.hints < len(hints):
             current.attempt.hints += 1
@@ -256,7 +265,7 @@ class Practice:
         return hints[current.attempt.hints - 1]
 
     def see_solution(self, current: Current) -> None:
-        """Record that the solution was shown."""
+        """Record that the learner has viewed the solution."""
         if not current.attempt.saw_solution:
             current.attempt.saw_solution = True
             current.attempt.note("viewed the solution", now())
@@ -266,7 +275,7 @@ class Practice:
                 progress.of(current.lab.name).seen = True
 
     def clean(self) -> list[str]:
-        """Remove the directories of all labs, but keep progress and notes; returns the names of the removed labs."""
+        """Delete all lab directories, keeping the learner's progress and notes. Returns the names of the deleted labs."""
         with self.place.held():
             self._pause()
             removed = []
@@ -304,17 +313,16 @@ def _is_free(port: int) -> bool:
 
 
 # --- preflight checks ---
-#
-# Refuses to start labs on a control plane, as root, or without enough disk space.
+# These checks prevent labs from starting on a control-plane host, as root or with too little disk space.
 
 
 NEEDED_BYTES, LEFT_BYTES = 1 << 30, 1 << 27
-"""The free space needed to start a lab, and to continue one: etcd reserves 64 MiB for its log."""
+"""The free disk space required to start a lab and to resume one, respectively. etcd preallocates 64 MiB for its WAL."""
 CLUSTER_MARKS = (Path("etc/kubernetes/manifests"), Path("var/lib/etcd"))
 
 
 def refuse_machine(marks: tuple[Path, ...] = CLUSTER_MARKS) -> None:
-    """Raise `LabRefused` for root, and on machines that belong to a cluster."""
+    """Raise `LabRefused` if the user is root or the machine appears to be part of a cluster."""
     paths = (machine.root() / mark for mark in marks)
     found = [str(path) for path in paths if os.path.lexists(path)]
     if found:

@@ -1,7 +1,8 @@
-"""Solves a lab with its reference solution, for the project's tests. A temporary directory keeps the user's progress unchanged.
+"""Runs a lab's reference solution for the project's tests, in a temporary directory so that the user's progress is not
+affected.
 
-`prove` creates the lab and judges it. Then it runs the commands of `labs/NAME/etcd.sh` or `backstay.sh` in the lab's shell, and
-judges the lab again.
+`prove` creates and grades the lab, runs `labs/NAME/etcd.sh` or `backstay.sh` in the lab's shell, and then grades the
+lab again.
 """
 
 import os
@@ -35,12 +36,14 @@ _SLEEP = """\
 . "$BACKSTAY_LAB/bashrc"
 sleep() { command sleep 0.5; : > "$BACKSTAY_LAB/waiting"; while [ -e "$BACKSTAY_LAB/waiting" ]; do command sleep 0.05; done; }
 """
-"""Learners and solutions sleep until the control plane has reacted. Here, `sleep` waits exactly until the lab has settled."""
+"""A shell preamble that redefines `sleep` to wait until the lab's pods have stabilised. Solutions use `sleep` to give
+the control plane time to react.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Proof:
-    """The result of `prove`. `seconds` is the time for creating, solving and judging the lab."""
+    """The result of testing a reference solution. `seconds` is the total time taken to create, solve and grade the lab."""
 
     lab: str
     engine: str
@@ -51,14 +54,16 @@ class Proof:
 
 
 class Bench:
-    """A lab that was started for a test. `run` executes commands in its shell."""
+    """A lab that has been started for a test. Use `run` to execute commands in its shell."""
 
     def __init__(self, practice: Practice, current: Current) -> None:
         self.practice = practice
         self.current = current
 
     def run(self, commands: str, *, seconds: float = COMMANDS_SECONDS) -> subprocess.CompletedProcess[str]:
-        """Run commands like the learner would; returns their output. `sleep` waits until the lab has settled."""
+        """Run commands in the lab's shell as a learner would, and return their exit status and output. `sleep` is
+        redefined to wait until the pods have stabilised.
+        """
         lab, lab_dir = self.current.lab, self.current.place
         environment = shell_environment(lab, lab_dir, self.current.settings, os.environ)
         waiting, until = lab_dir.behind / "waiting", time.monotonic() + seconds
@@ -89,7 +94,7 @@ class Bench:
             Scene(self.current.place, settings, host=host).wait_settled(SOLVED_SECONDS)
 
     def check(self, *, wait_seconds: float = 20.0) -> Judgement:
-        """The judge's present result."""
+        """Grade the lab in its current state."""
         return self.practice.check(self.current, wait_seconds=wait_seconds)
 
     def answer(self) -> None:
@@ -106,7 +111,9 @@ def bench(
     look_seconds: float = POLL_SECONDS,
     within: Path | None = None,
 ) -> Iterator[Bench]:
-    """A lab in a temporary directory, removed at the end of the block. Its kubelet reads the manifests more often than usual."""
+    """Start a lab in a temporary directory that is removed when the context exits. By default, the kubelet polls the
+    manifests more frequently than in a normal lab.
+    """
     with tempfile.TemporaryDirectory(prefix="lab-", dir=within, ignore_cleanup_errors=True) as directory:
         practice = Practice(LabsDirectory(Path(directory)), os.environ)
         current, _ = practice.begin(lab, Start(engine, is_owned=True, look_seconds=look_seconds), watching)
@@ -117,7 +124,9 @@ def bench(
 
 
 def prove(lab: Lab, engine: EtcdProgram | None, tools: str, watching: Progress, now: Callable[[], float]) -> Proof:
-    """Solve a lab with a reference solution. Raises `LabFailed` if the judge does not accept it, or accepts the untouched lab."""
+    """Test that a reference solution solves a lab. Raises `LabFailed` if the lab remains unsolved, or if any success
+    condition was already met before the solution ran.
+    """
     begun = now()
     with bench(lab, engine, watching) as desk:
         watching.begin("checking the initial state", None)

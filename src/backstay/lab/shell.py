@@ -1,4 +1,5 @@
-"""The shell of a lab: a prompt with the clock, a PATH with the lab's programs first, and no access to the learner's own clusters.
+"""Configures the lab's shell, which shows a timer in its prompt, puts the lab's commands first on the PATH and has no
+access to the learner's real clusters.
 
 The shell does not inherit `KUBECONFIG`, `ETCDCTL_*`, `BACKSTAY_*` or cloud credentials.
 """
@@ -42,7 +43,9 @@ export -f ctl
 
 
 def write_shell(lab: Lab, lab_dir: LabDirectory, settings: LabSettings) -> None:
-    """Write the programs and the shell's start file. This happens at each start, because the ports change."""
+    """Write the lab's wrapper scripts and shell startup file. They are regenerated each time the lab starts because its
+    ports change.
+    """
     programs = lab_dir.behind / "bin"
     programs.mkdir(exist_ok=True)
     python = " ".join(f"{name}={shlex.quote(text)}" for name, text in settings.python.items())
@@ -67,7 +70,7 @@ def write_shell(lab: Lab, lab_dir: LabDirectory, settings: LabSettings) -> None:
 def shell_environment(
     lab: Lab, lab_dir: LabDirectory, settings: LabSettings, environment: Mapping[str, str]
 ) -> dict[str, str]:
-    """The environment of a lab's shell."""
+    """Return the environment variables for a lab's shell."""
     kept = {name: text for name, text in environment.items() if not name.startswith(FOREIGN)}
     host = lab_dir.host / settings.hosts[0]
     own = {
@@ -81,7 +84,9 @@ def shell_environment(
 
 
 def sandbox_variables(lab_dir: LabDirectory, host: Path) -> dict[str, str]:
-    """The variables that keep a program inside the lab, on `host`. Even a backstay.toml in its directory does not count."""
+    """Return the environment variables that confine a command to the lab's simulated `host`. They also override any
+    backstay.toml in the working directory.
+    """
     return {
         process_marks.INSIDE: str(lab_dir.behind),
         SANDBOX_VARIABLE: str(lab_dir.behind),
@@ -92,29 +97,32 @@ def sandbox_variables(lab_dir: LabDirectory, host: Path) -> dict[str, str]:
 
 
 def lab_variables(lab: Lab, settings: LabSettings) -> dict[str, str]:
-    """The short variables that solutions use: endpoint, certificates, manifests, and those of the lab itself."""
+    """Return the shorthand environment variables that solutions use: `E` (endpoint), `K` (certificates), `M`
+    (manifests) and any lab-specific variables.
+    """
     own = {name: text.format_map(settings.ports) for name, text in lab.variables.items()}
     return {"E": settings.endpoint, "K": f"{_PKI}/etcd", "M": "etc/kubernetes/manifests", **own}
 
 
 def real_etcd(named: Path | None, environment: Mapping[str, str]) -> EtcdProgram | None:
-    """The real etcd for a lab: the program `named`, or the first etcd in the PATH that does not belong to a lab.
+    """Return the real etcd binary for a lab: `named` if given, otherwise the first etcd on the PATH that is not a lab's
+    wrapper script.
 
-    None if that program is backstay, or if there is no such program.
+    Returns None if no binary is found or the binary is backstay.
     """
     found = find_etcd(named, _outer_path(environment))
     return found if found is not None and not found.is_backstay else None
 
 
 def _outer_path(environment: Mapping[str, str]) -> str:
-    """The PATH without the stand-ins of the surrounding lab."""
+    """Return the PATH without the enclosing lab's directory of wrapper scripts."""
     stand_ins = f"{environment.get(process_marks.INSIDE, '')}/bin"
     folders = environment.get("PATH", os.defpath).split(os.pathsep)
     return os.pathsep.join(folder for folder in folders if folder != stand_ins)
 
 
 def shell_command(lab_dir: LabDirectory) -> list[str]:
-    """An interactive bash with the lab's prompt; a plain shell if there is no bash."""
+    """Return the command that starts an interactive bash with the lab's prompt, falling back to `sh` if bash is not installed."""
     if bash := shutil.which("bash"):
         return [bash, "--noprofile", "--rcfile", str(lab_dir.behind / "bashrc"), "-i"]
     return [shutil.which("sh") or "/bin/sh", "-i"]
@@ -126,7 +134,7 @@ def write_script(path: Path, line: str) -> None:
 
 
 def write_kubeconfig(lab_dir: LabDirectory, settings: LabSettings) -> None:
-    """Write a kubeconfig, so that other programs find the lab's API server and never the learner's own cluster."""
+    """Write a kubeconfig that points to the lab's API server, so that other tools do not connect to the learner's real cluster."""
     port = settings.ports.get("api-server", 1)
     cluster = {
         "server": f"https://127.0.0.1:{port}",
@@ -140,4 +148,4 @@ def write_kubeconfig(lab_dir: LabDirectory, settings: LabSettings) -> None:
         "users": [{"name": "lab", "user": {}}],
         "contexts": [{"name": "lab", "context": {"cluster": "lab", "user": "lab"}}],
     }
-    write_whole(lab_dir.behind / "kubeconfig", json.dumps(content))  # JSON is YAML too
+    write_whole(lab_dir.behind / "kubeconfig", json.dumps(content))  # JSON is valid YAML.

@@ -1,4 +1,4 @@
-"""Reads snapshots and data directories for the judge, whichever tool wrote them. Reading changes no file."""
+"""Reads snapshots and data directories for lab grading, regardless of which tool created them. The files are not modified."""
 
 import hashlib
 from pathlib import Path
@@ -13,7 +13,9 @@ from backstay.sources import Selection, open_direct
 
 
 def values_of(path: Path) -> dict[str, str]:
-    """The SHA-256 of every value below /registry/, by key, as in `scene.digests`. Raises the errors of reading the file."""
+    """Return a mapping from each key under `/registry/` to the SHA-256 of its value, in the same format as
+    `scene.digests`. Read errors are propagated.
+    """
     with open_direct(str(path)) as source:
         return {
             item.key.decode("utf-8", "surrogateescape"): hashlib.sha256(item.value).hexdigest()
@@ -22,7 +24,7 @@ def values_of(path: Path) -> dict[str, str]:
 
 
 def value_in(path: Path, key: str) -> bytes | None:
-    """One value in a file; None if the key does not exist or the file cannot be read."""
+    """Return the value of `key` in a snapshot or data directory, or None if the key does not exist or the file cannot be read."""
     try:
         with open_direct(str(path)) as source:
             item = source.get(key.encode())
@@ -32,7 +34,7 @@ def value_in(path: Path, key: str) -> bytes | None:
 
 
 def problem_of(path: Path) -> str:
-    """Why a file is not a trustworthy snapshot; "" if it is."""
+    """Verify a snapshot file and return the reason for any failure, or an empty string if it is valid."""
     try:
         with open_store(path) as store:
             report = verify(store)
@@ -43,7 +45,7 @@ def problem_of(path: Path) -> str:
 
 
 def is_untouched(directory: Path) -> bool:
-    """Whether a data directory still has its database and its log."""
+    """Check whether a data directory still contains its database and WAL files."""
     return file_status.is_file(directory / "member/snap/db") and any(
         file_status.glob(directory / "member/wal", "*.wal")
     )

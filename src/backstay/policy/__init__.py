@@ -1,3 +1,5 @@
-"""Decisions about backups as pure functions: they take facts and the time, and return a decision with its reasons."""
+"""Backup policy logic, implemented as pure functions that take the current state and time and return a decision with
+its reasons.
+"""
 
 __all__: list[str] = []

@@ -1,4 +1,4 @@
-"""When the runs of a host restart their archive with an extra backup. Pure."""
+"""Pure functions that decide when a host's scheduled runs restart the change archive by taking an extra backup."""
 
 from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
@@ -7,16 +7,22 @@ from itertools import pairwise
 from backstay.policy.deletions import of_last_day
 
 _PAUSES = tuple(timedelta(minutes=minutes) for minutes in (0, 0, 0, 10, 10, 30, 240, 240))
-"""The pause before each extra backup of a day. In a rolling reboot or upgrade, each host may need one, and none may wait for an
-hour. A lasting fault costs eight snapshots a day."""
+"""The minimum delay before each successive extra backup within a day. The first delays are short because every host may
+need an extra backup during a rolling reboot or upgrade, and none should wait an hour. A persistent fault causes at most
+eight snapshots a day.
+"""
 _OVERDUE_SECONDS = 100
-"""The host that keeps the archive has this long to store a change: until the next run of a timer."""
+"""The time that the archiving host has to store a change before it is considered overdue. It allows for the next timer run."""
 _SAME_RUN_SECONDS = 60
-"""The runs of two hosts may be this far apart, by their clocks, and still see the same changes."""
+"""The maximum difference between the timestamps of two hosts' scheduled runs at which both runs may still observe the
+same changes.
+"""
 
 
 def may_restart(extra_backups: Iterable[datetime], now: datetime) -> bool:
-    """Whether the archive may get a new first backup, after the extra backups of any cause at these times."""
+    """Check whether another extra backup may be taken to restart the change archive, given the times of previous extra
+    backups of any kind.
+    """
     times = of_last_day(extra_backups, now)
     if len(times) >= len(_PAUSES):
         return False
@@ -24,10 +30,11 @@ def may_restart(extra_backups: Iterable[datetime], now: datetime) -> bool:
 
 
 def is_abandoned(archived: int, samples: Sequence[tuple[int, int]]) -> bool:
-    """Whether another host has stopped its archive, whose last batch is of the second `archived`.
+    """Check whether another host has stopped archiving changes. `archived` is the Unix time of its last archive batch.
 
-    `looks` has the seconds and revisions that this host has seen, the present ones last. The age of the batch alone says nothing,
-    because an etcd without changes gets no batch. A wrong answer costs a snapshot, and no data.
+    `looks` contains the `(time, revision)` pairs that this host has observed, newest last. The age of the batch is not
+    sufficient evidence, because no batches are written while etcd is idle. A wrong result costs an additional snapshot
+    but does not lose data.
     """
     now, newest = samples[-1]
     lacks_change = any(second > archived and revision != newest for second, revision in samples)

@@ -1,4 +1,6 @@
-"""How much room scheduled backups need on their disk. The archive and extra backups must leave it to them. Pure."""
+"""Pure functions that calculate the disk space to reserve for scheduled backups. The change archive and extra backups
+must not use this space.
+"""
 
 import math
 from collections.abc import Sequence
@@ -7,29 +9,36 @@ from datetime import datetime, timedelta
 from backstay.policy.retention.policy import DAY, Policy
 
 _NEXT_BACKUPS = 3
-"""A scheduled backup is stored before the one that it replaces is marked, and that one stays for up to two more days."""
+"""The number of additional backups to reserve space for. A new backup is stored before the one it replaces is marked
+for deletion, and the old backup remains for up to two more days.
+"""
 
 
 def days_kept(policy: Policy) -> int:
-    """Of how many days `policy` keeps a backup."""
+    """Return the number of days from which `policy` retains at least one backup."""
     days = (rule.within.length / max(rule.every.length, DAY) for rule in policy.every_rule)
     return math.ceil(max(sum(days), policy.all_within / DAY, policy.minimum_points))
 
 
 def room_for_backups(kept: int, full_backups: Sequence[int], within: timedelta) -> int:
-    """The bytes that scheduled backups may add `within` this time. `full_backups` are the sizes of the stored ones, oldest first.
+    """Return the number of bytes that scheduled backups may add during `within`. `full_backups` contains the sizes of
+    the stored full backups, oldest first.
 
-    Each day has one full backup. They add up until those of `kept` days exist; then the rules delete as many.
+    One full backup is taken each day. Usage grows until `kept` full backups exist, after which retention deletes them
+    as fast as they are added.
     """
     return (_growing_days(kept, len(full_backups), within) + _NEXT_BACKUPS) * max(full_backups[-2:], default=0)
 
 
 def room_for_plain_backups(kept: int, files: Sequence[tuple[datetime, int]], within: timedelta) -> int:
-    """The same for plain `files`, each with its time and its size. A day may have many, and each is a whole snapshot."""
+    """Return the number of bytes that plain snapshot files may add during `within`. `files` contains the time and size
+    of each existing file. There may be many files per day, and each is a full snapshot.
+    """
     if not files:
         return 0
     newest = max(time for time, _ in files)
-    last_day = [size for time, size in files if newest - time < 0.9 * DAY]  # a nightly backup may begin a little late
+    # Use slightly less than a day because a nightly backup may start late.
+    last_day = [size for time, size in files if newest - time < 0.9 * DAY]
     days = len({time.date() for time, _ in files})
     return _growing_days(kept, days, within) * sum(last_day) + _NEXT_BACKUPS * max(last_day)
 

@@ -1,9 +1,9 @@
-"""A schedule of cron in a time zone: the moments at which backups start.
+"""Calculates backup start times from a cron schedule and a time zone.
 
-Twice a year the clocks of many zones change, and a schedule still starts once for each time that it names:
+Daylight saving time transitions do not skip or duplicate a scheduled backup:
 
-    02:30 does not exist    the backup starts at 03:30, which is 02:30 by the clock of the day before
-    02:30 exists twice      the backup starts at the first one; a schedule for every hour starts at both
+* If 02:30 does not exist, the backup starts at 03:30, which is 02:30 at the previous UTC offset.
+* If 02:30 occurs twice, the backup starts at the first occurrence. An hourly schedule starts at both.
 """
 
 from collections.abc import Iterator
@@ -17,29 +17,32 @@ from backstay.text.cron import Cron, parse_cron
 _DAY = timedelta(days=1)
 _HOURS_OF_A_DAY = 24
 _YEARS = range(2024, 2033)
-"""The years in which pauses are measured. They are fixed, so that a promise does not change with the date."""
+"""The years over which the intervals between backups are measured. The range is fixed so that a schedule's RPO does not
+depend on the current date.
+"""
 _DAYS = range(date(_YEARS[0], 1, 1).toordinal(), date(_YEARS[-1], 12, 31).toordinal())
 _LEAST_MARGIN, _MOST_MARGIN = timedelta(minutes=2), timedelta(hours=1)
 
 
 @dataclass(frozen=True)
 class CronSchedule:
-    """The starts that `cron` names, by the clocks of `zone`."""
+    """A cron schedule that is evaluated in the time zone `zone`."""
 
     cron: Cron
     zone: tzinfo = UTC
 
     @classmethod
     def parse(cls, text: str, zone: tzinfo = UTC) -> CronSchedule:
-        """The schedule in `text`. Raises `ValueError`, also for a day that never comes."""
+        """Parse a cron expression. Raises `ValueError` if it is invalid or specifies a date that never occurs."""
         schedule = cls(parse_cron(text), zone)
         if not schedule._pauses:
             raise ValueError("the specified day of the month does not occur in any of the specified months")
         return schedule
 
     def after(self, time: datetime) -> datetime:
-        """The first start after `time`, in UTC."""
-        # A start of the day before can be moved into this day by a change of the clocks at midnight.
+        """Return the first scheduled time after `time`, in UTC."""
+        # Start from the previous day, because a daylight saving time transition at midnight can move one of its
+        # scheduled times into this day.
         first = time.astimezone(self.zone).date() - _DAY
         days = (first + number * _DAY for number in count())
         starts = (min((start for start in self._starts(day) if start > time), default=None) for day in days)
@@ -47,22 +50,22 @@ class CronSchedule:
 
     @cached_property
     def starts_a_day(self) -> float:
-        """The average number of starts in a day."""
+        """The average number of scheduled backups per day."""
         return len(self.cron.times) * len(self._days) / len(_DAYS)
 
     @property
     def is_every_day(self) -> bool:
-        """Whether all days have the same starts."""
+        """Whether the schedule runs at the same times every day."""
         return len(self._days) == len(_DAYS)
 
     @property
     def shortest_pause(self) -> timedelta:
-        """The shortest time between two starts while the clocks do not change."""
+        """The shortest interval between two scheduled backups, ignoring daylight saving time transitions."""
         return min(self._pauses)
 
     @cached_property
     def longest_pause(self) -> timedelta:
-        """The longest time between two starts, including the hour by which the clocks go back."""
+        """The longest interval between two scheduled backups, including the extra hour when daylight saving time ends."""
         if self._is_hourly and max(self._pauses) <= timedelta(hours=1):
             return max(self._pauses)
         offsets = [
@@ -72,7 +75,9 @@ class CronSchedule:
 
     @property
     def rpo(self) -> timedelta:
-        """The most that can be lost while nothing fails: the longest pause, and time for the backup that ends it."""
+        """The RPO that the schedule achieves if no backup fails: the longest interval between backups plus a margin for
+        taking the backup.
+        """
         margin = min(max(self.longest_pause / 10, _LEAST_MARGIN), _MOST_MARGIN)
         return self.longest_pause + timedelta(minutes=margin // timedelta(minutes=1))
 

@@ -1,4 +1,4 @@
-"""Which deletions get an extra backup, and which a notice. Pure."""
+"""Pure functions that decide which deletions trigger an extra backup and which trigger a notification."""
 
 from collections.abc import Iterable
 from datetime import datetime, timedelta
@@ -6,20 +6,28 @@ from datetime import datetime, timedelta
 from backstay.policy.retention.policy import DAY
 
 ESTABLISHED = 7 * DAY
-"""Pipelines delete their namespaces earlier. From this age on, a deletion sends a notice."""
+"""The minimum age of an object for its deletion to trigger a notification. CI pipelines delete their namespaces sooner
+than this.
+"""
 _DAILY_LIMITS = ((ESTABLISHED, 48), (DAY, 24), (timedelta.min, 12))
-"""By the age of what was deleted: how many extra backups, of any cause, end its allowance.
+"""The daily limits on extra backups, as pairs of the deleted object's minimum age and the limit. Extra backups of any
+kind count towards every limit.
 
-The limits are nested, so the young can never use up the allowance of the old. And hosts need to share only the times.
+Older objects have higher limits, so deletions of new objects cannot use up their allowance. It also means that hosts
+need to share only the times of their extra backups.
 """
 
 
 def is_within_allowance(age: timedelta, extra_backups: Iterable[datetime], now: datetime) -> bool:
-    """Whether the deletion of something of this `age` may cause another extra backup, after those at the given times."""
+    """Check whether deleting an object of this `age` may trigger another extra backup, given the times of previous
+    extra backups.
+    """
     limit = next(limit for least, limit in _DAILY_LIMITS if age >= least)
     return len(of_last_day(extra_backups, now)) < limit
 
 
 def of_last_day(times: Iterable[datetime], now: datetime) -> list[datetime]:
-    """The distinct `times` that count for the allowance. The clock of another host may be ahead."""
+    """Return the distinct `times` that are within a day of `now`, sorted. Future times are included because another
+    host's clock may be ahead.
+    """
     return sorted({time for time in times if abs(now - time) < DAY})

@@ -1,4 +1,4 @@
-"""Describes a tier by its effect: when backups start, how many there are in a day, and how many stay. Pure."""
+"""Pure functions that describe the effect of a tier: when backups start, how many are taken per day and how many are retained."""
 
 from datetime import datetime, timedelta
 
@@ -13,11 +13,11 @@ _SHOWN_STARTS = 3
 _HOUR = timedelta(hours=1)
 _RATES = {_HOUR: "hourly", DAY: "daily"}
 _BURST = 10
-"""A schedule runs in bursts if its longest pause is more than so many times a pause of one minute."""
+"""The gap in minutes above which a schedule that otherwise runs every minute is considered to run in bursts."""
 
 
 def next_starts(tier: Tier, now: datetime) -> list[datetime]:
-    """The next starts of the tier's schedule, by the clocks of its zone; none if it has no fixed times."""
+    """Return the tier's next scheduled start times in its time zone, or an empty list if it has no fixed schedule."""
     starts = [now]
     while tier.schedule is not None and len(starts) <= _SHOWN_STARTS:
         starts.append(tier.schedule.after(starts[-1]).astimezone(tier.schedule.zone))
@@ -25,19 +25,19 @@ def next_starts(tier: Tier, now: datetime) -> list[datetime]:
 
 
 def backups_a_day(tier: Tier) -> float:
-    """The average number of backups in a day, while nothing fails."""
+    """Return the average number of backups per day, assuming that none fail."""
     if tier.schedule is not None:
         return tier.schedule.starts_a_day
     return DAY / usual_interval(tier.every.length, tier.rpo.length)
 
 
 def kept_backups(policy: Policy, a_day: float) -> int:
-    """About how many backups stay once the longest rule has taken effect, with `a_day` backups in a day."""
+    """Estimate the number of backups retained in the steady state, given `a_day` backups per day."""
     count, age = policy.all_within / DAY * a_day, policy.all_within
     for rule in sorted(
         policy.every_rule, key=lambda rule: rule.every.length
-    ):  # the densest rule decides, as far as it reaches
-        # A count skips the periods without a backup, so it reaches further if backups are rare.
+    ):  # Apply the most frequent rule first, because it determines retention for the period that it covers.
+        # A count-based rule skips periods without a backup, so it covers a longer time if backups are infrequent.
         period = max(rule.every.length, DAY / a_day)
         reach = rule.number * period if isinstance(rule, Count) else rule.within.length
         count += max(reach - age, timedelta()) / period
@@ -46,7 +46,7 @@ def kept_backups(policy: Policy, a_day: float) -> int:
 
 
 def describe_starts(tier: Tier, now: datetime) -> str:
-    """How often backups start, and when next, such as `300 a day; next: 15:00, 15:01, 15:02`."""
+    """Describe the backup frequency and the next start times, for example `300 a day; next: 15:00, 15:01, 15:02`."""
     a_day = backups_a_day(tier)
     rate = f"{round(a_day)} a day" if a_day >= 1 else f"about one every {span_text(DAY / a_day, units=1)}"
     starts = next_starts(tier, now)
@@ -56,7 +56,7 @@ def describe_starts(tier: Tier, now: datetime) -> str:
 
 
 def describe_schedule(tier: Tier, now: datetime) -> str:
-    """When backups start, such as `at least hourly (every 53 min)` or `daily at 02:00 UTC`."""
+    """Describe a tier's schedule, for example `at least hourly (every 53 min)` or `daily at 02:00 UTC`."""
     if (schedule := tier.schedule) is None:
         rate = _RATES.get(tier.every.length, f"every {span_text(tier.every.length)}")
         usual = DAY / backups_a_day(tier)
@@ -67,7 +67,9 @@ def describe_schedule(tier: Tier, now: datetime) -> str:
 
 
 def describe_kept(tier: Tier) -> str:
-    """Which backups stay, including the recent ones that no rule names, and how many these are."""
+    """Describe which backups a tier retains and approximately how many, including recent backups that are kept
+    regardless of its rules.
+    """
     policy, a_day = tier.retention, backups_a_day(tier)
     has_more = tier.thinning is not None and a_day > 1
     recent = f", plus all from the last {span_text(policy.all_within)}" if has_more else ""
@@ -75,12 +77,14 @@ def describe_kept(tier: Tier) -> str:
 
 
 def describe_changes(kept: Period) -> str:
-    """What `keep_changes` keeps."""
+    """Describe the retention period configured by `keep_changes`."""
     return f"all changes for {span_text(kept.length)}"
 
 
 def burst_warning(tier: Tier) -> str:
-    """A sentence if the schedule starts every minute and then pauses for long, as `* */5 * * *` does; otherwise empty."""
+    """Return a warning if the schedule runs every minute and then has a long gap, as `* */5 * * *` does. Otherwise,
+    return an empty string.
+    """
     schedule, minute = tier.schedule, timedelta(minutes=1)
     if schedule is None or schedule.shortest_pause > minute or schedule.longest_pause <= _BURST * minute:
         return ""

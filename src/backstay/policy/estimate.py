@@ -1,15 +1,17 @@
-"""Estimates how many bytes a schedule will take. The formula is printed with the result.
+"""Estimates the storage that a backup schedule will use. The formula is printed with the result.
 
-Two snapshots one interval apart show the cost of one more point: S (the newest record of each key that changed), H (the
-other versions that the source still held), X (leases, users, members) and M (the manifest). With n points:
+Two snapshots taken one interval apart give the size of an incremental backup: S (the latest record of each changed
+key), H (the other versions that the source still retained), X (leases, users and members) and M (the backup manifest).
+For n backups:
 
-    k        points on one base: those of one day, or fewer if their S reaches 8 times the base
-    y        points of the last 7 days; only these keep their history
+    k        backups per base (full backup): one day's worth, or fewer if their total S reaches 8 times the base
+    y        backups from the last 7 days, which are the only ones that keep their history
     total    = n/k * base + (n - n/k) * S + n * (X + M) + y * H
-    thinned  = the total for the last 7 days, plus one point for each earlier day. Such a point has a base, X, M, and one run that
-               merges the S of the day: an updated key counts once a day, but every created or deleted key counts.
+    thinned  = the total for the last 7 days plus one backup for each earlier day. Such a backup consists of a base,
+               X, M and one data file that merges the day's S, in which an updated key counts once and every
+               created or deleted key counts.
 
-The estimate assumes that the measured interval is a usual one and that the cluster does not grow.
+The estimate assumes that the measured interval is typical and that the cluster does not grow.
 """
 
 import math
@@ -17,17 +19,19 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 
 ALL_KEPT = timedelta(days=7)
-"""Points that are younger than this are not thinned, and keep their history."""
+"""The age below which backups are not thinned and keep their revision history."""
 
 THINNED_TO = timedelta(days=1)
 BASE_MAX_AGE = timedelta(hours=24)
 BASE_MAX_RATIO = 8.0
-"""A new base is made at this age or size, as in `repository.points.incremental.BaseRule`."""
+"""The age and size ratio at which a new full backup is taken, as in `repository.points.incremental.BaseRule`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Interval:
-    """The measured interval: bytes as they are stored, and the number of keys that were updated, created and deleted."""
+    """Measurements for one backup interval: stored sizes in bytes, and the numbers of keys that were updated, created
+    and deleted.
+    """
 
     base: int
     state: int
@@ -38,19 +42,22 @@ class Interval:
     created: int
     deleted: int
     compacts: bool = False
-    """Whether the source is compacted within an interval. If so, a longer interval does not have more history."""
+    """Whether etcd is compacted within one interval. If so, a longer interval does not contain more history."""
 
     @property
     def each(self) -> int:
-        """Bytes of one more point, with its history."""
+        """The size in bytes of one incremental backup, including its revision history."""
         return self.state + self.history + self.entries + self.manifest
 
     def stretched(self, times: float) -> Interval:
-        """An interval that is `times` as long. An updated key counts once, however often it changes."""
+        """Extrapolate the measurements to an interval that is `times` as long. An updated key is counted once, however
+        often it changes.
+        """
         changed = self.updated + self.created + self.deleted
         distinct = self.updated * min(times, 1.0) + (self.created + self.deleted) * times
         state = round(self.state * distinct / changed) if changed else self.state
-        # The number of versions grows with the interval. Every version that is not the newest of its key is history.
+        # The number of versions is proportional to the interval. All versions except the latest of each key count as
+        # history.
         history = max(0, round((self.state + self.history) * times) - state)
         if self.compacts:
             history = min(history, self.history)
@@ -66,10 +73,10 @@ class Interval:
 
 @dataclass(frozen=True, slots=True)
 class Estimate:
-    """The estimate for one schedule. `total` is the number of bytes of all points.
+    """The storage estimate for a schedule. `total` is the size of all backups in bytes.
 
-    `thinned_points` and `thinned` are the numbers of points and bytes after old points were thinned. `longest_chain` is the
-    number of bytes that the longest restore reads.
+    `thinned_points` and `thinned` are the number of backups and their size after old backups have been thinned.
+    `longest_chain` is the maximum number of bytes that a restore reads.
     """
 
     points: int
@@ -80,12 +87,14 @@ class Estimate:
     longest_chain: int
 
     def monthly(self, price_per_gb: float) -> float:
-        """The price of all points for a month. `price_per_gb` is for 10^9 bytes and one month."""
+        """Return the monthly cost of storing all backups. `price_per_gb` is the price per 10^9 bytes per month."""
         return self.total / 1e9 * price_per_gb
 
 
 def estimate(interval: Interval, every: timedelta, keep: timedelta) -> Estimate:
-    """Estimate a schedule with one point per `every`, kept for `keep`. Raises `ValueError` if `keep` is shorter than `every`."""
+    """Estimate the storage for backups that are taken at intervals of `every` and retained for `keep`. Raises
+    `ValueError` if `keep` is shorter than `every`.
+    """
     if every <= timedelta(0) or keep < every:
         raise ValueError("the retention period must be at least as long as the backup interval")
     points = keep // every
@@ -105,14 +114,14 @@ def estimate(interval: Interval, every: timedelta, keep: timedelta) -> Estimate:
 
 
 def points_on_one_base(interval: Interval, every: timedelta) -> int:
-    """How many points share a base."""
+    """Return the number of backups that share one full backup as their base."""
     by_age = max(1, math.ceil(BASE_MAX_AGE / every))
     by_size = by_age if not interval.state else int(BASE_MAX_RATIO * interval.base / interval.state) + 2
     return max(1, min(by_age, by_size))
 
 
 def _merged(interval: Interval, intervals: int) -> int:
-    """The bytes of one run that merges the state runs of `intervals` intervals."""
+    """Estimate the size in bytes of a data file that merges the changes from `intervals` backup intervals."""
     changed = interval.updated + interval.created + interval.deleted
     if not changed:
         return interval.state

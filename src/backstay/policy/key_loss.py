@@ -1,6 +1,6 @@
-"""How many keys may disappear between two backups before a person is told. `history.breaks` applies the limit."""
+"""Defines how many keys may disappear between two backups before the operator is alerted. `history.breaks` enforces the limit."""
 
 MAX_KEY_LOSS = 0.5
-"""The default of `max_key_loss` in backstay.toml, as a share of the keys that users wrote and that do not expire."""
+"""The default for `max_key_loss` in backstay.toml, as a fraction of the user-written keys that do not expire."""
 PAUSE_SECONDS = 60
-"""Deletions with a longer pause between them are not one fall in the number of keys."""
+"""The maximum gap between deletions that are treated as part of the same drop in the key count."""

@@ -1,23 +1,26 @@
-"""Decides which plain backups may be removed. A pure function of the files, the time and the options.
+"""Decides which plain snapshot files may be deleted, as a pure function of the files, the time and the retention
+options.
 
-`rotate` calls it for each target. A file is removed only if all of these are true:
+`rotate` calls this module for each target. A file is deleted only if all of the following are true:
 
-* It is a backup of the cluster that is cleaned up. Several clusters may share a directory, and one of them may be lost.
-* backstay made it, or `remove_unrecorded` includes files of other programs.
-* It is not held, as the last backup before a break is.
-* A later backup was compared with it, or a person has released it (`history.proof`).
-* It is older than `keep`, and no rule of `policy` keeps it. An extra backup stays for seven days instead, and
-  counts for none of the other rules.
-* A newer good backup stays. A backup with a date in the future does not count.
-* It is not one of the `keep_last` newest good backups.
-* It is not the good backup with the highest revision. Revisions always grow, so this backup is the newest even if a clock
-  that was set back gave it an old date.
+* It is a backup of the cluster that is being cleaned up. Several clusters may share a directory, and one of them may
+  have been lost.
+* It was created by backstay, or `remove_unrecorded` is set to include files from other tools.
+* It is not protected by a hold, such as the one placed on the last backup before a history break.
+* A later backup has been compared with it, or the operator has released it (see `history.proof`).
+* It is older than `keep` and no rule in `policy` retains it. An extra backup is instead kept for seven days and does
+  not count towards the other rules.
+* A newer valid backup is retained. Backups that are dated in the future do not count.
+* It is not one of the `keep_last` newest valid backups.
+* It is not the valid backup with the highest revision. Because revisions only increase, that backup is the newest even
+  if the clock was set back.
 
-A file that a person has deleted is removed after a day of grace, if it is not held and a newer good backup stays.
+A file that the operator has marked for deletion is deleted after a one-day grace period, provided that it has no hold
+and a newer valid backup is retained.
 
-A file with a date in the future is kept, and no other file is removed because of it. backstay removes a backup of its own
-only if another of its own backups of the same cluster stays. The caller passes only backups, and finds out beforehand whether
-each backup is good and which cluster it belongs to.
+A file that is dated in the future is kept and does not cause other files to be deleted. A backup created by backstay is
+deleted only if another backstay backup of the same cluster is retained. The caller must pass only backup files, and
+must first determine whether each is valid and which cluster it belongs to.
 """
 
 from collections.abc import Iterable, Sequence
@@ -34,7 +37,7 @@ DEFAULT_KEEP_LAST = 3
 
 
 class Whose(Enum):
-    """Whether a backup belongs to the cluster that is cleaned up."""
+    """Whether a backup belongs to the cluster whose backups are being cleaned up."""
 
     OWN = "its own"
     ANOTHER = "another cluster's"
@@ -42,7 +45,7 @@ class Whose(Enum):
 
 
 class Reason(Enum):
-    """Why a file is kept or removed."""
+    """The reason why a backup file is kept or deleted."""
 
     ANOTHER_CLUSTER = "a backup of another cluster"
     CLUSTER_UNKNOWN = "not known to be of this cluster"
@@ -65,9 +68,10 @@ class Reason(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Retention:
-    """Keep everything younger than `keep`, and the `keep_last` newest good backups at any age.
+    """Retention options that keep all backups newer than `keep`, and the `keep_last` newest valid backups regardless of
+    age.
 
-    Backups of other programs, which may have the same names, stay unless `remove_unrecorded` is set.
+    Backups created by other tools may use the same naming scheme, and are kept unless `remove_unrecorded` is set.
     """
 
     keep: timedelta
@@ -82,7 +86,7 @@ class Retention:
 
 @dataclass(frozen=True, slots=True)
 class BackupFile:
-    """One backup. `saved` is in UTC, `revision` is None if unknown, and `ours` means that backstay made it."""
+    """A plain backup file. `saved` is in UTC, `revision` is None if unknown, and `ours` is true if backstay created the file."""
 
     name: str
     saved: datetime
@@ -95,14 +99,15 @@ class BackupFile:
     assessment: Assessment = NOT_ASSESSED
     is_extra: bool = False
     marked: datetime | None = None
-    """When a person has deleted it."""
+    """The time at which the operator marked the file for deletion."""
 
 
 @dataclass(frozen=True, slots=True)
 class Decision:
-    """File names, newest first. `why` has a reason for every file.
+    """The names of the files to keep and to delete, newest first. `why` contains the reason for each file.
 
-    The removals are right only if the files in `relied_on` are good. If one of them turns out to be damaged, decide again.
+    The deletions are safe only if the files in `relied_on` are valid. If one of them is found to be corrupt, the
+    decision must be recomputed.
     """
 
     keep: tuple[str, ...]
@@ -113,7 +118,7 @@ class Decision:
 
 @dataclass(frozen=True, slots=True)
 class _Staying:
-    """The good files that stay at any age. Because they stay, other files may be removed."""
+    """The valid backup files that are kept regardless of age, which makes it safe to delete other files."""
 
     newest: BackupFile | None
     last: frozenset[str]
@@ -128,7 +133,7 @@ class _Staying:
 
 
 def decide(files: Iterable[BackupFile], now: datetime, retention: Retention) -> Decision:
-    """Decide at the time `now`."""
+    """Decide which backup files to keep and which to delete as of `now`."""
     ordered = sorted(files, key=lambda file: (file.saved, file.name), reverse=True)
     regular = [file for file in ordered if not file.is_extra and file.marked is None]
     good = [file for file in regular if file.good and file.saved <= now and file.whose is not Whose.ANOTHER]
@@ -153,7 +158,8 @@ def decide(files: Iterable[BackupFile], now: datetime, retention: Retention) -> 
 
 
 def _reason(file: BackupFile, staying: _Staying, now: datetime, retention: Retention) -> Reason:
-    if file.whose is Whose.ANOTHER and file.marked is None:  # a restored cluster has another id
+    # Marked files are exempt from this check because a restored cluster has a different cluster ID.
+    if file.whose is Whose.ANOTHER and file.marked is None:
         return Reason.ANOTHER_CLUSTER
     if file.is_held:
         return Reason.HELD

@@ -1,19 +1,18 @@
-"""Computes when the next run starts, so that the RPO is met unless runs fail. A pure function of past runs and the time.
+"""Calculates when to start the next backup so that the RPO is met unless backups fail. The result is a pure function of
+past runs and the current time.
 
-A run that starts at `s` saves the state of `s`, but nobody can restore it before the run has ended. Until the next run has
-ended, everything since `s` would be lost. So the next run must *end* within the RPO after the last good *start*. To end in
-time, the run starts earlier by the sum of
+A backup captures the data at its start time but cannot be restored until it finishes. The next backup must therefore
+*finish* within the RPO of the *start* of the last successful one; starting every 15 minutes would violate a 15-minute
+RPO each time. The start is brought forward by the sum of:
 
-* `allowance`, the time for a run: one and a half times the longest of the last good runs, and
-* `LATENESS`, the delay of a cron job that looks once a minute.
+* `allowance`, the time allowed for a backup: 1.5 times the longest recent successful run
+* `LATENESS`, the delay of a cron job that checks once a minute
 
-With a schedule, a run starts at the first of its times after the last good start. So a missed run is made up once, however
-many were missed.
+With a cron schedule, the next backup starts at the first scheduled time after the last successful start, so any number
+of missed backups results in one catch-up backup. A failed backup is retried soon, without waiting for the schedule.
+Runs that are dated in the future are ignored because the clock can jump.
 
-A run "every 15 minutes" would break an RPO of 15 minutes each time. After a failure the next try is soon, and does not wait
-for the schedule. Runs from the future are ignored, because clocks can step.
-
-`Timing` holds values that no tier promises. A demonstration scales them together with its tier.
+`Timing` contains the parameters that are not part of a tier. Demonstrations scale them together with the tier.
 """
 
 from collections.abc import Callable, Iterable
@@ -22,9 +21,9 @@ from datetime import datetime, timedelta
 from enum import Enum
 
 LATENESS = timedelta(minutes=1)
-"""How late the caller may start a run that is due."""
+"""The maximum expected delay between a backup becoming due and the caller starting it."""
 USUAL_ALLOWANCE = timedelta(minutes=10)
-"""The allowance for a run until the first run has ended, or a tenth of the RPO if that is shorter."""
+"""The default time allowed for a backup, which is also the minimum. A tenth of the RPO is used instead if that is shorter."""
 RECENT_RUNS = 10
 FIRST_RETRY = timedelta(seconds=30)
 _RETRIES_PER_RPO = 15
@@ -32,9 +31,11 @@ _RETRIES_PER_RPO = 15
 
 @dataclass(frozen=True, slots=True)
 class Timing:
-    """`lateness` is how late the caller may start a run, and `usual_allowance` the time for the first run.
+    """Timing parameters for the backup scheduler. `lateness` is how late the caller may start a backup, and
+    `usual_allowance` is the default time allowed for a backup.
 
-    `first_retry` is the pause after the first failure. It doubles up to `longest_retry`, by default a fifteenth of the RPO.
+    `first_retry` is the delay after the first failure. The delay doubles up to `longest_retry`, which defaults to a
+    fifteenth of the RPO.
     """
 
     lateness: timedelta = LATENESS
@@ -43,7 +44,7 @@ class Timing:
     longest_retry: timedelta | None = None
 
     def faster(self, times: float) -> Timing:
-        """The same timing, with every duration divided by `times`."""
+        """Return a copy with every duration divided by `times`."""
         longest = None if self.longest_retry is None else self.longest_retry / times
         return Timing(self.lateness / times, self.usual_allowance / times, self.first_retry / times, longest)
 
@@ -52,7 +53,7 @@ USUAL = Timing()
 
 
 class Why(Enum):
-    """Why a run starts when it does."""
+    """The reason why a backup is scheduled for a particular time."""
 
     FIRST = "nothing is saved yet"
     INTERVAL = "the interval of the tier"
@@ -68,7 +69,7 @@ class Why(Enum):
 
     @property
     def description(self) -> str:
-        """The text for messages. The values cannot change, because they appear in JSON output."""
+        """The user-facing description. The enum values themselves must not change, because they appear in JSON output."""
         return _DESCRIPTIONS[self]
 
 
@@ -89,21 +90,22 @@ _DESCRIPTIONS = {
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """A run that has ended, in UTC. `good` means that it made a point that can be restored."""
+    """A finished backup run, with times in UTC. `good` is true if the run produced a restorable backup."""
 
     started: datetime
     ended: datetime
     good: bool
     problem: str = ""
-    """The code of the error with which it failed, if it is known."""
+    """The error code of a failed run, if known."""
 
 
 @dataclass(frozen=True, slots=True)
 class NextRun:
-    """When the next run starts, and why. The RPO is broken if no further run has succeeded by `deadline`.
+    """The start time of the next backup and the reason for it. The RPO is violated if no further backup succeeds by
+    `deadline`.
 
-    `holds` tells whether a run that begins at `start` ends before `deadline`, if the run takes no longer than `allowance`.
-    `deadline` and `holds` are None if no run has succeeded yet.
+    `holds` is true if a backup that begins at `start` and takes no longer than `allowance` finishes by the deadline.
+    `deadline` and `holds` are None if no backup has succeeded yet.
     """
 
     start: datetime
@@ -112,24 +114,24 @@ class NextRun:
     holds: bool | None
 
     def due(self, now: datetime) -> bool:
-        """Whether to start the run now."""
+        """Check whether the backup is due to start."""
         return self.start <= now
 
 
 def usual_interval(every: timedelta, rpo: timedelta, timing: Timing = USUAL) -> timedelta:
-    """The time between two starts if nothing fails and runs are short."""
+    """Return the interval between backups when they succeed and finish quickly."""
     return _interval(every, rpo, allowance((), rpo, timing), timing)
 
 
 def allowance(runs: Iterable[Run], rpo: timedelta, timing: Timing = USUAL) -> timedelta:
-    """How long a run may take, computed from the last good runs; at most half of the RPO."""
+    """Return the time to allow for a backup, based on recent successful runs and capped at half of the RPO."""
     recent = sorted((run for run in runs if run.good), key=lambda run: run.started)[-RECENT_RUNS:]
     longest = max((run.ended - run.started for run in recent), default=timedelta(0))
     return min(max(longest * 1.5, min(timing.usual_allowance, rpo / 10)), rpo / 2)
 
 
 def exposure(runs: Iterable[Run], now: datetime) -> timedelta | None:
-    """The age of the newest state that can be restored at the time `now`; None if nothing can be restored."""
+    """Return the age of the newest restorable backup at `now`, or None if there is none."""
     newest = _newest(run for run in runs if run.good and run.ended <= now)
     return None if newest is None else now - newest.started
 
@@ -143,9 +145,10 @@ def next_run(
     scheduled: Callable[[datetime], datetime] | None = None,
     earliest_retry: datetime | None = None,
 ) -> NextRun:
-    """When the next run starts; `start` is in the past if the run is overdue. `runs` are runs that have ended.
+    """Calculate when the next backup should start, given the finished `runs`. The start time is in the past if the
+    backup is overdue.
 
-    If runs have fixed times, `scheduled` returns the one that follows a start, and `every` is not used.
+    For a fixed schedule, `scheduled` returns the scheduled time that follows a given start, and `every` is ignored.
     """
     known = tuple(runs)
     past = [run for run in known if run.ended <= now]
@@ -160,7 +163,7 @@ def next_run(
         why = Why.INTERVAL if start == good.started + every else Why.RPO
     failed = [run for run in past if not run.good and (good is None or run.started > good.started)]
     if failed:
-        # Retries without a pause would put load on a cluster that has trouble already.
+        # Back off between retries to avoid adding load to a cluster that is already unhealthy.
         longest_pause = timing.longest_retry if timing.longest_retry is not None else rpo / _RETRIES_PER_RPO
         first = timing.first_retry
         pause = min(first * 2 ** min(len(failed) - 1, 10), max(first, longest_pause))

@@ -1,8 +1,8 @@
-"""Checks the 3-2-1 rule: three copies of the data, on two storage systems, one of them at another site.
+"""Checks the 3-2-1 backup rule: three copies of the data, on two storage systems, with one copy off site.
 
-The cluster's own data counts as the first copy. The rule also asks for a copy in an object store, and for a plain copy that
-is readable without backstay, so that nobody depends on one format. `config.objectives` checks the configured places, and
-`agent` checks the places that hold a good backup now.
+The cluster's live data counts as one of the three. The check also requires a copy in object storage, and a plain
+snapshot that is readable without backstay so that recovery does not depend on a single format. `config.objectives`
+checks the configured destinations, and `agent` checks the destinations that currently contain a valid backup.
 """
 
 from collections.abc import Sequence
@@ -26,7 +26,9 @@ _RECOMMENDATIONS = {
 
 @dataclass(frozen=True, slots=True)
 class CopyStorage:
-    """The place of one copy. `system` is the unit that fails as a whole; `site` is empty if it is not configured."""
+    """The storage location of a backup destination. `system` identifies its failure domain, and `site` is empty if it
+    is not configured.
+    """
 
     system: str
     site: str
@@ -35,7 +37,7 @@ class CopyStorage:
 
 
 def missing(site: str, copies: Sequence[CopyStorage]) -> tuple[str, ...]:
-    """The requirements that `copies` do not meet, for a cluster at `site`."""
+    """Return the 3-2-1 requirements that the destinations in `copies` do not meet for a cluster at `site`."""
     wanted = {
         SECOND_COPY: len(copies) > 1,
         OTHER_SYSTEM: len({copy.system for copy in copies}) > 1,
@@ -47,5 +49,5 @@ def missing(site: str, copies: Sequence[CopyStorage]) -> tuple[str, ...]:
 
 
 def describe_missing(requirements: Sequence[str]) -> str:
-    """Turn a non-empty result of `missing` into a recommendation."""
+    """Format a non-empty list of unmet 3-2-1 requirements as a recommendation."""
     return f"for better redundancy, also keep {enumerated(_RECOMMENDATIONS[each] for each in requirements)}"

@@ -1,8 +1,8 @@
-"""Defines tiers: the four built-in ones, and the type for a tier that a user defines.
+"""Defines the `Tier` type and the four built-in tiers.
 
-A tier states how often a run starts, how long its points are kept, how long a restore may take (RTO) and how much may be
-lost (RPO). `schedule` computes the starting times of a tier, and `retention` uses `Tier.retention` to decide which points stay.
-Other modules measure whether the promise is kept.
+A tier specifies the backup frequency, the retention period, the RTO and the RPO. `schedule` calculates a tier's start
+times, and `retention` uses `Tier.retention` to decide which backups to keep. Other modules measure whether the
+objectives are met.
 """
 
 from collections.abc import Mapping
@@ -14,21 +14,23 @@ from backstay.policy.retention.policy import DAY, DEFAULT, Count, Policy, Rule
 lazy from backstay.policy.cron_schedule import CronSchedule
 
 EVERY_POINT_WITHIN = timedelta(days=7)
-"""Every point that is younger than this is kept."""
+"""The age below which all backups are retained."""
 SHORTEST_RPO = timedelta(minutes=5)
-"""A shorter RPO leaves no time to start and finish a run."""
+"""The minimum RPO. A shorter RPO would not leave enough time to start and finish a backup."""
 
 
 @dataclass(frozen=True, slots=True)
 class Thinning:
-    """The backups that a tier keeps if it does not keep all for one time: by `rules`, by `counts`, and the `last` ones."""
+    """The retention settings of a tier that thins its backups instead of keeping them for one fixed period:
+    duration-based `rules`, calendar `counts` and the number of most recent backups (`last`).
+    """
 
     rules: tuple[Rule, ...] = ()
     counts: tuple[Count, ...] = ()
     last: int = 0
 
     def reach(self, every: Period) -> Period:
-        """How far back the kept backups reach if one is made `every` so often."""
+        """Return the time span that the retained backups cover if backups are taken at intervals of `every`."""
         spans = [rule.within for rule in self.rules] + [count.within for count in self.counts]
         return max([*spans, Period(every.count * max(self.last, 1), every.unit)], key=lambda period: period.length)
 
@@ -39,10 +41,12 @@ class Thinning:
 
 @dataclass(frozen=True, slots=True)
 class Tier:
-    """A promise to a cluster. Raises `ValueError` with the reason if its values contradict each other.
+    """A named backup policy that defines a schedule, retention, RTO and RPO. Raises `ValueError` if the settings are
+    inconsistent.
 
-    `archive`: for how long any second can be restored; None without an archive. With a `schedule`, `every` is its shortest pause.
-    With `thinning`, `keep` is its reach. Days, weeks and months begin in `zone`.
+    `archive` is the point-in-time recovery window, or None if there is no change archive. If `schedule` is set, `every`
+    is its shortest interval. If `thinning` is set, `keep` is the time span that it covers. Days, weeks and months are
+    calculated in `zone`.
     """
 
     name: str
@@ -55,7 +59,7 @@ class Tier:
     thinning: Thinning | None = None
     zone: tzinfo = UTC
     changes: Period | None = None
-    """For how long the runs of a timer keep every change. It comes from `keep_changes` of a cluster."""
+    """The retention period for changes archived by the timer, taken from the cluster's `keep_changes` setting."""
 
     def __post_init__(self) -> None:
         if self.rpo.length < SHORTEST_RPO:
@@ -81,14 +85,16 @@ class Tier:
             )
 
     def keeping_changes(self, period: Period) -> Tier:
-        """This tier with changes for `period`, but for no longer than their backups. An `archive` already has every change."""
+        """Return a copy of the tier that retains archived changes for `period`, capped at the backup retention period.
+        A tier that already has an `archive` is returned unchanged.
+        """
         if self.archive is not None:
             return self
         return replace(self, changes=min(period, self.keep, key=lambda one: one.length))
 
     @property
     def archived_for(self) -> Period | None:
-        """For how long every change is kept, by a service or by a timer."""
+        """The retention period of the change archive, whether it is written by a service or by the timer."""
         return self.archive or self.changes
 
     @property
@@ -97,7 +103,8 @@ class Tier:
         thinning = self.thinning
         if thinning is None:
             return retention_of(self.every, self.keep, self.archived_for, self.zone)
-        # A rule such as 1h:2d must be able to take effect, and a count promises no more than its backups.
+        # Shorten the keep-all period so that a rule such as `1h:2d` can take effect. Count-based rules guarantee only
+        # the backups that they select.
         youngest = (
             min([EVERY_POINT_WITHIN, *(rule.within.length for rule in thinning.rules)]) if thinning.rules else DAY
         )
@@ -111,14 +118,16 @@ class Tier:
 
     @property
     def kept(self) -> str:
-        """Which backups are kept, in a few words."""
+        """A short description of which backups the tier retains."""
         return str(self.thinning or self.keep)
 
 
 def retention_of(every: Period, keep: Period, archive: Period | None = None, zone: tzinfo = UTC) -> Policy:
-    """The policy that keeps one point per period `every` for the time `keep`, and all of the youngest points with their history.
+    """Return a policy that keeps one backup per `every` period for the duration `keep`, and all recent backups with
+    their revision history.
 
-    Within the time of the `archive`, no point is deleted: a restore of a moment between two points needs both.
+    Backups are not deleted within the `archive` period, because restoring to a time between two backups requires both
+    of them.
     """
     youngest = EVERY_POINT_WITHIN if archive is None else max(EVERY_POINT_WITHIN, archive.length)
     return Policy((Rule(every, keep),), all_within=min(youngest, keep.length), zone=zone)
@@ -139,4 +148,4 @@ BUILT_IN: Mapping[str, Tier] = frozendict(
         )
     }
 )
-"""The tiers that need no definition, weakest first."""
+"""The built-in tiers, from least to most strict."""

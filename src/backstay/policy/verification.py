@@ -1,7 +1,8 @@
-"""Chooses the points that are verified next, so that none stays unverified for longer than promised.
+"""Selects the backups to verify next, so that every backup is verified within the configured interval.
 
-The points that have waited longest come first. A round is large enough that all points are verified within half of `within`. After
-a longer pause, the round is larger. New points also make it larger, so the promise holds while a repository grows.
+The backups that have gone unverified longest come first. Each round is sized so that all backups are verified within
+half of `within`. Rounds grow after a long pause and as backups are added, so the objective is still met while a
+repository grows.
 """
 
 from collections.abc import Iterable
@@ -11,7 +12,9 @@ from datetime import datetime, timedelta
 
 @dataclass(frozen=True, slots=True)
 class Checked:
-    """A point. `verified` is when the point last passed verification at the wanted level; None if it never did."""
+    """A backup's verification status. `verified` is the time at which it last passed verification at the required
+    level, or None if it never has.
+    """
 
     id: str
     made: datetime
@@ -19,7 +22,9 @@ class Checked:
 
 
 def due(points: Iterable[Checked], now: datetime, *, within: timedelta, last_round: datetime | None) -> tuple[str, ...]:
-    """The ids of the points to verify in a round at `now`, longest wait first. At least one, unless `points` is empty."""
+    """Return the IDs of the backups to verify in this round, starting with the one that has gone unverified longest. At
+    least one is returned unless `points` is empty.
+    """
     waiting = sorted(points, key=_waits_since)
     pause = within / 2 if last_round is None else min(max(now - last_round, timedelta(0)), within / 2)
     share = max(1, -(-len(waiting) * pause // (within / 2)))
@@ -27,7 +32,7 @@ def due(points: Iterable[Checked], now: datetime, *, within: timedelta, last_rou
 
 
 def oldest(points: Iterable[Checked]) -> datetime | None:
-    """When the longest wait for a verification began; None without points."""
+    """Return the time since which the most overdue backup has gone unverified, or None if there are no backups."""
     return min((_since(point) for point in points), default=None)
 
 
@@ -36,5 +41,6 @@ def _since(point: Checked) -> datetime:
 
 
 def _waits_since(point: Checked) -> tuple[datetime, datetime]:
-    # Points that follow each other share objects, and a round reads each object once. So points with equal waits are sorted by age.
+    # Break ties by age so that consecutive backups are verified together. They share data files, which each round reads
+    # only once.
     return _since(point), point.made

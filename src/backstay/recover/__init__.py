@@ -1,17 +1,19 @@
-"""Recovers a dead control plane, host by host. Each host has its own plan and its own journal.
+"""Recovers a failed control plane one host at a time. Each host has its own plan and journal.
 
-recovery       begins, resumes and rolls back a plan; `tasks` has the steps of each kind of plan
-states         the states of a recovery, and their transitions
-journal        the plan and its finished steps, on disk; `step_context` has the tools of a step
-lock           lets only one command change a host at a time
-observation    the cluster as this host sees it, for the verdict; `data_stamp` notices changes during a question
-host/          the facts of a host, and the steps that all plans share
-first_member   the rule that lets only one host found the cluster; `votes` reads the votes
-sources/       finds the data to recover from, and chooses the best
-bootstrap/     founds a cluster on this host, from a snapshot or from the data of a member
-join/          joins a running cluster; `standby` stops a host until it joins, and `remove_member` removes a member for good
-rollback       decides whether a host may go back to its old data
-distributions/ prepares the restore of k3s, RKE2, k0s, OpenShift and Talos
+* `recovery`: starts, resumes and rolls back a plan; `tasks` lists the steps for each kind of plan
+* `states`: the states of a recovery and their transitions
+* `journal`: persists the plan and its completed steps; `step_context` provides what a step needs to run
+* `lock`: allows only one command at a time to modify a host
+* `observation`: this host's view of the cluster, used to assess its health; `data_stamp` detects changes during a
+  confirmation prompt
+* `host/`: information about a host, and the steps that all plans share
+* `first_member`: ensures that only one host bootstraps the cluster; `votes` reads the hosts' votes
+* `sources/`: finds the possible recovery sources and chooses the best one
+* `bootstrap/`: bootstraps a cluster on this host from a snapshot or a member's data
+* `join/`: joins a running cluster; `standby` stops a host until it joins, and `remove_member` removes a member
+  permanently
+* `rollback`: decides whether a host can be rolled back to its old data
+* `distributions/`: prepares restores for k3s, RKE2, k0s, OpenShift and Talos
 """
 
 from backstay.recover.bootstrap.confirmation import refuse_unasked, wants_name

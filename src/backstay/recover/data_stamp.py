@@ -1,7 +1,7 @@
-"""Notices that the data of a member has changed since a plan was made.
+"""Detects whether a member's data has changed since a recovery plan was created.
 
-The answer to a question covers the data that the plan has shown. A colleague may mount the right disk meanwhile, or put the old
-directory back: then the plan would replace data that nobody has looked at.
+The operator's confirmation applies only to the data that the plan showed. If someone mounts the correct disk or moves
+the old directory back in the meantime, the plan would replace data that has not been reviewed.
 """
 
 from contextlib import suppress
@@ -20,14 +20,16 @@ from backstay.verdict.state import FIRST_REVISION
 
 
 class DataStamp(NamedTuple):
-    """Identifies the database file of a member. It stays the same while etcd writes to the file. Zeros stand for no file."""
+    """The device and inode of a member's database file, which do not change when etcd writes to it. Both are 0 if the
+    file does not exist.
+    """
 
     device: int = 0
     inode: int = 0
 
 
 def stamp_of(data_directory: Path) -> DataStamp:
-    """The stamp of the database in `data_directory`."""
+    """Return the device and inode of the database file in `data_directory`."""
     with suppress(OSError):
         status = _database(data_directory).stat()
         return DataStamp(status.st_dev, status.st_ino)
@@ -36,7 +38,9 @@ def stamp_of(data_directory: Path) -> DataStamp:
 
 @dataclass(frozen=True, slots=True)
 class DataPosition:
-    """The last entry of a member's log, and the revision of its database. Unlike a stamp, it is the same after a reboot."""
+    """The last entry in a member's WAL and the revision of its database. Unlike a `DataStamp`, these values are stable
+    across reboots.
+    """
 
     term: int = 0
     index: int = 0
@@ -44,29 +48,31 @@ class DataPosition:
 
 
 def position_of(files: MemberFiles) -> DataPosition:
-    """The position of these files. Those that are missing or unreadable count as new."""
+    """Return the last WAL entry and database revision of a member. If the files are missing or unreadable, the values
+    for a new member are returned.
+    """
     last = end_of_log(files.log).last
     return DataPosition(last.term, last.index, max(stored_in(files.database).revision, FIRST_REVISION))
 
 
 def newest_revision(data_directory: Path, log_directory: Path | None = None) -> int:
-    """The revision of a member's newest state; 0 if it cannot be read."""
+    """Return a member's latest revision, or 0 if its data cannot be read."""
     with suppress(errors.BackstayError), _open_newest(data_directory, log_directory) as store:
         return store.revision
     return 0
 
 
 def is_empty_cluster(files: MemberFiles) -> bool:
-    """Whether a member's newest state is known to have no keys of users."""
+    """Check whether a member's current data is known to contain no user keys."""
     with suppress(errors.BackstayError), _open_newest(files.directory, files.log) as store:
         return fingerprint_of(store).is_empty
     return False
 
 
 def _open_newest(data_directory: Path, log_directory: Path | None) -> OpenedStore:
-    """A member's data with the writes in its log; its database alone if it runs, or if the log is unusable.
+    """Open a member's database with its WAL applied, or the database alone if etcd is running or the WAL is unusable.
 
-    The database is not enough: `backstay serve` has its recent writes only in the log, even after a clean stop.
+    The WAL is needed because `backstay serve` keeps recent writes only there, even after a clean shutdown.
     """
     database = _database(data_directory)
     with suppress(errors.BackstayError, OSError):
@@ -76,9 +82,10 @@ def _open_newest(data_directory: Path, log_directory: Path | None) -> OpenedStor
 
 
 def has_other_data(data_directory: Path, earlier: DataStamp, *, was_empty: bool) -> bool:
-    """Whether the member has data that a plan has not seen: another database with writes, or its first keys of users.
+    """Check whether the member has data that the plan did not account for: a different database file that contains
+    writes, or user keys in a previously empty database.
 
-    A new database without a write does not count, because an etcd that fails at each start creates one.
+    A new database without any writes is ignored, because an etcd in a crash loop creates one.
     """
     database = _database(data_directory)
     if stamp_of(data_directory) != earlier:
@@ -93,7 +100,7 @@ def has_other_data(data_directory: Path, earlier: DataStamp, *, was_empty: bool)
 
 
 def data_has_changed(names: str) -> errors.BackstayError:
-    """The error for the members with these `names`."""
+    """Return the error to raise when the data on the named members has changed since planning."""
     return errors.RecoveryOvertaken(
         f"the data on {names} no longer matches the plan, so nothing was changed",
         next_step="rerun the command",

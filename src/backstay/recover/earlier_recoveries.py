@@ -1,4 +1,6 @@
-"""What the journals of this host say about earlier recoveries. They still tell that if the recovered data is lost too."""
+"""Reads the history of earlier recoveries from this host's journals, which remain available even if the recovered data
+is later lost.
+"""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -14,23 +16,25 @@ from backstay.recover.states import State, state_of
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EarlierRecovery:
-    """A recovery that has put its data in place. Up to backstay 0.3.0, a recovery did not record the sources that it saw."""
+    """A past recovery that replaced etcd's data. backstay 0.3.0 and earlier did not record which sources a recovery considered."""
 
     record: RecoveryRecord
     is_recorded: bool = True
     is_rolled_back: bool = False
     joining: frozenset[str] = frozenset()
-    """The names of the hosts that were told to join its cluster."""
+    """The names of the hosts that were instructed to join the recovered cluster."""
 
     def has_made(self, state: Fingerprint) -> bool:
-        """Whether this was the last recovery that `state` has gone through."""
+        """Check whether this is the most recent recovery in the history of the data that `state` describes."""
         if not self.is_recorded:
             return state.raised_to == self.record.raised_to and not state.recoveries
         return bool(state.recoveries) and state.recoveries[-1].member == self.record.member
 
 
 def earlier_recoveries(host: Host, etcd: Installation | None) -> list[EarlierRecovery]:
-    """The recoveries that have begun a cluster with `etcd`, or for None with any etcd here. Raises `FormatInvalid`."""
+    """Return the past recoveries that bootstrapped a cluster for `etcd`, or for any etcd on this host if `etcd` is
+    None. Raises `FormatInvalid` if a journal cannot be parsed.
+    """
     recoveries = []
     for path in journal_lines.paths(host.path(journal_lines.DIRECTORY)):
         lines = journal_lines.read(path)
@@ -51,7 +55,9 @@ def earlier_recoveries(host: Host, etcd: Installation | None) -> list[EarlierRec
 
 
 def given_up_directories(host: Host) -> set[Path]:
-    """The data directories that a person has given up, by joining a cluster with the member's name. Raises `FormatInvalid`."""
+    """Return the data directories that the operator agreed to discard by confirming a join with the member's name.
+    Raises `FormatInvalid` if a journal cannot be parsed.
+    """
     given_up = set[Path]()
     for path in journal_lines.paths(host.path(journal_lines.DIRECTORY)):
         lines = journal_lines.read(path)
@@ -63,13 +69,17 @@ def given_up_directories(host: Host) -> set[Path]:
 
 
 def expected_to_join(host: Host, etcd: Installation) -> frozenset[str]:
-    """The other hosts of the last recovery. Its own backup was made before they could join, so it does not show that they left."""
+    """Return the hosts that were expected to join after the last recovery. The backup taken by that recovery predates
+    their joining, so their absence from it does not mean that they have left.
+    """
     kept = [earlier for earlier in earlier_recoveries(host, etcd) if not earlier.is_rolled_back]
     return kept[-1].joining if kept else frozenset()
 
 
 def highest_revision(host: Host, etcd: Installation) -> int:
-    """The highest revision with which a recovery has started a cluster, unless it was rolled back; 0 if there is none."""
+    """Return the highest revision at which a recovery has started a cluster, ignoring recoveries that were rolled back.
+    Returns 0 if there is none.
+    """
     return max(
         (earlier.record.raised_to for earlier in earlier_recoveries(host, etcd) if not earlier.is_rolled_back),
         default=0,
@@ -77,7 +87,9 @@ def highest_revision(host: Host, etcd: Installation) -> int:
 
 
 def _is_of(etcd: Installation, directory: Path, endpoint: str, host: Host) -> bool:
-    """The data of an etcd may have moved since its recovery, and a container may have got the address of another one."""
+    """Check whether a past recovery's data directory or endpoint belongs to `etcd`. The data may have been moved since
+    then, and a container may have taken over another container's address.
+    """
     if etcd.data_dir is not None and etcd.data_dir.resolve() == directory:
         return True
     if isinstance(host, ManualHost):

@@ -1,28 +1,32 @@
-"""The rule that lets only one host found the recovered cluster. Decision 0071 explains it.
+"""Ensures that only one host bootstraps the recovered cluster (see decision 0071).
 
-It is an election in which people carry the votes: a host that stands by for another host votes for that host, and prints its vote.
+The hosts hold an election in which the operator relays the votes: a host that goes on standby for another host votes
+for it and prints the vote.
 
-    bound_to        the host for which this host has voted, until that host answers or is gone
-    missing_votes   the hosts whose votes this host still needs before it founds the cluster
+* `bound_to` returns the host that this host has voted for, until that host responds or is declared lost.
+* `missing_votes` returns the hosts whose votes this host still needs before it can bootstrap the cluster.
 
-Pure, and the only place that decides: `recover` and the model in `tests/model/bootstrap_orders.py` call the same functions.
+These pure functions are the only implementation of the rule. Both `recover` and the model in
+`tests/model/bootstrap_orders.py` call them.
 """
 
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 
 VALID_SECONDS = 15 * 60
-"""How long a vote is valid."""
+"""The time after which a host's vote for the founding member expires."""
 
 NEVER = -1
 
 
 @dataclass(frozen=True, slots=True)
 class Vote:
-    """The line that a host prints when it stands by. `founder` is empty if the host named none.
+    """The vote that a host prints when it goes on standby. `founder` is the host that it votes for, or empty if it did
+    not specify one.
 
-    `at` is in seconds. Each vote of a host has a later time than its previous vote, even if its clock was set back. `has_founded`
-    marks a host whose data belongs to a recovered cluster: its vote does not count for the old cluster.
+    `at` is the Unix time of the vote. A host's votes have increasing timestamps even if its clock is set back.
+    `has_founded` is true if the host's data belongs to an already recovered cluster, in which case its vote does not
+    count for the old cluster.
     """
 
     host: str
@@ -33,9 +37,10 @@ class Vote:
 
 @dataclass(frozen=True, slots=True)
 class Voter:
-    """This host: when it voted last, and for whom. `founder` is empty if this host is bound to nobody.
+    """This host's voting state: when it last voted and for which host. `founder` is empty if it has not committed its
+    vote to a host.
 
-    `is_open` is true if this host has also printed a vote without a founder: any other host may use that vote.
+    `is_open` is true if this host has also printed a vote that does not name a host, which any other host may use.
     """
 
     name: str
@@ -45,8 +50,9 @@ class Voter:
 
 
 def counted(voter: Voter, votes: Iterable[Vote], now: int) -> Iterator[Vote]:
-    """The votes that this host may use. By voting, a host gives up all votes that it received before."""
-    now = max(now, voter.voted_at)  # after the clocks were set back, new votes are dated after the last recovery
+    """Yield the valid votes that this host may count. When a host votes, it forfeits all votes that it received earlier."""
+    # If the clocks have been set back, new votes are still dated after the last recovery.
+    now = max(now, voter.voted_at)
     for vote in votes:
         is_valid = abs(now - vote.at) <= VALID_SECONDS
         if is_valid and vote.at > voter.voted_at and not vote.has_founded:
@@ -54,9 +60,11 @@ def counted(voter: Voter, votes: Iterable[Vote], now: int) -> Iterator[Vote]:
 
 
 def bound_to(voter: Voter, votes: Iterable[Vote], gone: Collection[str], now: int) -> str:
-    """The host that must answer before this host may found a cluster, vote for another host or start its old etcd; "" for none.
+    """Return the host that this host has voted for and is still waiting on, or an empty string if there is none.
 
-    That host answers with a newer vote. By voting, it shows that it has founded nothing, and gives up the vote of this host.
+    Until that host responds, this host must not bootstrap a cluster, vote for another host or start its old etcd. The
+    other host responds by casting a newer vote, which shows that it has not bootstrapped a cluster and releases this
+    host's vote.
     """
     has_answered = any(vote.host == voter.founder for vote in counted(voter, votes, now))
     return "" if has_answered or voter.founder in gone else voter.founder
@@ -65,11 +73,12 @@ def bound_to(voter: Voter, votes: Iterable[Vote], gone: Collection[str], now: in
 def missing_votes(
     voter: Voter, members: Collection[str], votes: Iterable[Vote], gone: Collection[str], now: int
 ) -> tuple[str, ...]:
-    """The hosts whose votes are missing: before this host may found the cluster, at least one of them must vote for it.
+    """Return the hosts whose votes are missing, or an empty tuple if this host may bootstrap the cluster. At least one
+    of the returned hosts must vote for this host first.
 
-    The result is empty if this host may found the cluster. `members` are all members of the old cluster. The votes of more than
-    half of them, this host included, are enough. With fewer votes, every other host must vote for this host or be gone; the
-    vote of one host may be without a founder.
+    `members` lists all members of the old cluster. A majority of them, including this host, is sufficient. Without a
+    majority, every other host must either vote for this host or be declared lost, except that one host may cast a vote
+    that does not name a host.
     """
     usable = list(counted(voter, votes, now))
     others = [name for name in members if name != voter.name]

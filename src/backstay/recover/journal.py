@@ -1,8 +1,9 @@
-"""Records on disk which steps of a recovery are done, so that another process can resume or undo the recovery.
+"""The on-disk journal of a recovery, which records completed steps so that another process can resume or roll back the
+recovery.
 
-    /var/lib/backstay/recover/                  below the host's root, 0700
-      lock                                      held (flock) by the process that works
-      20261124T183000Z/journal.jsonl            one JSON object a line; each line is synced before the next step
+    /var/lib/backstay/recover/                  under the host's root directory, mode 0700
+      lock                                      locked (flock) by the running process
+      20261124T183000Z/journal.jsonl            one JSON object per line, synced before the next step
 
     {"kind": "plan", "at": "...", "plan": {...}}
     {"kind": "began", "at": "...", "step": "stop"}
@@ -13,13 +14,13 @@
     {"kind": "rolling-back", "at": "..."}
     {"kind": "old-data-back", "at": "..."}
     {"kind": "rolled-back", "at": "..."}
-    {"kind": "started-again", "at": "..."}          a host no longer stands by
+    {"kind": "started-again", "at": "..."}          the host has left standby
 
-The first line also has the `task`, join or stand-by, unless the plan founds a cluster.
-`states` derives the state from the lines.
+Unless the plan creates a new cluster, the first line also has a `task` field (join or stand-by). The `states` module
+derives the recovery's state from these lines.
 
-A last line without a line break is ignored: the power failed while it was written. `recovery` writes journals, and `doctor` reads
-the newest one.
+A final line without a newline is ignored because it was cut off by a power failure. Journals are written by the
+`recovery` module, and `doctor` reads the most recent one.
 """
 
 from collections.abc import Mapping
@@ -47,7 +48,7 @@ from backstay.text.typed_json import from_json, to_json
 
 DIRECTORY = journal_lines.DIRECTORY
 STANDING_BY = "--join URL --founder ID"
-"""The options for a host that stands by; the first host's report has the whole command."""
+"""The `recover` options to suggest for a host on standby. The report on the first recovered host contains the complete command."""
 
 _PLANS: Mapping[Task, type[HostPlan]] = {
     Task.BOOTSTRAP: bootstrap_plan.RecoverPlan,
@@ -57,14 +58,15 @@ _PLANS: Mapping[Task, type[HostPlan]] = {
 
 
 class RecoveryJournal(Journal):
-    """The journal of one recovery, open for more lines."""
+    """The journal of one recovery, open for appending."""
 
     def __init__(self, path: Path, lines: list[dict[str, Any]], disk: Disk, clock: Clock) -> None:
         super().__init__(path, lines, disk, clock)
         self.task = task_of(lines)
         fields = journal_lines.plan_fields(lines)
         if self.task is Task.BOOTSTRAP:
-            fields = {"source": fields["snapshot"], **fields}  # early releases had no other name for the source
+            # Journals from early releases have only a `snapshot` field and no `source`.
+            fields = {"source": fields["snapshot"], **fields}
         self.plan = from_json(_PLANS[self.task], fields)
 
     @property
@@ -74,32 +76,36 @@ class RecoveryJournal(Journal):
 
     @property
     def visible_since(self) -> datetime:
-        """A time at which other processes could read this journal. `began` is earlier: a slow disk may take seconds to store it."""
+        """A time by which this journal was visible to other processes. This can be later than `began` because a slow
+        disk may take seconds to write the journal.
+        """
         first_step = (datetime.fromisoformat(line["at"]) for line in self._lines[1:2] if line["kind"] == "began")
         return max((self.began, *first_step))
 
     @property
     def has_stopped_control_plane(self) -> bool:
-        """Whether the control plane is stopped by this plan: to stand by, or because the recovery is unfinished."""
+        """Whether this plan has stopped the control plane, either because the host is on standby or because the
+        recovery is unfinished.
+        """
         return self.state in UNFINISHED | ON_STANDBY
 
     def ended(self, step: str) -> datetime | None:
-        """The time at which `step` was done; None if it is not done yet."""
+        """Return the time at which `step` completed, or None if it has not completed."""
         times = [line["at"] for line in self._lines if line["kind"] == "done" and line["step"] == step]
         return datetime.fromisoformat(times[-1]) if times else None
 
     def seconds_until(self, step: str) -> float:
-        """Seconds from the start of the recovery to the end of `step`, which must be done."""
+        """Return the number of seconds from the start of the recovery to the end of `step`, which must have completed."""
         end = self.ended(step)
         assert end is not None
         return round((end - self.began).total_seconds(), 3)
 
     def has_begun(self, step: str) -> bool:
-        """Whether `step` has begun, so that it may have changed something."""
+        """Check whether `step` has started and may therefore have made changes."""
         return any(line["kind"] == "began" and line["step"] == step for line in self._lines)
 
     def result(self, step: str) -> Mapping[str, Any] | None:
-        """The result of `step`; None if it is not done."""
+        """Return the result of `step`, or None if it has not completed."""
         for line in reversed(self._lines):
             if line["kind"] == "done" and line["step"] == step:
                 result: Mapping[str, Any] = line["result"]
@@ -108,12 +114,14 @@ class RecoveryJournal(Journal):
 
     @property
     def final_failure(self) -> str:
-        """Why this plan cannot be resumed, as the cluster no longer has its member or its founder; "" if it can."""
+        """The reason this plan cannot be resumed, or "" if it can. A join cannot be resumed once the joining member or
+        the founding member has been removed from the cluster.
+        """
         return next((line["why"] for line in self._lines if line.get("is_final")), "")
 
     @property
     def expected(self) -> tuple[bootstrap_plan.OtherHost, ...]:
-        """The hosts that were told to join the cluster of this recovery, unless a person has given them up since."""
+        """The hosts that are expected to join the recovered cluster, excluding any that the operator has since declared lost."""
         if not isinstance(self.plan, bootstrap_plan.RecoverPlan) or self.state is State.ROLLED_BACK:
             return ()
         gone = {line["name"] for line in self._lines if line["kind"] == "gone"}
@@ -121,7 +129,9 @@ class RecoveryJournal(Journal):
 
     @property
     def can_roll_back(self) -> bool:
-        """A host that joins can go back only while the cluster still has its old member."""
+        """Whether this plan can be rolled back. A join can be rolled back only while the host's old member still
+        belongs to the cluster.
+        """
         if not isinstance(self.plan, join_plan.JoinPlan):
             return True
         return (
@@ -130,22 +140,26 @@ class RecoveryJournal(Journal):
 
     @property
     def report(self) -> Mapping[str, Any] | None:
-        """The report as JSON; None if the recovery has not ended."""
+        """The recovery report as JSON, or None if the recovery has not finished."""
         return next((line["report"] for line in self._lines if "report" in line), None)
 
     def seconds(self) -> dict[str, float]:
-        """The duration of each finished step."""
+        """Return the duration of each completed step in seconds."""
         return {line["step"]: line["seconds"] for line in self._lines if line["kind"] == "done"}
 
 
 def create(directory: Path, plan: HostPlan, disk: Disk, clock: Clock, task: Task = Task.BOOTSTRAP) -> RecoveryJournal:
-    """Create the journal of a new recovery. Raises `TargetExists` if another recovery has begun in the same second."""
+    """Create the journal for a new recovery. Raises `TargetExists` if another recovery started in the same second."""
     named = {} if task is Task.BOOTSTRAP else {"task": task}
     return RecoveryJournal.create(directory / plan.id, disk, clock, **named, plan=to_json(plan))
 
 
 def newest(directory: Path, disk: Disk, clock: Clock, data_dir: Path | None = None) -> RecoveryJournal | None:
-    """The newest plan that still counts, or None; with `data_dir`, among those of that etcd. Raises `FormatInvalid`."""
+    """Return the journal of the most recent plan that has not been superseded, or None.
+
+    If `data_dir` is given, only plans for that data directory are considered. Raises `FormatInvalid` if a journal
+    cannot be parsed.
+    """
     has_started_again = False
     undone = None
     for path in journal_lines.paths(directory, newest_first=True):
@@ -153,10 +167,11 @@ def newest(directory: Path, disk: Disk, clock: Clock, data_dir: Path | None = No
         if data_dir is not None and journal.plan.data_directory != data_dir.resolve():
             continue
         has_started_again |= journal.state is State.STARTED_AGAIN
-        # If a host stood by twice, its new start has ended both plans.
+        # If the host was put on standby twice, restarting it ended both standby plans.
         if has_started_again and journal.task is Task.STAND_BY:
             continue
-        # A plan that was undone before its step `stop` has not taken over the manifests of a host that stands by.
+        # A plan that was rolled back before its `stop` step never took over the manifests, so an earlier standby plan
+        # may still be in effect.
         if journal.state is State.ROLLED_BACK and journal.task is not Task.STAND_BY and not journal.has_begun("stop"):
             undone = undone or journal
             continue
@@ -165,14 +180,16 @@ def newest(directory: Path, disk: Disk, clock: Clock, data_dir: Path | None = No
 
 
 def since(directory: Path, earlier: str, disk: Disk, clock: Clock) -> list[RecoveryJournal]:
-    """The journals of the plans after the one with the id `earlier`, the oldest first."""
+    """Return the journals of the plans that started after the plan with ID `earlier`, oldest first."""
     return [
         RecoveryJournal.open(path, disk, clock) for path in journal_lines.paths(directory) if path.parent.name > earlier
     ]
 
 
 def before(journal: RecoveryJournal, disk: Disk, clock: Clock) -> RecoveryJournal | None:
-    """The newest recovery of the same etcd before the stand-by plan `journal`. None if there is none, or if it was undone."""
+    """Return the most recent recovery of the same etcd before the standby plan in `journal`, or None if there is no
+    such recovery or it was rolled back.
+    """
     for path in journal_lines.paths(journal.path.parent.parent, newest_first=True):
         if path < journal.path:
             earlier = RecoveryJournal.open(path, disk, clock)
@@ -182,7 +199,9 @@ def before(journal: RecoveryJournal, disk: Disk, clock: Clock) -> RecoveryJourna
 
 
 def option_to_finish(host: Host, disk: Disk, clock: Clock, data_dir: Path | None = None) -> str:
-    """The option of `recover` that finishes the open recovery of this host; "" if there is none. Raises as `newest` does."""
+    """Return the `recover` option that completes this host's unfinished recovery, or "" if there is none. Raises
+    `FormatInvalid` if a journal cannot be parsed.
+    """
     journal = newest(host.path(DIRECTORY), disk, clock, data_dir)
     if journal is None:
         return ""

@@ -1,4 +1,6 @@
-"""Reads and appends the lines of a journal. `journal` gets plans from them, `votes` gets votes, and `doctor` its repairs."""
+"""Low-level reading and appending of journal lines. Used by `journal` for recovery plans, by `votes` for votes and by
+`doctor` for repairs.
+"""
 
 import json
 import logging
@@ -21,11 +23,11 @@ DIRECTORY = RECOVERY_JOURNALS
 NAME = "journal.jsonl"
 MODE = 0o700
 MALFORMED = (ValueError, KeyError, TypeError, IndexError, AttributeError)
-"""The exceptions of code that reads a line of another form."""
+"""The exceptions that can be raised while parsing a malformed journal line."""
 
 
 class Journal:
-    """One journal, open for more lines."""
+    """A journal file that is open for appending."""
 
     def __init__(self, path: Path, lines: list[dict[str, Any]], disk: Disk, clock: Clock) -> None:
         self.path = path
@@ -33,11 +35,11 @@ class Journal:
         self._disk = disk
         self._clock = clock
         self.after_line: Callable[[str, str], None] = lambda kind, step: None
-        """Called with kind and step when a line is on disk. Tests kill the process at this moment."""
+        """A hook called with the kind and step of each line once it is on disk. Tests use it to kill the process at that point."""
 
     @classmethod
     def create(cls, directory: Path, disk: Disk, clock: Clock, **fields: Any) -> Self:
-        """Begin a journal in `directory` with the line of its plan. Raises `TargetExists` if there is one already."""
+        """Create a journal in `directory` with the plan as its first line. Raises `TargetExists` if the journal already exists."""
         with translated(directory):
             make_directories(disk, directory, MODE)
         line = {"kind": "plan", "at": clock.now().isoformat(), **fields}
@@ -46,14 +48,14 @@ class Journal:
 
     @classmethod
     def open(cls, path: Path, disk: Disk, clock: Clock) -> Self:
-        """Read the journal at `path`. Raises `FormatInvalid`."""
+        """Read the journal at `path`. Raises `FormatInvalid` if it is malformed."""
         try:
             return cls(path, read(path), disk, clock)
         except MALFORMED as problem:
             raise unreadable(path, problem) from problem
 
     def add(self, kind: str, **fields: Any) -> None:
-        """Append one line; it is on disk when this returns."""
+        """Append a line to the journal and sync it to disk before returning."""
         line = {"kind": kind, "at": self._clock.now().isoformat(), **fields}
         with translated(self.path):
             descriptor = os.open(self.path, os.O_RDWR | os.O_APPEND | os.O_CLOEXEC)
@@ -70,25 +72,28 @@ class Journal:
 
     @property
     def state(self) -> State:
-        """The state after the last line."""
+        """The current state, derived from the journal's lines."""
         return state_of(self._lines)
 
     def advance(self, event: Event, **fields: Any) -> None:
-        """Record `event`. Raises `KeyError`, and records nothing, if the present state does not allow it."""
+        """Record `event` in the journal. Raises `KeyError` without writing anything if the event is not allowed in the
+        current state.
+        """
         following = TRANSITIONS[self.state, event]
         _log.info("%s: %s -> %s", self.path.parent, self.state.name, following.name)
         self.add(event.value, **fields)
 
 
 def paths(directory: Path, *, newest_first: bool = False) -> Iterator[Path]:
-    """The journals in `directory`, in the order in which they began."""
+    """Yield the paths of the journals in `directory`, sorted by start time."""
     yield from sorted(file_status.glob(directory, f"*/{NAME}"), reverse=newest_first)
 
 
 def read(path: Path) -> list[dict[str, Any]]:
-    """The lines of one journal. A last line without a line break is ignored: the power failed while it was written.
+    """Return the parsed lines of a journal. A final line without a newline is ignored because it was cut off by a power
+    failure.
 
-    Raises `FormatInvalid`.
+    Raises `FormatInvalid` if a line cannot be parsed.
     """
     whole = path.read_bytes()
     try:
@@ -98,12 +103,14 @@ def read(path: Path) -> list[dict[str, Any]]:
 
 
 def plan_fields(lines: list[dict[str, Any]]) -> dict[str, Any]:
-    """Return the plan in these lines. Releases 0.7.0 to 0.10.0 stored four of its fields under `additions`."""
+    """Return the fields of the plan stored in the journal's first line. Releases 0.7.0 to 0.10.0 stored four of the
+    fields under `additions`.
+    """
     return {**lines[0]["plan"], **lines[0].get("additions", {})}
 
 
 def unreadable(path: Path, problem: Exception) -> BackstayError:
-    """The error for a journal that this release does not understand."""
+    """Return the error for a journal that this version of backstay cannot parse."""
     return errors.FormatInvalid(
         "cannot read the recovery journal",
         where=str(path),
@@ -114,11 +121,11 @@ def unreadable(path: Path, problem: Exception) -> BackstayError:
 
 
 def _whole_bytes(descriptor: int) -> int:
-    """The size up to the last line break."""
+    """Return the size of the file up to and including its last newline."""
     size = os.fstat(descriptor).st_size
     return os.pread(descriptor, size, 0).rfind(b"\n") + 1
 
 
 def _encode(line: dict[str, Any]) -> bytes:
-    """In ASCII, because a path may have bytes that are not text."""
+    """Encode a journal line as ASCII JSON, because paths may contain bytes that are not valid UTF-8."""
     return json.dumps(line, separators=(",", ":")).encode() + b"\n"

@@ -1,6 +1,7 @@
-"""Lets only one command change this host at a time: a recovery, a repair, or a command with --hosts or --statefulset.
+"""Locks that allow only one command at a time to modify this host: a recovery, a repair or a command run with --hosts
+or --statefulset.
 
-The kernel ends a lock with its process, so nobody ever has to break one.
+The kernel releases a lock when its process exits, so stale locks never have to be removed manually.
 """
 
 import contextlib
@@ -20,15 +21,18 @@ from backstay.recover.journal_lines import DIRECTORY, MODE
 
 HOSTS_DIRECTORY = CLUSTER_JOURNALS
 ADMINISTRATOR = f"{HOSTS_DIRECTORY}/administrator"
-"""Locked while a command for several hosts is connected. It says who runs that command, and what it is doing."""
+"""The file that is locked while a multi-host command is connected to this host. It records who is running the command
+and what it is doing.
+"""
 
 
 @contextlib.contextmanager
 def exclusive(host: Host, disk: Disk, *, has_driver: bool = False) -> Iterator[Path]:
-    """Lock the directory of this host's recoveries, and yield it. Raises `RecoveryUnfinished` if another command works here.
+    """Lock this host's recovery directory and yield its path. Raises `RecoveryUnfinished` if another command is
+    operating on the host.
 
-    Only a confirmed recovery or repair takes this lock, so its writes yield to no etcd.
-    With `has_driver`, the caller is a part of the command that holds `ADMINISTRATOR`.
+    Only a confirmed recovery or repair takes this lock, so disk writes are not throttled in favour of etcd while it is
+    held. `has_driver` means that the caller is part of the multi-host command that holds the `ADMINISTRATOR` lock.
     """
     directory = host.path(DIRECTORY)
     with translated(directory):
@@ -52,13 +56,13 @@ def exclusive(host: Host, disk: Disk, *, has_driver: bool = False) -> Iterator[P
 
 
 def refuse_other_administrator(host: Host) -> None:
-    """Raise `RecoveryUnfinished` while a command for several hosts works on this one."""
+    """Raise `RecoveryUnfinished` if a multi-host command is operating on this host."""
     if is_locked(host.path(ADMINISTRATOR)):
         raise other_administrator(host)
 
 
 def other_administrator(host: Host) -> errors.BackstayError:
-    """The error for whoever finds `ADMINISTRATOR` locked."""
+    """Return the error to raise when another multi-host command holds the `ADMINISTRATOR` lock."""
     return errors.RecoveryUnfinished(
         "another command with --hosts or --statefulset is operating on this host",
         why=host.path(ADMINISTRATOR).read_text(errors="replace"),

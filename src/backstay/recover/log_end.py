@@ -1,7 +1,9 @@
-"""Decides whether a store has everything that a member has acknowledged: the rule behind the report "Lost: nothing".
+"""Checks whether a recovered database contains every write that a member acknowledged, so that a recovery can report
+that no data was lost.
 
-etcd writes each entry to its log before it answers. So nothing is missing if the store has applied the last entry of the log, and
-if that entry really is the last one. People delete and truncate `.wal` files to free space, so the end itself must be proven.
+etcd writes each entry to its WAL before responding. No write is missing if the database has applied the last WAL entry
+and the WAL itself is complete. The end of the WAL must be verified because operators sometimes delete or truncate
+`.wal` files to free disk space.
 """
 
 from datetime import UTC, datetime
@@ -17,7 +19,7 @@ from backstay.verdict.state import EntryId
 
 
 def last_write(files: MemberFiles) -> datetime | None:
-    """The time of the last change of the log; None if there is no log."""
+    """Return the last modification time of the WAL, or None if there is no WAL."""
     try:
         times = [path.stat().st_mtime for path in files.log.iterdir() if parse_segment_name(path.name) is not None]
     except OSError:
@@ -26,7 +28,7 @@ def last_write(files: MemberFiles) -> datetime | None:
 
 
 def last_entry(store: OpenedStore, files: MemberFiles) -> EntryId:
-    """The last entry that `store` has from the log of `files`. The term is 0 if it is unknown."""
+    """Return the last WAL entry in `files` that `store` has applied. The entry's term is 0 if it is unknown."""
     end, term = end_of_log(files.log).last, store.item(schema.META, schema.TERM)
     if raft_index_of(store) >= end.index:
         return end
@@ -34,12 +36,16 @@ def last_entry(store: OpenedStore, files: MemberFiles) -> EntryId:
 
 
 def why_incomplete(store: OpenedStore, files: MemberFiles) -> str:
-    """Why `store`, which was built from `files`, may lack writes of that member; "" if it has all of them."""
+    """Return the reason why `store`, which was built from `files`, may be missing some of the member's writes, or "" if
+    it is complete.
+    """
     return why_not_the_end(raft_index_of(store), store.revision, files)
 
 
 def why_not_the_end(applied: int, revision: int, files: MemberFiles) -> str:
-    """Why the entry `applied`, which leads to `revision`, may not be the last entry of the member; "" if it is."""
+    """Return the reason why the Raft index `applied`, which produced `revision`, may not be the member's last entry, or
+    "" if it is the last.
+    """
     if last_write(files) is None:
         return "the member has no WAL"
     last = end_of_log(files.log).last.index

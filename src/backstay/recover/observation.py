@@ -1,6 +1,8 @@
-"""The cluster as one host sees it: its own member, and the others by their ports. Changes nothing and raises nothing.
+"""Determines the state of the cluster from one host by inspecting the local member and probing the ports of the other
+members.
 
-No backup is read, so this needs no key and no storage.
+These functions are read-only and do not raise errors. They do not read backups, so they need neither a private key nor
+access to a repository.
 """
 
 import tempfile
@@ -50,11 +52,15 @@ from backstay.verdict.writes import is_tail_overruled
 def observe_cluster(
     etcd: Installation, clock: Clock, remembered: Sequence[Member] = (), last_backups: Sequence[LastBackup] = ()
 ) -> ClusterState:
-    """The state of the cluster of `etcd`. After an emptied disk, only the members `remembered` from backups may name the others."""
+    """Return the state of the cluster that `etcd` belongs to.
+
+    `remembered` lists the members recorded in backups, which may be the only way to find the other members after the
+    local disk has been wiped.
+    """
     files = files_of_member(etcd)
     own = ask_own_member(etcd, files, clock)
     if own.status is Status.RUNS and lasts(lambda: is_locked(files.database), clock):
-        own = ask_own_member(etcd, files, clock)  # it may have been starting
+        own = ask_own_member(etcd, files, clock)  # The member may still have been starting.
         own = replace(own, keeps_running=own.status is Status.RUNS)
     listed = own.lists if own.serves else known_members(etcd, own.lists)
     others = list(ask_members(_elsewhere(listed, own), etcd, clock))
@@ -72,13 +78,13 @@ def observe_cluster(
 
 
 def files_of_member(etcd: Installation) -> MemberFiles:
-    """The files of an etcd that has a data directory."""
+    """Return the file locations of an etcd installation, which must have a data directory."""
     assert etcd.data_dir is not None
     return MemberFiles.of(etcd.data_dir.resolve(), etcd.wal_dir)
 
 
 def ask_own_member(etcd: Installation, files: MemberFiles, clock: Clock) -> MemberState:
-    """This host's member, by its answer if it serves, and else by its files."""
+    """Return the state of the local member by querying it if it is accepting requests, or by reading its files otherwise."""
     member = read_own_member(etcd, files)
     is_open = member.status is Status.RUNS and accepts(etcd.endpoint)
     answer = ask_client_port(member, etcd.credentials, clock) if is_open else None
@@ -86,7 +92,7 @@ def ask_own_member(etcd: Installation, files: MemberFiles, clock: Clock) -> Memb
 
 
 def read_own_member(etcd: Installation, files: MemberFiles) -> MemberState:
-    """This host's member, by the end of its log and the members in its files. Its etcd is not asked."""
+    """Return the state of the local member from the end of its WAL and the member list on disk, without contacting etcd."""
     log, members = end_of_log(files.log), members_on_disk(etcd)
     return MemberState(
         host=HERE,
@@ -105,9 +111,10 @@ def read_own_member(etcd: Installation, files: MemberFiles) -> MemberState:
 def with_data(
     members: Sequence[MemberState], etcd: Installation, clock: Clock, last_backups: Sequence[LastBackup] = ()
 ) -> ClusterState:
-    """The state of `members`, which begin with this host's. If others serve without it, the data of both sides is read.
+    """Build the cluster state from `members`, the first of which is the local member.
 
-    `last_backups` are those that this host has made.
+    If other members are serving requests in a cluster that excludes the local member, the data on both sides is read
+    for comparison. `last_backups` are the latest backups taken by this host.
     """
     own, clusters = members[0], serving_clusters(members)
     apart = [cluster[0] for cluster in clusters if own not in cluster]
@@ -119,7 +126,7 @@ def with_data(
     own_hash = found[own.host][0].hash
     for other in apart:
         other, served = _read_serving(other, etcd, clock)
-        is_restored = 0 < other.log.last.index < other.revision  # a person has chosen this data
+        is_restored = 0 < other.log.last.index < other.revision  # An operator deliberately restored this data.
         if served and not is_restored and not all(may_continue(served, backup) for backup in saved):
             other = replace(other, open_break="its revision history does not continue from this host's last backup")
         hashed = hash_at(own_hash.revision, other, etcd, clock) if own_hash is not None else None
@@ -131,7 +138,9 @@ def with_data(
 
 
 def with_hashes(state: ClusterState, etcd: Installation, clock: Clock) -> ClusterState:
-    """`state` with the hashes of the serving members, at the highest of their revisions. Separate clusters are not compared."""
+    """Return `state` with a hash for each healthy member, computed at the highest of their revisions. Members of
+    separate clusters are not compared.
+    """
     clusters = serving_clusters(state.members)
     if len(clusters) != 1 or len(serving := clusters[0]) < 2 or not state.members[0].serves:
         return state
@@ -142,14 +151,16 @@ def with_hashes(state: ClusterState, etcd: Installation, clock: Clock) -> Cluste
 
 
 def served_keys(url: str, revision: int, etcd: Installation) -> KeyTable | None:
-    """None without etcd's password. Values are not read, because that would slow the member."""
+    """Return the keys of the member at `url` at `revision`, or None if they cannot be read, for example without etcd's
+    password. Values are not fetched because that would slow down the member.
+    """
     with suppress(BackstayError), LiveSource(Client(with_short_deadline([url], etcd.credentials))) as live:
         return KeyTable.of(live.keys(Selection(), Revision(revision), sizes=False))
     return None
 
 
 def blocked_links_to(others: Sequence[MemberState], etcd: Installation) -> Iterator[BlockedLink]:
-    """The links from this host to those `others` that answer at their client port, but not at their peer port."""
+    """Yield a blocked link for each member in `others` that responds on its client port but cannot be reached on its peer port."""
     running = [member for member in others if member.is_running and member.peer_urls and etcd.uses_host_network]
     attempts = try_ports([url for member in running for url in member.peer_urls], resolves_like_etcd=True)
     for member in running:
@@ -158,7 +169,9 @@ def blocked_links_to(others: Sequence[MemberState], etcd: Installation) -> Itera
 
 
 def _elsewhere(members: Sequence[Member], *known: MemberState) -> list[Member]:
-    """A learner that has never started is left out: it has neither data nor a vote."""
+    """Return the members that are not in `known`. Learners that have never started are skipped because they have
+    neither data nor a vote.
+    """
     started = (member for member in members if not member.is_unstarted_learner)
     return [member for member in started if not any(_is_same(member, other) for other in known)]
 
@@ -169,7 +182,9 @@ def _is_same(entry: Member, member: MemberState) -> bool:
 
 
 def _read_serving(member: MemberState, etcd: Installation, clock: Clock) -> tuple[MemberState, Fingerprint | None]:
-    """It is asked again, because it must be read after the members that do not serve."""
+    """Return the current state and fingerprint of a healthy member. The member is queried again because it must be read
+    after the unhealthy members.
+    """
     now = ask_client_port(member, etcd.credentials, clock) if member.url else None
     if now is None or not now.serves or not now.revision:
         return replace(member, log=RaftLog(), hash=None), None
@@ -183,7 +198,9 @@ def _read_serving(member: MemberState, etcd: Installation, clock: Clock) -> tupl
 def _read_stopped(
     member: MemberState, serving: Sequence[MemberState], etcd: Installation, clock: Clock
 ) -> tuple[MemberState, Fingerprint | None]:
-    """A member that does not serve, with every write that it may have acknowledged."""
+    """Return the state and fingerprint of a member that is not serving requests, including every write that it may have
+    acknowledged.
+    """
     files = files_of_member(etcd)
     member = replace(member, log=read_raft_log(files))
     answers = (ask_client_port(other, etcd.credentials, clock) for other in serving if other.url)
@@ -194,9 +211,10 @@ def _read_stopped(
 def read_member(
     member: MemberState, files: MemberFiles, *, adopts_log: bool = True
 ) -> tuple[MemberState, Fingerprint | None]:
-    """`member` with the data of its whole directory, or else of the database or the log, whichever goes further.
+    """Return the state and fingerprint of `member`, read from its data directory.
 
-    If it `adopts_log`, the data includes the entries that are not marked as committed.
+    If the directory cannot be read as a whole, use the database or the WAL alone, whichever has the higher revision. If
+    `adopts_log` is true, WAL entries that are not marked as committed are included.
     """
     member = replace(member, log=read_raft_log(files))
     parts: list[tuple[Fingerprint, DataHash | None]] = []

@@ -1,6 +1,7 @@
-"""Asks members for their state: through the client port, or through the peer port if the client port is closed to this host.
+"""Queries the state of cluster members on their client port, or on their peer port if the client port is not reachable
+from this host.
 
-`doctor` and `recover` both look at other hosts this way. Changes nothing and raises nothing.
+`doctor` and `recover` use this module to check other hosts. The queries are read-only and do not raise errors.
 """
 
 import socket
@@ -40,16 +41,16 @@ _FINAL_CHECK_SECONDS = 1.0
 
 
 def ask_members(members: Sequence[Member], etcd: Installation, clock: Clock) -> tuple[MemberState, ...]:
-    """`ask_member` for all at once."""
+    """Query all of `members` concurrently with `ask_member`."""
     with ThreadPoolExecutor(len(members) or 1, thread_name_prefix="backstay-members") as pool:
         return tuple(pool.map(lambda member: ask_member(member, etcd, clock), members))
 
 
 def ask_member(member: Member, etcd: Installation, clock: Clock) -> MemberState:
-    """The state of a member on another host. `etcd` is this host's, and has the credentials.
+    """Return the state of a member on another host, using the credentials of the local installation `etcd`.
 
-    A member that accepts connections but does not answer is watched for a while: an etcd that starts and fails again and again also
-    listens for a moment.
+    A member that accepts connections but does not respond is polled for a while, because a crash-looping etcd also
+    listens briefly.
     """
     url, silent = client_url_of(member, etcd), unasked(member, etcd)
     urls = list(filter(None, (url, *member.peer_urls)))
@@ -61,14 +62,14 @@ def ask_member(member: Member, etcd: Installation, clock: Clock) -> MemberState:
     answer = ask_client_port(silent, etcd.credentials, clock) if url in listening else _ask_peer_port(silent, etcd)
     if answer is not None:
         return answer
-    # The time for which the member has left the question unanswered counts too.
+    # Count the time already spent waiting for a response.
     rest = LASTING_SECONDS - (clock.monotonic() - began)
     keeps_listening = lasts(lambda: any(map(accepts, listening)), clock, seconds=max(rest, _FINAL_CHECK_SECONDS))
     return replace(silent, status=Status.RUNS) if keeps_listening else silent
 
 
 def unasked(member: Member, etcd: Installation) -> MemberState:
-    """The state of a member on another host that does not answer."""
+    """Return the state of a remote member that has not responded."""
     return MemberState(
         host=name_of(member),
         name=name_of(member),
@@ -81,14 +82,14 @@ def unasked(member: Member, etcd: Installation) -> MemberState:
 
 
 def ask_client_port(member: MemberState, credentials: Credentials, clock: Clock) -> MemberState | None:
-    """`member` with what it says at its `url`; None if it says nothing."""
+    """Query `member` at its client URL and return its updated state, or None if it does not respond."""
     options = with_short_deadline([member.url], credentials)
     try:
         (health,) = check_health(options, clock=clock)
     except BackstayError:
         return None
     is_refused = isinstance(health.problem, REFUSED_AND_ALIVE)
-    if health.status is None and not is_refused:  # without a quorum, a login gets no answer
+    if health.status is None and not is_refused:  # Authentication requests time out without quorum.
         return ask_client_port(member, credentials.without_login(), clock) if credentials.user else None
     serves = serves_reads(options, clock=clock) is True if is_refused else health.problem is None
     member = replace(
@@ -106,7 +107,7 @@ def ask_client_port(member: MemberState, credentials: Credentials, clock: Clock)
             is_learner=status.is_learner,
             log=RaftLog(EntryId(status.raft_term, status.raft_index)),
         )
-    with suppress(BackstayError), Client(options, clock=clock) as client:  # a learner lists no members
+    with suppress(BackstayError), Client(options, clock=clock) as client:  # Learners reject member list requests.
         answer = client.cluster.members(linearizable=False)
         return replace(
             member, lists=as_stored(answer.members), id=answer.header.member_id, cluster_id=answer.header.cluster_id
@@ -115,18 +116,18 @@ def ask_client_port(member: MemberState, credentials: Credentials, clock: Clock)
 
 
 def as_stored(members: Iterable[results.Member]) -> tuple[Member, ...]:
-    """The members of an answer, as a database lists them."""
+    """Convert the members in an API response to the form in which etcd's database stores them."""
     return tuple(Member(one.member_id, one.peer_urls, one.name, one.client_urls, one.is_learner) for one in members)
 
 
 def refusal_of(health: EndpointHealth) -> str:
-    """Why a member that answers reads refuses writes; empty if it has no alarm."""
+    """Return a message listing the alarms that make a member reject writes, or "" if it has no alarms."""
     alarms = ", ".join(sorted({AlarmType(alarm.alarm).name for alarm in health.alarms}))
     return f"etcd is rejecting writes because of an active alarm: {alarms}" if alarms else ""
 
 
 def hash_at(revision: int, member: MemberState, etcd: Installation, clock: Clock) -> DataHash | None:
-    """The hash of a serving member; None if it has compacted `revision`, or does not answer."""
+    """Return a healthy member's hash at `revision`, or None if that revision has been compacted or the member does not respond."""
     if member.url:
         options = replace(with_short_deadline([member.url], etcd.credentials), long_timeout_seconds=HASH_SECONDS)
         try:
@@ -140,21 +141,27 @@ def hash_at(revision: int, member: MemberState, etcd: Installation, clock: Clock
 
 
 def client_hash_at(revision: int, client: Client) -> DataHash | None:
-    """Like `hash_at`, but raises the errors of the calls. After a linearizable read, a member that only lags has `revision`."""
+    """Return a member's hash at `revision` like `hash_at`, but propagate client errors.
+
+    A linearizable read is performed first so that a member that is merely lagging catches up to `revision`.
+    """
     newest = client.kv.range(b"health", keys_only=True).header.revision
     if newest < revision:
         return DataHash(newest, -1, 0)
     with suppress(errors.RevisionCompacted):
         answer = client.maintenance.hash_kv(Revision(revision))
         return DataHash(revision, answer.compact_revision, answer.hash)
-    answer = client.maintenance.hash_kv()  # some releases refuse the compact revision itself, as after a restore
+    # Some etcd releases refuse to hash the compact revision itself, which is the current revision after a restore.
+    answer = client.maintenance.hash_kv()
     return DataHash(revision, answer.compact_revision, answer.hash) if answer.revision == revision else None
 
 
 def client_url_of(member: Member, etcd: Installation) -> str:
-    """The advertised client address of another member, or a guess from its peer address and this host's port.
+    """Return the advertised client URL of another member, or a guess based on its peer address and this host's client
+    port.
 
-    Empty if there is none, or if it would lead to this host's member: with k0s, every member advertises 127.0.0.1.
+    Returns "" if there is no URL or if it would point to the local member, as with k0s, where every member advertises
+    127.0.0.1.
     """
     own = [*etcd.client_urls, *filter(None, etcd.flags.get("advertise-client-urls", "").split(","))]
     hosts = [urlsplit(url).hostname or "" for url in member.peer_urls]
@@ -170,20 +177,24 @@ def client_url_of(member: Member, etcd: Installation) -> str:
 
 
 def join_url_of(member: MemberState) -> str:
-    """The value of --join for a member that serves. If it serves only its own host, the URL only names that host."""
+    """Return the value to pass to --join for a healthy member. If the member accepts only local clients, the URL merely
+    identifies its host.
+    """
     if member.url or not member.peer_urls:
         return member.url
     return str(replace(Endpoint.parse(member.peer_urls[0]), port=_CLIENT_PORT))
 
 
 def all_hosts_first(members: Iterable[Member | MemberState]) -> str:
-    """The beginning of advice that involves the hosts of several `members`; empty if --hosts cannot tell them apart."""
+    """Return the opening of an error hint that suggests running `recover --hosts` on the hosts of `members`, or "" if
+    they do not have at least two distinct host addresses.
+    """
     hosts = sorted({host_of(member.peer_urls[0]) for member in members if member.peer_urls})
     return use_all_hosts(",".join(hosts) if len(hosts) > 1 else "")
 
 
 def use_all_hosts(hosts: str) -> str:
-    """Like `all_hosts_first`, for this value of --hosts."""
+    """Return the opening of an error hint that suggests `recover --hosts` with the given `hosts`, or "" if `hosts` is empty."""
     return (
         advice("`backstay recover --hosts {}` does all of this in one command. If SSH is not available, ", hosts)
         if hosts
@@ -192,13 +203,15 @@ def use_all_hosts(hosts: str) -> str:
 
 
 def with_short_deadline(urls: Iterable[str], credentials: Credentials) -> ConnectionOptions:
-    """Connection options with a deadline of a few seconds, because the member may be dead."""
+    """Return connection options with a timeout of a few seconds, because the member may be down."""
     options = ConnectionOptions.of(urls, credentials)
     return replace(options, dial_timeout_seconds=ASK_SECONDS, command_timeout_seconds=ASK_SECONDS)
 
 
 def accepts(url: str) -> bool:
-    """Whether something listens at `url`. This is faster than a client, which tries until its deadline."""
+    """Check whether a process is listening at `url`. This is faster than using an etcd client, which retries until its
+    deadline.
+    """
     endpoint = Endpoint.parse(url)
     if endpoint.is_unix:
         return file_status.exists(Path(endpoint.host))
@@ -210,13 +223,16 @@ def accepts(url: str) -> bool:
 
 
 def waits_for_quorum(peer_urls: Iterable[str], etcd: Installation) -> bool:
-    """Whether the member at `peer_urls` answers there, but cannot read. False if that is unknown."""
+    """Check whether the member responds at `peer_urls` but cannot serve reads. Returns False if this cannot be determined."""
     answers = (ask_peer(url, _peer_credentials(etcd)) for url in peer_urls)
     return any(answer is not None and answer.serves is False for answer in answers)
 
 
 def _ask_peer_port(member: MemberState, etcd: Installation) -> MemberState | None:
-    """Only a member that serves counts as an answer, because one that keeps failing also lists its members for a moment."""
+    """Query `member` on its peer port and return its state, or None unless it is serving requests.
+
+    A response alone is not enough, because a crash-looping etcd also returns its member list briefly.
+    """
     for url in member.peer_urls:
         if (answer := ask_peer(url, _peer_credentials(etcd))) is not None and answer.serves:
             own = next((listed.id for listed in answer.members if url in listed.peer_urls), MemberId(0))

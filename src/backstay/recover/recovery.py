@@ -1,8 +1,9 @@
-"""Carries out, resumes and rolls back the plans of this host. The journal records each step; `states` has the transitions.
+"""Runs, resumes and rolls back recovery plans on this host. Each step is recorded in a journal, and `states` defines
+the state transitions.
 
-Called by the command line. Only one plan runs at a time: a lock keeps other processes out, and a new plan is refused while the
-journal of an earlier plan is unfinished. A host that stands by is waiting for its next plan, which takes over the manifests that
-were moved aside.
+This module is called by the CLI. Only one plan runs at a time: a lock excludes other processes, and a new plan is
+rejected while an earlier one is unfinished. A host on standby waits for its next plan, which takes over the manifests
+that were moved aside.
 """
 
 import contextlib
@@ -78,7 +79,9 @@ _ONE_SECOND = timedelta(seconds=1)
 
 @dataclass(frozen=True, slots=True)
 class RecoveryTools:
-    """The tools of a recovery. `after_line` is called with kind and step when a line of the journal is on disk."""
+    """The dependencies and options of a recovery. `after_line` is called with the kind and step of each journal line
+    once it is on disk.
+    """
 
     host: Host
     disk: Disk
@@ -87,29 +90,29 @@ class RecoveryTools:
     deadlines: Deadlines = field(default_factory=Deadlines)
     after_line: Callable[[str, str], None] = lambda kind, step: None
     unpacking: Unpacking | None = None
-    """How to open a packed or encrypted snapshot."""
+    """The settings for opening a compressed or encrypted snapshot."""
     credentials: Credentials = NO_CREDENTIALS
-    """What the user has given. The certificates in the plan complete it."""
+    """The credentials supplied by the user. Missing values default to the certificates in the plan."""
     skip_preflight: bool = False
     """Whether a resume or a rollback may stop a component that might not start again."""
     has_driver: bool = False
-    """Whether a command for all hosts drives this recovery."""
+    """Whether this recovery is controlled by a multi-host command."""
     data_dir: Path | None = None
-    """The etcd whose recoveries count, if the user has selected one."""
+    """The data directory selected by the user, if any. Recoveries of other data directories are ignored."""
 
 
 class Recovery:
-    """The recoveries of one host."""
+    """Runs, resumes and rolls back recoveries on one host."""
 
     def __init__(self, tools: RecoveryTools) -> None:
         self._tools = tools
 
     def with_unpacking(self, unpacking: Unpacking | None) -> Recovery:
-        """The same recoveries, with other keys for an encrypted snapshot."""
+        """Return a copy of this object that uses different keys to decrypt the snapshot."""
         return Recovery(replace(self._tools, unpacking=unpacking))
 
     def refuse_unfinished(self) -> None:
-        """Raise `RecoveryUnfinished` if a recovery must be resumed or rolled back first. Changes nothing."""
+        """Raise `RecoveryUnfinished` if an earlier recovery must be resumed or rolled back first. This check is read-only."""
         journal = self._newest()
         if journal is None or journal.state not in UNFINISHED:
             return
@@ -130,9 +133,11 @@ class Recovery:
 
     @contextlib.contextmanager
     def planning(self, *, ignores_join: bool = False) -> Iterator[None]:
-        """If the block fails because another recovery has begun to move files, raise `RecoveryUnfinished` instead.
+        """Wrap the planning phase, raising `RecoveryUnfinished` instead of the original error if planning fails because
+        another recovery has started to move files.
 
-        A command for all hosts `ignores_join`: a join cannot be finished once its cluster is lost.
+        Multi-host commands set `ignores_join` to disregard an unfinished join, which cannot be completed once its
+        cluster is lost.
         """
         if ignores_join and isinstance(self.stopped(), JoinPlan):
             yield
@@ -145,16 +150,17 @@ class Recovery:
             raise
 
     def moment(self) -> datetime:
-        """The time at which a new plan begins.
+        """Return the start time for a new plan.
 
-        The id of a plan is this time in whole seconds. So this method waits if another plan has begun in the same second.
+        A plan's ID is its start time in whole seconds, so this method waits if another plan started in the same second.
 
-        If the newest plan has a time in the future, because the clock was wrong, the result is one second after that time. This
-        keeps the ids in the right order.
+        If the most recent plan is dated in the future because the clock was wrong, return one second after that time so
+        that the IDs stay in order.
         """
         clock = self._tools.clock
         for _ in poll(clock, timeout=2 * _ONE_SECOND.total_seconds()):
-            # Read the clock before the journals: a recovery that begins after this moment overtakes the plan.
+            # Read the clock before the journals, so that any recovery that starts later is detected as conflicting with
+            # this plan.
             now = clock.now()
             newest = journals.newest(self._tools.host.path(journals.DIRECTORY), self._tools.disk, clock)
             if newest is None:
@@ -167,34 +173,36 @@ class Recovery:
         return now
 
     def stopped(self) -> HostPlan | None:
-        """The plan that has stopped the control plane, to stand by or in an unfinished recovery; None if the control plane runs."""
+        """Return the standby plan or unfinished recovery plan that has stopped the control plane, or None if there is none."""
         journal = self._newest()
         if journal is not None and journal.has_stopped_control_plane:
             return journal.plan
         return None
 
     def data_directory(self) -> Path | None:
-        """The data directory that the user has selected, else that of the newest plan."""
+        """Return the data directory selected by the user, falling back to the data directory of the most recent plan."""
         if self._tools.data_dir is not None:
             return self._tools.data_dir.resolve()
         return journal.plan.data_directory if (journal := self._newest()) is not None else None
 
     def unreadable(self) -> tuple[str, ...]:
-        """The values for which the newest plan has found no key."""
+        """Return descriptions of the encrypted values for which the most recent plan found no decryption key."""
         journal = self._newest()
         return journal.plan.unreadable if journal is not None and isinstance(journal.plan, InstallingPlan) else ()
 
     def was_new_host(self) -> bool:
-        """Whether the newest plan has installed the control plane on a new machine."""
+        """Check whether the most recent plan installed the control plane on a new machine."""
         journal = self._newest()
         return journal is not None and journal.plan.is_for_new_host
 
     def voter(self, name: str) -> Voter:
-        """This host as a voter for the founder. `name` is the name of its member."""
+        """Return this host's state as a voter in the election of the founding member. `name` is the name of its etcd member."""
         return voter_of(self._tools.host, name, self.data_directory())
 
     def with_vote(self, survivor: Survivor) -> Survivor:
-        """Add the vote of this host to its line. If it has not voted, add its answer to the hosts that have voted for it."""
+        """Return `survivor` with this host's vote for the founding member added. If this host has not voted, add its
+        response to the hosts that voted for it.
+        """
         journal = self._newest()
         if journal is not None and journal.state is State.STANDING_BY:
             assert isinstance(journal.plan, StandByPlan)
@@ -205,7 +213,9 @@ class Recovery:
         return line_with_answer(survivor, self.voter(survivor.name))
 
     def refuse_founding(self) -> None:
-        """Raise `RecoveryUnfinished` if this host has begun to found a cluster: then it cannot vote for another host."""
+        """Raise `RecoveryUnfinished` if this host has started to create a new cluster, because it can then no longer
+        vote for another host.
+        """
         if self.is_founding():
             raise errors.RecoveryUnfinished(
                 "cannot use `--stand-by --for NAME` because this host has already started creating the new cluster",
@@ -216,24 +226,26 @@ class Recovery:
             )
 
     def is_founding(self) -> bool:
-        """Whether this host has an unfinished recovery that founds a cluster of several hosts."""
+        """Check whether this host has an unfinished recovery that creates a new multi-member cluster."""
         journal = self._newest_recovery()
         if journal is None or journal.task is not Task.BOOTSTRAP:
             return False
         return journal.state in UNFINISHED and is_of_several(journal.plan)
 
     def has_failed_for_good(self) -> bool:
-        """Whether this host has an unfinished join that cannot be resumed."""
+        """Check whether this host has an unfinished join that cannot be resumed."""
         journal = self._newest()
         return journal is not None and journal.state is State.RUNNING and bool(journal.final_failure)
 
     def stands_by(self) -> bool:
-        """Whether this host waits for its cluster to be recovered elsewhere."""
+        """Check whether this host is on standby, waiting for its cluster to be recovered on another host."""
         journal = self._newest()
         return journal is not None and journal.state in ON_STANDBY
 
     def aside(self) -> Path | None:
-        """The directory into which the newest recovery has moved manifests; None without a recovery, or if it was rolled back."""
+        """Return the directory to which the most recent recovery moved the manifests, or None if there is no recovery
+        or it was rolled back.
+        """
         journal = self._newest()
         if journal is None or journal.state is State.ROLLED_BACK:
             return None
@@ -247,25 +259,29 @@ class Recovery:
         built: Path | None = None,
         saved_pki: SavedControlPlane | None = None,
     ) -> RecoverReport:
-        """Found a cluster by `plan`. With `source`, the snapshot is not examined again; with `built`, it is not restored again.
+        """Create a new cluster according to `plan`. Pass `source` to skip examining the snapshot again, and `built` to
+        skip restoring it again.
 
-        The temporary directory `fetched` becomes the plan's `staging`, so that --resume needs neither the repository nor a key.
-        For the same reason, the files of `saved_pki` are stored beside the journal.
+        The temporary directory `fetched` becomes the plan's staging directory, so that --resume needs neither the
+        repository nor a private key. The files in `saved_pki` are stored next to the journal for the same reason.
 
-        Raises `RecoveryUnfinished`, `RecoveryOvertaken`, and the errors of the steps. These errors name the next command.
+        Raises `RecoveryUnfinished`, `RecoveryOvertaken` or the error of a failed step. These errors include the command
+        to run next.
         """
         report: RecoverReport = self._begin(plan, Task.BOOTSTRAP, source, fetched, built, saved_pki)
         return report
 
     def join(self, plan: JoinPlan, new_files: FilesOfNewHost | None = None) -> JoinReport:
-        """Join a cluster by `plan`. Raises as `begin` does."""
+        """Join a cluster according to `plan`. Raises the same errors as `begin`."""
         report: JoinReport = self._begin(plan, Task.JOIN, fetched=new_files.staged.root.parent if new_files else None)
         return report
 
     def stand_by(self, plan: StandByPlan, answers: Answers = NO_ANSWERS) -> StandByReport:
-        """Stop the control plane of this host, even if a recovery is unfinished. Raises `HostBound`, and as `begin` does.
+        """Stop the control plane on this host, even if a recovery is unfinished. Raises `HostBound` or the same errors
+        as `begin`.
 
-        If this host is bound to another host, it stays bound, unless `answers` release it and the plan names a founder.
+        If this host has already voted for another host as the founding member, the vote is kept unless `answers`
+        releases it and the plan specifies a founding member.
         """
         founder = voter_of(self._tools.host, plan.cluster_name, plan.data_directory).founder
         if founder and not plan.founder:
@@ -276,9 +292,11 @@ class Recovery:
         return report
 
     def resume(self, answers: Answers = NO_ANSWERS) -> Any:
-        """Finish the open recovery and return its report. If a member of a recovered cluster stands by, start it again.
+        """Complete the unfinished recovery and return its report. If this host is a member of a recovered cluster and
+        is on standby, restart it.
 
-        Raises `RecoveryAbsent`, `RecoveryUnfinished`, `HostBound` unless `answers` release the host, and the errors of `begin`.
+        Raises `RecoveryAbsent`, `RecoveryUnfinished`, `HostBound` (unless `answers` releases the host from its vote) or
+        the same errors as `begin`.
         """
         with self._locked() as directory:
             journal = self._newest()
@@ -293,7 +311,7 @@ class Recovery:
                 return self._start_again(journal, answers)
             work = self._work(journal)
             if journal.task is Task.BOOTSTRAP:
-                refuse_later_writes(work)  # before a step stops an etcd that works again
+                refuse_later_writes(work)  # Check this before a step stops an etcd that has become healthy again.
             if journal.state is State.RUNNING and not journal.has_begun("stop"):
                 self.require_restartable(journal.plan)
             return self._run_steps(work)
@@ -301,10 +319,17 @@ class Recovery:
     def rollback(
         self, before: str = "", answers: Answers = NO_ANSWERS, cluster_name: str = "", keys: KeyPlan | None = None
     ) -> RollbackReport:
-        """Put the old data and the manifests back, from any state. `before` means the same as in `rollback_loss`.
+        """Restore the old data and manifests, whichever state the recovery is in. See `rollback_loss` for the meaning
+        of `before`.
 
-        Raises `RecoveryAbsent`, `HostBound` unless `answers` release the host, `RollbackRefused` while another host serves the
-        new cluster or if the loss needs the `cluster_name`, `StartPrevented`, and the errors of stopping, moving and starting.
+        Raises:
+
+        * `RecoveryAbsent` if there is no recovery to roll back
+        * `HostBound` unless `answers` releases the host from its vote
+        * `RollbackRefused` if another host is serving the new cluster, or if the data loss must be confirmed with
+          `cluster_name`
+        * `StartPrevented` if a component might not restart
+        * any error from stopping components, moving files or starting components
         """
         with self._locked():
             journal, standby = self._rollback_target(before)
@@ -343,20 +368,22 @@ class Recovery:
             )
 
     def stop_new_member(self, journal: RecoveryJournal) -> None:
-        """Stop the etcd that this recovery may have started. All hosts do that before any of them calls `rollback_all`."""
+        """Stop the etcd that this recovery may have started. This must be done on every host before `rollback_all` is
+        called on any of them.
+        """
         with self._locked():
             if journal.state in (State.RUNNING, State.FINISHED, State.ROLLING_BACK) and journal.has_begun("exchange"):
                 control_plane.stop_and_hold(self._work(journal))
 
     def require_restartable(self, plan: HostPlan) -> None:
-        """Raise `StartPrevented` if a component of `plan` runs, and might not start again now."""
+        """Raise `StartPrevented` if a running component of `plan` might not restart after being stopped."""
         tools = self._tools
         if not tools.skip_preflight:
             members = Members(tools.host, disk=tools.disk, clock=tools.clock, aside=plan.aside)
             control_plane.require_restartable(map(members.of_component, plan.components))
 
     def require_stopped_by_hand(self, plan: HostPlan) -> None:
-        """Raise `DirectoryInUse` if the etcd of `plan` runs, and only a person can stop it."""
+        """Raise `DirectoryInUse` if the plan's etcd is still running and has to be stopped manually."""
         if not plan.start_command:
             return
         (etcd,) = plan.components
@@ -367,14 +394,16 @@ class Recovery:
             raise
 
     def require_undoable(self, journal: RecoveryJournal) -> None:
-        """Raise `SourceNotFound` if the old data is gone, and `StartPrevented`."""
+        """Check that a recovery can be rolled back. Raises `SourceNotFound` if the old data has been deleted, or
+        `StartPrevented` if a component might not restart.
+        """
         if journal.state in (State.RUNNING, State.FINISHED):
             _refuse_without_old_data(journal)
         if journal.state is State.FINISHED:
             self.require_restartable(journal.plan)
 
     def rollback_all(self, plans: Sequence[RecoveryJournal]) -> None:
-        """Undo these plans, the newest first. The caller has made sure that no member of the new cluster runs."""
+        """Roll back `plans`, newest first. The caller must ensure that no member of the new cluster is running."""
         with self._locked():
             for journal in reversed(plans):
                 if journal.state in ON_STANDBY:
@@ -388,11 +417,12 @@ class Recovery:
                     journal.advance(Event.END_ROLLBACK)
 
     def rollback_loss(self, before: str = "", cluster_name: str = "") -> RollbackLoss:
-        """The recovery that a rollback would take back, and the writes since. Raises `RecoveryAbsent` if there is none.
+        """Return the recovery that a rollback would undo and the writes made since. Raises `RecoveryAbsent` if there is
+        no such recovery.
 
-        If a host stands by and was recovered earlier, it has two states to go back to. Then `before` must be the id of the earlier
-        recovery: an empty `before` raises `RollbackRefused`, and any other id raises `RecoveryAbsent`.
-        Raises as `refuse_emptying` does, unless other hosts may have the old data.
+        A host that is on standby after an earlier recovery has two possible rollback targets, so `before` must be the
+        ID of that recovery. An empty `before` raises `RollbackRefused`, and any other ID raises `RecoveryAbsent`. Also
+        raises the same errors as `refuse_emptying`, unless other hosts may still have the old data.
         """
         journal, _ = self._rollback_target(before)
         loss = loss_of(journal, self._tools.credentials, self._tools.clock)
@@ -402,12 +432,16 @@ class Recovery:
         return loss
 
     def has_restored_pki(self, before: str = "") -> bool:
-        """Whether a rollback also takes the saved keys away. Raises as `rollback_loss` does."""
+        """Check whether the recovery installed certificates and keys from a backup, which a rollback would also remove.
+        Raises the same errors as `rollback_loss`.
+        """
         journal, _ = self._rollback_target(before)
         return self._work(journal).pki.has_begun
 
     def finished_recovery(self, before: str = "") -> RecoveryJournal | None:
-        """The recovery that a rollback takes back, if it is finished and has replaced data. Raises as `rollback_loss` does."""
+        """Return the recovery that a rollback would undo if it has finished and replaced existing data, otherwise None.
+        Raises the same errors as `rollback_loss`.
+        """
         journal, _ = self._rollback_target(before)
         return (
             journal
@@ -416,9 +450,10 @@ class Recovery:
         )
 
     def recovered(self) -> str:
-        """The id of the recovery that made this host a member of its cluster; "" if there is none.
+        """Return the ID of the recovery that made this host a member of its cluster, or "" if there is none.
 
-        If such a host stands by, it can go back to its present data, or to the data from before that recovery.
+        If a recovered host is on standby, it can restart with either its current data or the data from before that
+        recovery.
         """
         journal = self._newest_recovery()
         if journal is not None and journal.state is State.FINISHED and is_of_several(journal.plan):
@@ -426,7 +461,7 @@ class Recovery:
         return ""
 
     def expected(self) -> tuple[str, ...]:
-        """The names of the hosts that the last recovery has told to join."""
+        """Return the names of the hosts that the most recent recovery expects to join."""
         journal = self._newest_recovery()
         return tuple(host.name for host in journal.expected) if journal is not None else ()
 
@@ -464,7 +499,7 @@ class Recovery:
             return self._run_steps(replace(self._work(journal), source=source, built=built))
 
     def _run_steps(self, work: Work[Any]) -> Any:
-        """Run the steps that are not done, and return the report."""
+        """Run the remaining steps and return the report."""
         journal = work.journal
         procedure = PROCEDURES[journal.task]
         for step in journal.plan.steps:
@@ -482,7 +517,7 @@ class Recovery:
         return report
 
     def _start_again(self, standby: RecoveryJournal, answers: Answers) -> Any:
-        """Start a host that stands by, and finish the recovery that it had begun before."""
+        """Restart a host that is on standby, and complete any recovery that it had started earlier."""
         work = self._work(standby)
         self._refuse_bound(standby.plan, answers)
         refuse_going_back_alone(standby.plan, work.credentials, work.clock)
@@ -512,9 +547,10 @@ class Recovery:
         return self._run_steps(self._work(earlier))
 
     def _rollback_target(self, before: str) -> tuple[RecoveryJournal, RecoveryJournal | None]:
-        """The plan that a rollback takes back, and the stand-by plan of this host, which ends at the same time.
+        """Return the plan that a rollback would undo, and this host's standby plan, which the rollback also ends.
 
-        All hosts of a cluster stand by before they go back. A host that stands by for another reason only starts again.
+        All hosts of a cluster are put on standby before they roll back. A host that is on standby for another reason is
+        only restarted.
         """
         target = self._newest()
         standby = None
@@ -554,14 +590,16 @@ class Recovery:
         return journal
 
     def _newest_recovery(self) -> RecoveryJournal | None:
-        """The newest plan that bootstraps or joins a cluster."""
+        """Return the journal of the most recent plan that creates or joins a cluster."""
         journal = self._newest()
         if journal is not None and journal.task is Task.STAND_BY:
             return journals.before(journal, self._tools.disk, self._tools.clock)
         return journal
 
     def _recovery_under(self, standby: RecoveryJournal) -> RecoveryJournal | None:
-        """The earlier recovery that --resume and --rollback refer to: one that is unfinished, or that concerned several hosts."""
+        """Return the recovery before `standby` that --resume and --rollback apply to. It must be unfinished or involve
+        several hosts.
+        """
         earlier = journals.before(standby, self._tools.disk, self._tools.clock)
         if earlier is not None and (earlier.state in UNFINISHED or is_of_several(earlier.plan)):
             return earlier
@@ -583,7 +621,10 @@ class Recovery:
 
 
 def _instead_of_rollback(journal: RecoveryJournal) -> str:
-    """The next step if another host serves a recovered cluster. Until its data is exchanged, a founder has no part in that one."""
+    """Return the advice to show when a rollback is refused because another host is serving a recovered cluster.
+
+    A founding host that has not yet swapped its data directory is not part of that cluster, so it is advised to join.
+    """
     if journal.state is State.FINISHED:
         return ""
     if journal.task is Task.BOOTSTRAP and journal.result("exchange") is None:
@@ -592,7 +633,7 @@ def _instead_of_rollback(journal: RecoveryJournal) -> str:
 
 
 def _refuse_unresumable(journal: RecoveryJournal) -> None:
-    """Raise `RecoveryUnfinished` if a join has failed for good, or if a rollback has begun to put the old data back."""
+    """Raise `RecoveryUnfinished` if a join has failed permanently or a rollback has started to restore the old data."""
     if journal.final_failure and journal.state is State.RUNNING:
         raise errors.RecoveryUnfinished(
             f"join {journal.plan.id} failed and cannot be resumed",
@@ -609,7 +650,9 @@ def _refuse_unresumable(journal: RecoveryJournal) -> None:
 
 
 def _refuse_overtaken(plan: HostPlan, newest: RecoveryJournal | None) -> None:
-    """Raise `RecoveryOvertaken` if another recovery has begun since the plan was made: two people may plan at once."""
+    """Raise `RecoveryOvertaken` if another recovery has started since `plan` was created, which can happen if two
+    operators plan at the same time.
+    """
     if newest is not None and (newest.visible_since >= datetime.fromisoformat(plan.began) or newest.plan.id >= plan.id):
         raise errors.RecoveryOvertaken(
             f"another recovery has since been started on this host: {newest.plan.id}", where=str(newest.path)
@@ -617,7 +660,7 @@ def _refuse_overtaken(plan: HostPlan, newest: RecoveryJournal | None) -> None:
 
 
 def _refuse_without_old_data(journal: RecoveryJournal) -> None:
-    """Raise `SourceNotFound` if somebody has removed the old data."""
+    """Raise `SourceNotFound` if the old data has been deleted."""
     exchanged = journal.result("exchange")
     if exchanged is None:
         return

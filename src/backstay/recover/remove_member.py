@@ -1,7 +1,7 @@
-"""Removes a member from its cluster for good. This can be done on any host that serves.
+"""Permanently removes a member from its cluster. The CLI can do this from any host with a healthy member.
 
-The etcd of the member then ends by itself, and never serves again on its old data; `--join` brings its host back as a new member.
-Called by the command line. If the member runs on this host, its removal is the first step of a stand-by plan.
+The removed member's etcd exits on its own and cannot serve its old data again; `--join` adds the host back as a new
+member. If the member runs on this host, its removal is the first step of a standby plan.
 """
 
 from collections.abc import Collection
@@ -23,7 +23,7 @@ from backstay.text.values import MemberId, hex_id
 
 @dataclass(frozen=True, slots=True)
 class LeavePlan:
-    """The member that leaves, and the members that remain. `endpoints` has the URLs of the healthy members that remain."""
+    """The member to remove and the members that remain. `endpoints` contains the URLs of the remaining healthy members."""
 
     member: str
     name: str
@@ -35,7 +35,7 @@ class LeavePlan:
 
 @dataclass(frozen=True, slots=True)
 class LeaveReport:
-    """A member that has left, and the members that remain. Fields are stable JSON."""
+    """The member that was removed and the members that remain. The fields are part of the stable JSON output."""
 
     member: str
     name: str
@@ -43,9 +43,10 @@ class LeaveReport:
 
 
 def plan_leave(facts: HostFacts, name: str, clock: Clock, expected: Collection[str] = ()) -> LeavePlan:
-    """Make the plan. `name` may also be one of the hosts that are `expected` to join: then the plan has no `member`.
+    """Plan the removal of the member `name`. If `name` is a host that is only `expected` to join, the plan's `member`
+    is empty.
 
-    Raises `Usage` for an unknown name, and `LeaveRefused` if the cluster would lose its majority.
+    Raises `Usage` if the name is unknown, or `LeaveRefused` if the cluster would lose quorum.
     """
     credentials = facts.etcd.credentials
     try:
@@ -101,14 +102,14 @@ def plan_leave(facts: HostFacts, name: str, clock: Clock, expected: Collection[s
 
 
 def leave(plan: LeavePlan, credentials: Credentials, clock: Clock) -> LeaveReport:
-    """Carry out the plan."""
+    """Remove the member specified in `plan` and return a report."""
     if plan.member:
         remove(plan.member, plan.name, plan.endpoints, credentials, clock)
     return LeaveReport(member=plan.member, name=plan.name, remaining=plan.remaining)
 
 
 def remove(member: str, name: str, endpoints: tuple[str, ...], credentials: Credentials, clock: Clock) -> None:
-    """Remove a member by its id. Does nothing if the member was already removed. Raises `MembershipStuck`."""
+    """Remove a member by ID, doing nothing if it has already been removed. Raises `MembershipStuck` if the removal fails."""
     with Client(ConnectionOptions.of(endpoints, credentials), clock=clock) as client:
         membership = Membership(client=client, clock=clock, where=endpoints[0], refusal=errors.MembershipStuck)
         membership.remove(MemberId(int(member, 16)), name)

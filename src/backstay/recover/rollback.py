@@ -1,7 +1,8 @@
-"""Decides whether a host may go back to its old data. Either all hosts of a cluster go back, or none.
+"""Checks whether a host may be rolled back to its old data. The hosts of a cluster must all be rolled back together.
 
-If one host went back alone, its etcd would serve old data beside the new cluster, or would not serve at all.
-A rollback gives up the writes since its recovery. If these span more than a day, a person has to type the name of a member.
+If only one host were rolled back, its etcd would either serve stale data alongside the new cluster or not serve at all.
+A rollback discards the writes made since the recovery. If those writes span more than a day, the operator must confirm
+by typing the name of a member.
 """
 
 from collections.abc import Iterable, Sequence
@@ -43,30 +44,31 @@ AS_IT_IS = (
     "data, first run `backstay recover --stand-by` on the other hosts. Then run `backstay recover --rollback "
     "--before ID` on every host, where ID is the value that --stand-by printed on that host"
 )
-"""The next step for a host that stands by and must not go back alone."""
+"""The advice shown to a host on standby that cannot be rolled back without the other hosts."""
 TO_ITS_END = "finish the recovery with `backstay recover --resume`; this host's old data is kept"
-"""The next step for a host that has not finished its recovery and must not go back alone."""
+"""The advice shown to a host with an unfinished recovery that cannot be rolled back without the other hosts."""
 JOIN_IT = "run `backstay recover --stand-by` here, then join that cluster using the command from its recovery report"
-"""The next step for a host that was about to create the cluster, when another host has done so."""
+"""The advice shown to a host that was about to create the new cluster when another host has already created it."""
 SPAN_WITHOUT_NAME = timedelta(days=1)
 
 
 class OldData(StrEnum):
-    """What a rollback would put back. Damaged data is `PRESENT` too."""
+    """The kind of data that a rollback would restore. Corrupt data is classified as `PRESENT`."""
 
     PRESENT = "present"
     EMPTY = "empty"
-    """A cluster without keys of users, or a new machine as it was."""
+    """A cluster with no user-created keys, or the initial state of a new machine."""
     NEW_INSTALLATION = "new-installation"
-    """Such a cluster too, but somebody has installed it, and it works."""
+    """A freshly installed, working cluster that has no user-created keys."""
     MISSING = "missing"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RollbackLoss:
-    """What one member gives up if the recovery `id` is undone, which `began` at that time (ISO 8601).
+    """The writes that one member would lose if the recovery `id` were rolled back.
 
-    `writes` is the number of revisions since the recovery; None if that is unknown. `seconds` is the time that they span.
+    `began` is the start time of the recovery in ISO 8601 format. `writes` is the number of revisions since the
+    recovery, or None if unknown, and `seconds` is the time that they span.
     """
 
     id: str
@@ -75,11 +77,13 @@ class RollbackLoss:
     writes: int | None = 0
     seconds: int = 0
     old_data: OldData = OldData.PRESENT
-    """Only examined after a finished recovery. An interrupted one can always be undone, so that another can begin."""
+    """The kind of data that the rollback would restore. It is checked only for a finished recovery, because an
+    interrupted recovery must always be reversible so that a new one can start.
+    """
 
     @property
     def needs_name(self) -> bool:
-        """Whether --yes alone is not enough."""
+        """Whether the operator must confirm the rollback with a member name in addition to --yes."""
         return self.writes != 0 and self.seconds > SPAN_WITHOUT_NAME.total_seconds()
 
     def __str__(self) -> str:
@@ -90,7 +94,9 @@ class RollbackLoss:
 
 
 def loss_of(journal: RecoveryJournal, credentials: Credentials, clock: Clock) -> RollbackLoss:
-    """What the rollback of `journal` loses. An etcd that runs may still get writes, so its writes span the time until now."""
+    """Return the writes that rolling back `journal` would discard. If etcd is running, it may still be receiving
+    writes, so the time span extends to the present.
+    """
     plan, directory = journal.plan, journal.plan.data_directory
     writes: int | None = 0
     end = journal.began.timestamp()
@@ -114,7 +120,9 @@ def loss_of(journal: RecoveryJournal, credentials: Credentials, clock: Clock) ->
 
 
 def _served_revision(plan: HostPlan, credentials: Credentials, clock: Clock) -> int:
-    """The revision of the recovered etcd, whose log cannot be opened while it runs; 0 if it does not answer."""
+    """Query the recovered etcd for its revision, because its WAL cannot be opened while it is running. Returns 0 if
+    etcd does not respond.
+    """
     if not isinstance(plan, RecoverPlan) or not is_locked(plan.own.database) or not accepts(plan.client_url):
         return 0
     login = credentials.with_defaults(plan.credentials)
@@ -127,7 +135,7 @@ def _served_revision(plan: HostPlan, credentials: Credentials, clock: Clock) -> 
 
 
 def open_old_data(plan: HostPlan) -> OpenedStore:
-    """Open the data that the recovery has moved aside. Raises the errors of `open_source`."""
+    """Open the old data that the recovery moved aside. Raises the same errors as `open_source`."""
     files = _old_files(plan)
     if last_write(files):
         return LocalSource(files.directory, log=files.log).open(None)
@@ -135,7 +143,9 @@ def open_old_data(plan: HostPlan) -> OpenedStore:
 
 
 def may_serve_alone(plan: HostPlan) -> bool:
-    """Whether it is worth waiting for etcd after a rollback: its old data opens, and it needs no other host."""
+    """Check whether etcd can be expected to become healthy after a rollback, which requires readable old data and no
+    dependency on other hosts.
+    """
     if is_of_several(plan) or plan.start_command:
         return False
     try:
@@ -166,7 +176,9 @@ def _old_data(plan: HostPlan) -> OldData:
 
 
 def refuse_emptying(losses: Sequence[RollbackLoss], typed: str) -> None:
-    """Raise `RollbackRefused` if no member has old data. The `typed` name of one allows the return to an empty state."""
+    """Raise `RollbackRefused` if no member has old data to restore. The operator can allow a rollback to an empty
+    cluster by passing a member's name as `typed`.
+    """
     found = {loss.old_data for loss in losses}
     is_named = any(loss.member == typed for loss in losses)
     if not losses or found & {OldData.PRESENT, OldData.NEW_INSTALLATION} or (OldData.EMPTY in found and is_named):
@@ -182,12 +194,14 @@ def refuse_emptying(losses: Sequence[RollbackLoss], typed: str) -> None:
 
 
 def greatest_loss(losses: Iterable[RollbackLoss]) -> RollbackLoss:
-    """The loss of a cluster, from those of its members. The count of the first member includes those of the later ones."""
+    """Return the largest of the members' losses, which represents the loss for the whole cluster. The first member's
+    count already includes the writes of members that joined later.
+    """
     return max(losses, key=lambda loss: (loss.needs_name, loss.writes or 0, loss.writes is None))
 
 
 def refuse_unnamed(losses: Sequence[RollbackLoss], typed: str) -> None:
-    """Raise `RollbackRefused` if the rollback needs the name of a member, and the user has `typed` none of them."""
+    """Raise `RollbackRefused` if the rollback must be confirmed with a member name and `typed` does not match any member."""
     if any(loss.needs_name for loss in losses) and all(not typed or loss.member != typed for loss in losses):
         loss = greatest_loss(losses)
         raise errors.RollbackRefused(
@@ -200,7 +214,7 @@ def refuse_unnamed(losses: Sequence[RollbackLoss], typed: str) -> None:
 
 
 def refuse_going_back_alone(plan: HostPlan, credentials: Credentials, clock: Clock, next_step: str = "") -> None:
-    """Raise `RollbackRefused` while another host serves a cluster that does not list this host's old member."""
+    """Raise `RollbackRefused` if another host is serving a cluster that does not include this host's old member."""
     if isinstance(plan, StandByPlan) and plan.leaving:
         raise errors.RollbackRefused(
             f"`{plan.cluster_name}` was permanently removed from its cluster, so etcd cannot start here with the old data",
@@ -221,9 +235,9 @@ def refuse_going_back_alone(plan: HostPlan, credentials: Credentials, clock: Clo
 
 
 def ambiguous_rollback(plan: HostPlan, *, has_ended: bool) -> BackstayError:
-    """The error for a host that stands by and can return to two different states.
+    """Return the error for a host on standby that has two possible rollback targets.
 
-    `plan` is the earlier recovery of this host. It has ended (`has_ended`) and made the host a member, or it is unfinished.
+    `plan` is the host's earlier recovery. `has_ended` is true if that recovery finished and made the host a member.
     """
     now = "restart this host with its current data" if has_ended else "finish that recovery"
     return errors.RollbackRefused(
@@ -241,12 +255,12 @@ def ambiguous_rollback(plan: HostPlan, *, has_ended: bool) -> BackstayError:
 
 
 def is_of_several(plan: HostPlan) -> bool:
-    """Whether the plan also concerned other hosts."""
+    """Check whether the plan involves other hosts."""
     return isinstance(plan, JoinPlan) or (isinstance(plan, RecoverPlan) and bool(plan.others))
 
 
 def what_remains(plan: HostPlan) -> tuple[str, ...]:
-    """The next command after a rollback, as a note. Empty if this host needs no further command.
+    """Return a note with the command to run after a rollback, or an empty tuple if no further command is needed.
 
     If this host had no data before the recovery, its etcd cannot start until the host joins the old cluster.
     """
@@ -266,7 +280,9 @@ def _other_hosts(plan: HostPlan) -> Iterable[str]:
 
 
 def _joined_hosts(plan: HostPlan) -> list[str]:
-    """The other members of the cluster that `plan` has founded. Hosts of which the plan knew nothing may have joined it."""
+    """Return the client URLs of the other members of the cluster that `plan` created, which may include hosts that are
+    not in the plan.
+    """
     if not isinstance(plan, RecoverPlan):
         return []
     members = {hex_id(member.id): member for member in stored(plan.data_directory).members}
@@ -276,19 +292,20 @@ def _joined_hosts(plan: HostPlan) -> list[str]:
 
 
 def _belongs(plan: HostPlan, listed: set[str]) -> bool:
-    """Whether the old data of this host still has a place in a cluster with these members."""
+    """Check whether this host's old data still belongs to a cluster with the member IDs in `listed`."""
     if not isinstance(plan, RecoverPlan | JoinPlan):
         return False
     if not plan.old_member:
-        # The disk of this host was empty, so any cluster without the founder counts as the old cluster.
+        # This host's disk was empty, so any cluster without the founding member is treated as the old cluster.
         return bool(plan.founder) and plan.founder not in listed
     return plan.old_member in listed
 
 
 def _members_at(url: str, credentials: Credentials, clock: Clock) -> set[str] | None:
-    """The ids of the members that the etcd at `url` lists; None if nothing answers.
+    """Return the member IDs reported by the etcd at `url`, or None if it does not respond.
 
-    Raises an error if our credentials are of no use: that etcd runs, and may belong to the recovered cluster.
+    Authentication and credential errors are propagated, because that etcd is running and may belong to the recovered
+    cluster.
     """
     if not accepts(url):
         return None

@@ -1,6 +1,8 @@
-"""Gives an API server the keys of the data that a rollback puts back. They may have been rotated away since the recovery.
+"""Provides the API server with the encryption keys for the data that a rollback restores, since those keys may have
+been rotated out after the recovery.
 
-The keys go into the file that will be in force afterwards, before the rollback begins. So an interrupted one needs no backup.
+Before the rollback starts, the keys are written to the file that will be in effect afterwards, so an interrupted
+rollback can be resumed without access to a backup.
 """
 
 import logging
@@ -27,19 +29,21 @@ _BEFORE_ROLLBACK = "before-rollback"
 
 
 class RollbackKeyFile:
-    """The EncryptionConfiguration of this host after a rollback. `journals` are the directories of the plans that are undone."""
+    """The EncryptionConfiguration that this host will use after a rollback. `journals` are the directories of the plans
+    being rolled back.
+    """
 
     def __init__(self, files: HostFiles, journals: Sequence[Path]) -> None:
         self._files = files
         self._journals = journals
 
     def read(self, present: HostKeys) -> HostKeys:
-        """The keys that the rollback puts back, or else the `present` ones."""
+        """Return the encryption keys that the rollback will restore, or `present` if it does not replace the file."""
         kept = self._kept(present.path) if present.path else None
         return present if kept is None else replace(present, text=kept.read_text(errors="replace"))
 
     def write(self, keys: KeyPlan, disk: Disk) -> None:
-        """Store the planned text, if there is one, and keep the former file beside the journal."""
+        """Write the planned EncryptionConfiguration, if any, and save the previous file next to the journal."""
         if not keys.text:
             return
         file = self._kept(keys.path) or self._files.readable_path(keys.path).resolve()
@@ -57,7 +61,9 @@ class RollbackKeyFile:
 def plan_old_keys(
     plan: HostPlan, hosts: Mapping[str, HostKeys], saved: Callable[[], Iterable[str]]
 ) -> dict[str, KeyPlan] | None:
-    """What each of `hosts` needs to read the old data of a finished `plan`. None if that data is missing or damaged."""
+    """Plan the encryption keys that each of `hosts` needs to read the data from before the finished recovery `plan`.
+    Returns None if that data is missing or corrupt.
+    """
     texts = [keys.text for keys in hosts.values()]
     try:
         with open_old_data(plan) as store:
@@ -70,13 +76,15 @@ def plan_old_keys(
 
 
 def unchecked(host: HostKeys) -> KeyPlan:
-    """The plan if no old data could be read."""
+    """Return the encryption key plan to use when the old data cannot be read."""
     notice = f"the old data is missing or corrupt, so backstay cannot check whether {host.path} decrypts it"
     return KeyPlan(notices=(notice,) if host.path else ())
 
 
 def _readable(saved: Callable[[], Iterable[str]]) -> Iterable[str]:
-    """An error of the backups must leave the key missing, and not look like damaged data."""
+    """Yield the encryption configurations saved in backups, ignoring errors so that an unreadable backup is reported as
+    a missing key and not as corrupt data.
+    """
     try:
         yield from saved()
     except BackstayError as problem:

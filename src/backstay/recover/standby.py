@@ -1,9 +1,9 @@
-"""Standing by: the control plane of this host is stopped while its cluster is recovered on another host.
+"""Standby mode, in which this host's control plane is stopped while its cluster is recovered on another host.
 
-Its manifests wait beside the kubelet's directory, and its data stays where it is. Later, this host founds a cluster (`--from`) or
-joins one (`--join`); that plan takes over the manifests. `--rollback` starts the control plane as it was. A member of a recovered
-cluster can start in two states: `--resume` starts it with its present data, and `--rollback --before ID` with the data from before
-that recovery.
+The manifests are moved to a directory next to the kubelet's, and the data stays in place. The host later creates a
+cluster (`--from`) or joins one (`--join`), and that plan takes over the manifests. `--rollback` restarts the control
+plane unchanged. A member of a recovered cluster can restart in two ways: `--resume` uses its current data, and
+`--rollback --before ID` uses the data from before that recovery.
 """
 
 from collections.abc import Iterable
@@ -40,14 +40,14 @@ from backstay.verdict.state import FIRST_REVISION
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StandByPlan(HostPlan):
-    """The plan to stop this host.
+    """The plan for putting this host on standby.
 
-    If the host leaves its cluster for good, `leaving` is the id of its member, which is removed through the members at `endpoints`.
+    If the host is leaving its cluster permanently, `leaving` is the ID of its member, which is removed through the
+    members at `endpoints`.
 
-    `left` are copies of manifests that an earlier recovery has moved aside. They are never put back, because the kubelet would run
-    them too, and start a second etcd.
-    `founder` is the host that may found the cluster, "" if the user named none. `is_founding` is true if this host has begun to
-    found the cluster itself, and may continue.
+    `left` lists duplicate manifests that an earlier recovery moved aside. They are not restored because the kubelet
+    would run them too and start a second etcd. `founder` is the host that may create the new cluster, or "" if the user
+    did not specify one. `is_founding` is true if this host has already started creating the cluster and may continue.
     """
 
     founder: str = ""
@@ -59,7 +59,9 @@ class StandByPlan(HostPlan):
 
 @dataclass(frozen=True, slots=True)
 class StandByReport:
-    """A host whose control plane is stopped. `survivor` is the line about its data, for the host that founds the cluster."""
+    """The report for a host that is now on standby. `survivor` is a one-line summary of its data, to be passed to the
+    host that creates the new cluster.
+    """
 
     id: str
     host: str
@@ -80,10 +82,11 @@ def plan_stand_by(
     *,
     is_founding: bool = False,
 ) -> StandByPlan:
-    """The plan. If an earlier recovery of this host has moved manifests to `aside`, this plan uses the same directory.
+    """Create the plan for putting this host on standby. If an earlier recovery moved manifests to `aside`, the plan
+    reuses that directory.
 
-    `recovered` is the id of the recovery that has made this host a member, "" for none. `founder` and `is_founding` mean the same
-    as in `StandByPlan`.
+    `recovered` is the ID of the recovery that made this host a member, or "" if there is none. See `StandByPlan` for
+    `founder` and `is_founding`.
     """
     host = of_host(facts, began, host_root, aside)
     return StandByPlan(
@@ -124,10 +127,11 @@ def _copies_in(aside: Path, facts: HostFacts) -> tuple[str, ...]:
 
 
 def stop_order_warning(facts: HostFacts, clock: Clock) -> str:
-    """The warning for a running member that may be the last one with data; "" for any other member.
+    """Return a warning if the local member is running and may be the last one with data, otherwise "".
 
-    One host cannot tell a dead member from an emptied one that keeps restarting, so a person has to follow `stop_order`. A member
-    that serves is not the last one: a majority has its data.
+    A single host cannot distinguish a dead member from a wiped one that keeps restarting, so the operator must stop the
+    members in the order defined by `stop_order`. A member that is serving requests cannot be the last one, because a
+    majority has its data.
     """
     own, etcd = stored(facts.data_directory), facts.etcd
     if len(own.members) < 3 or own.revision <= FIRST_REVISION or not is_locked(facts.data_directory / "member/snap/db"):
@@ -163,7 +167,7 @@ def _rollback_notice(recovered: str, founder: str) -> str:
 
 
 def line_with_vote(survivor: Survivor, plan: StandByPlan) -> Survivor:
-    """The line of a host that stands by, with its vote."""
+    """Return the summary of a host on standby, with its vote for the founding member added."""
     if plan.is_founding:
         state = RECOVERING
     elif plan.founder:
@@ -174,15 +178,16 @@ def line_with_vote(survivor: Survivor, plan: StandByPlan) -> Survivor:
 
 
 def later_than(seen: Iterable[Survivor], began: datetime) -> datetime:
-    """The start time for a new plan: `began`, or a later time if a line in `seen` has the same or a later time.
+    """Return the start time for a new plan: `began`, or a later time if a host in `seen` reports the same or a later
+    time.
 
-    So the new plan counts as the newest, even if the hosts' clocks differ.
+    This ensures that the new plan is treated as the most recent even if the hosts' clocks differ.
     """
     return max([began, *(datetime.fromtimestamp(seconds_of(survivor.at) + 1, UTC) for survivor in seen if survivor.at)])
 
 
 def refuse_unknown_founder(founder: str, facts: HostFacts, remembered: Iterable[Member]) -> None:
-    """Raise `Usage` if `founder` is not among the members that the files or the backups of this host name."""
+    """Raise `Usage` if `founder` is not one of the members listed in this host's files or backups."""
     names = {name_of(member) for member in known_members(facts.etcd, members_on_disk(facts.etcd))}
     names.add(facts.cluster_name)
     if len(names) > 1 and founder not in (*names, *map(name_of, remembered)):
@@ -194,9 +199,11 @@ def refuse_unknown_founder(founder: str, facts: HostFacts, remembered: Iterable[
 
 
 def refuse_unable_to_join(founder: str, facts: HostFacts, host: Host, clock: Clock) -> None:
-    """Raise `StartPrevented` if the member of this host serves, and could not join `founder` afterwards.
+    """Raise `StartPrevented` if the local member is serving requests and would be unable to join `founder` after the
+    recovery.
 
-    A member that serves nobody may always vote: the cluster then comes back before this host is repaired.
+    A member that is not serving requests may always vote, so that the cluster can be recovered before this host is
+    repaired.
     """
     etcd = facts.etcd
     listed = (member for member in known_members(etcd, members_on_disk(etcd)) if name_of(member) == founder)
@@ -208,7 +215,7 @@ def refuse_unable_to_join(founder: str, facts: HostFacts, host: Host, clock: Clo
 
 
 def report_of(plan: StandByPlan, survivor: str, journal: Path) -> StandByReport:
-    """The report, with the line for the host that founds the cluster."""
+    """Build the standby report, including the summary line to pass to the host that creates the new cluster."""
     return StandByReport(
         id=plan.id,
         host=plan.cluster_name,

@@ -1,7 +1,7 @@
-"""The states of a recovery or a repair, and the events between them. Each event is a line in the journal.
+"""The state machine of a recovery or repair. Each event is recorded as a line in the journal.
 
-A plan to stand by begins as STOPPING, and every other plan as RUNNING. The steps of a plan do not change
-its state. A process that is killed leaves the state as it was, and the next one repeats the step that was not done.
+A standby plan starts in STOPPING, and all other plans start in RUNNING. Individual steps do not change the state. If
+the process is killed, the state is unchanged and the next process repeats the incomplete step.
 """
 
 from collections.abc import Mapping, Sequence
@@ -9,11 +9,11 @@ from enum import Enum, StrEnum, auto
 from typing import Any
 
 NEW_HOST_STEP = "kubelet"
-"""Only the plan for a new machine has this step."""
+"""The name of the step that appears only in a plan for a new machine."""
 
 
 class Task(StrEnum):
-    """The kind of a plan."""
+    """The type of a recovery plan."""
 
     BOOTSTRAP = "recover"
     JOIN = "join"
@@ -21,24 +21,24 @@ class Task(StrEnum):
 
 
 class State(Enum):
-    """How far a plan has come."""
+    """The execution state of a recovery plan."""
 
     RUNNING = auto()
     FINISHED = auto()
     ROLLING_BACK = auto()
     OLD_DATA_BACK = auto()
-    """The rollback has moved the old directories back, so their names no longer show its progress."""
+    """The rollback has moved the old directories back, so its progress can no longer be inferred from their names."""
     ROLLED_BACK = auto()
 
     STOPPING = auto()
     STANDING_BY = auto()
     LEAVING_STANDBY = auto()
     STARTED_AGAIN = auto()
-    """The host no longer stands by. The recovery before this plan counts again."""
+    """The host has left standby, and the preceding recovery is the current one again."""
 
 
 class Event(StrEnum):
-    """The `kind` of a line that changes the state."""
+    """A state transition event. The value is the `kind` field of the journal line."""
 
     FINISH = "finished"
     BEGIN_ROLLBACK = "rolling-back"
@@ -50,12 +50,12 @@ class Event(StrEnum):
 TRANSITIONS: Mapping[tuple[State, Event], State] = {
     (State.RUNNING, Event.FINISH): State.FINISHED,
     (State.RUNNING, Event.BEGIN_ROLLBACK): State.ROLLING_BACK,
-    (State.RUNNING, Event.END_ROLLBACK): State.ROLLED_BACK,  # a repair that ends before its first step
+    (State.RUNNING, Event.END_ROLLBACK): State.ROLLED_BACK,  # A repair can be cancelled before its first step.
     (State.FINISHED, Event.BEGIN_ROLLBACK): State.ROLLING_BACK,
     (State.ROLLING_BACK, Event.PUT_OLD_DATA_BACK): State.OLD_DATA_BACK,
-    (State.ROLLING_BACK, Event.END_ROLLBACK): State.ROLLED_BACK,  # no new data had been written
+    (State.ROLLING_BACK, Event.END_ROLLBACK): State.ROLLED_BACK,  # The recovery had not written any new data yet.
     (State.OLD_DATA_BACK, Event.END_ROLLBACK): State.ROLLED_BACK,
-    # A host that stands by
+    # Transitions for a host on standby.
     (State.STOPPING, Event.FINISH): State.STANDING_BY,
     (State.STOPPING, Event.BEGIN_ROLLBACK): State.LEAVING_STANDBY,
     (State.STOPPING, Event.START_AGAIN): State.STARTED_AGAIN,
@@ -66,20 +66,20 @@ TRANSITIONS: Mapping[tuple[State, Event], State] = {
 }
 
 UNFINISHED = frozenset({State.RUNNING, State.ROLLING_BACK, State.OLD_DATA_BACK})
-"""The data directory may be half exchanged, so no new recovery may begin."""
+"""The states in which the data directory may be only partly swapped, so a new recovery must not start."""
 ON_STANDBY = frozenset({State.STOPPING, State.STANDING_BY, State.LEAVING_STANDBY})
-"""The control plane is stopped, and the next plan takes over its manifests."""
+"""The states in which the control plane is stopped and the next plan takes over its manifests."""
 IN_ROLLBACK = frozenset({State.ROLLING_BACK, State.OLD_DATA_BACK, State.LEAVING_STANDBY})
-"""The plan can no longer be resumed."""
+"""The states in which a rollback is in progress, so the plan can no longer be resumed."""
 
 
 def task_of(lines: Sequence[Mapping[str, Any]]) -> Task:
-    """The task of the journal with these `lines`. The first release had only one task, and did not write its name."""
+    """Return the task recorded in a journal. The first release supported only one task and did not record it."""
     return Task(lines[0].get("task", Task.BOOTSTRAP))
 
 
 def state_of(lines: Sequence[Mapping[str, Any]]) -> State:
-    """The state after these `lines` of a journal."""
+    """Return the state that results from replaying the journal's `lines`."""
     state = State.STOPPING if task_of(lines) is Task.STAND_BY else State.RUNNING
     for line in lines:
         state = TRANSITIONS.get((state, line["kind"]), state)

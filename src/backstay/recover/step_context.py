@@ -1,4 +1,4 @@
-"""The tools of a step. A step is a function that returns a result for later steps, and the same result if it runs again."""
+"""The context passed to each recovery step. A step is an idempotent function that returns a result for later steps."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
@@ -23,7 +23,7 @@ from backstay.telemetry import Progress
 
 @dataclass(frozen=True, slots=True)
 class Deadlines:
-    """Seconds to wait. The kubelet gives a pod 30 s to end and looks at its manifests every 20 s."""
+    """Timeouts in seconds. The kubelet gives a pod 30 s to terminate and rescans its manifests every 20 s."""
 
     stop: float = 150.0
     etcd: float = 180.0
@@ -32,7 +32,9 @@ class Deadlines:
 
 @dataclass(frozen=True, slots=True)
 class Work[P_co: HostPlan]:
-    """The tools of a step. `source` is None after a resume: only the process that planned has examined the snapshot."""
+    """The context of a recovery step. `source` is None after a resume, because only the process that created the plan
+    examined the snapshot.
+    """
 
     plan: P_co
     journal: RecoveryJournal
@@ -43,22 +45,22 @@ class Work[P_co: HostPlan]:
     deadlines: Deadlines
     source: SourceFacts | None = None
     built: Path | None = None
-    """The new data directory, if this process has written it before the journal began."""
+    """The new data directory, if this process wrote it before the journal was created."""
     unpacking: Unpacking | None = None
     credentials: Credentials = NO_CREDENTIALS
 
     def members(self) -> list[HostMember]:
-        """The components of the plan, to inspect and control them."""
+        """Return objects for inspecting and controlling the plan's components."""
         members = self._members()
         return [members.of_component(component) for component in self.plan.components]
 
     def member(self, component: Component) -> HostMember:
-        """One of `members`."""
+        """Return the object for inspecting and controlling `component`."""
         return self._members().of_component(component)
 
     @property
     def etcd(self) -> HostMember:
-        """The etcd of this host. If it is not a component of the plan, a person stops and starts it."""
+        """The local etcd. If it is not a component of the plan, the operator must stop and start it manually."""
         component = self.plan.component(ETCD)
         if component is None:
             return self._members().unmanaged((str(self.plan.data_directory),))
@@ -66,7 +68,7 @@ class Work[P_co: HostPlan]:
 
     @property
     def pki(self) -> SavedPki:
-        """The saved keys of the cluster, if the host has others."""
+        """The cluster's certificates and keys from the backup, used if this host's differ."""
         manifests = self.plan.manifests
         files = None if manifests is None else FilesOfStoppedHost(self.host.root, manifests, self.plan.aside)
         return SavedPki(self.host, self.journal.path.parent, self.disk, files)

@@ -1,4 +1,6 @@
-"""Records a failed step in the journal, and adds to its error how the recovery can go on. A step itself names only the remedy."""
+"""Records a failed recovery step in the journal and adds instructions for resuming or rolling back to its error. The
+step itself describes only how to fix the cause.
+"""
 
 import contextlib
 from collections.abc import Iterator
@@ -16,14 +18,14 @@ from backstay.recover.states import IN_ROLLBACK
 from backstay.runtime.clock import Clock
 
 _NEED_ROLLBACK = (errors.RecoveryUnproven, errors.RecoveryOvertaken, RestoredDataLost)
-"""The remedy of these errors is a rollback."""
+"""The errors that require a rollback."""
 _FINAL = (errors.FounderUnknown, IncompleteCopy, LearnerRemoved)
-"""After these errors, a join cannot be resumed. Their remedies say how to go on."""
+"""The errors after which a join cannot be resumed. Their messages already explain how to proceed."""
 _CAUSES_DURING_START = (errors.HostRefused, errors.ComponentStuck, errors.MembershipStuck)
 
 
 def resume_advice(journal: RecoveryJournal) -> str:
-    """The ways to end an unfinished plan, as far as it allows them."""
+    """Return advice on how to resume, roll back or cancel an unfinished plan, depending on what its state allows."""
     if journal.state in IN_ROLLBACK:
         return advice("finish the rollback with `backstay recover --rollback`")
     if journal.final_failure:
@@ -34,7 +36,7 @@ def resume_advice(journal: RecoveryJournal) -> str:
 
 
 def add_last_error(problem: errors.BackstayError, logged: str) -> None:
-    """Add what etcd has `logged` to the error of a start that has failed."""
+    """Append etcd's last logged error to the error for a failed start."""
     problem.why = "; ".join(filter(None, (problem.why.rstrip("."), f"etcd's last error: {logged}")))
 
 
@@ -42,7 +44,9 @@ def add_last_error(problem: errors.BackstayError, logged: str) -> None:
 def record_failure(
     journal: RecoveryJournal, step: str, host: Host, clock: Clock, *, has_driver: bool
 ) -> Iterator[None]:
-    """Run one step in the `with` block. With `has_driver`, the command for all hosts says how to go on, and this host does not."""
+    """Wrap a recovery step, recording any failure in the journal and adding advice on how to continue. If `has_driver`
+    is true, that advice is left to the multi-host command.
+    """
     began = clock.now()
     try:
         yield
@@ -58,7 +62,8 @@ def record_failure(
         _add_failure(journal, step, problem)
         if has_driver:
             raise
-        if isinstance(problem, errors.MembersRunning):  # resuming may be wrong, and its remedy says when it is not
+        # Resuming may be unsafe here, and the error already explains when it is safe.
+        if isinstance(problem, errors.MembersRunning):
             problem.next_step += advice("; to roll back, run `backstay recover --rollback`")
         elif not isinstance(problem, (*_NEED_ROLLBACK, *_FINAL)):
             problem.next_step += f"; then {resume_advice(journal)}"
@@ -76,7 +81,8 @@ def record_failure(
 
 
 def _add_failure(journal: RecoveryJournal, step: str, problem: Exception) -> None:
-    with contextlib.suppress(errors.BackstayError):  # on a full disk, the error of the step is the one to report
+    # If the disk is full, report the step's error and not the failure to write the journal.
+    with contextlib.suppress(errors.BackstayError):
         journal.add(
             "failed", step=step, why=str(problem), **({"is_final": True} if isinstance(problem, _FINAL) else {})
         )

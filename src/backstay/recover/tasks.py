@@ -1,6 +1,6 @@
-"""For each kind of plan: its steps, its report, and how to undo it.
+"""Defines the steps, report and rollback for each type of recovery plan.
 
-Called by `recovery`, which carries out all plans in the same way. `journal` reads the plans from disk.
+The `recovery` module uses these definitions to run all plans in the same way. Plans are read from disk by `journal`.
 """
 
 from collections.abc import Callable, Mapping
@@ -24,7 +24,9 @@ from backstay.recover.votes import line_with_answer, voter_of
 
 @dataclass(frozen=True, slots=True)
 class Procedure:
-    """One kind of plan. `undo` returns the names of the components that run again. `tidy` runs at the very end."""
+    """The functions that implement one type of plan. `undo` returns the names of the restarted components, and `tidy`
+    cleans up after the plan has finished.
+    """
 
     acts: Mapping[str, Act]
     report: Callable[[Work[Any]], Any]
@@ -55,7 +57,7 @@ def _report_standby(work: Work[StandByPlan]) -> standby.StandByReport:
 
 
 def leave_standby(work: Work[StandByPlan]) -> tuple[str, ...]:
-    """Start the control plane of a host that stands by. Returns the names of the components."""
+    """Start the control plane of a host on standby and return the names of the started components."""
     return control_plane.start_all_again(work, work.plan.left)
 
 

@@ -1,7 +1,8 @@
-"""Reads the vote of this host from its journals, and the votes of other hosts from the lines that `recover` printed on them.
+"""Reads votes for the founding member: this host's vote from its journals, and other hosts' votes from the summary
+lines that `recover` printed on them.
 
-`first_member` compares these votes. A vote is on disk, in the journal of a host that stands by, before the host prints its
-line. So the vote survives a kill and a reboot.
+`first_member` compares the votes. A host writes its vote to its standby journal before printing the summary line, so
+the vote survives a crash or a reboot.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -30,7 +31,11 @@ from backstay.runtime.clock import Clock
 
 
 def voter_of(host: Host, name: str, data_directory: Path | None = None) -> Voter:
-    """The member `name` as a voter. `data_directory` tells it from other etcds of this host. Raises `FormatInvalid`."""
+    """Return the voting state of the member `name`, derived from this host's journals.
+
+    `data_directory` distinguishes it from other etcd instances on the host. Raises `FormatInvalid` if a journal cannot
+    be parsed.
+    """
     voter = Voter(name)
     for path in journal_lines.paths(host.path(journal_lines.DIRECTORY)):
         try:
@@ -44,7 +49,9 @@ def voter_of(host: Host, name: str, data_directory: Path | None = None) -> Voter
 
 @dataclass(frozen=True, slots=True)
 class Answers:
-    """The lines of other hosts and the names of lost hosts. They can free this host from its vote."""
+    """The summary lines from other hosts and the names of permanently lost hosts, which can release this host from its
+    vote for a founding member.
+    """
 
     seen: tuple[Survivor, ...] = ()
     gone: tuple[str, ...] = ()
@@ -54,9 +61,10 @@ NO_ANSWERS = Answers()
 
 
 def refuse_waiting(host: Host, name: str, data_directory: Path, answers: Answers, clock: Clock) -> None:
-    """Raise `HostBound` unless this host, whose member is `name`, may start again or vote for another host.
+    """Raise `HostBound` unless this host, whose member is `name`, is free to restart or to vote for another host.
 
-    The lines of other hosts count only if this host has data: their member ids are compared with the ids in this data.
+    Other hosts' summary lines are considered only if this host has data, because their member IDs are checked against
+    that data.
     """
     known = stored(data_directory)
     votes = votes_of(answers.seen, known) if known.ids else ()
@@ -64,9 +72,9 @@ def refuse_waiting(host: Host, name: str, data_directory: Path, answers: Answers
 
 
 def line_with_answer(survivor: Survivor, voter: Voter) -> Survivor:
-    """Add to the line of this host the time at which it gave up all votes that it had received.
+    """Add the time at which this host relinquished the votes that it had received to its summary line.
 
-    The line does not change if this host votes for another host, or has never voted.
+    The line is unchanged if this host is voting for another host or has never voted.
     """
     if voter.voted_at == NEVER or voter.founder:
         return survivor
@@ -74,10 +82,11 @@ def line_with_answer(survivor: Survivor, voter: Voter) -> Survivor:
 
 
 def votes_of(survivors: Iterable[Survivor], known: PresentStore) -> tuple[Vote, ...]:
-    """The votes in these lines. A host with an id that the data `known` has never had belongs to a newer cluster.
+    """Extract the votes from the hosts' summary lines. A host whose member ID has never appeared in the local data
+    `known` belongs to a newer cluster.
 
-    A host that votes for no other host may print its own name as the founder. Such a line is an answer to the hosts that voted for
-    this host.
+    A host that is not voting for another host may list itself as the founding member, as a response to the hosts that
+    voted for it.
     """
     return tuple(
         Vote(
@@ -92,7 +101,7 @@ def votes_of(survivors: Iterable[Survivor], known: PresentStore) -> tuple[Vote, 
 
 
 def refuse_bound(voter: Voter, votes: Collection[Vote], gone: Collection[str], now: int) -> None:
-    """Raise `HostBound` while another host may still found the cluster with the vote of this host."""
+    """Raise `HostBound` if another host may still use this host's vote to create the new cluster."""
     founder = bound_to(voter, votes, gone, now)
     if not founder:
         return
@@ -111,7 +120,7 @@ def refuse_bound(voter: Voter, votes: Collection[Vote], gone: Collection[str], n
 
 
 def seconds_of(identifier: str) -> int:
-    """The time in the id of a plan, in seconds. Raises `Usage` for text that is not an id."""
+    """Return the Unix timestamp encoded in a plan ID. Raises `Usage` if `identifier` is not a valid ID."""
     try:
         return int(datetime.strptime(identifier, ID_FORMAT).replace(tzinfo=UTC).timestamp())
     except ValueError as problem:
@@ -124,16 +133,16 @@ def seconds_of(identifier: str) -> int:
 
 
 def _after(voter: Voter, lines: Sequence[Mapping[str, Any]]) -> Voter:
-    """The voter after the vote or the recovery whose journal has these `lines`."""
+    """Return `voter` updated with the vote or recovery recorded in the journal `lines`."""
     plan = lines[0]["plan"]
     state = state_of(lines)
     at = seconds_of(plan["id"])
     steps = {(line["kind"], line.get("step")) for line in lines}
     if task_of(lines) is Task.STAND_BY:
-        if ("done", "look") not in steps:  # the host has not printed its vote, so no other host can use it
+        if ("done", "look") not in steps:  # This host has not printed its vote, so no other host can use it.
             return voter
-        founder = plan.get("founder", "")  # earlier releases did not write this field
-        if founder == voter.name:  # a vote for itself, which no other host can use
+        founder = plan.get("founder", "")  # Earlier releases did not write this field.
+        if founder == voter.name:  # This host voted for itself, so no other host can use the vote.
             return replace(voter, founder="")
         return Voter(
             name=voter.name,
@@ -143,7 +152,7 @@ def _after(voter: Voter, lines: Sequence[Mapping[str, Any]]) -> Voter:
         )
     if ("began", ETCD) not in steps:
         return voter
-    # This host has started the etcd of a new cluster, so its old vote is void.
+    # This host has started etcd in a new cluster, which invalidates its previous vote.
     return Voter(voter.name, at, is_open=voter.is_open and state is State.ROLLED_BACK)
 
 

@@ -1,4 +1,6 @@
-"""Shows the progress of a recovery that another process of this host carries out, as after a lost terminal."""
+"""Shows the progress of a recovery that another process on this host is running, for example after the operator's
+terminal was disconnected.
+"""
 
 import math
 
@@ -14,14 +16,14 @@ from backstay.telemetry import Reporter
 
 
 def running_recovery(host: Host, disk: Disk, clock: Clock) -> RecoveryJournal | None:
-    """The journal to which a process is adding steps; None if there is none."""
+    """Return the journal of the recovery that is currently running, or None if there is none."""
     directory = host.path(journals.DIRECTORY)
     journal = journals.newest(directory, disk, clock) if is_locked(directory / "lock") else None
     return journal if journal is not None and journal.state is State.RUNNING else None
 
 
 def describe_progress(journal: RecoveryJournal) -> str:
-    """The first step that is not done."""
+    """Describe the first incomplete step of the recovery."""
     steps = journal.plan.steps
     for number, step in enumerate(steps, start=1):
         if journal.result(step.name) is None:
@@ -30,7 +32,7 @@ def describe_progress(journal: RecoveryJournal) -> str:
 
 
 def watch_recovery(host: Host, disk: Disk, clock: Clock, reporter: Reporter) -> RecoveryJournal | None:
-    """Report each step until that process has ended. Returns its journal; None if no recovery was running."""
+    """Report the progress of a running recovery until it stops. Returns its journal, or None if no recovery was running."""
     watched = None
     for _ in poll(clock, timeout=math.inf, interval=0.5):
         journal = running_recovery(host, disk, clock)

@@ -1,4 +1,4 @@
-"""The steps of `deploy systemd --start` on one host. `rollout` calls them through ssh, or directly for this machine."""
+"""The per-host steps of `deploy systemd --start`. The `rollout` module calls them over SSH, or directly for the local machine."""
 
 from collections.abc import Mapping
 from contextlib import nullcontext
@@ -30,28 +30,32 @@ from backstay.text.file_references import referenced_file
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HostPlan:
-    """What a host has found, and what has to change on it."""
+    """The current state of a host and the changes that the deployment must make to it."""
 
     cluster_id: int | None
     endpoints: tuple[str, ...]
     certificate: Path | None
     repositories: Mapping[str, RepositoryFacts]
     files: Mapping[str, str]
-    """The files to write, each with its diff."""
+    """The files to write, mapped to their diffs."""
     saved_variables: tuple[str, ...]
     removed_variables: tuple[str, ...]
     new_credentials: tuple[str, ...]
-    """The repositories that get other credentials, which the host must test first."""
+    """The repositories whose credentials are changing. The host must test the new credentials first."""
     stopped_units: tuple[str, ...]
     is_unconfirmed: bool
-    """Whether only a backup can show that the set-up works, because the last one failed or a storage is unreachable."""
+    """Whether a backup must be taken to confirm that the setup works, because the last backup failed or a repository is
+    unreachable.
+    """
     is_unfinished: bool = False
-    """Whether an earlier deployment was interrupted, so that the running units may not use the installed files."""
+    """Whether an earlier deployment was interrupted, in which case the running units may not be using the installed files."""
     warnings: tuple[str, ...] = ()
     admit: tuple[str, ...] = ()
-    """The repositories that do not trust this host yet."""
+    """The repositories that do not yet trust this host's signing key."""
     hold: tuple[str, ...] = ()
-    """The repositories whose newest backup no host remembers, so that none could notice a loss of data since."""
+    """The repositories whose latest backup needs a retention hold. No host has a record of that backup, so none could
+    detect data loss since it was taken.
+    """
 
     @property
     def changes_anything(self) -> bool:
@@ -60,7 +64,7 @@ class HostPlan:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SigningRequest:
-    """The public key of a host, with the description and the trust documents of a repository."""
+    """A request to authorise a host: its public key, plus the repository's description and trust documents."""
 
     key: str
     documents: Mapping[str, bytes]
@@ -68,7 +72,7 @@ class SigningRequest:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Started:
-    """What the unit has printed on a host. `has_run` is false if no backup was needed."""
+    """The output of the backup unit on a host. `has_run` is false if no backup was needed."""
 
     output: tuple[str, ...] = ()
     has_warnings: bool = False
@@ -76,7 +80,7 @@ class Started:
 
 
 def read_setup(session: Session) -> Setup | None:
-    """Return the configuration and the credentials of this host, or None if it has no backstay.toml."""
+    """Return this host's configuration and credentials, or None if it has no backstay.toml."""
     file = host_root(session.environment) / SYSTEM_CONFIGURATION.relative_to("/")
     if not file_status.exists(file):
         return None
@@ -86,7 +90,7 @@ def read_setup(session: Session) -> Setup | None:
 
 
 def plan_host(session: Session, setup: Setup) -> HostPlan:
-    """Check that this host can read etcd and the repositories, and find what has to change."""
+    """Check that this host can access etcd and the repositories, and determine which changes are needed."""
     local = _installation(session, setup)
     is_remote = setup.in_place is None
     manager = _systemd(local.root) if is_remote else systemd.running_systemd()
@@ -123,17 +127,17 @@ def plan_host(session: Session, setup: Setup) -> HostPlan:
 
 
 def check_credentials(session: Session, setup: Setup, name: str) -> None:
-    """Write and read with the new credentials of the repository `name`."""
+    """Test the new credentials for the repository `name` by writing and reading an object."""
     _installation(session, setup).repositories.require_write_access(name)
 
 
 def put_marker(session: Session, setup: Setup, name: str, marker: str) -> bool:
-    """Store a test object at the location of a new repository. Returns whether its directory was created for that."""
+    """Store a test object at the location of a new repository. Returns True if the directory had to be created."""
     return _installation(session, setup).repositories.put_marker(name, marker)
 
 
 def finds_marker(session: Session, setup: Setup, name: str, marker: str) -> bool:
-    """Check whether this host sees the test object."""
+    """Check whether the test object is visible from this host."""
     return _installation(session, setup).repositories.finds_marker(name, marker)
 
 
@@ -148,13 +152,15 @@ def store_repository(session: Session, setup: Setup, name: str, documents: Mappi
 
 
 def create_key(session: Session, setup: Setup, name: str) -> SigningRequest:
-    """Create the key that this host uses as soon as the repository `name` trusts it."""
+    """Create the signing key that this host will use once the repository `name` trusts it."""
     key, documents = _installation(session, setup).repositories.create_key(name)
     return SigningRequest(key=key, documents=documents)
 
 
 def store_trust(session: Session, setup: Setup, name: str, number: int, document: bytes, holds_newest: bool) -> None:
-    """Store the trust document that admits this host to the repository `name`. Raises `CommitLost`."""
+    """Store the trust document that authorises this host to use the repository `name`. Raises `CommitLost` if a
+    concurrent update was committed first.
+    """
     repositories = _installation(session, setup).repositories
     repositories.store_trust(name, number, document)
     if holds_newest:
@@ -162,7 +168,7 @@ def store_trust(session: Session, setup: Setup, name: str, number: int, document
 
 
 def start_backups(session: Session, setup: Setup, plan: HostPlan) -> Started:
-    """Install the files and start the units. A change is tested with a backup. Raises the errors of `start`."""
+    """Install the files and start the systemd units, taking a backup to test any change. Raises the same errors as `start`."""
     local = _installation(session, setup)
     manager = (setup.in_place and systemd.running_systemd()) or _systemd(local.root)
     units = local.units(SilentReporter())
@@ -178,7 +184,7 @@ def start_backups(session: Session, setup: Setup, plan: HostPlan) -> Started:
         running = [unit for unit in enabled if unit not in plan.stopped_units]
         if plan.is_unfinished:
             replaced += running
-        elif plan.files:  # a service reads its credentials only when it starts
+        elif plan.files:  # Services read their credentials only at startup, so they must be restarted.
             replaced += [unit for unit in running if unit.endswith(".service")]
         session.watch().begin("starting backups", None)
         RunJournal(local.state, local.cluster.name, session.disk).request()
@@ -191,7 +197,9 @@ def _installation(session: Session, setup: Setup) -> Installation:
 
 
 def _facts(local: Installation, name: str, *, is_required: bool) -> RepositoryFacts:
-    """Examine a repository. Unless it `is_required`, an outage is left to the backup, which reports it and tries again."""
+    """Inspect a repository. Unless `is_required` is true, storage outages do not raise an error here, because the
+    backup will report them and retry.
+    """
     try:
         return local.repositories.facts(name)
     except errors.StorageUnreachable, errors.StorageBusy, errors.StorageBrokenOff, errors.StorageFailed:
@@ -216,7 +224,7 @@ def _cluster_id(local: Installation) -> int:
 
 
 def _has_succeeded(local: Installation, session: Session) -> bool:
-    """Check whether each repository has a backup, and the last run of this host had no failure."""
+    """Check whether every repository has a backup and this host's last backup run succeeded."""
     memory = RunJournal(local.state, local.cluster.name, session.disk, local.cluster.places).load()
     copies = [memory.of(name) for name in local.cluster.places]
     return not memory.source_problem and all(copy.last_good is not None and not copy.problem for copy in copies)

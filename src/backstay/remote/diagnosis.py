@@ -1,4 +1,6 @@
-"""`doctor --hosts`: each host examines itself. The verdict on their members, and a walk over their causes, give one answer."""
+"""Implements `doctor --hosts`. Each host runs its own checks, and the results are combined with an assessment of the
+members into a single diagnosis for the cluster.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -70,7 +72,7 @@ API_SERVER_ONLY, EMPTY, UNKNOWN = "API server only", "empty host", "unknown"
 
 _NOT_SERVING = (RUNS, DOWN, EMPTY)
 _OF_THE_NETWORK = (quorum.lost.cause, network.blocked.cause)
-"""The causes that a running member finds if only the other members are missing."""
+"""The causes that a running member reports when its only problem is that it cannot reach the other members."""
 _ONLY_SYMPTOMS = (
     *(NONE, quorum.slow.cause, CHECKS_UNFINISHED.code),
     *(*_OF_THE_NETWORK, stalls.unstable.cause, NOT_HEALTHY.code),
@@ -79,9 +81,10 @@ _ONLY_SYMPTOMS = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HostDiagnosis:
-    """The row of one host. `members` are those that its etcd lists, and `cluster` is the id of that cluster.
+    """The diagnosis of one host. `members` is the member list reported by its etcd, and `cluster` is that cluster's ID.
 
-    `next_command` is typed on that host, and `next_command_by_ssh` on the administrator's machine.
+    `next_command` is the command to run on that host, and `next_command_by_ssh` is the equivalent for the
+    administrator's machine.
     """
 
     host: str
@@ -97,22 +100,24 @@ class HostDiagnosis:
     next_command: str = ""
     next_command_by_ssh: str = ""
     repair: str = ""
-    """The title of what `doctor --fix` would do there."""
+    """The title of the repair that `doctor --fix` would perform on this host."""
     needs_other_hosts: bool = False
-    """Whether the advice of this host is a recovery, or a look at another host."""
+    """Whether the advice for this host is to run a recovery or to check another host."""
     findings: tuple[Finding, ...] = ()
     accepted: tuple[Finding, ...] = ()
     accepted_codes: tuple[str, ...] = ()
-    """`accept_warnings` in the backstay.toml of this host."""
+    """The value of `accept_warnings` in this host's backstay.toml."""
     seen: MemberState | None = None
-    """Its member, for the verdict."""
+    """The state of this host's member, used for the cluster assessment."""
     vitals: tuple[Vitals, ...] = ()
-    """The vital signs of all members, as this host has seen them. `with_stalls` judges them together."""
+    """The health metrics of all members as observed from this host. `with_stalls` evaluates the metrics from all hosts
+    together.
+    """
     fine: tuple[str, ...] = ()
     traces: Traces | None = None
     is_unfinished: bool = False
     fault: Fault | None = None
-    """The place of `cause` in the chain of this host; None if it has no cause, or could not be examined."""
+    """The position of `cause` in this host's dependency chain, or None if no cause was found or the host could not be examined."""
     links: tuple[LinkState, ...] = ()
     refusal: Refusal | None = None
     explains: tuple[str, ...] = ()
@@ -121,7 +126,7 @@ class HostDiagnosis:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClusterDiagnosis:
-    """One answer for all `hosts`. The other fields mean the same as in the answer for one host."""
+    """The combined diagnosis for all `hosts`. The other fields have the same meaning as in a single-host diagnosis."""
 
     cause: str
     sentence: str
@@ -131,24 +136,24 @@ class ClusterDiagnosis:
     hosts: tuple[HostDiagnosis, ...]
     background: Background = field(default_factory=Background)
     fault: Fault | None = None
-    """The place of the cause in the chain, if one host has found it."""
+    """The position of the cause in the dependency chain, if a single host identified it."""
 
     @property
     def sheet(self) -> FactSheet:
-        """The facts of all hosts. A member's own host knows most about it."""
+        """The combined fact sheet of all hosts. For each member, the observations of its own host take precedence."""
         links = (cell for row in self.hosts if row.seen is not None for cell in link_cells(row.member, row.seen))
         return FactSheet.of((*links, *(cell for row in self.hosts for cell in row.sheet.cells)))
 
     @property
     def links(self) -> tuple[LinkState, ...]:
-        """The links of all hosts, from kubectl down."""
+        """The status of each layer in the dependency chain, starting from kubectl, merged across all hosts."""
         is_member_down = any(row.state in _NOT_SERVING for row in self.hosts)
         return merge_links({row.host: _own_links(row) if is_member_down else row.links for row in self.hosts})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Examination:
-    """What `doctor` asks of each of the `hosts`. Those in `with_setup` have backstay.toml."""
+    """The checks and options that `doctor` sends to each host. `with_setup` lists the hosts that have a backstay.toml."""
 
     checks: tuple[str, ...]
     login: Login
@@ -160,12 +165,12 @@ class Examination:
 
 
 def has_setup(session: Session) -> bool:
-    """Runs on the host: whether it has backstay.toml."""
+    """Check whether the host has a backstay.toml. Runs on the remote host."""
     return file_status.exists(session.host.path(SYSTEM_CONFIGURATION))
 
 
 def examine_host(session: Session, name: str, asked: Examination) -> HostDiagnosis:
-    """Runs on the host: `doctor` with the checks that are `asked` for. Changes nothing."""
+    """Run the requested `doctor` checks without changing anything. Runs on the remote host."""
     host, environment = session.host, session.environment
     checks = asked.checks
     skipped = asked.skipped
@@ -237,7 +242,7 @@ def examine_all(
     skipped: tuple[str, ...] = (),
     upgrade_to: str = "",
 ) -> list[HostDiagnosis]:
-    """Examine all hosts at once."""
+    """Examine all hosts concurrently."""
     setups = {} if hosts.statefulset else hosts.attempt(lambda host: host.call(has_setup))
     asked = Examination(
         checks=checks,
@@ -263,7 +268,7 @@ def diagnose_cluster(
     skipped: tuple[str, ...] = (),
     upgrade_to: str = "",
 ) -> ClusterDiagnosis:
-    """One answer for all hosts."""
+    """Examine all hosts and return a single diagnosis for the cluster."""
     selection = fragment("{}{}", hosts.option, options("--data-dir", [data_dir] if data_dir else []))
     rows = _with_links(examine_all(hosts, checks, login, data_dir, skipped, upgrade_to), hosts, data_dir)
     diagnosis = conclude(rows, selection, unfinished_work(last_progress(hosts).values()))
@@ -280,17 +285,19 @@ def diagnose_cluster(
 
 
 def conclude(rows: Sequence[HostDiagnosis], hosts_option: Command, unfinished: Unfinished | None) -> ClusterDiagnosis:
-    """The answer for the cluster. `unfinished` is what is open of the last plan for all hosts. Pure."""
+    """Combine the per-host results into a diagnosis for the cluster, without side effects. `unfinished` is the work
+    remaining from the last multi-host plan.
+    """
     recover = suggest(OWN, "backstay recover {}", hosts_option)
     members = (replace(row.seen, unfinished=unfinished or row.seen.unfinished) for row in rows if row.seen is not None)
     state = ClusterState(members=tuple(members))
     answer = partial(ClusterDiagnosis, severity=Severity.ERROR, hosts=tuple(rows))
-    # The row of a silent host comes before all others, so the verdict need not name it.
+    # An unreachable host is reported before any other problem, so the assessment does not need to mention it.
     match verdict := verdicts.if_missing_are_gone(decide(state)):
         case verdicts.Finish(begun):
             option = Command(" --rollback" if unfinished is Unfinished.ROLLBACK else " --resume")
             finish: str = fragment("{}{}", recover, option)
-            if unfinished is None:  # somebody has begun it on that host
+            if unfinished is None:  # The recovery was started directly on that host.
                 finish = next(row.next_command_by_ssh for row in rows if row.host == begun[0].host)
             return answer(cause=recovery_open.cause, sentence="A recovery has not finished", next_command=finish)
         case verdicts.Choose(Conflict.CLUSTERS, members=serving):
@@ -328,14 +335,18 @@ def with_stalls(
     command_for: Callable[[HostDiagnosis, DiagnosedCause], str],
     skipped: Sequence[str] = (),
 ) -> ClusterDiagnosis:
-    """Add why the cluster is slow or unstable, to the row of the ill member. `look` gives the command that shows more. Pure."""
+    """Add the reasons why the cluster is slow or unstable to the affected members' rows, without side effects. `look`
+    returns a command that shows more detail.
+    """
     views = sorted(
         ((one, row.host) for row in diagnosis.hosts for one in row.vitals), key=lambda view: view[0].is_local
     )
-    members = list({member.id: member for member, _ in views}.values())  # a member's own host knows most about it
+    # Prefer the metrics collected on the member's own host.
+    members = list({member.id: member for member, _ in views}.values())
     homes = {member.id: host for member, host in views if member.is_local}
     rows = {row.host: row for row in diagnosis.hosts}
-    for diagnosed in sorted(diagnose_causes(members), key=lambda one: -stalls.LINKS[one.cause]):  # the deepest first
+    # Start with the lowest layer of the dependency chain.
+    for diagnosed in sorted(diagnose_causes(members), key=lambda one: -stalls.LINKS[one.cause]):
         are_all_up = diagnosed.course is Course.OBSERVED and len(members) >= len(rows)
         explained = _explained_by(diagnosed, diagnosis, are_all_up=are_all_up)
         finding, home = stalls.finding_of(diagnosed), homes.get(diagnosed.member.id) if diagnosed.member else None
@@ -371,7 +382,9 @@ def with_stalls(
 
 
 def _is_cause(delay: Fault, answer: HostDiagnosis | ClusterDiagnosis, timeouts: Collection[str]) -> bool:
-    """Whether the chain leads from the `answer` so far to `delay`. The causes in `timeouts` were only missed deadlines."""
+    """Check whether `delay` is the root cause of the problem diagnosed so far in `answer`. The causes in `timeouts` are
+    treated as mere timeouts.
+    """
     fault = answer.fault or Fault(link=Link.QUORUM, role=Role.CAUSE)
     if answer.cause in timeouts:
         fault = replace(fault, role=Role.TIMEOUT)
@@ -379,24 +392,30 @@ def _is_cause(delay: Fault, answer: HostDiagnosis | ClusterDiagnosis, timeouts: 
 
 
 def _explained_by(diagnosed: DiagnosedCause, diagnosis: ClusterDiagnosis, *, are_all_up: bool) -> set[str]:
-    """The causes that a single host has found, but that were only missed deadlines if `ailment` is seen while `are_all_up`."""
+    """Return the single-host diagnoses that are only timeouts caused by `ailment`. `are_all_up` means that the problem
+    was observed while all members were running.
+    """
     explained = {NONE}
     if are_all_up and (diagnosed.cause is Cause.PROCESS or diagnosed.sign is Sign.OPEN_FILES):
-        explained.update(_OF_THE_NETWORK)  # a member that stands still now and then has looked unreachable
+        explained.update(_OF_THE_NETWORK)  # A member that stalls intermittently appears to be unreachable.
     if are_all_up and diagnosed.member is not None and diagnosis.severity is not Severity.ERROR:
         explained.add(stalls.unstable.cause)
     return explained
 
 
 def _own_links(row: HostDiagnosis) -> tuple[LinkState, ...]:
-    """A host that only misses another member has a sound one itself. The lines of that member's host say more."""
+    """Return the host's dependency chain, marking its member as healthy if its only problem is that another member is
+    unreachable. The other member's host reports that problem in more detail.
+    """
     if row.state != SERVES or row.cause != quorum.unreachable.cause:
         return row.links
     return tuple(LinkState(link=one.link, state=State.SOUND) if one.link is Link.MEMBER else one for one in row.links)
 
 
 def _behind_lossy_link(rows: Sequence[HostDiagnosis]) -> HostDiagnosis | None:
-    """The host with the most lossy links, unless a host has another cause. Such a link looks like a firewall at times."""
+    """Return the host with packet loss on the most connections, unless some host has found a different cause. Packet
+    loss can be mistaken for a firewall.
+    """
     causes = [row for row in rows if row.cause not in _ONLY_SYMPTOMS]
     if any(row.cause != network.lossy.cause for row in causes):
         return None
@@ -417,7 +436,7 @@ def _by_rows(
     concerned: verdicts.Members = (),
     needs_data: bool = False,
 ) -> ClusterDiagnosis:
-    """The answer of the row with the cause. If the verdict `needs_data`, the next step is a recovery."""
+    """Build the cluster diagnosis from the host that has the root cause. If `needs_data` is true, the next step is a recovery."""
     recover = suggest(OWN, "backstay recover {}", hosts_option)
     first = _row_with_cause(rows, {member.host for member in concerned})
     answer = partial(ClusterDiagnosis, severity=max(row.severity for row in rows), hosts=tuple(rows))
@@ -428,7 +447,7 @@ def _by_rows(
         if warning is not None and warning.code == TIMER_MISSING.code:
             command_for = suggest(OWN, "backstay deploy systemd {} --start", hosts_option)
         return answer(cause=NONE, sentence=first.sentence, next_command=command_for)
-    if first.cause == NONE:  # no host can see it alone
+    if first.cause == NONE:  # The problem is not visible from any single host.
         answer = partial(answer, severity=Severity.ERROR)
         if needs_data:
             return answer(cause=two_clusters.cause, sentence=_sentence(verdict), next_command=recover)
@@ -445,10 +464,12 @@ def _by_rows(
         return answer(next_command=suggest(OWN, "backstay recover {} --pki restore", hosts_option))
     if "--identity" in Command(first.next_command).option_names and suggests(first.next_command, "doctor"):
         fix = suggest(OWN, "backstay doctor {} --fix --cause {}", hosts_option, first.cause)
-        return answer(next_command=saved_files.with_identity(fix))  # the key stays on the administrator's machine
+        # The private key stays on the administrator's machine.
+        return answer(next_command=saved_files.with_identity(fix))
     if all(row.state == EMPTY for row in rows) and not first.repair:
         return answer(decision=f"to rebuild a lost cluster on these hosts, run `{recover} --from REPO --identity KIT`")
-    is_above_etcd = first.fault is not None and first.fault.link < Link.QUORUM  # no recovery repairs that
+    # A recovery cannot fix a problem in a layer above etcd.
+    is_above_etcd = first.fault is not None and first.fault.link < Link.QUORUM
     if needs_data and first.state != UNKNOWN and not is_above_etcd and any(row.needs_other_hosts for row in rows):
         if task := _before_recovery(rows, verdict):
             return answer(decision=task)
@@ -457,7 +478,7 @@ def _by_rows(
         return answer(next_command=suggest(OWN, "backstay doctor {} --fix --cause {}", hosts_option, first.cause))
     if (
         isinstance(verdict, verdicts.Reconnect) and first.cause in _OF_THE_NETWORK
-    ):  # its own advice is to start the others
+    ):  # The host's own advice would be to start the other members.
         task = (
             f"{OPEN_THE_PORTS}. If they are already open, check the etcd log on {first.host} for the cause of the "
             "connection failure"
@@ -479,7 +500,9 @@ def _by_rows(
 
 
 def _before_recovery(rows: Sequence[HostDiagnosis], verdict: verdicts.SettledVerdict) -> str:
-    """What must happen first, if `recover` would refuse a host that it has to stop; empty if it accepts them all."""
+    """Return what the operator must do first if `recover` would reject a host that it needs to stop, or "" if all hosts
+    are acceptable.
+    """
     kept = {member.host for member in verdict.kept} if isinstance(verdict, verdicts.Join) else set()
     for row in rows:
         if row.refusal is not None and row.host not in kept:
@@ -488,7 +511,9 @@ def _before_recovery(rows: Sequence[HostDiagnosis], verdict: verdicts.SettledVer
 
 
 def _row_with_cause(rows: Sequence[HostDiagnosis], concerned: Collection[str]) -> HostDiagnosis:
-    """Walk over the causes of all hosts. Within a link, the hosts that the verdict names come first, and then the smallest step."""
+    """Return the row of the host that has the root cause. Within one layer of the dependency chain, prefer the hosts in
+    `concerned`, then the least disruptive fix.
+    """
 
     def order(row: HostDiagnosis) -> tuple[int, ...]:
         rank = row.fault.rank if row.fault is not None else 0
@@ -507,28 +532,31 @@ def _row_with_cause(rows: Sequence[HostDiagnosis], concerned: Collection[str]) -
 
 
 def _fault_in_cluster(row: HostDiagnosis, *, is_member_down: bool) -> Fault:
-    """What the cause of one host means for the cluster."""
+    """Classify one host's fault from the perspective of the whole cluster."""
     fault = row.fault or Fault(link=Link.MEMBER, role=Role.CAUSE)
     if row.is_unfinished:
         return Fault(link=Link.HOST, role=Role.TIMEOUT)
     if fault.role not in (Role.CAUSE, Role.SYMPTOM) or fault.link < Link.QUORUM:
         return fault
-    if row.state == SERVES and is_member_down:  # whatever this host lacks, it has not stopped the other member
+    # This host's problem cannot be the reason that the other member is down.
+    if row.state == SERVES and is_member_down:
         return replace(fault, role=Role.RISK)
     if row.cause in _ONLY_SYMPTOMS or row.cause == quorum.unreachable.cause:
         return replace(fault, role=Role.SYMPTOM)
-    # A host that needs the data of the others cannot be repaired before them.
+    # A host that needs data from the other hosts cannot be repaired before they are.
     return Fault(link=min(fault.link, Link.MEMBER) if row.needs_other_hosts else fault.link, role=Role.CAUSE)
 
 
 def _sentence(verdict: verdicts.Verdict) -> str:
-    """The verdict with a capital letter, unless it begins with a name."""
+    """Return the description of `verdict`, capitalised unless it starts with a name."""
     text = describe(verdict)
     return text[0].upper() + text[1:] if text.startswith(("the ", "a ", "no ")) else text
 
 
 def _show_firewall(cut_off: verdicts.Members, state: ClusterState) -> Command:
-    """On the host with the most failed connections. Of equal ones, on the target: a firewall usually filters what comes in."""
+    """Return a command that shows the firewall rules on the host with the most failed connections. Ties go to the
+    target host, because firewalls usually filter incoming traffic.
+    """
     targets = Counter(link.host for member in state.members for link in member.blocked_links)
     failed = targets + Counter({member.host: len(member.blocked_links) for member in state.members})
     hosts = [*(member.host for member in cut_off), *targets]
@@ -536,16 +564,17 @@ def _show_firewall(cut_off: verdicts.Members, state: ClusterState) -> Command:
 
 
 def _with_links(rows: Sequence[HostDiagnosis], hosts: Hosts, data_dir: Path | None) -> list[HostDiagnosis]:
-    """`rows`, with the connections that fail between the hosts."""
+    """Return `rows` with the blocked connections between hosts added."""
     members = [row.seen for row in rows if row.seen is not None]
     linked = {member.host: member for member in with_blocked_links(hosts, members, data_dir)}
     return [replace(row, seen=linked.get(row.host)) for row in rows]
 
 
 def _member_of(host: str, facts: Facts, diagnosis: Diagnosis, *, needs_other_hosts: bool) -> MemberState:
-    """The member of this host for the verdict on all hosts, with the cause that doctor has found here.
+    """Return the state of this host's member for the cluster assessment, including the cause that `doctor` found here.
 
-    Each host has hashed another revision, so a difference that it has found counts as a break of its member.
+    Each host hashes a different revision, so a hash mismatch found by this host is recorded as a history break on its
+    member.
     """
     member, cause = replace(state_of(facts).members[0], host=host, hash=None), diagnosis.cause
     if member.serves:
@@ -559,7 +588,9 @@ def _member_of(host: str, facts: Facts, diagnosis: Diagnosis, *, needs_other_hos
 
 
 def _unfinished_on(session: Session, facts: Facts, diagnosis: Diagnosis) -> Unfinished | None:
-    """The open work in the host's own journal, unless something else must be repaired first."""
+    """Return the unfinished work in the host's own recovery journal, or None if there is none or another problem must
+    be fixed first.
+    """
     if diagnosis.cause != recovery_open.cause or facts.open_recovery not in ("--resume", "--rollback"):
         return None
     if facts.open_recovery == "--rollback":

@@ -1,4 +1,4 @@
-"""The hosts of --hosts. Access, versions and clocks are checked before anything else."""
+"""Connects to the hosts listed in --hosts, and checks access, versions and clocks before any other work is done."""
 
 import socket
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -15,40 +15,42 @@ from backstay.runtime.workers import ThreadedWorkers
 from backstay.text.values import span_text
 
 MAX_CLOCK_SKEW = timedelta(minutes=5)
-"""A new certificate is valid from this long before its creation."""
+"""The maximum allowed clock difference between hosts. New certificates are backdated by this amount."""
 _UNLIMITED = timedelta(days=7)
-"""Each step on a host has its own deadline."""
+"""An effectively unlimited timeout, because each step on a host has its own deadline."""
 
 
 @dataclass(frozen=True, slots=True)
 class Hosts:
-    """The hosts by their names for ssh, in the order of the option."""
+    """The hosts of a multi-host command, identified by their SSH names in the order given in --hosts."""
 
     names: tuple[str, ...]
     connected: Mapping[str, RemoteHost]
     unreachable: Mapping[str, BackstayError]
     statefulset: Command | None = None
-    """If the hosts are the pods of a StatefulSet: the options that name it."""
+    """The command-line options that identify the StatefulSet, if the hosts are its pods."""
 
     def __getitem__(self, name: str) -> RemoteHost:
         return self.connected[name]
 
     @property
     def option(self) -> Command:
-        """For a suggested command."""
+        """The command-line option that selects these hosts, for use in suggested commands."""
         return self.statefulset or fragment("--hosts {}", ",".join(self.names))
 
     def attempt[Result](
         self, work: Callable[[RemoteHost], Result], names: Iterable[str] | None = None
     ) -> Mapping[str, Result | BackstayError]:
-        """Run `work` for these hosts at once, by default for all that answer. Returns the result or the error of each."""
+        """Run `work` concurrently on the hosts in `names`, or on all connected hosts by default. Returns each host's
+        result or error.
+        """
         jobs = {name: partial(work, self[name]) for name in (self.connected if names is None else names)}
         return ThreadedWorkers().work(jobs, _UNLIMITED.total_seconds())
 
     def run[Result](
         self, work: Callable[[RemoteHost], Result], names: Iterable[str] | None = None
     ) -> dict[str, Result]:
-        """Like `attempt`, but raises the first error after all hosts have answered."""
+        """Run `work` like `attempt`, but raise the first error once all hosts have responded."""
         results = {}
         for name, result in self.attempt(work, names).items():
             if isinstance(result, BackstayError):
@@ -57,7 +59,9 @@ class Hosts:
         return results
 
     def clock_problem(self) -> BackstayError | None:
-        """The error if the clocks of two hosts are too far apart. The clock of this machine does not matter."""
+        """Return an error if the clocks of any two hosts differ too much, otherwise None. The local machine's clock is
+        not considered.
+        """
         ordered = sorted(self.connected.values(), key=lambda host: host.clock_offset)
         skew = timedelta(seconds=round(ordered[-1].clock_offset - ordered[0].clock_offset) if ordered else 0)
         if skew <= MAX_CLOCK_SKEW:
@@ -69,7 +73,7 @@ class Hosts:
 
 
 def parse_names(text: str) -> tuple[str, ...]:
-    """The names in the value of --hosts. Raises `Usage`."""
+    """Split the value of --hosts into host names. Raises `Usage` if a name is empty or repeated."""
     names = tuple(name.strip() for name in text.split(","))
     if not all(names) or len(set(names)) < len(names):
         raise errors.Usage(
@@ -81,9 +85,9 @@ def parse_names(text: str) -> tuple[str, ...]:
 
 @contextmanager
 def connect(names: Sequence[str], caller: Caller) -> Iterator[Hosts]:
-    """Start a session on each host, one after the other, because ssh and sudo may ask questions.
+    """Open a session on each host. Hosts are contacted sequentially because ssh and sudo may prompt for input.
 
-    Raises `HostsDiffer`, `HostRefused`, and `HostUnreachable` if no host answers.
+    Raises `HostUnreachable` if no host responds, and may also raise `HostsDiffer` or `HostRefused`.
     """
     connected: dict[str, RemoteHost] = {}
     unreachable: dict[str, BackstayError] = {}
@@ -105,4 +109,4 @@ def _start_session(name: str, caller: Caller) -> RemoteHost:
         own = socket.gethostname()
         if name not in (own, own.partition(".")[0]):
             raise
-    return RemoteHost(name, LOCAL_COMMAND, caller)  # many hosts have no key for themselves
+    return RemoteHost(name, LOCAL_COMMAND, caller)  # Run locally, because many hosts cannot SSH to themselves.

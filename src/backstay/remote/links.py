@@ -1,4 +1,6 @@
-"""Finds the connections between the hosts that a firewall blocks. `cluster.port_probe` has the rule. Changes nothing."""
+"""Detects connections between hosts that are blocked by a firewall, using the probes in `cluster.port_probe`. The
+checks are read-only.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -11,11 +13,13 @@ from backstay.remote.session import Session
 from backstay.verdict.state import BlockedLink, MemberState
 
 _ROUNDS = 3
-"""A link must fail in each round: a member that keeps crashing may listen for one host, and be gone for the next."""
+"""The number of probe rounds. A connection counts as blocked only if it fails in every round, because a crash-looping
+member may be up for one probe and down for the next.
+"""
 
 
 def with_blocked_links(hosts: Hosts, members: Sequence[MemberState], data_dir: Path | None) -> list[MemberState]:
-    """`members`, each with the running members whose peer port its host cannot reach."""
+    """Return `members`, each updated with the running members whose peer port its host cannot reach."""
     running = {member.host: member.peer_urls for member in members if member.is_examined and member.is_running}
     blocked = find_blocked_links(hosts, list(running), running, data_dir)
     return [replace(member, blocked_links=blocked.get(member.host, ())) for member in members]
@@ -24,9 +28,10 @@ def with_blocked_links(hosts: Hosts, members: Sequence[MemberState], data_dir: P
 def find_blocked_links(
     hosts: Hosts, origins: Sequence[str], targets: Mapping[str, tuple[str, ...]], data_dir: Path | None
 ) -> dict[str, tuple[BlockedLink, ...]]:
-    """For each of the `origins`, the hosts in `targets` that it cannot reach at any of their URLs.
+    """Return, for each host in `origins`, the hosts in `targets` that it cannot reach at any of their URLs.
 
-    Pods are not tried: the connections would be those of backstay's Jobs, to which other network policies apply.
+    Pods are not probed, because the connections would come from backstay's Jobs, which are subject to different network
+    policies.
     """
     suspects = {(origin, target) for origin in origins for target in targets if origin != target}
     urls = tuple(url for of_target in targets.values() for url in of_target)
@@ -44,7 +49,9 @@ def find_blocked_links(
 def blocked_link(
     host: str, urls: Sequence[str], from_afar: Mapping[str, Attempt], from_itself: Mapping[str, Attempt]
 ) -> BlockedLink | None:
-    """The link to the member on `host`, if each of its `urls` answers worse from afar than from that host itself. Pure."""
+    """Return a blocked link to the member on `host` if each of its `urls` is less reachable from the remote host than
+    from `host` itself, otherwise None.
+    """
     tried = [url for url in urls if url in from_afar and url in from_itself]
     if not tried or any(from_afar[url].reach >= from_itself[url].reach for url in tried):
         return None
@@ -52,6 +59,6 @@ def blocked_link(
 
 
 def connect_to(session: Session, urls: tuple[str, ...], data_dir: Path | None) -> dict[str, Attempt]:
-    """Runs on the host: the result of a connection to each of the `urls`."""
+    """Try to connect to each of `urls` and return the results. Runs on the remote host."""
     etcd = discover(session.host.root, data_dir=data_dir).chosen
     return try_ports(urls, resolves_like_etcd=etcd is not None and etcd.uses_host_network)

@@ -1,9 +1,9 @@
-"""Keeps a second administrator away from a host on which a command with --hosts works.
+"""Locks that prevent a second administrator from operating on a host while a --hosts command is using it.
 
-    /var/lib/backstay/hosts/administrator   locked while the command is connected; says who runs it, and what it is doing
-    /var/lib/backstay/hosts/session         locked until the last call has ended, which may be after the connection was lost
+    /var/lib/backstay/hosts/administrator   locked while the command is connected; records who runs it and its current step
+    /var/lib/backstay/hosts/session         locked until the last call finishes, even if the connection was lost
 
-The kernel ends both locks with their process, so nobody ever has to break one.
+The kernel releases both locks when their process exits, so stale locks never have to be removed manually.
 """
 
 import contextlib
@@ -21,11 +21,15 @@ from backstay.runtime.wait import retry
 DIRECTORY = HOSTS_DIRECTORY
 _SESSION = "session"
 _RELEASE_SECONDS = 3.0
-"""The host may notice a closed connection later than the next one begins."""
+"""How long to wait for the lock, because the host may not notice that the previous connection has closed until after
+the next one opens.
+"""
 
 
 def lock_host(session: Session, administrator: str) -> None:
-    """Runs on the host: take both locks. Raises `RecoveryUnfinished` if another command is connected."""
+    """Acquire the administrator and session locks on the remote host. Raises `RecoveryUnfinished` if another command is
+    connected.
+    """
     directory = session.host.path(DIRECTORY)
     with translated(directory):
         make_directories(session.disk, directory, 0o700)
@@ -46,7 +50,7 @@ def lock_host(session: Session, administrator: str) -> None:
 
 
 def announce(session: Session, text: str) -> None:
-    """Runs on the host: leave `text` for anybody whom the lock refuses."""
+    """Write `text` to the remote host's lock file, to be shown to anyone who fails to acquire the lock."""
     with contextlib.suppress(OSError):
         session.host.path(ADMINISTRATOR).write_text(text, errors="replace")
 

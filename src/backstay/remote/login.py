@@ -1,4 +1,4 @@
-"""The credentials that an administrator passes on to a host. Each host has its own certificates and endpoints."""
+"""The credentials that the administrator forwards to a remote host. Each host uses its own certificates and endpoints."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
@@ -10,7 +10,9 @@ from backstay.telemetry.redaction import register_secret
 
 @dataclass(frozen=True, slots=True)
 class Login:
-    """What the administrator has given with --user and --password. `identities` are the texts of --identity for `doctor`."""
+    """The credentials that the administrator supplied with --user and --password. `identities` contains the private
+    keys passed to `doctor` with --identity.
+    """
 
     user: str | None = None
     password: str | None = field(default=None, repr=False)
@@ -18,11 +20,11 @@ class Login:
 
     @property
     def held_identities(self) -> tuple[str, ...]:
-        """The `identities` as values of --identity. They stay in memory on the host."""
+        """The private keys in a form that can be used as --identity values. They are kept only in memory on the remote host."""
         return tuple(HeldKey.of(f"identity {number}", text) for number, text in enumerate(self.identities, start=1))
 
     def settings(self, environment: Mapping[str, str]) -> ConnectionSettings:
-        """The settings on the host that has this `environment`."""
+        """Return the connection settings for a host, combining its `environment` with this user name and password."""
         if self.password:
             register_secret(self.password)
         own = resolve({}, environment)

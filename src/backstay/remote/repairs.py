@@ -1,6 +1,8 @@
-"""`doctor --fix` for several hosts or pods: one plan, of which each host carries out its part, one after the other.
+"""Implements `doctor --fix` for multiple hosts or pods. A single plan is created, and the hosts apply their parts one
+at a time.
 
-A repair may contain private keys, so only its description leaves the host. Before its turn, the host plans again.
+A repair may contain private keys, so only its description leaves the host. Each host plans its repair again just before
+applying it.
 """
 
 from collections.abc import Sequence
@@ -19,7 +21,7 @@ from backstay.remote.session import Session
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RepairRequest:
-    """The options of `doctor --fix`. `is_unattended` is --yes."""
+    """The options of `doctor --fix`. `is_unattended` corresponds to --yes."""
 
     checks: tuple[str, ...]
     login: Login
@@ -31,7 +33,9 @@ class RepairRequest:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HostRepair:
-    """The part of one host. `state` and `proof` are set after its turn; `state` stays None if nothing was done."""
+    """The repair planned for one host. `state` and `proof` describe the result once the host has been processed;
+    `state` remains None if nothing was done.
+    """
 
     host: str
     cause: str
@@ -45,13 +49,15 @@ class HostRepair:
 
 
 def lock_hosts(hosts: Hosts, administrator: str) -> None:
-    """Keep recoveries and other repairs away until the connections end. Raises `RecoveryUnfinished`."""
+    """Lock the hosts against recoveries and other repairs until the connections close. Raises `RecoveryUnfinished` if a
+    host is already locked.
+    """
     for name in sorted(hosts.connected):
         hosts[name].call(lock_host, administrator)
 
 
 def plan_repairs(hosts: Hosts, names: Sequence[str], request: RepairRequest) -> list[HostRepair]:
-    """The repairs of the hosts with these `names`. One that concerns the whole cluster is made only once."""
+    """Plan the repairs for the hosts in `names`. A cluster-wide repair is included only once."""
     planned: list[HostRepair] = []
     for repair in filter(None, hosts.run(lambda host: host.call(plan_repair, host.name, request), names).values()):
         if not repair.is_for_cluster or all(other.title != repair.title for other in planned):
@@ -60,7 +66,9 @@ def plan_repairs(hosts: Hosts, names: Sequence[str], request: RepairRequest) -> 
 
 
 def repair_hosts(hosts: Hosts, planned: Sequence[HostRepair], request: RepairRequest) -> list[HostRepair]:
-    """A repair restarts etcd, so the hosts take turns. After one that had to be undone, the others stay as they are."""
+    """Apply the repairs one host at a time, because a repair restarts etcd. If one has to be rolled back, the remaining
+    hosts are skipped.
+    """
     done: list[HostRepair] = []
     for repair in planned:
         if failed := next((other.host for other in done if other.state and other.state.is_undo), ""):
@@ -71,13 +79,15 @@ def repair_hosts(hosts: Hosts, planned: Sequence[HostRepair], request: RepairReq
 
 
 def plan_repair(session: Session, name: str, request: RepairRequest) -> HostRepair | None:
-    """Runs on the host. Changes nothing."""
+    """Plan this host's repair without changing anything. Runs on the remote host."""
     _, plan, cause = _plan(session, request)
     return _describe(plan, name, cause) if plan is not None else None
 
 
 def make_repair(session: Session, confirmed: HostRepair, request: RepairRequest) -> HostRepair:
-    """Runs on the host. A safe repair needs no confirmation of its steps, which name the present revision."""
+    """Apply the confirmed repair on the remote host. A repair marked as safe is applied even if its steps differ from
+    those confirmed, because they include the current revision.
+    """
     session.keep_log("repair")
     executor, plan, cause = _plan(session, request)
     if plan is None or not (plan.repair.is_safe or _describe(plan, confirmed.host, cause) == confirmed):

@@ -1,7 +1,7 @@
-"""Runs `deploy systemd --start` for one cluster: plans the changes on all hosts, tests them, and then applies them.
+"""Runs `deploy systemd --start` for one cluster: plans the changes on all hosts, tests them and applies them.
 
-A host creates its signing key itself. The administrator's machine signs new repositories and lists of trusted hosts with the
-recovery kit, and the hosts store them, so no private key travels. Every step can be repeated.
+Each host generates its own signing key. The administrator's machine uses the recovery kit to sign new repositories and
+the lists of trusted hosts, which the hosts then store, so no private key is transferred. Every step is idempotent.
 """
 
 from collections.abc import Callable, Mapping
@@ -34,7 +34,7 @@ _PLAN_SECONDS = 3600.0
 
 
 class Host(Protocol):
-    """A machine that runs the functions of `deployment`."""
+    """A machine on which the functions in `deployment` can be called."""
 
     def call[*Arguments, Result](
         self, function: Callable[[Session, *Arguments], Result], *arguments: *Arguments
@@ -42,7 +42,7 @@ class Host(Protocol):
 
 
 class ThisMachine(Session):
-    """The `Host` of a command without --hosts."""
+    """The local machine, used as the `Host` when a command is run without --hosts."""
 
     def __init__(self, environment: Mapping[str, str], reporter: Reporter, progress: Progress) -> None:
         super().__init__(environment, output=-1, keep_log=lambda _: None)
@@ -66,7 +66,7 @@ class ThisMachine(Session):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Plan:
-    """The changes for one cluster. `create` has the recipients of each new repository."""
+    """The deployment changes for one cluster. `create` maps each new repository to its recipients (public keys)."""
 
     setup: Setup
     hosts: Mapping[str, HostPlan]
@@ -79,17 +79,19 @@ class Plan:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rollout:
-    """The deployment of one cluster to `hosts`. `setup` may contain all variables of the shell; only the needed ones are sent."""
+    """The deployment of one cluster's backups to `hosts`. `setup` may contain the shell's entire environment, but only
+    the required environment variables are sent to the hosts.
+    """
 
     hosts: Mapping[str, Host]
     setup: Setup
     keys: FleetKeys = field(repr=False)
     config: str = "backstay.toml"
-    """The configuration file, for suggested commands."""
+    """The path of the configuration file, used in suggested commands."""
     is_recovered: bool = False
 
     def plan(self) -> Plan:
-        """Check all hosts without changing anything. Raises an error if the cluster cannot converge."""
+        """Plan the deployment without changing anything. Raises an error if the hosts cannot be brought to the desired state."""
         plan = self._plan(self.setup)
         services = {one.type for recipients in plan.create.values() for one in recipients if one.is_service}
         for host in plan.hosts.values():
@@ -97,7 +99,9 @@ class Rollout:
         return self._plan(replace(self.setup, key_services=tuple(sorted(services)))) if services else plan
 
     def test(self, plan: Plan) -> None:
-        """Check what only a write can show: that new credentials work, and that all hosts share each new location."""
+        """Run the checks that require writing to storage: that new credentials work, and that all hosts share each new
+        repository location.
+        """
         for name, host in self.hosts.items():
             for repository in plan.hosts[name].new_credentials:
                 host.call(deployment.check_credentials, plan.setup, repository)
@@ -105,13 +109,15 @@ class Rollout:
             self._require_shared(plan, repository)
 
     def create(self, plan: Plan, repository: str, now: datetime) -> None:
-        """Create one of the new repositories on the first host."""
+        """Create a new repository from the first host."""
         kit = self.keys.kit_to_create(repository, "", self.config)
         documents = sign_repository(plan.create[repository], kit, now)
         next(iter(self.hosts.values())).call(deployment.store_repository, plan.setup, repository, documents)
 
     def deploy(self, plan: Plan, now: datetime) -> dict[str, Started]:
-        """Admit and start one host after the other, because each changes the list of trusted hosts."""
+        """Authorise each host and start its backups. Hosts are processed sequentially because each one modifies the
+        list of trusted hosts.
+        """
         started = {}
         for name, host in self.hosts.items():
             own = plan.hosts[name]
@@ -135,7 +141,8 @@ class Rollout:
             name: {host: plan.repositories[name] for host, plan in found.items() if name in plan.repositories}
             for name in names
         }
-        if not self.is_recovered:  # after a recovery, backups at a former location are better than none
+        # Skip this check after a recovery, because backups at an outdated location are better than none.
+        if not self.is_recovered:
             for name in names:
                 for one in facts[name].values():
                     require_current_location(name, one)
@@ -191,7 +198,7 @@ class Rollout:
 
 
 def _with_needed_variables(setup: Setup) -> Setup:
-    """Omit the variables of other programs, and the credentials of other clusters' repositories."""
+    """Return `setup` without unrelated environment variables or the credentials for other clusters' repositories."""
     described = setup.deployment()
     _, cluster = setup.parsed()
     return replace(

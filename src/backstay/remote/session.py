@@ -1,13 +1,14 @@
-"""The host's side of --hosts: `backstay --remote-session` reads calls from stdin, and answers on stdout.
+"""The remote side of --hosts. `backstay --remote-session` reads calls from stdin and writes responses to stdout:
 
     host:    {"backstay": VERSION, "time": SECONDS}
-    caller:  {"call": NAME, "arguments": [...]}             and an empty line every few seconds
+    caller:  {"call": NAME, "arguments": [...]}             plus an empty heartbeat line every few seconds
     host:    {"phase": TEXT} and {"warning": TEXT}, then {"result": ...} or {"error": {...}}
     host:    {"request": TEXT}, during a call                 caller:  {"done": true or false}
     both:    {"stream": ...}, at any time: see `tunnel`
 
-Both sides have the same version, so these lines are not a stable format. Names and secrets travel only in them, and never on a
-command line. If the caller disappears, the running call is finished, and no other one begins.
+Both sides must run the same version, so this protocol is not stable. Names and secrets are sent only in these messages,
+never on a command line. If the caller disconnects, the current call runs to completion and no further calls are
+started.
 """
 
 import contextlib
@@ -40,14 +41,17 @@ _log = logging.getLogger(__name__)
 
 HEARTBEAT_SECONDS = 5.0
 SILENCE_SECONDS = 60.0
-"""After this time without a line, the caller counts as disconnected. sshd may not notice a lost laptop for hours."""
+"""The caller is considered disconnected after this many seconds without input, because sshd can take hours to notice a
+dead client.
+"""
 
 
 class Session:
-    """The first argument of each function that can be called on a host. It is also the `Reporter` of the call.
+    """The context passed as the first argument to every remotely callable function. It also serves as the call's
+    `Reporter`.
 
-    `keep_log` starts the diagnostic log with this name. `while_connected` is closed as soon as the caller is gone, and `until_exit`
-    after the last call has ended.
+    `keep_log` starts a diagnostic log with the given name. `while_connected` is closed as soon as the caller
+    disconnects, and `until_exit` is closed after the last call finishes.
     """
 
     def __init__(self, environment: Mapping[str, str], output: int, keep_log: Callable[[str], None]) -> None:
@@ -73,7 +77,9 @@ class Session:
         return _SentProgress(self)
 
     def request(self, text: str) -> None:
-        """Let the caller do something, and wait for that. Raises `Interrupted` if the caller fails or is gone."""
+        """Send a request to the caller and wait for it to complete. Raises `Interrupted` if the request fails or the
+        caller disconnects.
+        """
         self.send(request=text)
         if (line := self.lines.get()) is None:
             self.lines.put(None)
@@ -81,7 +87,9 @@ class Session:
             raise errors.Interrupted(f"the machine that started this command did not complete the request `{text}`")
 
     def send(self, **message: object) -> None:
-        """Write one line. A lost connection must not interrupt the work."""
+        """Send one message to the caller. Write errors are ignored so that a lost connection does not interrupt the
+        current call.
+        """
         with self._sending, contextlib.suppress(OSError), open(self._output, "wb", closefd=False) as stream:
             stream.write(b"\n" + json.dumps(message).encode() + b"\n")
 
@@ -96,12 +104,12 @@ class _SentProgress(SilentProgress):
 
 
 def name_of(function: Callable[..., object]) -> str:
-    """The name of a function in a call."""
+    """Return the qualified name that identifies `function` in a remote call."""
     return f"{function.__module__}.{function.__name__}"
 
 
 def serve(session: Session, functions: Iterable[Callable[..., object]], calls: int) -> None:
-    """Answer the calls that arrive on the descriptor `calls`, until the caller is gone."""
+    """Handle the calls that arrive on the file descriptor `calls` until the caller disconnects."""
     by_name = {name_of(function): function for function in functions}
     requests, cipher = session.lines, SessionCipher()
 
@@ -135,7 +143,7 @@ def _lines(descriptor: int) -> Iterator[bytes]:
 
 
 def _run(session: Session, functions: Mapping[str, Callable[..., object]], cipher: SessionCipher, line: bytes) -> str:
-    """Make the call in `line`, and return its encrypted result."""
+    """Execute the call in `line` and return its encrypted result."""
     request = json.loads(line)
     function = functions[request["call"]]
     _log.info("call %s", function.__name__)

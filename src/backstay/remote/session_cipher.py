@@ -1,7 +1,8 @@
-"""Encrypts the arguments and the results of a session's calls, which may have private keys, passphrases and credentials.
+"""Encrypts the arguments and results of remote calls, which may contain private keys, passphrases and credentials.
 
-ssh protects them on the network, but not from sudo: with `log_input` or `log_output`, it writes all that passes into its log. So
-both ends make an X25519 key that exists only in their memory, and exchange the public halves. ssh has authenticated the host.
+SSH protects them on the network, but sudo logs all input or output if `log_input` or `log_output` is enabled. Both ends
+therefore generate an ephemeral X25519 key pair and exchange public keys. The host has already been authenticated by
+SSH.
 """
 
 import base64
@@ -19,21 +20,23 @@ _NONCE_BYTES = 12
 
 
 class SessionCipher:
-    """One end of a session. `public_key` is for the other end, whose own is the `peer_key` of each method."""
+    """The encryption state of one end of a session. Send `public_key` to the other end, and pass the other end's public
+    key to each method as `peer_key`.
+    """
 
     def __init__(self) -> None:
         self._private = X25519PrivateKey.generate()
         self.public_key = self._private.public_key().public_bytes_raw().hex()
 
     def encrypt(self, value: object, peer_key: str) -> str:
-        """The JSON of `value`, encrypted, in base64."""
+        """Serialise `value` as JSON, encrypt it and return it in base64."""
         nonce = os.urandom(_NONCE_BYTES)
         return base64.b64encode(
             nonce + self._shared(peer_key).encrypt(nonce, json.dumps(value).encode(), None)
         ).decode()
 
     def decrypt(self, text: str, peer_key: str) -> Any:
-        """The value that the other end has encrypted."""
+        """Decrypt and deserialise a value sent by the other end."""
         data = base64.b64decode(text)
         return json.loads(self._shared(peer_key).decrypt(data[:_NONCE_BYTES], data[_NONCE_BYTES:], None))
 

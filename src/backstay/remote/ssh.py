@@ -1,7 +1,8 @@
-"""Calls functions on a host through the system's `ssh` and `sudo`. `session` is the other side.
+"""Calls functions on a remote host using the system's `ssh` and `sudo`. The `session` module implements the remote
+side.
 
-ssh uses the configuration, the agent and the known hosts of the user. The remote command is always the same text, so no name
-reaches a shell.
+ssh uses the user's own configuration, agent and known hosts. The remote command is a fixed string, so no names are
+passed to a shell.
 """
 
 import contextlib
@@ -34,7 +35,9 @@ _SCRIPT = (
 )
 LOCAL_COMMAND = ("/bin/sh", "-c", _SCRIPT)
 _IGNORING_HANGUP = ("/bin/sh", "-c", 'trap "" HUP; exec "$@"', "sh")
-"""The connection must outlive the terminal. It ends when its input is closed."""
+"""A command prefix that ignores SIGHUP so that the connection survives the loss of the terminal. The connection ends
+when its input is closed.
+"""
 _SSH_OPTIONS = (
     "-T",
     "-oConnectTimeout=20",
@@ -46,20 +49,24 @@ _OF_THE_CALLER = frozenset((
     errors.Usage, errors.HostRefused, errors.HostsDiffer, errors.NoEtcdFound, errors.KeyUnavailable, errors.MembersRunning,
     errors.RollbackRefused, errors.SourceUnclear,
 ))  # fmt: skip
-"""The remedy of these errors is to change the command that has called the host."""
+"""The errors that are fixed by changing the local command, not by acting on the remote host."""
 _LOGIN_SECONDS = 300.0
 _EXIT_SECONDS = 5.0
 _KEPT_BYTES = 2000
 
 
 def ssh_command(name: str) -> tuple[str, ...]:
-    """The command that starts a session on the host `name`."""
+    """Return the ssh command that starts a session on the host `name`."""
     return ("ssh", *_SSH_OPTIONS, "--", name, shlex.join(LOCAL_COMMAND))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Caller:
-    """The administrator's side. `password` gets a host and the number of failed attempts there, and returns None to give up."""
+    """The environment and callbacks on the administrator's machine.
+
+    `password` is called with a host name and the number of failed attempts, and returns the sudo password or None to
+    give up.
+    """
 
     environment: Mapping[str, str]
     clock: Clock
@@ -69,20 +76,23 @@ class Caller:
 
 
 class RemoteHost(Closing):
-    """A session on one host. `clock_offset` is the seconds by which its clock is ahead of this machine's.
+    """A session on a remote host. `clock_offset` is the number of seconds by which the host's clock is ahead of the
+    local clock.
 
-    Raises `HostUnreachable` and `HostsDiffer`.
+    The constructor raises `HostUnreachable` if it cannot connect, or `HostsDiffer` if the host runs a different
+    backstay version.
     """
 
     def __init__(self, name: str, command: Sequence[str], caller: Caller) -> None:
         self.name = name
         self.is_busy = False
-        """Whether a call has no answer yet. After Ctrl-C, the next call would get that answer."""
+        """Whether a call is still awaiting its response. After Ctrl-C, the next call would receive that response by mistake."""
         self._caller = caller
         self._messages: queue.SimpleQueue[dict[str, Any] | None] = queue.SimpleQueue()
         self._linked: Mapping[str, RemoteHost] = {}
         self._stderr = b""
-        self._greeting = b""  # what the host prints before the session; a forced command may explain a refusal there
+        # Output printed before the session starts, in which an SSH forced command may explain why access was denied.
+        self._greeting = b""
         self._writing = threading.Lock()
         self._closed = threading.Event()
         self._process = subprocess.Popen(
@@ -107,8 +117,11 @@ class RemoteHost(Closing):
     def call[*Arguments, Result](
         self, function: Callable[[Session, *Arguments], Result], *arguments: *Arguments
     ) -> Result:
-        """Run `function` on the host. Raises its error with the name of the host, and `HostUnreachable`."""
-        if not self._host_key:  # it has this version's number, but would take secrets only in the clear
+        """Run `function` on the host and return its result. Remote errors are re-raised with the host's name, and
+        `HostUnreachable` is raised if the connection closes.
+        """
+        # The host runs an older build with the same version number, which would accept secrets only unencrypted.
+        if not self._host_key:
             raise self._other_version(f"an earlier build of backstay {backstay.__version__}")
         encrypted = self._cipher.encrypt(to_json(arguments), self._host_key)
         self._write(json.dumps({"call": name_of(function), "arguments": encrypted, "key": self._cipher.public_key}))
@@ -134,12 +147,12 @@ class RemoteHost(Closing):
         raise self._unreachable(f"the connection to {self.name} was closed")
 
     def link(self, other: RemoteHost) -> None:
-        """From now on, pass the streams of a `Tunnel` between these two hosts."""
+        """Start relaying `Tunnel` streams between this host and `other`."""
         self._linked = {**self._linked, other.name: other}
         other._linked = {**other._linked, self.name: self}
 
     def close(self) -> None:
-        """End the session. The host finishes a call that still runs."""
+        """Close the session. A call that is still running on the host runs to completion."""
         self._closed.set()
         assert self._process.stdin is not None
         with self._writing, contextlib.suppress(OSError):
@@ -147,11 +160,11 @@ class RemoteHost(Closing):
         try:
             self._process.wait(_EXIT_SECONDS)
         except subprocess.TimeoutExpired:
-            with contextlib.suppress(PermissionError):  # of a local sudo
+            with contextlib.suppress(PermissionError):  # A local sudo process may not accept signals from this user.
                 self._process.terminate()
 
     def _carry_out(self, request: str) -> None:
-        """Only the session in a pod makes requests."""
+        """Handle a request from the host. Only sessions in pods send requests, so this base implementation rejects them."""
         raise errors.HostRefused(f"received an unknown request from {self.name}")
 
     def _log_in(self) -> dict[str, Any]:
@@ -179,7 +192,7 @@ class RemoteHost(Closing):
         self._write(password)
 
     def _write(self, line: str) -> None:
-        """A failure shows as the end of the output."""
+        """Write a line to the session. Errors are ignored because a broken connection is detected as EOF on its output."""
         assert self._process.stdin is not None
         with self._writing, contextlib.suppress(OSError, ValueError):
             self._process.stdin.write(line.encode() + b"\n")
@@ -197,7 +210,7 @@ class RemoteHost(Closing):
                 try:
                     if isinstance(message := json.loads(line), dict):
                         self._deliver(message)
-                except ValueError:  # a login script may print anything
+                except ValueError:  # Login scripts may print arbitrary text.
                     self._greeting = self._greeting[-_KEPT_BYTES:] + line[:_KEPT_BYTES]
         self._messages.put(None)
 
@@ -229,7 +242,7 @@ class RemoteHost(Closing):
         )
 
     def _located(self, kind: type[errors.BackstayError], step: str) -> str:
-        """The next step of an error of the host, with the place where it is taken."""
+        """Return the advice from a remote error, prefixed with the host's name if it must be carried out there."""
         return step if kind in _OF_THE_CALLER else f"on {self.name}, {step}"
 
     def _unreachable(self, what: str) -> errors.BackstayError:

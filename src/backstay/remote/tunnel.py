@@ -1,11 +1,11 @@
-"""Lets a joining host reach members that accept clients only on their loopback address, as those of k0s do.
+"""Lets a joining host reach members that accept clients only on their loopback address, as in k0s.
 
-    joining host: a port on loopback  ->  its session  ->  the caller  ->  the member's session  ->  the member's etcd
+    joining host: a loopback port  ->  its session  ->  the caller  ->  the member's session  ->  the member's etcd
 
-    {"stream": ID, "host": NAME, "data": BASE64}      empty data opens a stream, and null closes it
+    {"stream": ID, "host": NAME, "data": BASE64}      empty data opens a stream; null closes it
 
-The caller replaces NAME, which is the receiver, by the sender. It only copies bytes: TLS and the client certificate work from end
-to end, and no host opens a port to the network.
+NAME is the receiving host, which the caller replaces with the sending host when it relays the frame. The caller only
+forwards bytes, so TLS and client certificates work end to end, and no host opens a port to the network.
 """
 
 import base64
@@ -22,18 +22,20 @@ from backstay.etcd.connection_options import Endpoint
 from backstay.https.loopback import is_loopback
 
 FRAME = b'{"stream"'
-"""The beginning of each line of a stream."""
+"""The prefix that identifies a line as a tunnel frame."""
 _PIECE_BYTES = 1 << 16
 _CONNECT_SECONDS = 3.0
 
 
 def needs_tunnel(url: str, peer_urls: Sequence[str]) -> bool:
-    """Whether `url` leads to another machine's etcd only on that machine. `peer_urls` are those of the host that needs it."""
+    """Check whether `url` is a loopback address on another machine and so requires a tunnel. `peer_urls` belong to the
+    host that needs to connect.
+    """
     return is_loopback(Endpoint.parse(url).host) and not all(is_loopback(Endpoint.parse(own).host) for own in peer_urls)
 
 
 class Tunnel:
-    """One host's end. Other hosts reach only `target`, and nothing while that is None."""
+    """One host's end of a tunnel. Other hosts can connect only to `target`, and cannot connect at all while it is None."""
 
     def __init__(self, send: Callable[..., None]) -> None:
         self.target: Endpoint | None = None
@@ -42,7 +44,9 @@ class Tunnel:
 
     @contextlib.contextmanager
     def listen(self, host: str, at: Endpoint) -> Iterator[str]:
-        """Yield a URL that leads to the etcd of `host`. If `at` has the port 0, any free one is used. Raises `HostRefused`."""
+        """Listen at `at` and yield a URL that forwards to etcd on `host`. Port 0 selects any free port. Raises
+        `HostRefused` if the port cannot be opened.
+        """
         try:
             server = socket.create_server(
                 (at.host, at.port), family=socket.AF_INET6 if ":" in at.host else socket.AF_INET
@@ -70,11 +74,11 @@ class Tunnel:
         elif data is None:
             _shut_down(connection)
         else:
-            with contextlib.suppress(OSError):  # `_forward` tells the other end
+            with contextlib.suppress(OSError):  # `_forward` notifies the other end when the connection closes.
                 connection.sendall(base64.b64decode(data))
 
     def _accept(self, server: socket.socket, host: str) -> None:
-        with contextlib.suppress(OSError):  # until `listen` ends
+        with contextlib.suppress(OSError):  # The loop ends with an `OSError` when `listen` shuts down the socket.
             while True:
                 stream = secrets.token_hex(8)
                 self._streams[stream], _ = server.accept()
@@ -104,6 +108,6 @@ def _start(work: Callable[..., None], *arguments: object) -> None:
 
 
 def _shut_down(connection: socket.socket) -> None:
-    """Unlike `close`, this wakes the thread that waits on the socket."""
+    """Shut down the socket. Unlike `close`, this wakes any thread that is blocked on it."""
     with contextlib.suppress(OSError):
         connection.shutdown(socket.SHUT_RDWR)

@@ -1,5 +1,7 @@
-"""Stores many backups in little space: immutable sealed runs of records, and signed manifests that name them.
+"""The repository format, which stores many backups compactly as immutable, encrypted data files ("runs") and signed
+manifests that list them.
 
-docs/formats/repository.md is the specification. This package handles records and bucket elements as bytes; it depends neither
-on bbolt nor on Kubernetes. `points.writer` makes a point, `points.reader` reads one, and `lineage.catalogue` lists them.
+The specification is docs/formats/repository.md. This package treats key-value records and bucket entries as opaque
+bytes and does not depend on bbolt or Kubernetes. `points.writer` creates a backup, `points.reader` reads one and
+`lineage.catalogue` lists them.
 """

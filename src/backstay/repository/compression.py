@@ -1,4 +1,4 @@
-"""zstd with a limit: `unpack` never returns more bytes than the caller allows."""
+"""zstd compression with a limit on the decompressed size, which `unpack` enforces."""
 
 import io
 from collections.abc import Iterable, Iterator
@@ -11,13 +11,17 @@ from backstay.text.values import size_text
 
 LEVEL = 3
 BASE_LEVEL = 2
-"""The level for base runs. It takes half the time of `LEVEL`, and the size differs little: from 0.4 % less to 4 % more."""
+"""The compression level for the base data files of a full backup. It takes half the time of `LEVEL`, with output
+between 0.4% smaller and 4% larger.
+"""
 LARGEST_CONTENT = 64 << 20
-"""The most bytes that one frame may have when it is unpacked."""
+"""The maximum decompressed size of one frame, in bytes."""
 
 
 def pack(content: bytes, level: int = LEVEL) -> bytes:
-    """One zstd frame with its size in the header. Raises `RecordTooLarge` if `unpack` would refuse it."""
+    """Compress `content` into a single zstd frame with the size in its header. Raises `RecordTooLarge` if it exceeds
+    the limit that `unpack` accepts.
+    """
     if len(content) > LARGEST_CONTENT:
         raise errors.RecordTooLarge(
             "an etcd value is too large to back up",
@@ -28,14 +32,14 @@ def pack(content: bytes, level: int = LEVEL) -> bytes:
 
 
 def pack_pieces(pieces: Iterable[bytes], level: int) -> Iterator[bytes]:
-    """Compress `pieces` into one zstd frame, piece by piece, so that the whole content need not fit in memory."""
+    """Compress `pieces` into a single zstd frame as a stream, so that the content need not fit in memory."""
     compressor = zstd.ZstdCompressor(level)
     yield from filter(None, map(compressor.compress, pieces))
     yield compressor.flush()
 
 
 def open_packed(packed: bytes | BinaryIO) -> BinaryIO:
-    """Open `packed` for reading piece by piece. Reading raises `EOFError` or `PackedError` if it is damaged."""
+    """Open `packed` for streaming decompression. Reading raises `EOFError` or `PackedError` if the data is corrupt."""
     return cast("BinaryIO", zstd.open(io.BytesIO(packed) if isinstance(packed, bytes) else packed))
 
 
@@ -43,7 +47,9 @@ PackedError = zstd.ZstdError
 
 
 def unpack(packed: bytes, where: str, *, largest: int = LARGEST_CONTENT) -> bytes:
-    """The content of one zstd frame. Raises `ObjectDamaged` for anything else, and for more than `largest` bytes."""
+    """Decompress a single zstd frame. Raises `ObjectDamaged` if the input is not exactly one valid frame or
+    decompresses to more than `largest` bytes.
+    """
     decompressor = zstd.ZstdDecompressor()
     try:
         content = decompressor.decompress(packed, largest + 1)

@@ -1,11 +1,12 @@
-"""Reports of damaged files. A reader leaves one, so that the next backup does not build on the file, and `status` names it.
+"""Reports of corrupt repository files. A reader that finds one writes a report, so that the next backup does not depend
+on the file and `status` lists it.
 
-    damage/<name of the run or slot>                         in the repository, if the reader may write
-    STATE/<repository>/damage/<name of the run or slot>      on the reader's host
-    STATE/<repository>/damage-verdicts                       JSON: what this host found when it read the reported files again
+    damage/<name of the data file or slot>                       in the repository, if the reader has write access
+    STATE/<repository>/damage/<name of the data file or slot>    on the reader's host
+    STATE/<repository>/damage-verdicts                           JSON: this host's results from rereading the reported files
 
-A restore has no signing key, so reports are not signed, and prove nothing. A false report costs one full backup. Everything else
-relies on `is_damaged`, which reads the file itself.
+Reports are unsigned because a restore has no signing key, so they are only hints. A false report costs one full backup.
+All other decisions rely on `is_damaged`, which reads the file itself.
 """
 
 import hashlib
@@ -27,7 +28,7 @@ _log = logging.getLogger(__name__)
 
 
 def stored_sha256(store: BlobStore, name: str, advance: Callable[[int], None] = lambda _: None) -> str | None:
-    """The SHA-256 of an object; None if it does not exist. Raises the errors of the storage."""
+    """Return the SHA-256 of a stored object, or None if it does not exist. Storage errors are propagated."""
     digest = hashlib.sha256()
     try:
         with closing(store.get(name)) as chunks:
@@ -40,7 +41,7 @@ def stored_sha256(store: BlobStore, name: str, advance: Callable[[int], None] = 
 
 
 class DamageReports:
-    """The reports about the repository in `store`. `state` is this host's directory for that repository."""
+    """The corruption reports for the repository in `store`. `state` is this host's state directory for that repository."""
 
     def __init__(self, store: BlobStore, state: Path | None = None) -> None:
         self._store = store
@@ -51,7 +52,7 @@ class DamageReports:
             self._verdicts_file = state / "damage-verdicts"
 
     def add(self, name: str) -> None:
-        """Report a file. Raises nothing, so that the reader's own error reaches the user."""
+        """Report a file as corrupt. Errors are suppressed so that they do not mask the reader's original error."""
         _log.info("reporting %s in %s as corrupt", name, self._store.location)
         self._forget_verdicts([name])
         for store in self._stores:
@@ -59,7 +60,7 @@ class DamageReports:
                 store.put(DAMAGE_REPORTS + name, b"damaged\n", create_only=False)
 
     def remove(self, names: Iterable[str]) -> None:
-        """Remove reports. One that the storage does not delete is harmless."""
+        """Remove the reports for `names`. Failures are ignored because a leftover report is harmless."""
         names = list(names)
         self._forget_verdicts(names)
         for store in self._stores:
@@ -68,13 +69,15 @@ class DamageReports:
                     store.delete(DAMAGE_REPORTS + name)
 
     def read(self) -> dict[str, datetime]:
-        """The time of the last report, by the name of the reported file. Raises the errors of the storage."""
+        """Return the time of the latest report for each reported file. Storage errors are propagated."""
         reports = [blob for store in self._stores for blob in store.list(DAMAGE_REPORTS)]
         reports.sort(key=lambda blob: blob.modified)
         return {blob.name.removeprefix(DAMAGE_REPORTS): blob.modified for blob in reports}
 
     def is_damaged(self, name: str, sha256: str, reported: datetime | None = None) -> bool:
-        """Whether a file is missing, or has another hash. It is read once, and again after a change or a new report."""
+        """Check whether a file is missing or does not match `sha256`. The result is cached until the file changes or is
+        reported again.
+        """
         try:
             blob = self._store.stat(name)
         except errors.BlobNotFound:
@@ -92,7 +95,7 @@ class DamageReports:
             self._write_verdicts({name: verdicts[name] for name in verdicts.keys() - names})
 
     def _read_verdicts(self) -> dict[str, tuple[str, str]]:
-        """The version and the SHA-256 of each file that was read."""
+        """Return the cached version and SHA-256 of each file that has been checked."""
         if self._verdicts_file is None:
             return {}
         try:
@@ -103,5 +106,5 @@ class DamageReports:
 
     def _write_verdicts(self, verdicts: dict[str, tuple[str, str]]) -> None:
         if self._verdicts_file is not None:
-            with suppress(errors.BackstayError, OSError):  # it is only a cache
+            with suppress(errors.BackstayError, OSError):  # The file is only a cache, so write errors can be ignored.
                 rewrite(LocalDisk(), self._verdicts_file, json.dumps(verdicts).encode(), mode=0o600)

@@ -1,4 +1,4 @@
-"""`backstay.json` describes a repository. The root key signs it; it is written once, and everybody can read it."""
+"""The repository descriptor, `backstay.json`. It is written once, signed by the root key and stored unencrypted."""
 
 from dataclasses import dataclass
 from datetime import datetime
@@ -11,7 +11,7 @@ from backstay.repository.document_fields import head_of, open_document, time_tex
 
 
 class Encryption(Enum):
-    """Whether objects are sealed."""
+    """Whether the repository's objects are encrypted."""
 
     SEALED = "sealed"
     PLAINTEXT = "plaintext"
@@ -19,7 +19,9 @@ class Encryption(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Description:
-    """`root` has the public keys that may sign this document and trust documents, in hex."""
+    """The contents of a repository descriptor. `root` lists the hex-encoded public keys that may sign the descriptor
+    and the trust documents.
+    """
 
     repository: str
     created: datetime
@@ -29,7 +31,7 @@ class Description:
 
 
 def encode_description(description: Description, root: SigningKey) -> bytes:
-    """The document, signed by the root key."""
+    """Encode the repository descriptor and sign it with the root key."""
     return sign_document(
         head_of("repository", description.repository)
         | {
@@ -44,9 +46,10 @@ def encode_description(description: Description, root: SigningKey) -> bytes:
 
 
 def decode_description(data: bytes) -> Description:
-    """The description in `data`. Raises `ObjectDamaged`, `SignatureWrong`, `RepositoryNewer`.
+    """Decode and verify a repository descriptor. Raises `ObjectDamaged`, `SignatureWrong` or `RepositoryNewer`.
 
-    The document itself names the key that signed it. To check that it is the right repository, compare `root` with a known key.
+    The descriptor is self-signed. To confirm that it belongs to the expected repository, compare `root` with a known
+    key.
     """
     where = object_names.DESCRIPTION
     document = read_document(data, where)

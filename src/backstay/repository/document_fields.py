@@ -1,7 +1,9 @@
-"""Reads the fields of a document: each must have the right type and range (docs/formats/repository.md, 3).
+"""Reads the fields of a repository document and validates their types and ranges (docs/formats/repository.md, section
+3).
 
-In format 2, an unknown field is ignored. What a reader must understand is named in `features`, and an unknown feature is refused.
-In format 1, any unknown field may demand something that this release does not do, so it is refused.
+Format 2 ignores unknown fields: anything that a reader must understand is listed in `features`, and unknown features
+are rejected. Format 1 rejects unknown fields, because any of them might require behaviour that this release does not
+implement.
 """
 
 import re
@@ -16,18 +18,18 @@ from backstay.text.plural import plural
 FORMAT_1 = 1
 NEWEST_FORMAT = 2
 REPLACED_ROOT = "replaced-root"
-"""The feature of the trust documents from the one on that replaces the root key."""
+"""The feature flag set in the trust document that replaces the root key and in all later trust documents."""
 FEATURES = frozenset((REPLACED_ROOT,))
 """The features that this release supports."""
 LONGEST_DURATION = 1 << 36
-"""In seconds. Such a duration can be added to any time of today."""
+"""The longest duration allowed, in seconds. It can be added to any present-day time without overflow."""
 _HIGHEST = (1 << 63) - 1
 _TIME = "%Y-%m-%dT%H:%M:%S.%fZ"
 _TIME_PATTERN = r"[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}\.[0-9]{6}Z"
 
 
 class Fields:
-    """The fields of one JSON object. Read each field with the method for its type, then call `finish`."""
+    """A validating reader for the fields of a JSON object. Read each field with the method for its type, then call `finish`."""
 
     def __init__(self, values: Mapping[str, Any], where: str, format: int = FORMAT_1) -> None:
         self._values = dict(values)
@@ -35,98 +37,102 @@ class Fields:
         self.format = format
 
     def part(self, values: Mapping[str, Any]) -> Fields:
-        """`values` as fields of the same document."""
+        """Return a reader for the nested object `values` in the same document."""
         return Fields(values, self.where, self.format)
 
     def take_rest(self) -> Mapping[str, Any]:
-        """All fields that were not taken yet, unchecked."""
+        """Consume and return all remaining fields without validating them."""
         rest = self._values
         self._values = {}
         return rest
 
     def has(self, name: str) -> bool:
-        """Whether the field exists, for fields that were added after the first release of a document."""
+        """Check whether a field is present. Use this for fields that were added after a document type was first released."""
         return name in self._values
 
     def take(self, name: str) -> Any:
-        """The value of `name`, of any type."""
+        """Consume and return the field `name` without checking its type."""
         if name not in self._values:
             raise damaged(self.where, f"the `{name}` field is missing")
         return self._values.pop(name)
 
     def text(self, name: str, pattern: str = "", *, longest: int = 1000) -> str:
-        """A string. The regular expression `pattern` must match all of it."""
+        """Read a string field, which must fully match the regular expression `pattern` if one is given."""
         value = self.take(name)
         if not isinstance(value, str) or len(value) > longest or (pattern and not re.fullmatch(pattern, value)):
             raise self._wrong(name)
         return value
 
     def number(self, name: str, lowest: int = 0, highest: int = _HIGHEST) -> int:
-        """A whole number within bounds."""
+        """Read an integer field between `lowest` and `highest` inclusive."""
         value = self.take(name)
         if type(value) is not int or not lowest <= value <= highest:
             raise self._wrong(name)
         return value
 
     def real(self, name: str) -> float:
-        """A number that may have a fraction."""
+        """Read a numeric field as a float."""
         value = self.take(name)
         if type(value) not in (int, float) or abs(value) > _HIGHEST:
             raise self._wrong(name)
         return float(value)
 
     def duration(self, name: str) -> timedelta:
-        """A whole number of seconds."""
+        """Read a duration stored as a whole number of seconds."""
         return timedelta(seconds=self.number(name, highest=LONGEST_DURATION))
 
     def choice[T](self, name: str, meanings: Mapping[str, T]) -> T:
-        """The meaning of a word. An unknown word comes from a later release: as damage, a repair would write it off."""
+        """Read a string field and return its value in `meanings`.
+
+        An unknown string is attributed to a newer release, because treating it as corruption would cause a repair to
+        discard the file.
+        """
         word = self.text(name)
         if word not in meanings:
             raise _newer(self.where, f"the `{name}` field has an unknown value: {word[:60]!r}")
         return meanings[word]
 
     def flag(self, name: str) -> bool:
-        """A boolean."""
+        """Read a boolean field."""
         value = self.take(name)
         if not isinstance(value, bool):
             raise self._wrong(name)
         return value
 
     def time(self, name: str) -> datetime:
-        """A time, as `time_text` writes it."""
+        """Read a timestamp in the format that `time_text` writes."""
         try:
             return datetime.fromisoformat(self.text(name, _TIME_PATTERN)).astimezone(UTC)
         except ValueError:
             raise self._wrong(name) from None
 
     def object(self, name: str) -> Fields:
-        """An object."""
+        """Read a field that contains a JSON object."""
         value = self.take(name)
         if not isinstance(value, dict):
             raise self._wrong(name)
         return self.part(value)
 
     def optional_object(self, name: str) -> Fields | None:
-        """An object or null."""
+        """Read a field that contains a JSON object or null."""
         if self._values.get(name, self) is None:
             self.take(name)
             return None
         return self.object(name)
 
     def objects(self, name: str) -> list[Fields]:
-        """A list of objects."""
+        """Read a field that contains a list of JSON objects."""
         return [self.part(element) if isinstance(element, dict) else self._refuse(name) for element in self.list(name)]
 
     def list(self, name: str) -> list[Any]:
-        """A list with items of any type."""
+        """Read a list field without checking the types of its items."""
         value = self.take(name)
         if not isinstance(value, list):
             raise self._wrong(name)
         return value
 
     def texts(self, name: str, pattern: str = "", *, longest: int = 1000) -> tuple[str, ...]:
-        """A list of strings."""
+        """Read a field that contains a list of strings."""
         values = self.list(name)
         for value in values:
             if not isinstance(value, str) or len(value) > longest or (pattern and not re.fullmatch(pattern, value)):
@@ -134,14 +140,14 @@ class Fields:
         return tuple(values)
 
     def mapping(self, name: str) -> Mapping[str, Any]:
-        """An object whose names are not known beforehand."""
+        """Read a field that contains a JSON object with arbitrary keys."""
         value = self.take(name)
         if not isinstance(value, dict):
             raise self._wrong(name)
         return value
 
     def finish(self) -> None:
-        """In format 1, raise `RepositoryNewer` if a field was not taken."""
+        """Raise `RepositoryNewer` if a format 1 document has fields that were not read."""
         if self._values and self.format == FORMAT_1:
             raise _newer(self.where, f"the file contains an unknown field: `{min(self._values)[:60]}`")
 
@@ -153,7 +159,7 @@ class Fields:
 
 
 def open_document(values: Mapping[str, Any], kind: str, where: str, repository: str = "") -> Fields:
-    """The fields of a document, after checking its kind, its format, its features and its repository."""
+    """Validate a document's kind, format, features and repository ID, and return its remaining fields."""
     fields = Fields(values, where)
     if fields.text("document") != kind:
         raise damaged(where, f"it is not a {kind} document")
@@ -171,7 +177,7 @@ def open_document(values: Mapping[str, Any], kind: str, where: str, repository: 
 
 
 def head_of(kind: str, repository: str) -> dict[str, Any]:
-    """Return the fields that every new document has."""
+    """Return the header fields common to all new documents."""
     return {"document": kind, "format": NEWEST_FORMAT, "repository": repository, "features": []}
 
 
@@ -180,5 +186,5 @@ def _newer(where: str, why: str) -> errors.BackstayError:
 
 
 def time_text(time: datetime) -> str:
-    """A time in the form that documents use."""
+    """Format `time` as the UTC timestamp used in repository documents."""
     return time.astimezone(UTC).strftime(_TIME)

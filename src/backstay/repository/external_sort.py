@@ -1,8 +1,9 @@
-"""Sorts more items than memory holds: it writes sorted parts to a temporary file, and merges them as they are read.
+"""An external merge sort for data that does not fit in memory. Sorted parts are written to a temporary file and merged
+as they are read back.
 
-It sorts records by key for runs, records by revision for etcd's bucket, and objects in the order that a user requests.
-The temporary file has no name, and its frames are sealed with a key that is never stored. So values of Secrets do not reach a disk
-in clear text.
+It is used to sort records by key for data files, records by revision for etcd's `key` bucket, and objects in a
+user-specified order. The temporary file is unnamed and encrypted with a key that is never stored, so the values of
+Secrets are not written to disk in plaintext.
 """
 
 import heapq
@@ -19,31 +20,31 @@ from backstay.repository.records import StoredRecord
 from backstay.repository.run.rows import decode_rows, encode_rows
 
 Entropy = Callable[[int], bytes]
-"""Returns the requested number of random bytes."""
+"""A function that returns the requested number of random bytes."""
 
 PART_BYTES = 48 << 20
-"""The most bytes that are held in memory, as `Packing.size` counts them. The Python objects may take a few times as much."""
+"""The maximum number of bytes held in memory, as estimated by `Packing.size`. The Python objects may use several times as much."""
 
 _FRAME_BYTES = 512 << 10
 _FRAMES = 32
-"""The least number of frames in a part."""
+"""The minimum number of frames per sorted part."""
 _RECORD_COST = 300
 _LEVEL = 1
 _NAME = "temporary file"
 
 
 def by_key(record: StoredRecord) -> Any:
-    """The sort key of a record in a run."""
+    """Return the sort key that orders records within a repository data file."""
     return record[:3]
 
 
 def by_revision(record: StoredRecord) -> Any:
-    """The sort key of a record in bucket `key`."""
+    """Return the sort key that orders records within etcd's `key` bucket."""
     return record[1:3]
 
 
 class Packing[Item](NamedTuple):
-    """Encodes and decodes a batch of items, and estimates the size of one item in bytes."""
+    """The functions that encode and decode a batch of items and estimate the size of one item in bytes."""
 
     encode: Callable[[Iterable[Item]], bytes]
     decode: Callable[[bytes], Iterable[Item]]
@@ -51,7 +52,9 @@ class Packing[Item](NamedTuple):
 
 
 class Sorter[Item]:
-    """Add items in any order, then iterate them in order, once or more often. Use as a context manager."""
+    """An external sorter. Add items in any order, then iterate over them in sorted order as often as needed. Use it as
+    a context manager.
+    """
 
     def __init__(
         self,
@@ -84,7 +87,6 @@ class Sorter[Item]:
             self._file.close()
 
     def add(self, item: Item) -> None:
-        """Add one item."""
         self._held.append(item)
         self.count += 1
         self._held_bytes += self._packing.size(item)
@@ -103,14 +105,14 @@ class Sorter[Item]:
             if self._file is None:
                 self._file = NamelessFile(self._spill)
             self._held.sort(key=self._order)
-            # While the parts are merged, one frame of each is in memory. So the frames must be small.
+            # Keep the frames small, because the merge holds one frame from each part in memory.
             frame_bytes = min(_FRAME_BYTES, self._part_bytes // _FRAMES)
             self._parts.append(_Part(self._file, self._held, self._packing, self._entropy, frame_bytes))
         self._held, self._held_bytes = [], 0
 
 
 class RecordSorter(Sorter[StoredRecord]):
-    """Sorts records of etcd."""
+    """An external sorter for etcd key-value records."""
 
     def __init__(
         self,
@@ -131,7 +133,7 @@ _RECORDS = Packing[StoredRecord](
 
 
 class _Part[Item]:
-    """A sorted part of the items, which is in the temporary file."""
+    """A sorted chunk of items stored in the temporary file."""
 
     def __init__(
         self, file: IO[bytes], items: list[Item], packing: Packing[Item], entropy: Entropy, frame_bytes: int
@@ -154,11 +156,12 @@ class _Part[Item]:
             self._put(seal, batch, offset)
 
     def items(self) -> Iterator[Item]:
-        """Read the items back, in order."""
+        """Read the items back from the temporary file in sorted order."""
         seal = SealReader(self._header, "", self._key, _NAME)
         for number, (offset, length) in enumerate(self._frames):
             self._file.seek(offset)
-            # The sealed frame has no variable, because every part would keep one in memory during the merge.
+            # Do not assign the encrypted frame to a variable, because every part would then keep one in memory during
+            # the merge.
             yield from self._packing.decode(unpack(seal.open(number, self._file.read(length)[4:]), _NAME))
 
     def _put(self, seal: SealWriter, batch: list[Item], offset: int) -> int:

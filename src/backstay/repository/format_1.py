@@ -1,7 +1,7 @@
-"""Readers for the facts that format 1 stores without a field of their own (docs/formats/format-1.md).
+"""Decodes the information that repository format 1 stores without dedicated fields (docs/formats/format-1.md).
 
-Format 1 encodes these facts in salts, IDs, message text and fields that have another purpose. This module translates them into
-the named fields of format 2, which all other code uses. New documents are always written in format 2.
+Format 1 embeds this information in salts, IDs, message text and repurposed fields. This module translates it into the
+named fields of format 2, which all other code uses. New documents are always written in format 2.
 """
 
 import hashlib
@@ -23,29 +23,31 @@ type Values = Mapping[str, Any]
 # Trust documents
 
 _TRUST_WITH_ROLES = 2
-"""The `format` of a trust document with `only_backs_up`. Unlike a document of format 2, it has no `features`."""
+"""The `format` value of a trust document that has the `only_backs_up` field. Unlike a real format 2 document, it has no
+`features` field.
+"""
 
 
 def is_trust_with_roles(values: Values) -> bool:
-    """Whether a trust document belongs to format 1, although its `format` is 2."""
+    """Check whether a trust document is in format 1 even though its `format` field is 2."""
     return values.get("format") == _TRUST_WITH_ROLES and "features" not in values
 
 
-# Manifests: the salt of the private part
+# Manifests: layout of the salt of the encrypted part
 #
 #     off  size  meaning
 #     0    6     random
-#     6    1     assessment: two bits for each answer, from the lowest: current, readable, complete
-#     7    3     the first bytes of SHA-256("assessment" + the 7 bytes before)
+#     6    1     assessment: two bits per result, starting with the lowest: current, readable, complete
+#     7    3     the first bytes of SHA-256("assessment" + the preceding 7 bytes)
 #     10   3     comparison: series
-#     13   3     number
-#     16   1     outcome, from 1
+#     13   3     comparison: number
+#     16   1     comparison: outcome, starting at 1
 #     17   8     lineage of the other backup; zero if there is none
-#     25   4     its sequence
-#     29   3     the first bytes of SHA-256("comparison" + the 29 bytes before)
+#     25   4     sequence number of the other backup
+#     29   3     the first bytes of SHA-256("comparison" + the preceding 29 bytes)
 
 SALT = slice(24, 56)
-"""The place of the salt in a sealed object."""
+"""The position of the salt in an encrypted object."""
 _ASSESSMENT = struct.Struct(">6sB")
 _COMPARISON = struct.Struct(">10s3s3sB8sI")
 _ANSWERS = (Answer.UNKNOWN, Answer.YES, Answer.NO, Answer.ELSEWHERE)
@@ -59,7 +61,7 @@ _OUTCOMES = (
 
 
 def decode_salt(salt: bytes) -> PublicFacts:
-    """The facts in a salt. A part with a wrong checksum is random, and has no fact."""
+    """Decode the metadata embedded in a salt. A part with an invalid checksum is treated as random bytes and ignored."""
     return PublicFacts(comparison=_decode_comparison(salt), assessment=_decode_assessment(salt))
 
 
@@ -85,7 +87,7 @@ def _with_checksum(label: bytes, data: bytes) -> bytes:
     return data + hashlib.sha256(label + data).digest()[:3]
 
 
-# Entries of the record: fields with another purpose
+# Audit log entries: repurposed fields
 
 _TIMES_OF_RECOVERY = {"restored": "previous", "last_discarded": "made"}
 
@@ -109,42 +111,44 @@ def decode_entry(stored: Values) -> Values:
     return values
 
 
-# Holds: the id, and the reason
+# Retention holds: information encoded in the ID and the reason
 
 _RECOVERED = "the cluster was recovered as member "
 
 
 def _break_hold_id(digits: str) -> str:
-    """Return the ID of a hold for a history break: the first eight `digits`, followed by their hash."""
+    """Return the ID of a retention hold for a history break: the first eight `digits` followed by their hash."""
     head = digits[:8]
     return head + hashlib.sha256(f"break{head}".encode()).hexdigest()[:8]
 
 
 def is_break_hold(hold_id: str) -> bool:
-    """Whether the hold with this id is for a break."""
+    """Check whether `hold_id` identifies a retention hold for a history break."""
     return hold_id == _break_hold_id(hold_id)
 
 
 def break_kind(hold_id: str, reason: str) -> BreakKind | None:
-    """The kind of break for which a hold was set; None for another hold."""
+    """Return the kind of history break for which a retention hold was set, or None if the hold has another purpose."""
     return decode_hold_reason(reason) if is_break_hold(hold_id) else None
 
 
 def repeated_hold_id(original: str, point: str) -> str:
-    """The id of the hold that repeats the hold `original` for the backup `point`."""
+    """Return the ID of the retention hold that extends the hold `original` to the backup `point`."""
     digits = hashlib.sha256(f"{original} {point}".encode()).hexdigest()[:16]
     return _break_hold_id(digits) if is_break_hold(original) else digits
 
 
 def decode_recovery(reason: str) -> str:
-    """Return the member ID in the reason with which a recovery released a hold, or an empty string for any other reason."""
+    """Extract the member ID from the reason that a recovery recorded when releasing a hold. Returns "" for any other reason."""
     return reason.removeprefix(_RECOVERED) if reason.startswith(_RECOVERED) else ""
 
 
-# Releases of backups: the reason
+# Releases (notes that allow backups to expire): information encoded in the reason
 
 ACCEPTED = "accepted in all repositories: "
-"""The JSON of an `Acceptance` follows. The lines of a host's `accepted-losses` have the same form."""
+"""The prefix of a release reason that is followed by an `Acceptance` in JSON. The lines in a host's `accepted-losses`
+file have the same format.
+"""
 _KEYS_BACK = {
     "most_keys_back": "most deleted keys are back after the hold ",
     "all_keys_back": "all deleted keys are back after the hold ",
@@ -152,12 +156,13 @@ _KEYS_BACK = {
 
 
 def decode_release(stored: Values) -> Values:
-    """Translate a release into the fields of format 2. The caller validates them."""
+    """Translate a release, a signed note that allows backups to expire, into the fields of format 2. The caller validates them."""
     reason = str(stored.get("reason"))
     for name, sentence in _KEYS_BACK.items():
         if reason.startswith(sentence):
             return {**stored, "reason": "", name: reason.removeprefix(sentence)}
     if reason.startswith(ACCEPTED + "{"):
-        with suppress(ValueError, RecursionError):  # a person has typed this reason
+        # If the JSON is invalid, the reason is free text entered by a user.
+        with suppress(ValueError, RecursionError):
             return {**stored, "reason": "", "accepted": json.loads(reason.removeprefix(ACCEPTED))}
     return stored

@@ -1,4 +1,4 @@
-"""What a repository has lost for good. `notes.write_offs` stores it."""
+"""Types that describe a repository's permanently lost files. They are stored by `notes.write_offs`."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -8,7 +8,7 @@ from backstay.repository import object_names
 
 
 class ManifestRange(NamedTuple):
-    """The manifests of a lineage from `first` up to and including `last`."""
+    """The manifests of a lineage from `first` to `last`, inclusive."""
 
     lineage: str
     first: int
@@ -21,15 +21,17 @@ class ManifestRange(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Losses:
-    """Damage that somebody has accepted. It hides nothing: a listed file that is intact is used like any other."""
+    """Missing or corrupt files that an operator has acknowledged as lost. A listed file that turns out to be intact is
+    still used normally.
+    """
 
     manifests: tuple[ManifestRange, ...] = ()
     files: frozenset[str] = frozenset()
-    """The names of runs and holds."""
+    """The names of the lost data files and retention holds."""
     slots: Mapping[str, str] = field(default_factory=dict)
-    """The SHA-256 of each slot that has replaced a lost one, or that of a replaced key, by name."""
+    """The SHA-256 of each replacement key slot, indexed by name. A slot is replaced if it was lost or its key was rotated."""
     archives: frozenset[str] = frozenset()
-    """The ids of the backups after which the archive has a gap."""
+    """The IDs of the backups that are followed by a gap in the change archive."""
 
     def __bool__(self) -> bool:
         return bool(self.manifests or self.files or self.slots or self.archives)
@@ -43,14 +45,14 @@ class Losses:
         )
 
     def has_manifests(self, lineage: str, first: int, last: int) -> bool:
-        """Whether all manifests from `first` to `last` are lost. True for an empty range."""
+        """Check whether all manifests from `first` to `last` are recorded as lost. Return True for an empty range."""
         for lost in sorted(self.manifests):
             if lost.lineage == lineage and lost.first <= first <= lost.last:
                 first = lost.last + 1
         return first > last
 
     def has_manifest(self, lineage: str, sequence: int) -> bool:
-        """Whether one manifest is lost."""
+        """Check whether a manifest is recorded as lost."""
         return self.has_manifests(lineage, sequence, sequence)
 
 

@@ -1,10 +1,10 @@
-"""The names of a repository's objects (docs/formats/repository.md, 2).
+"""Build and parse the names of repository objects (docs/formats/repository.md, section 2).
 
 backstay.json
 trust/0000000000000001
 keys/20261124-3132333435363738/0f6c2a9be1d74c55.age
 runs/5d1c9f3a77e2b014/state/2026/11/24/77aa01ce5f3a9c21-<sha256>
-runs/5d1c9f3a77e2b014/log/0000/01/23/000000076b05a3c1-<sha256>      the 7th batch after backup 123
+runs/5d1c9f3a77e2b014/log/0000/01/23/000000076b05a3c1-<sha256>      the 7th archive batch after backup 123
 manifests/5d1c9f3a77e2b014/0000000000000001
 """
 
@@ -48,7 +48,7 @@ LINEAGE = "[0-9a-f]{16}"
 SHA256 = "[0-9a-f]{64}"
 REPOSITORY = "[0-9a-f]{32}"
 _DIGITS = 16
-_MANIFEST = re.compile(rf"manifests/({LINEAGE})/(?!0{{16}})([0-9]{{16}})")  # the numbers begin at 1
+_MANIFEST = re.compile(rf"manifests/({LINEAGE})/(?!0{{16}})([0-9]{{16}})")  # Sequence numbers start at 1.
 _TRUST = re.compile(r"trust/([0-9]{16})")
 _SLOT = re.compile(r"keys/([0-9]{8})-([0-9a-f]{16})/([0-9a-f]{16})\.([a-z0-9-]{1,32})")
 _RUN = re.compile(
@@ -63,64 +63,68 @@ _LAST_SECOND = 0xFFFF_FFFF
 
 
 class BatchName(NamedTuple):
-    """What the name of a batch says. Reading it needs no key."""
+    """The fields encoded in the name of an archive batch, which can be read without a decryption key."""
 
     lineage: str
     root: int
-    """The sequence of the backup that the batch follows."""
+    """The sequence number of the backup that the archive batch follows."""
     number: int
-    """The position of the batch in its chain, from 1."""
+    """The 1-based position of the archive batch in its chain."""
     second: int
-    """The last second in its notes, since 1970; 0 if they have none."""
+    """The last Unix timestamp recorded in the batch's metadata, or 0 if there is none."""
 
 
 def trust(number: int) -> str:
-    """The name of trust document `number`."""
+    """Return the object name of trust document `number`."""
     return f"{TRUST}{number:0{_DIGITS}d}"
 
 
 def trust_number(name: str) -> int | None:
-    """The number in the name of a trust document; None for another name."""
+    """Return the number in a trust document's name, or None if `name` is not a trust document."""
     found = _TRUST.fullmatch(name)
     return int(found[1]) if found else None
 
 
 def slot(epoch: EpochId, recipient: str, kind: str) -> str:
-    """The name of the slot that holds the key of `epoch` for a recipient."""
+    """Return the object name of the key slot that stores the key of `epoch` for a recipient."""
     return f"{KEYS}{epoch}/{recipient}.{kind}"
 
 
 def slot_kind(name: str) -> str | None:
-    """The type in the name of a slot; None for another name."""
+    """Return the recipient type in a key slot's name, or None if `name` is not a key slot."""
     found = _SLOT.fullmatch(name)
     return found[4] if found else None
 
 
 def slot_epoch(name: str) -> EpochId | None:
-    """The epoch in the name of a slot; None for another name."""
+    """Return the key epoch in a key slot's name, or None if `name` is not a key slot."""
     found = _SLOT.fullmatch(name)
     return EpochId(int(found[1]), bytes.fromhex(found[2])) if found else None
 
 
 def slot_recipient(name: str) -> str | None:
-    """The id of the recipient in the name of a slot; None for another name."""
+    """Return the recipient ID in a key slot's name, or None if `name` is not a key slot."""
     found = _SLOT.fullmatch(name)
     return found[3] if found else None
 
 
 def run(lineage: str, kind: ObjectClass, day: datetime, salt: bytes, sha256: str) -> str:
-    """The name of a run that is written on `day`."""
+    """Return the object name for a data file written on `day`."""
     return f"{RUNS}{lineage}/{kind.label}/{day.astimezone(UTC):%Y/%m/%d}/{salt[:8].hex()}-{sha256}"
 
 
 def batch(parts: BatchName, sha256: str) -> str:
-    """The name of a batch. It has the form of the name of a run, with the number of its backup in place of the day."""
+    """Return the object name of an archive batch. It follows the pattern for data files, with the backup's sequence
+    number in place of the date.
+    """
     root, second = f"{parts.root:08d}", min(max(parts.second, 0), _LAST_SECOND)
     return f"{RUNS}{parts.lineage}/log/{root[:4]}/{root[4:6]}/{root[6:]}/{parts.number:08x}{second:08x}-{sha256}"
 
 
 def parse_batch(name: str) -> BatchName | None:
-    """The parts of the name of a batch. None for another name, and for a batch of version 0.2, whose name has a day."""
+    """Parse the name of an archive batch. Return None for other objects and for version 0.2 batches, whose names
+    contain a date.
+    """
     found = _BATCH.fullmatch(name)
     if found is None:
         return None
@@ -128,17 +132,17 @@ def parse_batch(name: str) -> BatchName | None:
 
 
 def is_run(name: str) -> bool:
-    """Whether `name` is the name of a run. Other programs may have put files into the same directory."""
+    """Check whether `name` is a valid data file name. Other software may have stored files in the same directory."""
     return _RUN.fullmatch(name) is not None
 
 
 def run_day(name: str) -> str:
-    """The day in the name of a run, as in 2026/11/24."""
+    """Return the date in a data file's name, such as 2026/11/24."""
     return "/".join(name.split("/", 6)[3:6])
 
 
 def run_sha256(name: str) -> str:
-    """The SHA-256 in the name of a run. Raises `ValueError` for another name."""
+    """Return the SHA-256 in a data file's name. Raises `ValueError` if `name` is not a valid data file name."""
     found = _RUN.fullmatch(name)
     if not found:
         raise ValueError(f"{name!r} is not a valid name for a repository data file")
@@ -146,11 +150,11 @@ def run_sha256(name: str) -> str:
 
 
 def manifest(lineage: str, sequence: int) -> str:
-    """The name of manifest `sequence` of a lineage."""
+    """Return the object name of manifest number `sequence` in a lineage."""
     return f"{MANIFESTS}{lineage}/{sequence:0{_DIGITS}d}"
 
 
 def parse_manifest_name(name: str) -> tuple[str, int] | None:
-    """Lineage and sequence in the name of a manifest; None for another name."""
+    """Return the lineage and sequence number in a manifest's name, or None if `name` is not a manifest."""
     found = _MANIFEST.fullmatch(name)
     return (found[1], int(found[2])) if found else None

@@ -1,4 +1,4 @@
-"""Keeps the content of corrupt objects that `repair` and `copy --switch` replace."""
+"""Preserve the content of corrupt objects before `repair` or `copy --switch` replaces them."""
 
 from contextlib import suppress
 from functools import partial
@@ -11,9 +11,9 @@ from backstay.repository.lineage.commit import put_run
 
 
 def copy_to_quarantine(store: BlobStore, name: str) -> None:
-    """Keep the current content of an object below `quarantine/` before it is replaced or deleted."""
+    """Copy an object's current content to `quarantine/` before it is replaced or deleted."""
     sha256 = stored_sha256(store, name)
     if sha256 is not None:
-        with suppress(errors.BlobExists):  # from an interrupted repair
+        with suppress(errors.BlobExists):  # An interrupted repair may already have created the object.
             target = f"{object_names.QUARANTINE}{name}.{sha256[:16]}"
             put_run(store, target, partial(store.get, name), store.stat(name).size)

@@ -1,6 +1,7 @@
-"""A record as the repository stores it, and the digests that identify sets of records (docs/formats/repository.md, 6).
+"""Key-value records as stored in a repository, and the digests that identify sets of records
+(docs/formats/repository.md, section 6).
 
-The value is stored as etcd wrote it, and never decoded and encoded again. So a restore returns exactly the same bytes.
+Values are stored exactly as etcd wrote them and are never re-encoded, so a restore produces identical bytes.
 """
 
 import hashlib
@@ -10,42 +11,44 @@ from typing import NamedTuple
 lazy from backstay.formats import hashkv, mvcc
 
 Element = tuple[bytes, bytes]
-"""Key and value of one element of a bucket."""
+"""The key and value of one bbolt bucket element."""
 
 Seek = Callable[[bytes], bytes | None]
-"""Takes a key, and returns the first wanted key at or after it; None if there is none."""
+"""A function that returns the first wanted key at or after the given key, or None if there is none."""
 
 RecordFields = tuple[bytes, int, int, int, int, int, int, bool]
-"""A record without its value: key, create and mod revision, version, lease, size of the value, main revision, tombstone."""
+"""A record without its value: key, create revision, mod revision, version, lease, value size, main revision and tombstone flag."""
 
 _MODULUS = 1 << 256
 
 
 class StoredRecord(NamedTuple):
-    """One version of one key, or its deletion. Records sort by key, main and sub, which is their order in runs."""
+    """One version of a key, or its deletion. Records sort by key, main revision and sub-revision, which is their order
+    in data files.
+    """
 
     key: bytes
     main: int
     sub: int
     tombstone: bool
     value: bytes
-    """The value of the record's element in bucket `key`: a KeyValue as etcd encoded it."""
+    """The value stored in the `key` bucket, which is a KeyValue message as encoded by etcd."""
 
     @property
     def element(self) -> Element:
-        """The original element of bucket `key`."""
+        """The record's original element in the `key` bucket."""
         revision = mvcc.REVISION_STRUCT.pack(self.main, mvcc.SEPARATOR, self.sub)
         return (revision + b"t" if self.tombstone else revision), self.value
 
     @property
     def fields(self) -> RecordFields:
-        """Raises `FormatError`."""
+        """The record's decoded fields, without the value. Raises `FormatError`."""
         key, create, mod, version, value, lease = mvcc.decode_key_value(self.value)
         return key, create, mod, version, lease, len(value), self.main, self.tombstone
 
 
 class BucketElement(NamedTuple):
-    """One element of a bucket other than `key`. An empty key stands for the bucket itself, which may be empty."""
+    """An element of a bucket other than `key`. An element with an empty key represents the bucket itself, which may be empty."""
 
     bucket: bytes
     key: bytes
@@ -53,18 +56,18 @@ class BucketElement(NamedTuple):
 
 
 def record_of(key: bytes, value: bytes) -> StoredRecord:
-    """The record in one element of bucket `key`. Raises `FormatError`."""
+    """Convert an element of the `key` bucket to a record. Raises `FormatError`."""
     revision = mvcc.decode_revision(key)
     return StoredRecord(hashkv.user_key(value, 0, len(value)), revision.main, revision.sub, revision.tombstone, value)
 
 
 def record_digest(record: StoredRecord) -> bytes:
-    """SHA-256 of the record's element: of its key and value together."""
+    """Return the SHA-256 of the concatenated key and value of the record's bucket element."""
     return hashlib.sha256(b"".join(record.element)).digest()
 
 
 class DigestSum:
-    """The digest of a set of records. Their order does not matter."""
+    """An order-independent digest of a set of records."""
 
     def __init__(self) -> None:
         self._sum = 0
@@ -80,7 +83,7 @@ class DigestSum:
 
 
 def digest_of(records: Iterable[StoredRecord]) -> str:
-    """The digest of all of `records`."""
+    """Return the order-independent digest of `records`."""
     total = DigestSum()
     for record in records:
         total.add(record_digest(record))

@@ -1,7 +1,8 @@
-"""An open repository: its description, the trusted keys, and the epoch keys that the given identities open.
+"""Create and open repositories. An open repository provides its description, its trusted keys and the encryption keys
+that the given identities can decrypt.
 
-`create` makes a repository, `open_repository` opens one. Both check signatures, and the root key if the caller gives one.
-`catalogue` and `points.reader` read the backups.
+Both `create` and `open_repository` verify signatures, and check the root key if the caller provides one. Backups are
+read by `catalogue` and `points.reader`.
 """
 
 import hashlib
@@ -37,10 +38,10 @@ lazy from backstay.repository.losses import Losses
 lazy from backstay.repository.run.reader import missing
 
 Entropy = Callable[[int], bytes]
-"""Returns the requested number of random bytes."""
+"""A function that returns the requested number of random bytes."""
 
 type Documents = dict[str, Any]
-"""Decoded manifests and notes, by the name of their object."""
+"""Decoded manifests and notes, indexed by object name."""
 
 FEWEST_RECIPIENTS = 2
 _RESTORE_OR_REPAIR = (
@@ -60,9 +61,11 @@ class Founding:
     root: SigningKey
     single_writer: bool = False
     other_roots: tuple[str, ...] = ()
-    """Public root keys of other repositories, which count in this one too."""
+    """The public root keys of other repositories that this repository also accepts."""
     has_replaced_root: bool = False
-    """Whether `root` has replaced another key in the other repositories of its set-up. The trust documents then say so too."""
+    """Whether `root` has replaced an earlier root key in the other repositories of this installation. If so, the new
+    repository's trust documents also record the replacement.
+    """
 
 
 class Repository:
@@ -78,28 +81,28 @@ class Repository:
     ) -> None:
         self.store = store
         self.pin_store = store
-        """Where pins go. A command that only reads backups may still write these."""
+        """The storage for pins, which mark a backup as in use. Commands that otherwise only read backups may write to it."""
         self.has_used_identity = False
-        """Whether an identity has decrypted the key of a backup."""
+        """Whether a private key has been used to decrypt a backup's encryption key."""
         self.description = description
         self.trust = trust
         self.services = services
         self.checked = CheckedManifests()
         self.changes_cache: Path | None = None
-        """The directory of `archive.changes_cache`; None if no cache may be used."""
+        """The directory used by `archive.changes_cache`, or None if caching is disabled."""
         self.documents: Documents | None = None
-        """If it is set, `read_documents` reads each document only once. Set it only for one short piece of work."""
+        """An optional cache that makes `read_documents` read each document only once. Enable it only for short operations."""
         self.damage_reports = DamageReports(store)
         self.losses: Losses | None = None
-        """What was written off; None until `written_off` has read it."""
+        """The files written off as lost, or None until `written_off` has loaded them."""
         self.unchecked: tuple[str, ...] = ()
-        """What could not be checked, if the repository was opened with its recovery kit although files are missing."""
+        """Descriptions of what could not be checked when a repository with missing files was opened with its recovery kit."""
         self.forwarding = ""
-        """The warning about the forwarding note at this location; empty if the repository has not been moved."""
+        """The warning from the forwarding note at this location, or an empty string if the repository has not been moved."""
         self.warn: Callable[[str], None] = lambda text: None
-        """Tells the user of a doubt that does not stop the command."""
+        """A callback that reports a non-fatal warning to the user."""
         self.root_documents: dict[str, bytes] = {}
-        """The description and the trust documents as they were read and checked, by name."""
+        """The raw, verified bytes of the repository description and trust documents, indexed by object name."""
         self.trust_history: Sequence[Trust] = (trust,)
         """All trust documents that were read, oldest first."""
         self._identities = tuple(identities)
@@ -108,17 +111,17 @@ class Repository:
 
     @property
     def id(self) -> str:
-        """The id of the repository: 32 hex digits."""
+        """The repository ID (32 hex digits)."""
         return self.description.repository
 
     @property
     def is_sealed(self) -> bool:
-        """Whether its objects are encrypted."""
+        """Whether the repository is encrypted."""
         return self.description.encryption is Encryption.SEALED
 
     @property
     def roots(self) -> tuple[str, ...]:
-        """The public root keys that count now."""
+        """The currently valid public root keys."""
         return (self.trust.root,) if self.trust.root else self.description.root
 
     @property
@@ -128,9 +131,9 @@ class Repository:
         return {*self.description.root, *named}.difference(self.roots)
 
     def is_signed_by(self, root: str) -> bool:
-        """Whether the owner of this public root key has created the repository, or has taken it over.
+        """Check whether the owner of this public root key created the repository or later took it over.
 
-        It proves nothing that the description lists a key: anybody can write a description.
+        Being listed in the description is not sufficient, because anyone can write a description.
         """
         description = self.root_documents.get(object_names.DESCRIPTION)
         if (
@@ -142,23 +145,26 @@ class Repository:
 
     @property
     def format(self) -> int:
-        """The format of the newest trust document. New documents have the newest format regardless."""
+        """The format version of the newest trust document. New documents always use the latest format regardless of this value."""
         return self.trust.format
 
     def head_of(self, kind: str) -> dict[str, Any]:
-        """The fields that every new document of this repository has."""
+        """Return the header fields for a new document in this repository."""
         return head_of(kind, self.id)
 
     def add_key(self, key: EpochKey) -> None:
-        """Remember the key of the current epoch, so that `key_of` returns it without an identity."""
+        """Cache the current epoch's encryption key so that `key_of` can return it without a private key."""
         self._keys[key.id] = key
 
     def add_identities(self, identities: Iterable[SlotIdentity]) -> None:
-        """Let these identities open epochs too."""
+        """Add private keys with which to decrypt epoch keys."""
         self._identities += tuple(identities)
 
     def key_of(self, epoch: EpochId, where: str) -> EpochKey | None:
-        """The key of an epoch; None in a plaintext repository. Raises `KeyUnavailable`, which names the sealed object `where`."""
+        """Return the encryption key of an epoch, or None for a plaintext repository.
+
+        Raises `KeyUnavailable` if the key cannot be decrypted; `where` is the object name used in the error message.
+        """
         if not self.is_sealed:
             return None
         if epoch not in self._keys:
@@ -184,7 +190,9 @@ class Repository:
         return self._keys[epoch]
 
     def passphrase_advice(self) -> str:
-        """The next step if a passphrase opens the repository and none was given; otherwise empty."""
+        """Return advice on supplying a passphrase if the repository accepts one and no identity was given, otherwise an
+        empty string.
+        """
         if self._identities or all(recipient.passphrase is None for recipient in self.trust.recipients):
             return ""
         return (
@@ -197,7 +205,9 @@ class Repository:
         return wrap_epoch(key, self.services.recipient(recipient.type, recipient.public), self.id)
 
     def require_trust(self, number: int, where: str) -> None:
-        """Raise `RepositoryRolledBack` if the trust document `number`, which was valid when `where` was written, is missing."""
+        """Raise `RepositoryRolledBack` if trust document `number`, which was in effect when the object `where` was
+        written, is missing.
+        """
         self.check_for_trust_document(number)
         if number > self.trust.number:
             raise errors.RepositoryRolledBack(
@@ -210,13 +220,13 @@ class Repository:
             )
 
     def check_for_trust_document(self, number: int) -> None:
-        """Read the trust documents again if the document `number` is newer than all documents that were read so far."""
+        """Reload the trust documents if document `number` is newer than any that have been read so far."""
         if number > max(self.trust.number, self._sought):
             self._sought = number
             self.read_trust()
 
     def refresh_trust(self) -> None:
-        """Take the newest trust document. This needs one small request unless there is a new one."""
+        """Reload the trust documents if a newer one exists. Otherwise this costs only one small request."""
         try:
             self.store.stat(object_names.trust(self.trust.number + 1))
         except errors.BlobNotFound:
@@ -224,7 +234,7 @@ class Repository:
         self.read_trust()
 
     def read_trust(self) -> None:
-        """Read the trust documents again. Raises `RepositoryRolledBack` unless they continue those that were read before."""
+        """Reload the trust documents. Raises `RepositoryRolledBack` if they no longer include the previously current document."""
         documents = dict(self.root_documents)
         history = _read_trust(self.store, self.description, documents)
         if self.trust.sha256 and all(trust.sha256 != self.trust.sha256 for trust in history):
@@ -234,7 +244,9 @@ class Repository:
         self.trust = history[-1]
 
     def fetch(self, name: str) -> bytes:
-        """The content of a small object. Raises `ObjectMissing`, or `ObjectDamaged` if the object is larger than any document."""
+        """Return the content of a small object. Raises `ObjectMissing`, or `ObjectDamaged` if it exceeds the maximum
+        document size.
+        """
         try:
             return read_all(self.store, name, limit_bytes=LARGEST_DOCUMENT)
         except errors.BlobTooLarge as problem:
@@ -245,13 +257,17 @@ class Repository:
             raise missing(name, self.store) from problem
 
     def fetch_all(self, wanted: Iterable[str]) -> Iterator[Callable[[], bytes]]:
-        """Read the small objects `wanted` ahead, in order. Each result is a function that returns or raises the same as `fetch`."""
+        """Prefetch the small objects in `wanted`. Yield one function per object, in order, that returns its content or
+        raises like `fetch`.
+        """
         return ahead((partial(self.fetch, name) for name in wanted), self.store.features().reads_at_once)
 
     def read_documents[Document](
         self, listed: Sequence[str], decode: Callable[[str, bytes], Document]
     ) -> Iterator[Callable[[], Document]]:
-        """As `fetch_all`, for objects that never change. `decode` gets the name and the content; its errors are not remembered."""
+        """Prefetch immutable objects like `fetch_all` and decode each with `decode(name, content)`. Decoding errors are
+        not cached.
+        """
         known = {} if self.documents is None else self.documents
         unread = dict.fromkeys(name for name in listed if name not in known)
         fetched = self.fetch_all(unread)
@@ -280,10 +296,11 @@ def create(
     entropy: Entropy,
     keep: Callable[[Repository], None] = lambda _: None,
 ) -> Repository:
-    """Create a repository at an empty location. `keep` is called first; if it raises, nothing is written.
+    """Create a repository at an empty location. The callback `keep` is called first, and nothing is written if it
+    raises.
 
-    Raises `RepositoryExists`, and `RecipientsTooFew` unless there are two recipients, one of them offline. `backstay.json`
-    is written last, so a repository with this file is complete.
+    Raises `RepositoryExists`, or `RecipientsTooFew` unless there are at least two recipients and one is offline.
+    `backstay.json` is written last, so its presence indicates a complete repository.
     """
     if founding.encryption is Encryption.SEALED:
         require_recipients(founding.recipients)
@@ -306,7 +323,7 @@ def create(
 
 
 def require_recipients(recipients: Sequence[TrustedRecipient]) -> None:
-    """Raise `RecipientsTooFew` unless there are two recipients, one of them offline."""
+    """Raise `RecipientsTooFew` unless there are at least two recipients and one of them is offline."""
     count = len({recipient.public for recipient in recipients})
     offline = sum(recipient.offline and not recipient.is_service for recipient in recipients)
     if count < FEWEST_RECIPIENTS or not offline:
@@ -324,10 +341,13 @@ def open_repository(
     roots: Sequence[str] = (),
     services: KeyServices | None = None,
 ) -> Repository:
-    """Open the repository in `store`. Its root key must be one of `roots`, if given. `services` are for recipients in key services.
+    """Open the repository in `store`.
 
-    Raises `RepositoryMissing`, `RepositoryNewer`, `RepositoryRolledBack` for another root, `SignatureWrong`,
-    `ChainBroken`, `ObjectDamaged`, and the store's own errors.
+    If `roots` is given, the repository's root key must be one of them. `services` provides access to recipients in key
+    management services.
+
+    Raises `RepositoryMissing`, `RepositoryNewer`, `RepositoryRolledBack` (for a different root key), `SignatureWrong`,
+    `ChainBroken`, `ObjectDamaged` or a storage error.
     """
     try:
         data = read_all(store, object_names.DESCRIPTION, limit_bytes=LARGEST_DOCUMENT)
@@ -357,7 +377,7 @@ def open_repository(
 
 
 def trust_rolled_back(number: int, location: str) -> errors.BackstayError:
-    """The error for the trust document `number`, which this host has read before."""
+    """Return the error for a trust document that was deleted or replaced after this host read it."""
     return errors.RepositoryRolledBack(
         f"the repository's list of trusted hosts (version {number}) has been deleted or replaced since this host last read it",
         where=location,
@@ -365,7 +385,7 @@ def trust_rolled_back(number: int, location: str) -> errors.BackstayError:
 
 
 def _read_trust(store: BlobStore, description: Description, documents: dict[str, bytes]) -> list[Trust]:
-    """The trust documents, oldest first. The bytes of each valid one are added to `documents`."""
+    """Return the trust documents, oldest first, and add the raw bytes of each valid one to `documents`."""
     numbers = sorted(filter(None, (object_names.trust_number(blob.name) for blob in store.list(object_names.TRUST))))
     if not numbers or numbers != list(range(1, len(numbers) + 1)):
         raise errors.ChainBroken(
@@ -385,13 +405,13 @@ def _read_trust(store: BlobStore, description: Description, documents: dict[str,
         previous = trust.sha256
         if trust.root:
             roots = (trust.root,)
-    if object_names.DESCRIPTION in documents:  # the remains of a repository may lack it
+    if object_names.DESCRIPTION in documents:  # The description may be missing from a partially deleted repository.
         require_description(history[-1], documents[object_names.DESCRIPTION])
     return history
 
 
 def refuse_occupied(store: BlobStore) -> None:
-    """Raise `RepositoryExists` if `store` has files of a repository."""
+    """Raise `RepositoryExists` if `store` already contains repository files."""
     for prefix in (object_names.DESCRIPTION, *object_names.PREFIXES):
         if store.list(prefix):
             raise errors.RepositoryExists(
@@ -402,10 +422,10 @@ def refuse_occupied(store: BlobStore) -> None:
 
 
 def new_epoch(now: datetime, entropy: Entropy) -> EpochKey:
-    """A new random epoch key. Its id contains the date of `now`."""
+    """Generate a random epoch key whose ID contains the date of `now`."""
     return EpochKey(EpochId(int(f"{now:%Y%m%d}"), entropy(8)), entropy(32))
 
 
 def sha256_text(data: bytes) -> str:
-    """SHA-256 in hex."""
+    """Return the SHA-256 of `data` in hex."""
     return hashlib.sha256(data).hexdigest()

@@ -1,7 +1,8 @@
-"""Stores a dataclass or a `NamedTuple` as the fields of a document, by the names and the types of its attributes.
+"""Serialise a dataclass or `NamedTuple` as document fields, based on the names and types of its attributes.
 
-So a new optional field is one line: an attribute with a default. The name of an attribute is stored, and must never change.
-Journals use `text.typed_json` instead: they refuse what they do not know, and have no limits, because no other host writes them.
+To add an optional field, add an attribute with a default. Attribute names are part of the stored format and must never
+change. Journals use `text.typed_json` instead, which rejects unknown fields and does not enforce limits because
+journals are not written by other hosts.
 """
 
 import inspect
@@ -17,7 +18,7 @@ from backstay.repository.document_fields import Fields, time_text
 
 
 class _Codec(NamedTuple):
-    """How to read a field of one type, and how to make its JSON."""
+    """The functions that decode and encode a JSON field of one type."""
 
     read: Callable[[Fields, str], Any]
     write: Callable[[Any], Any]
@@ -41,7 +42,7 @@ _SIMPLE = {
 
 
 def encode_fields(value: object) -> dict[str, Any]:
-    """The fields for the attributes of `value`. One that has its default is left out, if that default is empty."""
+    """Encode the attributes of `value` as document fields, omitting attributes that are empty and equal to their default."""
     kind: type = type(value)
     fields = {}
     for name, default, codec in _attributes(kind):
@@ -52,7 +53,7 @@ def encode_fields(value: object) -> dict[str, Any]:
 
 
 def decode_fields[T](kind: type[T], fields: Fields) -> T:
-    """The reverse of `encode_fields`. It finishes `fields`. Raises `ObjectDamaged`, `RepositoryNewer`."""
+    """Decode an object written by `encode_fields` and call `fields.finish()`. Raises `ObjectDamaged` or `RepositoryNewer`."""
     values = {
         name: codec.read(fields, name)
         for name, default, codec in _attributes(typing.cast(type, kind))
@@ -72,7 +73,8 @@ def _attributes(kind: type) -> tuple[_Attribute, ...]:
 def _codec(kind: Any) -> _Codec:
     if kind in _SIMPLE:
         return _SIMPLE[kind]
-    if typing.get_origin(kind) in (UnionType, typing.Union):  # None is never stored: it must be the default
+    # None is never stored, so it must be the attribute's default.
+    if typing.get_origin(kind) in (UnionType, typing.Union):
         (present,) = set(typing.get_args(kind)) - {NoneType}
         return _codec(present)
     if typing.get_origin(kind) is tuple:

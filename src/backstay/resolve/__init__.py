@@ -1,17 +1,17 @@
-"""Opens clusters, repositories, copies, sources and servers by the names that people type.
+"""Resolve user-supplied names to clusters, repositories, destinations, sources and servers, and open them.
 
-The command line, the library and the pytest plugin all use this package, so that the same checks apply everywhere. It does not use
-the terminal: notes go to a `Reporter`, and callers pass functions for questions.
+The CLI, the library and the pytest plugin all use this package, so the same checks apply everywhere. It does not use
+the terminal: messages go to a `Reporter`, and callers pass callbacks for prompts.
 
-    clusters          the connection to a running etcd, from the options and from this host
+    clusters          the connection to a running etcd, based on the options and this host
     decryption_keys   the keys for values that are encrypted at rest
-    etcd_program      the etcd that a drill starts
-    identities        the identities for encrypted backups
-    repository_names  the names that backstay.toml gives to repositories and clusters
-    repositories      a repository with its identities, compared with the last state that this host remembers
-    sources           anything with keys: a file, a data directory, a running etcd, a backup in a repository
-    buckets           a snapshot that another program has put into a bucket
-    servers           a server of a store, or of a backup
+    etcd_program      the etcd binary used for drills
+    identities        the private keys for encrypted backups
+    repository_names  the repository and cluster names defined in backstay.toml
+    repositories      a repository with its identities, checked against this host's saved state
+    sources           any source of etcd keys: a file, a data directory, a running etcd or a backup
+    buckets           a snapshot that another tool has uploaded to a bucket
+    servers           a server for an embedded database or a backup
 
-The other modules support these. The work of a command belongs in `jobs`.
+The remaining modules are helpers. Command logic belongs in `jobs`.
 """

@@ -1,4 +1,4 @@
-"""Tells the user of a repository about breaks and extra backups, after which the newest backup may be the wrong one."""
+"""Warn the user about history breaks and extra backups, which can mean that the newest backup is not the right one to use."""
 
 import os
 from collections.abc import Iterable, Sequence
@@ -37,7 +37,7 @@ def warn_of(breaks: Iterable[Finding], reporter: Reporter) -> None:
 def warn_of_breaks(
     repository: Repository, access: Access, cluster: str, reporter: Reporter, *, with_deletions: bool = True
 ) -> None:
-    """Print the breaks of `cluster`, or of all clusters, about which nobody has decided. Raises the errors of the storage."""
+    """Warn about the unresolved history breaks of `cluster`, or of all clusters if it is empty. Storage errors are propagated."""
 
     def find_deletion(name: str, backup: str) -> MassDeletion | None:
         return state_of(access, repository).deletion_after(name, backup)
@@ -50,7 +50,7 @@ def warn_of_breaks(
 
 
 def warn_if_extra(repository: Repository, newest: Manifest, access: Access, reporter: Reporter) -> None:
-    """Say so if the `newest` backup is an extra one that may lack something. Raises the errors of the storage."""
+    """Warn if `newest` is an extra backup that may be missing deleted data. Storage errors are propagated."""
     if extra_backups(repository, [newest]):
         deletions = read_log(access.state_directory, newest.cluster).deletions
         if warning := doubt_about_extra_backup(repository, newest, deletions):
@@ -58,7 +58,9 @@ def warn_if_extra(repository: Repository, newest: Manifest, access: Access, repo
 
 
 def warn_of_deletions(repository: Repository, state: State, access: Access, reporter: Reporter) -> None:
-    """Name the deletions before `state` that this host knows, and whose objects it lacks. Raises the errors of the storage."""
+    """Warn about deletions recorded on this host whose objects are missing from the restore point `state`. Storage
+    errors are propagated.
+    """
     point = state.point
     if not os.path.exists(StateDirectory(access.state_directory).cluster(point.cluster).deletions):
         return
@@ -74,7 +76,7 @@ def _is_deletion(finding: Finding) -> bool:
 
 
 def name_of(repository: Repository, access: Access) -> str:
-    """The repository as the user types it."""
+    """Return the repository's configured name, or its location if it has no name."""
     return access.named.entry.name if access.named is not None else repository.store.location
 
 

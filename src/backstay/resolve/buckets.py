@@ -1,9 +1,9 @@
-"""Finds snapshots in buckets and on SFTP servers by their addresses, for every command that reads a snapshot.
+"""Locate snapshots in buckets and on SFTP servers by URL, for all commands that read a snapshot.
 
     with local_snapshot("s3://bucket/etcd/on-demand-1796094900.zip?endpoint=https://minio", access, progress) as path:
 
-Such an address looks like that of a repository, so only the storage can tell which it is: it names a snapshot if an object with
-this name exists, and no repository is below it. Credentials and parameters are the same as for a repository.
+Snapshot URLs look the same as repository URLs, so the storage must be queried: a URL refers to a snapshot if an object
+with that name exists and there is no repository under it. Credentials and parameters are the same as for a repository.
 """
 
 import posixpath
@@ -26,15 +26,15 @@ lazy from backstay.sources.bucket import BucketFile
 
 
 def is_address(text: str) -> bool:
-    """Whether `text` names something in a remote storage."""
+    """Check whether `text` is a remote storage URL."""
     scheme, separator, _ = text.partition("://")
     return bool(separator) and scheme in SCHEMES and scheme != "file"
 
 
 def is_bucket_snapshot(text: str, access: Access) -> bool:
-    """Whether `text` names a file in a remote storage, and not a repository.
+    """Check whether `text` refers to a file in remote storage rather than a repository.
 
-    If the storage does not answer, the result is False, because opening it as a repository reports the same problem.
+    Return False if the storage is unreachable, because opening the URL as a repository will report the same error.
     """
     parameters = text.partition("?")[2]
     if not is_address(text) or "@" in parameters:  # REPO@BACKUP
@@ -42,9 +42,9 @@ def is_bucket_snapshot(text: str, access: Access) -> bool:
     try:
         folder, name = _split(text)
         if name and folder.scheme != "sftp" and "@" not in text and not is_name(posixpath.join(folder.path, name)):
-            return True  # no repository can have this name
+            return True  # This name is not valid for a repository.
         with opened_store(folder, access, RetryPolicy(attempts=1), read_only=True) as store:
-            # Some storages have an empty object for each folder.
+            # Some storage backends represent each directory as an empty object.
             return bool(name) and store.stat(name).size > 0 and not _has_repository(store, name)
     except errors.BackstayError:
         return False
@@ -52,7 +52,9 @@ def is_bucket_snapshot(text: str, access: Access) -> bool:
 
 @contextmanager
 def local_snapshot(text: str, access: Access, progress: Progress, scratch: Path | None = None) -> Iterator[Path]:
-    """`text` as a path. If it is an address, the path of a temporary download. Raises the errors of `download_snapshot`."""
+    """Yield a local path for `text`, downloading it to a temporary file if it is a URL. Raises the same errors as
+    `download_snapshot`.
+    """
     if not is_address(text):
         yield Path(text)
         return
@@ -61,9 +63,11 @@ def local_snapshot(text: str, access: Access, progress: Progress, scratch: Path 
 
 
 def download_snapshot(text: str, access: Access, directory: Path, progress: Progress) -> Path | None:
-    """Download the snapshot at `text` to a path below `directory`, where it stays. None if `text` is no snapshot in a bucket.
+    """Download the snapshot at the URL `text` into `directory` and return its path, or return None if `text` is not a
+    remote snapshot.
 
-    Raises `SourceNotFound`, `SourceUnknown`, `SourceChanged`, `TargetFull`, and the errors of storages.
+    The file is not deleted afterwards. Raises `SourceNotFound`, `SourceUnknown`, `SourceChanged`, `TargetFull` or a
+    storage error.
     """
     if not is_bucket_snapshot(text, access):
         return None
@@ -73,7 +77,7 @@ def download_snapshot(text: str, access: Access, directory: Path, progress: Prog
 
 @contextmanager
 def files_at(text: str, access: Access) -> Iterator[Sequence[BucketFile]]:
-    """The file at the address `text`, or all files below it, sorted by name. Raises `SourceNotFound` if there are none."""
+    """Yield the file at the URL `text`, or all files under it sorted by name. Raises `SourceNotFound` if there are none."""
     folder, name = _split(text)
     with opened_store(folder, access, read_only=True) as store:
         own = _stat(store, name)
@@ -87,7 +91,9 @@ def files_at(text: str, access: Access) -> Iterator[Sequence[BucketFile]]:
 
 
 def explain_address(problem: errors.BackstayError, text: str, access: Access) -> None:
-    """Correct the next step of `RepositoryMissing` for a source: its reader wants a snapshot, not a new repository."""
+    """Adjust the advice in a `RepositoryMissing` error for a source URL, because the user wants to read a snapshot
+    rather than create a repository.
+    """
     if not is_address(text):
         return
     problem.next_step = "check the URL"
@@ -113,7 +119,7 @@ def _one_file(text: str, access: Access) -> Iterator[BucketFile]:
 
 
 def _split(text: str) -> tuple[Location, str]:
-    """The folder of an address, and the name in it; the name is "" for a whole bucket."""
+    """Split a URL into its directory and file name. The name is empty for a whole bucket."""
     where = parse_location(text, has_foreign_names=True)
     folder, name = posixpath.split(where.path.rstrip("/"))
     return replace(where, path=folder), name
@@ -129,7 +135,11 @@ def _file(store: BlobStore, folder: Location, blob: Blob, text: str) -> BucketFi
 
 
 def _stat(store: BlobStore, name: str) -> Blob | None:
-    """None also if access is denied: a key for the objects below a prefix may not ask for the prefix itself."""
+    """Return the object's metadata, or None if it does not exist.
+
+    Also return None if access is denied but objects exist under `name`, because credentials scoped to a prefix may not
+    be allowed to stat the prefix itself.
+    """
     try:
         return store.stat(name) if name else None
     except errors.BlobNotFound:
@@ -143,13 +153,13 @@ def _stat(store: BlobStore, name: str) -> Blob | None:
 def _has_repository(store: BlobStore, name: str) -> bool:
     try:
         store.stat(f"{name}/{DESCRIPTION}")
-    except errors.BackstayError:  # without the right to list, a missing object is "denied"
+    except errors.BackstayError:  # Without list permission, a missing object is reported as access denied.
         return False
     return True
 
 
 def _choose(files: Sequence[BucketFile]) -> str:
-    """The next step that names the newest of `files` that may be a snapshot; "" if there is none."""
+    """Return advice that suggests the newest likely snapshot in `files`, or an empty string if there is none."""
     likely = [file for file in files if file.blob.size and may_be_backup(file.blob.name)]
     newest = max(likely, key=lambda file: (file.blob.modified, file.address), default=None)
     return f"specify one of its snapshots, such as `{fragment('{}', newest.typed)}`" if newest else ""

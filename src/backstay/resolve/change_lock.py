@@ -1,8 +1,9 @@
-"""Prevents `copy --switch` from losing a change that another command makes at the same time, such as a hold or a key replacement.
+"""Prevent `copy --switch` from losing a concurrent change by another command, such as a retention hold or a key
+rotation.
 
-Commands that change a repository share a lock on this host's state directory for that repository. The switch holds the lock
-exclusively while it copies the last changes and edits backstay.toml. A command on another host cannot be locked out, so it
-checks for the forwarding note after its change instead. Scheduled runs use the run lock.
+Commands that modify a repository take a shared lock on this host's state directory for that repository. The switch
+takes an exclusive lock while it copies the last changes and edits backstay.toml. A command on another host cannot be
+locked out, so it checks for the forwarding note after its change instead. Scheduled runs use the run lock.
 """
 
 import fcntl
@@ -26,9 +27,10 @@ lazy from backstay.repository.repository import Repository
 def opened_for_change(
     location: str, access: Access, reporter: Reporter, retry_policy: RetryPolicy | None = None
 ) -> Iterator[tuple[Repository, Access]]:
-    """Open a repository for a change, and yield it with its access.
+    """Open a repository for modification and yield it with its `Access`.
 
-    If backstay.toml has specified another location since the command read the file, that location is opened instead.
+    If the repository's location in backstay.toml has changed since the command read the file, the new location is
+    opened instead.
     """
     while True:
         with (
@@ -39,7 +41,7 @@ def opened_for_change(
             if moved is None:
                 report_forwarding(repository)
                 yield repository, access
-                with suppress(errors.BackstayError):  # the change itself has succeeded
+                with suppress(errors.BackstayError):  # The change itself has already succeeded.
                     report_forwarding(repository)
                 return
         location = moved.entry.location
@@ -47,7 +49,7 @@ def opened_for_change(
 
 
 def blocking_changes(repository: Repository, access: Access, reporter: Reporter) -> AbstractContextManager[None]:
-    """Wait for the commands on this host that are changing `repository`, and make later commands wait until the block ends."""
+    """Wait for commands on this host to finish modifying `repository`, and block new modifications while the context is active."""
     waiting = "waiting for another command on this host to finish modifying the repository"
     return _change_lock(repository, access, fcntl.LOCK_EX, lambda: reporter.note(waiting))
 
@@ -62,7 +64,9 @@ def _change_lock(
 def locked_directory(
     directory: Path, mode: int = fcntl.LOCK_EX, on_wait: Callable[[], None] = lambda: None
 ) -> Iterator[None]:
-    """Hold a lock on `directory`. The block runs without it if the directory is missing or its file system has no locks."""
+    """Hold a lock on `directory`. Continue without the lock if the directory is missing or its file system does not
+    support locks.
+    """
     with ExitStack() as stack:
         with suppress(OSError):
             descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
@@ -76,12 +80,12 @@ def locked_directory(
 
 
 def _moved(named: Named | None, location: str) -> Named | None:
-    """Return the current entry of a repository in backstay.toml if it no longer specifies `location`."""
+    """Return the repository's current entry in backstay.toml if its location has changed from `location`, otherwise None."""
     if named is None or named.entry.location != location:
         return None
     try:
         configuration = load(named.file)
-    except errors.BackstayError:  # a switch cannot commit while the file is invalid
+    except errors.BackstayError:  # `copy --switch` cannot commit while backstay.toml is invalid.
         return None
     entry = configuration.repositories.get(named.entry.name)
     if entry is None or entry.location == location:

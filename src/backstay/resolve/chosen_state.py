@@ -1,7 +1,8 @@
-"""Chooses the state of a repository that a command, the library or the console reads.
+"""Select the restore point that a command, the library or the console reads from a repository.
 
-Without --at, that is the newest saved state: the latest backup and the archived changes after it. `copy_choice` first picks the
-repository if the user has named none. A command that searches for the state before a deletion names the state that it finds.
+Without `--at`, this is the newest restore point: the latest backup plus the archived changes after it. If the user did
+not specify a repository, `copy_choice` selects one first. A command that searches for the data before a deletion
+specifies the restore point that it found.
 """
 
 from contextlib import suppress
@@ -32,27 +33,31 @@ lazy from backstay.text.values import Revision
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ChosenState:
-    """The result of `choose_state`. Open it with `open_state(repository, chosen.state, omissions=chosen.omissions)`."""
+    """The restore point selected by `choose_state`. Open it with `open_state(repository, chosen.state,
+    omissions=chosen.omissions)`.
+    """
 
     repository: Repository
     state: State
     points: tuple[Manifest, ...]
     """The cluster's backups that were considered, oldest first."""
     last_sequence: int
-    """The number of the newest manifest that was read in the lineage of the state."""
+    """The sequence number of the newest manifest that was read in the restore point's lineage."""
     unread: tuple[Omission, ...] = ()
-    """Why this repository may have a newer state. The caller reports these with `report_unread`."""
+    """The reasons why this repository may contain a newer restore point. The caller reports them with `report_unread`."""
     elsewhere: tuple[Omission, ...] = ()
-    """Why another repository may have a newer state. `choose_copy` or `opened_repository` has already reported these."""
+    """The reasons why another repository may contain a newer restore point. `choose_copy` or `opened_repository` has
+    already reported them.
+    """
 
     @property
     def omissions(self) -> tuple[Omission, ...]:
-        """Every reason why a newer state may exist. If there is one, the command exits with status 3."""
+        """All reasons why a newer restore point may exist. If there are any, the command exits with status 3."""
         return self.unread + self.elsewhere
 
     @property
     def saved(self) -> SavedState:
-        """The name, revision and time of the state. Raises `KeyUnavailable` if its backup cannot be decrypted."""
+        """The restore point's name, revision and time. Raises `KeyUnavailable` if its backup cannot be decrypted."""
         return SavedState.of(self.state, facts_of(self.repository, self.state.point).revision, self.omissions)
 
 
@@ -67,13 +72,13 @@ def choose_state(
     accepts_older: bool = True,
     accepts_damage: bool = False,
 ) -> ChosenState:
-    """Return the state that `at` selects, or the newest saved state if `at` is empty.
+    """Return the restore point that `at` selects, or the newest restore point if `at` is empty.
 
-    `copies` is the result of `choose_copy` if the user has named no repository. If the latest backup cannot be decrypted, the
-    result is the newest readable state with `accepts_older`, and `KeyUnavailable` is raised without it. With `accepts_damage`,
-    the full ID of a backup selects it even if other manifests are corrupt.
+    `copies` is the result of `choose_copy` if the user did not specify a repository. If the latest backup cannot be
+    decrypted, `KeyUnavailable` is raised unless `accepts_older` is set, in which case the newest readable restore point
+    is returned. If `accepts_damage` is set, a full backup ID is accepted even if other manifests are corrupt.
 
-    Warns about history breaks and deletions before the state. Raises the errors of `choose`.
+    Warns about history breaks and deletions that precede the restore point. Raises the same errors as `choose`.
     """
     catalogue = read_candidates(repository, at or LATEST, cluster)
     if accepts_damage and catalogue.damage and catalogue.is_named(at):
@@ -113,7 +118,7 @@ def choose_state(
 
 
 def report_state(chosen: ChosenState, access: Access, reporter: Reporter, now: datetime) -> None:
-    """Report which state a command reads if the user has not selected one."""
+    """Report which restore point a command is reading when the user did not select one."""
     state = chosen.saved
     name = name_of(chosen.repository, access)
     backup = f"the backup from {moment_text(state.backup_time, now)} UTC"
@@ -129,7 +134,7 @@ def report_state(chosen: ChosenState, access: Access, reporter: Reporter, now: d
 
 
 def report_unread(chosen: ChosenState, reporter: Reporter) -> None:
-    """Warn about the newer changes in the repository that cannot be read."""
+    """Warn about newer changes in the repository that cannot be read."""
     for omission in chosen.unread:
         reporter.warn(omission.reason, **({"code": omission.code} if omission.code else {}))
 
@@ -149,7 +154,9 @@ def _newest(
 
 
 def _warn_of_mass_deletion(repository: Repository, newest: State, access: Access, reporter: Reporter) -> None:
-    """Warn if the archived state has lost many keys since its backup. Corruption is left for the reader to report."""
+    """Warn if many keys were deleted between the last backup and the archived restore point. Corruption is ignored here
+    and reported when the data is read.
+    """
     backup = newest.point
     since = Revision(facts_of(repository, backup).revision)
     revision = None

@@ -1,14 +1,18 @@
-"""How a command reaches etcd: the options of the user, completed by what this host has.
+"""Determine how to connect to etcd, completing the user's options with settings discovered on this host.
 
-Everything that connects to a running etcd calls this module:
+All code that connects to a running etcd uses this module:
 
-    reached = reach(connection, root=...)                          chooses the options for the client
-    reached = reach_and_report(connection, reporter, root=...)     does the same, and reports the reasons
+    reached = reach(connection, root=...)                          selects the client options
+    reached = reach_and_report(connection, reporter, root=...)     also reports the reasons
 
-The rules in their order: flags and variables are used unchanged. A domain is looked up in DNS. Endpoints without a certificate get
-the certificates of the installation to which they belong. Without endpoints, discovery chooses an installation of etcd on this
-host. If this host has none, etcdctl's default address is used if a server listens there, and otherwise the only etcd process that
-was started manually.
+The following rules apply in order:
+
+* Flags and environment variables are used unchanged.
+* A discovery domain is looked up in DNS.
+* Endpoints given without a certificate use the certificates of the installation to which they belong.
+* If no endpoints are given, discovery selects an etcd installation on this host.
+* If there is none, etcdctl's default address is used if a server is listening there.
+* Otherwise, a manually started etcd process is used if there is exactly one.
 """
 
 from collections.abc import Callable
@@ -34,7 +38,7 @@ lazy from backstay.host.manual import trusted_etcds
 lazy from backstay.recover.bootstrap.old_cluster import members_on_disk
 lazy from backstay.telemetry.details import log_detail
 
-# A dataclass resolves the lazy imports in its annotations, but not those behind an alias.
+# Use a type alias because a dataclass resolves lazy imports in its annotations, but not through an alias.
 type _Installation = Installation | None
 
 _PROBE_SECONDS = 0.3
@@ -46,17 +50,19 @@ _UNVERIFIED = (
 
 @dataclass(frozen=True, slots=True)
 class Reached:
-    """The options for a client, and the reasons for them. `installation` is None if nothing of this host was used."""
+    """The selected client options and the reasons for them. `installation` is None if no local etcd installation was used."""
 
     options: ConnectionOptions
     reasons: tuple[str, ...]
     installation: _Installation = None
     container_urls: tuple[str, ...] = ()
     is_doubtful: bool = False
-    """Whether this host has another etcd, or a description of one that could not be read."""
+    """Whether this host has another etcd, or an etcd configuration that could not be read."""
 
     def report(self, reporter: Reporter) -> None:
-        """Tell the reasons: as notes if the user may have meant another etcd, else as details."""
+        """Report the reasons for the connection options, as notes if the user may have meant another etcd and otherwise
+        as details.
+        """
         for reason in self.reasons:
             if self.is_doubtful or reason == _UNVERIFIED:
                 reporter.note(reason)
@@ -65,12 +71,12 @@ class Reached:
 
     @property
     def lasting_urls(self) -> list[str]:
-        """The endpoints for backstay.toml: a container gets its name there, because its address changes."""
+        """The endpoints to write to backstay.toml. A container is identified by name because its address can change."""
         return list(self.container_urls or map(str, self.options.endpoints))
 
 
 def listens(endpoint: Endpoint) -> bool:
-    """Whether a server accepts connections at `endpoint`."""
+    """Check whether a server accepts connections at `endpoint`."""
     try:
         socket.create_connection((endpoint.host, endpoint.port), timeout=_PROBE_SECONDS).close()
     except OSError:
@@ -79,7 +85,7 @@ def listens(endpoint: Endpoint) -> bool:
 
 
 def reach_and_report(connection: ConnectionSettings, reporter: Reporter, *, root: Path | None = None) -> Reached:
-    """Like `reach`, but also report where the options come from."""
+    """Select the connection options like `reach`, and report where they came from."""
     for remark in connection.remarks:
         reporter.warn(remark)
     reached = reach(connection, root=root)
@@ -94,10 +100,11 @@ def reach(
     listens: Callable[[Endpoint], bool] = listens,
     discovery: Discovery | None = None,
 ) -> Reached:
-    """The options for a connection to the etcd that the user means. A caller that has searched this host passes its `discovery`.
+    """Return the options for connecting to the etcd that the user intends. Pass `discovery` if this host has already
+    been searched.
 
-    Raises `NoEtcdFound`, whose details are the searched places; `CredentialsUnreadable`, with the users who may read the files;
-    and `Usage` for settings that contradict each other.
+    Raises `NoEtcdFound` (listing the locations searched), `CredentialsUnreadable` (listing the users who can read the
+    files), or `Usage` for conflicting settings.
     """
     reached = _choose(connection, root or machine.root(), listens, discovery)
     if connection.insecure_skip_tls_verify:
@@ -129,7 +136,7 @@ def _use_installation(connection: ConnectionSettings, installation: Installation
 
 
 def _found_in_dns(connection: ConnectionSettings, domain: str) -> ConnectionSettings:
-    """The connection with the endpoints that DNS has for `domain`. Raises `EndpointsNotInDns`."""
+    """Return the connection settings with the endpoints found in DNS for `domain`. Raises `EndpointsNotInDns`."""
     needs_tls = connection.insecure_discovery is False
     endpoints = endpoints_in_dns(domain, connection.discovery_srv_name or "", needs_tls=needs_tls)
     origin = f"DNS, via {connection.origin('discovery_srv')}"
@@ -157,7 +164,11 @@ def _use_given_endpoints(connection: ConnectionSettings, root: Path) -> Reached:
 
 
 def _has_members_on(etcd: Installation, hosts: set[str]) -> bool:
-    """Whether all `hosts` belong to the cluster of `etcd`. Its flags name only the members that existed at its first start."""
+    """Check whether all `hosts` belong to the same cluster as `etcd`.
+
+    The member list on disk is also checked because etcd's flags list only the members that existed when it first
+    started.
+    """
     unnamed = hosts - hosts_of_cluster(etcd.flags) - {Endpoint.parse(url).host for url in etcd.client_urls}
     if not unnamed or etcd.data_dir is None:
         return not unnamed
@@ -165,7 +176,7 @@ def _has_members_on(etcd: Installation, hosts: set[str]) -> bool:
 
 
 def _with_container_addresses(options: ConnectionOptions, root: Path) -> ConnectionOptions:
-    """`options` with the present address for each name of a container."""
+    """Return `options` with each container name replaced by the container's current address."""
     endpoints, credentials = [], options.credentials
     for endpoint in options.endpoints:
         name = endpoint.host.removesuffix(CONTAINER_DOMAIN)
@@ -186,7 +197,7 @@ def _use_default_endpoint(
     options = _options((endpoint,), credentials, connection)
     if listens(options.endpoints[0]):
         reason = f"etcd: {options.endpoints[0]} (a server is listening at etcd's default address)"
-        reasons = (*discovery.reasons[1:], reason)  # the first reason is "no etcd was found"
+        reasons = (*discovery.reasons[1:], reason)  # Drop the first reason, which is "no etcd was found".
         return Reached(options, reasons, is_doubtful=bool(discovery.findings))
     if (reached := _use_running_process(connection, discovery, root)) is not None:
         return reached
@@ -201,7 +212,7 @@ def _use_default_endpoint(
 
 
 def _use_running_process(connection: ConnectionSettings, discovery: Discovery, root: Path) -> Reached | None:
-    """Use the etcd that was started manually, as `doctor` and `recover` do. Raises `InstallationUnclear` if there are several."""
+    """Use a manually started etcd process, as `doctor` and `recover` do. Raises `InstallationUnclear` if there are several."""
     if discovery.server is not None or discovery.findings:
         return None
     running = [found.etcd for found in trusted_etcds(LocalHost(root))]
@@ -230,7 +241,7 @@ def _no_etcd(discovery: Discovery, usual_reason: str) -> errors.BackstayError:
 
 
 def _without_etcd(discovery: Discovery) -> tuple[str, str]:
-    """Why this host has Kubernetes but no etcd, and the next step; both are empty on other hosts."""
+    """Explain why this Kubernetes host has no etcd and what to do next. Both strings are empty on other hosts."""
     if discovery.has_dqlite:
         return microk8s.WHY, microk8s.NEXT_STEP
     server = discovery.server
@@ -255,7 +266,7 @@ def _without_etcd(discovery: Discovery) -> tuple[str, str]:
 
 
 def given_credentials(connection: ConnectionSettings) -> Credentials:
-    """The credentials in `connection` alone. Their paths are absolute, so that a journal can keep them."""
+    """Return only the credentials specified in `connection`, with absolute paths so that they can be stored in a journal."""
     given, _ = _complete_credentials(connection, Credentials())
     cacert, cert, key = (str(Path(path).absolute()) if path else "" for path in (given.cacert, given.cert, given.key))
     return replace(given, cacert=cacert, cert=cert, key=key)
@@ -267,7 +278,9 @@ def _gives_certificates(connection: ConnectionSettings) -> bool:
 
 
 def _complete_credentials(connection: ConnectionSettings, found: Credentials) -> tuple[Credentials, bool]:
-    """The given credentials, completed from `found`; and whether anything of `found` is used."""
+    """Return the given credentials with missing values filled in from `found`, and whether any certificate from `found`
+    was used.
+    """
     has_own = connection.cert is not None or connection.key is not None
     credentials = Credentials(
         cacert=connection.cacert if connection.cacert is not None else found.cacert,
@@ -277,7 +290,7 @@ def _complete_credentials(connection: ConnectionSettings, found: Credentials) ->
         password=connection.password or "" if connection.user else "",
         token=connection.auth_jwt_token or "",
         insecure_skip_tls_verify=bool(connection.insecure_skip_tls_verify),
-        # As in etcdctl: with --insecure-discovery=false, the certificate of the server must be valid for the domain.
+        # As in etcdctl, `--insecure-discovery=false` requires the server certificate to be valid for the domain.
         server_name=connection.discovery_srv or "" if connection.insecure_discovery is False else found.server_name,
     )
     is_found = bool(found.cert and not has_own) or bool(found.cacert and connection.cacert is None)
@@ -285,11 +298,11 @@ def _complete_credentials(connection: ConnectionSettings, found: Credentials) ->
 
 
 def _options(endpoints: tuple[str, ...], credentials: Credentials, connection: ConnectionSettings) -> ConnectionOptions:
-    if connection.insecure_transport is False:  # as in etcdctl: TLS, except for endpoints that begin with http://
+    if connection.insecure_transport is False:  # As in etcdctl, use TLS unless the endpoint begins with http://.
         endpoints = tuple(str(Endpoint.parse(text, default_scheme="https")) for text in endpoints)
     options = ConnectionOptions.of(endpoints, credentials)
     timeouts = {
-        "dial_timeout_seconds": connection.dial_timeout_seconds or None,  # 0 means the default
+        "dial_timeout_seconds": connection.dial_timeout_seconds or None,  # A timeout of 0 selects the default.
         "command_timeout_seconds": connection.command_timeout_seconds,
         "keepalive_interval_seconds": connection.keepalive_time_seconds,
         "keepalive_timeout_seconds": connection.keepalive_timeout_seconds,

@@ -1,4 +1,4 @@
-"""Finds the cluster in backstay.toml that has the address of an etcd, and the backups of this cluster, for `doctor`."""
+"""Find the cluster in backstay.toml that matches an etcd address, and locate its backups for `doctor`."""
 
 import contextlib
 from collections.abc import Iterable, Mapping, Sequence
@@ -22,7 +22,9 @@ from backstay.runtime.machine import SYSTEM_CONFIGURATION
 
 @dataclass(frozen=True, slots=True)
 class ConfiguredBackups:
-    """The backups of one cluster. `repositories` are arguments for `backstay restore`, `folders` hold plain copies."""
+    """The backup locations of one cluster. `repositories` contains arguments for `backstay restore`, and `folders`
+    lists directories of plain snapshot files.
+    """
 
     repositories: tuple[str, ...] = ()
     folders: tuple[Path, ...] = ()
@@ -33,16 +35,16 @@ class ConfiguredBackups:
 def find_configured_backups(
     urls: Iterable[str], environment: Mapping[str, str], host: Host, *, config: str = ""
 ) -> ConfiguredBackups:
-    """The backups of the cluster with one of `urls`, or of the only cluster if `urls` is empty.
+    """Return the backup locations of the cluster that has one of `urls`, or of the only cluster if `urls` is empty.
 
-    If `urls` is empty and the configuration has no clusters, the result has all repositories of the configuration.
-    The result is empty if no configuration can be read, or if the configuration does not have the cluster. Directories
-    without a repository are left out.
+    If `urls` is empty and no clusters are configured, all configured repositories are returned. The result is empty if
+    the configuration cannot be read or does not contain the cluster. Directories that do not contain a repository are
+    omitted.
     """
     try:
         found = host_configuration(config, environment, host)
     except errors.BackstayError, OSError:
-        found = None  # a mistake in backstay.toml must not stop `doctor`
+        found = None  # An error in backstay.toml must not stop `doctor`.
     if found is None:
         return ConfiguredBackups()
     configuration, silent_mounts = found[1], host.silent_mounts()
@@ -73,8 +75,8 @@ def find_configured_backups(
 
 
 def configured_key_loss(endpoints: Iterable[Endpoint], environment: Mapping[str, str]) -> float:
-    """`max_key_loss` of the cluster that backstay.toml has at one of `endpoints`; otherwise the default."""
-    with contextlib.suppress(errors.BackstayError, OSError):  # a mistake in backstay.toml must not stop a backup
+    """Return the `max_key_loss` setting of the configured cluster that has one of `endpoints`, or the default value."""
+    with contextlib.suppress(errors.BackstayError, OSError):  # An error in backstay.toml must not stop a backup.
         if (file := configuration_file("", environment, Path())) is not None:
             own = clusters_at(load(file), map(str, endpoints))
             return min((cluster.max_key_loss for cluster in own), default=MAX_KEY_LOSS)
@@ -82,18 +84,18 @@ def configured_key_loss(endpoints: Iterable[Endpoint], environment: Mapping[str,
 
 
 def clusters_at(configuration: Configuration, urls: Iterable[str]) -> list[Cluster]:
-    """The clusters that have one of `urls` among their endpoints."""
+    """Return the configured clusters that have one of `urls` as an endpoint."""
     wanted = tuple(urls)
     return [cluster for cluster in configuration.clusters.values() if share_an_endpoint(wanted, cluster.endpoints)]
 
 
 def folder_of(entry: RepositoryEntry) -> Path | None:
-    """The directory of `entry`; None for a remote storage."""
+    """Return the local directory of `entry`, or None for remote storage."""
     return Path(entry.location.removeprefix("file://")) if entry.location.startswith(("/", "file:///")) else None
 
 
 def silent_repositories(cluster: Cluster, host: Host) -> list[str]:
-    """The names of the repositories on a mount whose server does not answer. Opening one would hang."""
+    """Return the names of the repositories on unresponsive network mounts. Opening them would hang."""
     folders = {entry.name: folder_of(entry) for entry in cluster.repositories}
     return [name for name, folder in folders.items() if folder is not None and is_below(folder, host.silent_mounts())]
 
@@ -104,7 +106,9 @@ def _named(configuration: Configuration, cluster: Cluster, repository: str) -> C
 
 
 def _has_repository(entry: RepositoryEntry, silent_mounts: Sequence[Mount]) -> bool:
-    """Whether `entry` may have a repository. A local directory must contain a repository; a remote storage is not checked."""
+    """Check whether `entry` may contain a repository. Local directories are checked, whereas remote storage is assumed
+    to contain one.
+    """
     directory = folder_of(entry)
     if entry.form is not Form.REPOSITORY:
         return False
@@ -117,14 +121,17 @@ def _has_repository(entry: RepositoryEntry, silent_mounts: Sequence[Mount]) -> b
 
 
 def host_configuration(given: str, environment: Mapping[str, str], host: Host) -> tuple[Path, Configuration] | None:
-    """The path and the content of backstay.toml; None if `host` has none. `given` is the value of --config. Raises as `load`."""
+    """Return the path and content of backstay.toml, or None if `host` does not have one.
+
+    `given` is the value of `--config`. Raises the same errors as `load`.
+    """
     given = config_of_host(given, environment, host)
     file = configuration_file(given, environment, Path())
     return (file, load(file)) if file is not None else None
 
 
 def config_of_host(given: str, environment: Mapping[str, str], host: Host) -> str:
-    """The value of --config. Without one, the file of `host` counts also if its root is not `/`."""
+    """Return the value of `--config`, falling back to the host's system configuration file even if the host root is not `/`."""
     if given or environment.get(VARIABLE) or configuration_file("", environment, Path()) is not None:
         return given
     return str(file) if file_status.is_file(file := host.path(SYSTEM_CONFIGURATION)) else ""

@@ -1,8 +1,9 @@
-"""The connection options of the user: flags first, then `BACKSTAY_*`, then `ETCDCTL_*`.
+"""Read the user's connection options from flags, `BACKSTAY_*` variables and `ETCDCTL_*` variables, in that order of
+precedence.
 
-`resolve` reads only the flags and the environment, and fills in no defaults: None means "not given". The module `clusters` then
-creates the options of the client from these settings. Names and meanings are those of etcdctl. As in etcdctl, `ETCDCTL_API` is
-ignored, and an empty variable counts as unset.
+`resolve` does not apply defaults, so None means "not specified". The `clusters` module then builds the client options
+from these settings. Option names and meanings match etcdctl. As in etcdctl, `ETCDCTL_API` is ignored and an empty
+environment variable is treated as unset.
 """
 
 from collections.abc import Mapping
@@ -13,14 +14,14 @@ from backstay.text.values import duration_seconds as duration_seconds
 lazy from backstay.text.go_syntax import FALSE_WORDS, TRUE_WORDS
 
 Flags = Mapping[str, tuple[str, ...]]
-"""The given flags by their field in `ConnectionSettings`, each with all its values in their order."""
+"""A mapping from `ConnectionSettings` field names to the values given for the corresponding flag, in order."""
 
 PREFIXES = ("BACKSTAY_", "ETCDCTL_")
 
 
 @dataclass(frozen=True, slots=True)
 class ConnectionSettings:
-    """The given connection options. `origins` has the flag or variable of each value that is not None."""
+    """The connection options that the user specified. `origins` records the flag or environment variable that set each value."""
 
     endpoints: tuple[str, ...] | None = None
     cacert: str | None = None
@@ -40,20 +41,20 @@ class ConnectionSettings:
     insecure_discovery: bool | None = None
     origins: Mapping[str, str] = frozendict()
     remarks: tuple[str, ...] = ()
-    """Sentences about settings that were given but have no effect."""
+    """Warnings about settings that were specified but have no effect."""
 
     @property
     def names_etcd(self) -> bool:
-        """Whether the user has said which etcd is meant, by endpoints or by a domain."""
+        """Whether the user specified an etcd cluster through endpoints or a discovery domain."""
         return self.endpoints is not None or self.discovery_srv is not None
 
     @property
     def needs_password(self) -> bool:
-        """Whether a user was named without a password. etcdctl then asks for the password."""
+        """Whether a user was specified without a password, in which case etcdctl prompts for it."""
         return self.user is not None and self.password is None
 
     def origin(self, name: str) -> str:
-        """The flag or variable that set `name`, or empty."""
+        """Return the flag or environment variable that set `name`, or an empty string."""
         return self.origins.get(name, "")
 
 
@@ -61,7 +62,7 @@ class ConnectionSettings:
 class _Found:
     text: str
     origin: str
-    rank: int  # 0 is a flag; lower ranks take precedence
+    rank: int  # Lower ranks take precedence, and flags have rank 0.
 
 
 def resolve(flags: Flags, environment: Mapping[str, str]) -> ConnectionSettings:
@@ -112,7 +113,7 @@ _OTHER_VARIABLES = frozenset(
         "write_out",
     }
 )
-"""Other variables that etcdctl reads; they do not concern the connection."""
+"""The other environment variables that etcdctl reads, which are unrelated to the connection."""
 
 
 def _field(name: str) -> str:
@@ -132,7 +133,7 @@ def _find(name: str, flags: Flags, environment: Mapping[str, str]) -> _Found | N
 
 
 def _refuse_empty(found: Mapping[str, _Found]) -> None:
-    """Refuse an empty --endpoints. Without this error, a script with an unset variable would use the etcd of this host."""
+    """Reject an empty `--endpoints` value, because a script with an unset variable would otherwise connect to this host's etcd."""
     given = found.get("endpoints")
     if given is not None and given.rank == 0 and not given.text.strip(" ,"):
         step = "specify the address of an etcd member, or omit the option to use the etcd on this host"
@@ -140,10 +141,10 @@ def _refuse_empty(found: Mapping[str, _Found]) -> None:
 
 
 def _without_effect(given: dict[str, _Found]) -> list[str]:
-    """If endpoints and a domain are both given, drop one of them and return a remark.
+    """If both endpoints and a discovery domain are specified, drop one of them and return a warning.
 
-    A flag takes precedence over a variable, and `BACKSTAY_*` over `ETCDCTL_*`. If both are flags, or variables
-    with the same prefix, the endpoints are dropped.
+    Flags take precedence over environment variables, and `BACKSTAY_*` over `ETCDCTL_*`. If both have the same
+    precedence, the endpoints are dropped.
     """
     endpoints, domain = given.get("endpoints"), given.get("discovery_srv")
     if endpoints is None or domain is None:
@@ -176,7 +177,8 @@ def _user_and_password(given: Mapping[str, _Found]) -> tuple[str | None, str | N
     if user is None:
         return None, _text(password)
     # --user is NAME or NAME:PASSWORD. As in etcdctl, a separate password makes all of --user the name, even if it contains a colon.
-    # But the password in --user is used if the separate password has a lower precedence, for example because it is in a variable.
+    # A password embedded in `--user` is still used if the separate password has lower precedence, for example if it
+    # comes from an environment variable.
     if password is not None and (password.rank <= user.rank or ":" not in user.text):
         return user.text, password.text
     name, colon, inline = user.text.partition(":")
@@ -205,7 +207,7 @@ def _seconds(found: _Found | None) -> float | None:
 
 
 def password_required(connection: ConnectionSettings) -> ConnectionSettings:
-    """Return `connection` if it has the password for its user. Raises `Usage` if not."""
+    """Return `connection`, or raise `Usage` if it specifies a user without a password."""
     if not connection.needs_password:
         return connection
     raise errors.Usage(

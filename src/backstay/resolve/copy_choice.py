@@ -1,6 +1,8 @@
-"""Chooses the state for a command that names no repository: every copy of the cluster is asked, and the newest answer counts.
+"""Select a repository when the user does not specify one, by querying all of the cluster's repositories for the newest
+restore point.
 
-Any copy may have paused, been away, or been added late. So the order in backstay.toml decides only between equal states.
+Any repository may have been paused, unreachable or added recently, so the order in backstay.toml is used only to break
+ties.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -30,39 +32,43 @@ lazy from backstay.telemetry.details import log_detail
 lazy from backstay.text.times import moment_text
 
 _WAIT_SECONDS = 60.0
-"""A share that hangs must not hide the other copies."""
+"""The timeout for querying a repository, so that a hung network share does not block the others."""
 _PLAIN_WAIT_SECONDS = 15.0
 _ONE_RUN = timedelta(seconds=30)
-"""One run writes to all copies, and may date their batches this far apart."""
+"""The maximum difference between the archive batch timestamps that one scheduled run writes to different repositories."""
 _MOST_COMPARED = 32
 
 Snapshot = tuple[int, str]
-"""The revision and the digest of a backup. They are the same in all copies, unlike its id."""
+"""A backup's revision and digest, which, unlike its ID, are the same in every repository."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SavedCopy:
-    """What one repository has for a question. `cluster` is the value of --cluster with which it must be read."""
+    """The result of querying one repository for a restore point. `cluster` is the `--cluster` value with which to read it."""
 
     name: str
     cluster: str = ""
     revision: int | None = None
-    """Of the best state that can be read; None if there is none."""
+    """The revision of the best readable restore point, or None if there is none."""
     time: datetime | None = None
     locked_until: datetime | None = None
-    """The time of a newer state that no available key decrypts."""
+    """The time of a newer restore point that cannot be decrypted with the available keys."""
     oldest: datetime | None = None
     backup: Snapshot | None = None
-    """The backup on which the state builds."""
+    """The backup on which the restore point is based."""
     history: frozenset[Snapshot] = frozenset()
-    """The last backups that the state continues."""
+    """The recent backups that share the restore point's revision history."""
     abandoned: frozenset[Snapshot] = frozenset()
-    """The last backups from before a restore or a loss of etcd."""
+    """The recent backups from before a restore or a data loss in etcd."""
     problem: errors.BackstayError | None = None
-    """Why the repository cannot be read."""
+    """The error that prevented the repository from being read."""
 
     def is_newer_than(self, other: SavedCopy) -> bool:
-        """Revisions decide within one history of etcd, because the clocks of hosts differ. Between histories, only times can."""
+        """Check whether this repository's restore point is newer than the one in `other`.
+
+        Within one etcd revision history, revisions are compared because host clocks differ. Across different histories,
+        only timestamps can be compared.
+        """
         if self.revision is None or self.time is None or self.revision == other.revision:
             return False
         if other.revision is None or other.time is None:
@@ -73,7 +79,7 @@ class SavedCopy:
         return self.time > other.time
 
     def is_locked_beyond(self, other: SavedCopy) -> bool:
-        """Whether a key would open a later state here than `other` has."""
+        """Check whether this repository has a restore point that is newer than `other`'s but requires a private key."""
         if self.locked_until is None:
             return False
         known = other.time or other.locked_until
@@ -82,12 +88,12 @@ class SavedCopy:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CopyChoice:
-    """All `copies`, the best one first. `default` is the name of the first one in backstay.toml."""
+    """The queried repositories, best first. `default` is the name of the first repository in backstay.toml."""
 
     copies: tuple[SavedCopy, ...]
     default: str
     has_newer_file: bool = False
-    """Whether a plain copy has a later state than the best repository."""
+    """Whether a plain-file destination has a newer backup than the best repository."""
 
     @property
     def best(self) -> SavedCopy:
@@ -95,25 +101,31 @@ class CopyChoice:
 
     @property
     def others(self) -> list[SavedCopy]:
-        """The other copies that may fill the gaps of the best one. One with a higher revision ends in an abandoned history."""
+        """The other repositories that may fill gaps in the best one.
+
+        Repositories with a higher revision are excluded because their latest data belongs to an abandoned revision
+        history.
+        """
         highest = self.best.revision or 0
         having = (copy for copy in self.copies[1:] if copy.oldest is not None)
         return [copy for copy in having if (copy.revision or 0) <= highest]
 
     @property
     def locked_ahead(self) -> list[SavedCopy]:
-        """The other copies that have a later state than the best one, behind a key."""
+        """The other repositories that have a newer restore point that cannot be decrypted with the available keys."""
         return [copy for copy in self.copies[1:] if copy.is_locked_beyond(self.best)]
 
     @property
     def is_doubtful(self) -> bool:
-        """Whether a newer state is locked or in a plain copy, or the best copy only stands in for the first one."""
+        """Whether a newer restore point cannot be decrypted or is in a plain-file destination, or the default
+        repository could not be read.
+        """
         stands_in = any(copy.problem and copy.name == self.default for copy in self.copies[1:])
         return bool(self.locked_ahead) or self.has_newer_file or stands_in
 
     @property
     def omissions(self) -> tuple[Omission, ...]:
-        """Why a copy that was not read may have a newer state than the best one."""
+        """The reasons why another destination may have a newer restore point than the selected repository."""
         failed = ((copy.name, copy.problem) for copy in self.copies[1:] if copy.problem is not None)
         found = [Omission(_unreadable(name, problem), is_known=False) for name, problem in failed]
         found += [
@@ -125,7 +137,7 @@ class CopyChoice:
         return tuple(found)
 
     def warnings(self, now: datetime) -> Iterator[str]:
-        """A sentence for each copy that may have a better state."""
+        """Yield a warning for each repository that may have a newer restore point."""
         for copy in self.copies[1:]:
             if copy.problem is not None:
                 yield _unreadable(copy.name, copy.problem)
@@ -140,16 +152,17 @@ class CopyChoice:
 
 
 def rank(copies: Sequence[SavedCopy], *, accepts_older: bool = False) -> CopyChoice:
-    """The choice among `copies`, which are in the order of backstay.toml. `choose_state` explains `accepts_older`."""
+    """Rank the repositories in `copies`, which must be in backstay.toml order. See `choose_state` for `accepts_older`."""
     ranked: list[SavedCopy] = []
     for copy in copies:
         older = (place for place, other in enumerate(ranked) if copy.is_newer_than(other))
         ranked.insert(next(older, len(ranked)), copy)
     first = copies[0]
-    if ranked[0].revision is None:  # the command reports the missing key, or the error of the first copy
+    # Nothing is readable, so let the command report the missing key or the first repository's error.
+    if ranked[0].revision is None:
         best = next((copy for copy in copies if copy.locked_until is not None), first)
     elif not accepts_older and first.revision is None and first.is_locked_beyond(ranked[0]):
-        best = first  # a missing key is no reason to hand out an older state
+        best = first  # Do not fall back to an older restore point merely because a key is missing.
     else:
         best = ranked[0]
     return CopyChoice(copies=(best, *(copy for copy in ranked if copy is not best)), default=first.name)
@@ -165,9 +178,11 @@ def choose_copy(
     *,
     accepts_older: bool = False,
 ) -> CopyChoice:
-    """The copy with the best state for `at`, which is any value of --at, or empty for the newest state of the archive.
+    """Select the repository with the best restore point for `at`, which is an `--at` value or empty for the newest
+    archived data.
 
-    It warns of the copies that may have a better one. It leaves the error of the best copy to the command.
+    Warns about other repositories that may have a better restore point. Errors from the selected repository are left
+    for the command to report.
     """
     alone = rank([SavedCopy(name=default.entry.name, cluster=cluster)])
     configured = configured_cluster(default, cluster)
@@ -181,7 +196,8 @@ def choose_copy(
     plain = [entry for entry in configured.repositories if entry.form is Form.PLAIN and not at]
     if len(jobs) == 1 and not plain:
         return alone
-    access.identities()  # a key from a pipe or a prompt is read once, and not in a thread
+    # Load the identities now so that a key from a pipe or prompt is read once, outside the worker threads.
+    access.identities()
     answers = ThreadedWorkers().work(jobs, _WAIT_SECONDS)
     if isinstance(answers[default.entry.name], errors.Usage):
         return alone
@@ -197,7 +213,7 @@ def choose_copy(
 def _warn_of_newer_files(
     plain: Sequence[RepositoryEntry], access: Access, cluster: str, best: SavedCopy, reporter: Reporter
 ) -> bool:
-    """Returns whether one of the `plain` copies has a backup after the `best` state."""
+    """Warn about plain-file destinations that have a backup newer than `best`, and return whether there are any."""
     if best.revision is None or best.time is None:
         return False
     jobs = {one.name: partial(newer_file, one.location, access, cluster, best.revision, best.time) for one in plain}

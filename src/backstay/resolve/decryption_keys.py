@@ -1,4 +1,4 @@
-"""Reads the keys for values that are encrypted at rest, from the files and the socket that the user names."""
+"""Load the keys for values that are encrypted at rest from the files and KMS socket that the user specifies."""
 
 import errno
 from collections.abc import Sequence
@@ -17,9 +17,9 @@ _CHECK_PATH = "check the path passed to --encryption-config or --kms-keys"
 def decryption_of(
     configurations: Path | Sequence[Path] | None, kms_keys: Path | None = None, kms_socket: str = ""
 ) -> Decryption | None:
-    """The providers in the given EncryptionConfigurations; None if no file is given.
+    """Return the providers from the given EncryptionConfiguration files, or None if no file is given.
 
-    Raises `EncryptionConfigInvalid` and `Usage`.
+    Raises `EncryptionConfigInvalid` or `Usage`.
     """
     files = (configurations,) if isinstance(configurations, Path) else configurations or ()
     if not files:

@@ -1,7 +1,8 @@
-"""The repository in backstay.toml at which a command begins if the user names none. `copy_choice` then asks the other copies.
+"""Find the default repository in backstay.toml when the user does not specify one. `copy_choice` then queries the other
+repositories.
 
-backstay verify                                 the first repository that has the backups of the cluster
-backstay kube diff 5d1c9f3a77e2b014-12 a.db     the repository that has the backup with this id
+    backstay verify                                 the first repository that stores the cluster's backups
+    backstay kube diff 5d1c9f3a77e2b014-12 a.db     the repository that contains the backup with this ID
 """
 
 import os
@@ -26,9 +27,10 @@ _LINEAGE_DIGITS = 16
 
 
 def configured_repositories(config: str, environment: Mapping[str, str]) -> list[Named]:
-    """The repositories of backstay.toml in their order, without places of plain files; empty if there is no such file.
+    """Return the repositories in backstay.toml in order, excluding plain-file destinations, or an empty list if there
+    is no configuration file.
 
-    Raises `ConfigurationInvalid`, and `ConfigurationNotFound` for a missing `config`.
+    Raises `ConfigurationInvalid`, or `ConfigurationNotFound` if the file specified by `config` does not exist.
     """
     if (file := configuration_file(config, environment, Path())) is None:
         return []
@@ -38,7 +40,10 @@ def configured_repositories(config: str, environment: Mapping[str, str]) -> list
 
 
 def default_repository(repositories: list[Named], cluster: str) -> Named | None:
-    """The first of `repositories` that `cluster` uses. Without a cluster, the very first; None unless all clusters use it."""
+    """Return the first repository that `cluster` uses.
+
+    If no cluster is selected, return the first repository if all clusters use it, otherwise None.
+    """
     configuration = repositories[0].configuration
     is_chosen = cluster in configuration.clusters
     wanted = {cluster} if is_chosen else set(configuration.clusters)
@@ -49,7 +54,7 @@ def default_repository(repositories: list[Named], cluster: str) -> Named | None:
 
 
 def require_default(repositories: list[Named], cluster: str) -> Named:
-    """The only one of `repositories`, or the `default_repository`. Raises `Usage` if there is none."""
+    """Return the only configured repository or the default repository. Raises `Usage` if there is no default."""
     if found := repositories[0] if len(repositories) == 1 else default_repository(repositories, cluster):
         return found
     raise errors.Usage(
@@ -61,7 +66,9 @@ def require_default(repositories: list[Named], cluster: str) -> Named:
 
 
 def name_as_source(named: Named) -> str:
-    """The name of a repository, for a SOURCE that was left out. Raises `Usage` if a file or a directory would be opened instead."""
+    """Return the repository name to use when SOURCE is omitted. Raises `Usage` if a file or directory with that name
+    would be opened instead.
+    """
     name = named.entry.name
     path = Path(name)
     if (
@@ -79,26 +86,29 @@ def name_as_source(named: Named) -> str:
 
 
 def is_backup_name(text: str) -> bool:
-    """Whether `text` is `latest` or looks like the id of a backup, and is not the name of a file."""
+    """Check whether `text` is `latest` or looks like a backup ID, and is not an existing path."""
     return bool(_ID.fullmatch(text) or _LATEST.fullmatch(text)) and not os.path.lexists(text)
 
 
 def is_latest(text: str) -> bool:
-    """Whether `text` is `latest` or `latest~N`."""
+    """Check whether `text` is `latest` or `latest~N`."""
     return _LATEST.fullmatch(text) is not None
 
 
 def names_id(at: str) -> bool:
-    """Whether a value of --at has the id of a backup, which only one repository knows. A short number is a revision."""
+    """Check whether an `--at` value contains a backup ID, which is specific to one repository. A short decimal number
+    is treated as a revision.
+    """
     return _ID.fullmatch(at) is not None and not (at.isdecimal() and len(at) < _LINEAGE_DIGITS)
 
 
 def repository_of(
     backup: str, repositories: list[Named], access: Access, cluster: str = "", *, or_first: bool = False
 ) -> Named:
-    """The one of `repositories` in which to look for `backup`, which is any value of --at. Raises `PointNotFound`, `Usage`.
+    """Return the repository in which to look for `backup`, which can be any `--at` value. Raises `PointNotFound` or
+    `Usage`.
 
-    With `or_first`, the first repository stands in where there is no default.
+    If `or_first` is set, the first repository is used when there is no default.
     """
     if len(repositories) > 1 and (holder := _holder_of(backup, repositories, access)):
         return holder
@@ -108,7 +118,10 @@ def repository_of(
 
 
 def _holder_of(backup: str, repositories: list[Named], access: Access) -> Named | None:
-    """The repository that has the id `backup`; None if this is no id. A number is an id only if a lineage has exactly this id."""
+    """Return the repository that contains the backup ID `backup`, or None if it is not an ID.
+
+    A decimal number is treated as an ID only if it exactly matches a lineage ID.
+    """
     found = _ID.fullmatch(backup)
     if found is None or not names_id(backup):
         return None
@@ -117,7 +130,7 @@ def _holder_of(backup: str, repositories: list[Named], access: Access) -> Named 
     for named in repositories:
         try:
             for lineage in _lineages(named, access, found["lineage"], found["sequence"]):
-                by_lineage.setdefault(lineage, named)  # a copy has the same ids as its original
+                by_lineage.setdefault(lineage, named)  # A replica has the same backup IDs as the original repository.
         except errors.BackstayError as problem:
             unread.append(f"{named.entry.name} could not be read: {problem.what}")
         if by_lineage and len(found["lineage"]) == _LINEAGE_DIGITS:
@@ -141,7 +154,10 @@ def _holder_of(backup: str, repositories: list[Named], access: Access) -> Named 
 
 
 def _lineages(named: Named, access: Access, beginning: str, sequence: str | None) -> set[str]:
-    """The lineages of the repository that begin so and have this sequence, by the names of its files. The reader verifies them."""
+    """Return the lineages whose IDs start with `beginning` and that contain manifest number `sequence`.
+
+    Only file names are checked; the manifests are verified when they are read.
+    """
     with opened_store(named.entry.location, access.of(named.configuration), read_only=True) as store:
         prefix = f"{MANIFESTS}{beginning}/" if len(beginning) == _LINEAGE_DIGITS else MANIFESTS
         ids = filter(None, (parse_manifest_name(blob.name) for blob in store.list(prefix)))

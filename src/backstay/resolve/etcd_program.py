@@ -1,4 +1,4 @@
-"""The etcd program for a command that drills."""
+"""Locate the etcd binary for commands that run a drill (restore test)."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -11,12 +11,16 @@ from backstay.resolve.clusters import host_root
 
 
 def etcd_for_drills(named: Path | None, environment: Mapping[str, str]) -> EtcdProgram | None:
-    """The program of --etcd, else the etcd of this host; None if it has none. Raises `EtcdProgramMissing` for a bad --etcd."""
+    """Return the binary given with `--etcd`, or this host's etcd, or None if there is none. Raises `EtcdProgramMissing`
+    if `--etcd` is invalid.
+    """
     return find_etcd_on(LocalHost(host_root(environment)), named, environment.get("PATH", ""))
 
 
 def unused_images(environment: Mapping[str, str]) -> list[str]:
-    """For a drill that has found no etcd: a note about each image called etcd, and how to use it."""
+    """Return a hint for each unused container image named etcd, explaining how to use it when a drill cannot find an
+    etcd binary.
+    """
     return [
         f"the etcd binary in the image {name} was not used, either because the image may come from an untrusted pod "
         "or because the binary cannot run on this host. If you "

@@ -1,6 +1,7 @@
-"""Lets a folder of snapshot files stand for one of them, for every command that reads a backup.
+"""Select a snapshot when a command that reads a backup is given a directory of snapshot files.
 
-The rules are in `backstay.backups.folder`. They are imported only for a directory, because most sources are files.
+The selection rules are in `backstay.backups.folder`, which is imported only for directories because most sources are
+files.
 """
 
 import os
@@ -24,14 +25,16 @@ lazy from backstay.text.times import moment_text
 
 
 def is_folder(source: str | Path) -> bool:
-    """Whether `source` is a directory with snapshot files, and neither a repository nor a data directory."""
+    """Check whether `source` is a directory of snapshot files rather than a repository or a data directory."""
     if source == "live" or not os.path.isdir(source) or os.path.exists(Path(source, DESCRIPTION)):
         return False
     return has_snapshots(Path(source))
 
 
 def needs_choice(source: str | Path) -> bool:
-    """Whether `source` is a folder in which a file must be chosen. A folder with only one snapshot opens like that file."""
+    """Check whether `source` is a directory from which a snapshot must be selected. A directory with a single snapshot
+    is opened like that file.
+    """
     if _folder_and_time(str(source)) is not None:
         return True
     if not is_folder(source):
@@ -40,13 +43,15 @@ def needs_choice(source: str | Path) -> bool:
 
 
 def _folder_and_time(source: str) -> tuple[str, str] | None:
-    """The parts of `DIR@TIME`, unless a file has this very name."""
+    """Split `DIR@TIME` into its parts, or return None if `source` has another form or is itself an existing path."""
     folder, _, at = source.rpartition("@")
     return (folder, at) if at and not os.path.lexists(source) and is_folder(folder) else None
 
 
 def chosen_point(point: str, at: str) -> str:
-    """The backup that `SOURCE@BACKUP` or --at names; empty if neither names one. Raises `Usage` if both do."""
+    """Return the backup specified by `SOURCE@BACKUP` or `--at`, or an empty string if neither is used. Raises `Usage`
+    if both are.
+    """
     if point and at:
         raise errors.Usage(
             f"two backups were specified: `{point}` after the @ and `{at}` with --at",
@@ -57,9 +62,9 @@ def chosen_point(point: str, at: str) -> str:
 
 
 def chosen_snapshot(folder: str, unpacking: Unpacking, reporter: Reporter, *, at: str = "", cluster: str = "") -> str:
-    """The path of the newest good file in `folder`, or of the one that `at` or `DIR@TIME` names. Reports the choice and its doubts.
+    """Return the path of the newest valid snapshot in `folder`, or of the snapshot selected by `at` or `DIR@TIME`.
 
-    Raises the errors of `read_wanted`, `survey` and `choose`.
+    Reports the selection and any warnings. Errors from `read_wanted`, `survey` and `choose` are propagated.
     """
     folder, point = _folder_and_time(folder) or (folder, "")
     now, at = SystemClock().now(), chosen_point(point, at)
@@ -104,12 +109,15 @@ def chosen_snapshot(folder: str, unpacking: Unpacking, reporter: Reporter, *, at
 
 
 def older_snapshots(folder: str, unpacking: Unpacking, reporter: Reporter, *, cluster: str = "") -> list[Path]:
-    """Return the paths of `older_files`."""
+    """Return the paths of the snapshots found by `older_files`."""
     return [file.path for file in older_files(folder, unpacking, reporter, cluster=cluster)]
 
 
 def older_files(folder: str, unpacking: Unpacking, reporter: Reporter, *, cluster: str = "") -> list[SnapshotFile]:
-    """The good files before the one of `chosen_snapshot`, the newest first. Verifies all files, and raises the same errors."""
+    """Return the valid snapshots older than the one that `chosen_snapshot` selects, newest first.
+
+    This verifies all files and raises the same errors as `chosen_snapshot`.
+    """
     found = survey([Path(folder)], replace(unpacking, progress=reporter.watch()), SystemClock().now())
     if unreadable := [file for file in found.files if file.outcome is FileCondition.UNREADABLE]:
         reporter.warn(f"{counted(len(unreadable), 'file')} could not be searched, including {unreadable[-1].path}")

@@ -1,7 +1,7 @@
-"""Reports the forwarding note of a repository that `copy --switch` has moved.
+"""Warn when a repository has been moved by `copy --switch`, based on its forwarding note.
 
-Many callers open a repository silently, or in a worker thread, so the report goes to one function for the whole process. The
-command line sets that function with `report_to`. The library and the console use `Repository.forwarding` instead.
+Many callers open a repository silently or in a worker thread, so warnings go to a single process-wide callback, which
+the CLI sets with `report_to`. The library and the console use `Repository.forwarding` instead.
 """
 
 from collections.abc import Callable
@@ -15,13 +15,13 @@ _reported: set[str] = set()
 
 
 def report_to(reporter: Callable[[str], None]) -> None:
-    """Send the warnings of this process to `reporter` from now on."""
+    """Set the process-wide callback for warnings about moved repositories."""
     _reporters[:] = [reporter]
     _reported.clear()
 
 
 def report_forwarding(repository: Repository) -> None:
-    """Set `repository.forwarding`, and report each note once. Raises the errors of the storage."""
+    """Set `repository.forwarding` and warn once if the repository has been moved. Storage errors are propagated."""
     repository.forwarding = _warning(repository)
     if not repository.forwarding or repository.forwarding in _reported:
         return
@@ -33,7 +33,7 @@ def report_forwarding(repository: Repository) -> None:
 def _warning(repository: Repository) -> str:
     note = read_forwarding(repository)
     location = repository.store.location
-    if note is None or note.location == location:  # another program may have copied the note to the new location
+    if note is None or note.location == location:  # Another tool may have copied the note to the new location.
         return ""
     if note.time is None:
         return (

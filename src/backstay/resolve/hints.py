@@ -1,4 +1,6 @@
-"""Hints for a repository that does not open: a disk that is not mounted, a mistyped path, a wrong key, another user's key."""
+"""Add hints to the errors raised when a repository cannot be opened, for example because of an unmounted disk, a
+mistyped path, a wrong key or another user's key.
+"""
 
 import difflib
 import os
@@ -23,29 +25,30 @@ lazy from backstay.blobs.object_store import ObjectBlobStore
 
 _STATE_BELOW_HOME = Path(".local") / "state" / "backstay"
 _MOST_ENTRIES = 200
-"""The search checks at most this number of entries in one directory."""
+"""The maximum number of entries to check in one directory when searching for a repository."""
 _MOST_FOLDERS = 10
-"""The same in a bucket, where each costs a request."""
+"""The limit on directories to check in a bucket, where each check costs a request."""
 
 
 class TriedKeys(NamedTuple):
-    """What the user gave to open a repository, and which identities that yielded."""
+    """The keys that the user supplied to open a repository, and which kinds of identity they produced."""
 
     identity_files: tuple[str, ...]
     environment: Mapping[str, str]
-    configured: Path | None  # the identity that backstay.toml names
+    configured: Path | None  # The identity file specified in backstay.toml.
     is_given: bool
     has_passphrase: bool
     asks_services: bool
-    has_read: bool  # an identity from a file
-    has_asked: bool  # an identity from a passphrase or a key service
+    has_read: bool  # Whether an identity was read from a file.
+    has_asked: bool  # Whether an identity came from a passphrase or a key management service.
 
 
 def explain_location(problem: errors.BackstayError, location: str, *, may_be_new: bool) -> None:
-    """Complete the error about a location without a repository.
+    """Add hints to the error for a location that does not contain a repository.
 
-    An empty mount point looks like a new directory, and a repository that is created there would fill the system disk. So a new
-    one is suggested only if the location `may_be_new`: the command writes, and backstay.toml does not name the location.
+    An empty mount point looks like a new directory, and a repository created there would fill the system disk. Creating
+    a repository is therefore suggested only if `may_be_new` is set, meaning that the command writes and the location is
+    not in backstay.toml.
     """
     if not isinstance(problem, errors.RepositoryMissing | errors.StorageAbsent):
         return
@@ -76,7 +79,9 @@ def explain_location(problem: errors.BackstayError, location: str, *, may_be_new
 
 
 def name_repositories_in_bucket(problem: errors.BackstayError, location: str, credentials: Mapping[str, str]) -> None:
-    """Complete the error about a place in a bucket that has no repository. A successor may know only the bucket."""
+    """Add the repositories found under a bucket location to a `RepositoryMissing` error, because a new operator may
+    know only the bucket name.
+    """
     if not isinstance(problem, errors.RepositoryMissing) or parse_location(location).scheme not in ("s3", "az", "gs"):
         return
     start, mark, parameters = location.partition("?")
@@ -94,7 +99,7 @@ def name_repositories_in_bucket(problem: errors.BackstayError, location: str, cr
 
 
 def explain_missing_key(problem: errors.BackstayError, tried: TriedKeys) -> None:
-    """Complete the error `KeyUnavailable`."""
+    """Add the likely cause and next step to a `KeyUnavailable` error."""
     configured, mistake = tried.configured, ""
     if tried.has_passphrase and not tried.has_asked:
         mistake = "a passphrase was provided, but this repository can only be unlocked with a key file"
@@ -133,7 +138,10 @@ def _names_of_keys(tried: TriedKeys) -> str:
 def explain_signing_key(
     problem: errors.BackstayError, repository: str, system_state: str, environment: Mapping[str, str]
 ) -> None:
-    """Each user has a state directory. So the host may have a key, but of the user who called sudo, or of root."""
+    """Add a hint if the signing key may be in another user's state directory.
+
+    Each user has a separate state directory, so the host's key may belong to root or to the user who ran sudo.
+    """
     if os.geteuid() != 0:
         if os.path.isdir(system_state):
             problem.next_step = f"if backups on this host run as root, run the command with sudo; {problem.next_step}"
@@ -149,9 +157,9 @@ def explain_signing_key(
 
 
 def _nearby_repository(location: str) -> str:
-    """A repository above or below the path `location`, or a repository with a similar path; empty if none is found.
+    """Find a repository above or below `location`, or at a similar path. Return an empty string if there is none.
 
-    Remote storages are not searched.
+    Remote storage is not searched.
     """
     where = parse_location(location)
     if where.scheme != "file":
@@ -175,7 +183,7 @@ def _has_toml(directory: str) -> bool:
 
 
 def _is_vacant(path: Path) -> bool:
-    """Whether `path` is an empty directory, or would lie in one, as below a mount point at which nothing is mounted."""
+    """Check whether `path` or its nearest existing ancestor is an empty directory, which suggests an unmounted mount point."""
     absolute = Path(os.path.abspath(path))
     existing = next(ancestor for ancestor in (absolute, *absolute.parents) if os.path.lexists(ancestor))
     try:

@@ -1,4 +1,4 @@
-"""Where the files of the host are."""
+"""Locate the host's root file system."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -7,5 +7,5 @@ from backstay.runtime import machine
 
 
 def host_root(environment: Mapping[str, str]) -> Path:
-    """The root directory of the host; in a container, the place where that is mounted."""
+    """Return the host's root directory or, in a container, the path at which it is mounted."""
     return Path(environment.get("BACKSTAY_HOST_ROOT") or machine.root())

@@ -1,4 +1,4 @@
-"""Collects what is needed to open a snapshot or a data directory: the identities, and the directory of the write-ahead log."""
+"""Collect the private keys and the WAL directory that are needed to open a snapshot or a data directory."""
 
 import contextlib
 import stat
@@ -22,8 +22,9 @@ lazy from backstay.text.odd_characters import SAVE_AS_UTF_8, undecodable_line
 _VARIABLE = "BACKSTAY_IDENTITY"
 _SECRET = "AGE-SECRET-KEY-"
 _SERVICES = "kms"
-"""With this word as identity, key services decrypt a repository. Key services cannot decrypt single files.
-`key_services.IDENTITY_WORD` is the same word."""
+"""The `--identity` value that selects key management services, which can decrypt a repository but not standalone files.
+It matches `key_services.IDENTITY_WORD`.
+"""
 
 
 def unpacking_with(
@@ -35,10 +36,10 @@ def unpacking_with(
     adopt_log: bool = False,
     source_wal_dir: Path | None = None,
 ) -> Unpacking:
-    """How to open compressed and encrypted files. The identities are read only when a file is encrypted.
+    """Return the settings for opening compressed and encrypted files. Identities are read only if a file is encrypted.
 
-    `source_wal_dir` is the directory of the write-ahead log, if the log is outside the data directory. On the member's own host,
-    backstay finds this directory automatically.
+    `source_wal_dir` is the WAL directory if it is outside the data directory. On the member's own host, backstay finds
+    it automatically.
     """
 
     def identities() -> Sequence[Any]:
@@ -55,9 +56,10 @@ def unpacking_with(
 
 
 def _log_directory(source: Path, named: Path | None, environment: Mapping[str, str]) -> Path | None:
-    """The directory of the write-ahead log: `named`, else the `--wal-dir` of the etcd on this host whose data is in `source`.
+    """Return the WAL directory: `named` if given, otherwise the `--wal-dir` of the local etcd whose data directory is
+    `source`.
 
-    None if the log is inside `source`, or if `source` is a file.
+    Return None if the WAL is inside `source` or if `source` is a file.
     """
     if named is not None or not file_status.is_dir(source) or file_status.exists(source / "member" / "wal"):
         return named
@@ -75,7 +77,7 @@ def _log_directory(source: Path, named: Path | None, environment: Mapping[str, s
 
 
 def given_identities(files: Sequence[str], environment: Mapping[str, str]) -> list[tuple[str, str]]:
-    """Name and text of every given identity. The variable `BACKSTAY_IDENTITY` is used if no file was named."""
+    """Return the name and text of each specified identity. `BACKSTAY_IDENTITY` is used if no file was specified."""
     found = [(str(name), _text_of(name)) for name in files if name != _SERVICES]
     variable = environment.get(_VARIABLE, "")
     if variable and variable != _SERVICES and not files:
@@ -89,15 +91,16 @@ def _text_of(name: str) -> str:
 
 
 def held_identities(files: Sequence[str], environment: Mapping[str, str]) -> tuple[str, ...]:
-    """The given identities, read now, for a command that runs for long: a person may then take the file away."""
+    """Read the specified identities into memory so that the user can remove the key file during a long-running command."""
     held = (HeldKey.of(name, text) for name, text in given_identities(files, environment))
     return (*held, *(name for name in files if name == _SERVICES))
 
 
 def with_recipient_files(texts: Sequence[str]) -> list[str]:
-    """The recipients in `texts`. The name of a file is replaced by the recipients in the file, as with `age -R`.
+    """Return the recipients in `texts`, expanding each file name into the recipients in that file, like `age -R`.
 
-    An example of such a file is `~/.ssh/id_ed25519.pub`. Raises `RecipientInvalid` for a file without recipients.
+    For example, a file can be `~/.ssh/id_ed25519.pub`. Raises `RecipientInvalid` if a file does not contain any
+    recipients.
     """
     found: list[str] = []
     for text in map(str.strip, texts):
@@ -130,7 +133,7 @@ def with_recipient_files(texts: Sequence[str]) -> list[str]:
 
 
 def readable_by_others(files: Sequence[str]) -> list[str]:
-    """The identity files that every user of this host can read."""
+    """Return the identity files that are world-readable."""
     found = []
     for name in files:
         with contextlib.suppress(OSError):
@@ -142,7 +145,7 @@ def readable_by_others(files: Sequence[str]) -> list[str]:
 def read_identity(
     path: Path, option: str = "--identity", kind: type[errors.BackstayError] = errors.IdentityInvalid
 ) -> str:
-    """The text of the key file `path`, the value of `option`. Raises an error of `kind`, and `Usage` for an empty name."""
+    """Read the key file `path` that was passed to `option`. Raises an error of type `kind`, or `Usage` if the name is empty."""
     if path == Path():
         raise errors.Usage(
             f"{option} was given an empty file name",
@@ -173,7 +176,7 @@ def read_identity(
             next_step=step,
         ) from problem
     step = f"{SAVE_AS_UTF_8}, or check that you specified the correct file"
-    if b"\0" in content[:2]:  # UTF-16 without a byte-order mark can be valid UTF-8
+    if b"\0" in content[:2]:  # UTF-16 without a byte-order mark can be valid UTF-8, so check for NUL bytes.
         raise kind("the key file is not UTF-8 text", where=str(path), next_step=step)
     try:
         return content.decode("utf-8-sig")

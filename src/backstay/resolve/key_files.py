@@ -1,4 +1,4 @@
-"""Reads a secret key from wherever a shell can offer it: a file, a pipe, or standard input. Nothing is written to a disk."""
+"""Read a private key from a file, a pipe or standard input without writing it to disk."""
 
 import os
 import stat
@@ -11,29 +11,31 @@ from backstay.runtime.small_files import LARGEST_BYTES, read_small
 
 STANDARD_INPUT = ("-", "/dev/stdin", "/dev/fd/0")
 PASTED = "the pasted text"
-"""The name of a key that the user has pasted at a prompt."""
+"""The display name for a key that the user pasted at a prompt."""
 
 _streams: dict[object, bytes] = {}
-"""What each pipe has delivered. A command needs its key several times, but a pipe can be read only once."""
+"""The cached content of each pipe, because a command needs its key several times but a pipe can be read only once."""
 _prompted: dict[object, str] = {}
 _lock = threading.Lock()
 
 
 class HeldKey(str):
-    """A value of --identity whose `text` is in memory. The string itself is only its name, so no message can show the key."""
+    """An `--identity` value whose key is held in memory in `text`. The string value is only the name, so that messages
+    do not reveal the key.
+    """
 
     text: str
 
     @classmethod
     def of(cls, name: str, text: str) -> Self:
-        """The key `text` under `name`."""
+        """Create a key with the given display name and text."""
         key = cls(name)
         key.text = text
         return key
 
 
 def read_key_file(name: str) -> bytes:
-    """The content of a file, or what a pipe has delivered to this process. Raises `OSError`."""
+    """Return the content of a key file or pipe. Pipes are read once and cached. Raises `OSError`."""
     with _lock:
         if name in STANDARD_INPUT:
             if sys.stdin not in _streams:
@@ -50,13 +52,15 @@ def read_key_file(name: str) -> bytes:
 
 
 def replace_standard_input(key: HeldKey) -> None:
-    """Let `-` stand for the key that the user has pasted at a prompt, or whose file the user has named there."""
+    """Make `-` refer to a key that the user pasted, or specified by file name, at a prompt."""
     _streams[sys.stdin] = key.text.encode()
     _prompted[sys.stdin] = str(key)
 
 
 def is_standard_input(path: str) -> bool:
-    """Check whether `-` stands for the file at `path`, because the shell has redirected it or the user has named it."""
+    """Check whether `-` refers to the file at `path`, either through shell redirection or because the user entered the
+    path at a prompt.
+    """
     try:
         source = os.stat(_prompted[sys.stdin]) if sys.stdin in _prompted else os.fstat(sys.stdin.fileno())
         return os.path.samestat(source, os.stat(path))
@@ -65,13 +69,13 @@ def is_standard_input(path: str) -> bool:
 
 
 def is_lasting(name: str) -> bool:
-    """Whether another command would find the same key under `name`."""
+    """Check whether `name` is a regular file from which a later command could read the same key."""
     is_descriptor = name in STANDARD_INPUT or name.startswith(("/dev/fd/", "/proc/self/"))
     return not is_descriptor and os.path.isfile(os.path.expanduser(name))
 
 
 def expand_home(name: str, environment: Mapping[str, str]) -> str:
-    """`name` without `~`. Under sudo, that is the home of the person who types, unless only root's home has the file."""
+    """Expand `~` in `name`. Under sudo, use the invoking user's home directory unless the file exists only in root's."""
     own = os.path.expanduser(name)
     if not name.startswith("~/") or not environment.get("SUDO_USER"):
         return own

@@ -1,6 +1,7 @@
-"""The recovery kits that a person has given with --root-key, and which of them belongs to a repository.
+"""Read the recovery kits passed with `--root-key` and find the kit that belongs to a repository.
 
-All repositories of a set-up have one kit. Up to 0.9.0, each had its own, in a file recovery-NAME.txt.
+All repositories in an installation share one kit. Up to version 0.9.0, each repository had its own kit in
+recovery-NAME.txt.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -23,7 +24,7 @@ NEW_KEYS = "new-keys"
 
 
 class KitFile(NamedTuple):
-    """A kit, and the file or pipe that it came from. `locations` are the repositories that its text lists."""
+    """A recovery kit and the file or pipe from which it was read. `locations` contains the repositories listed in the kit."""
 
     path: Path
     keys: RecoveryKit
@@ -31,39 +32,40 @@ class KitFile(NamedTuple):
 
 
 def kit_file_name(repository: str) -> str:
-    """The name under which `config init` and `config add` save the kit for this repository."""
+    """Return the file name under which `config init` and `config add` save this repository's recovery kit."""
     return f"recovery-{repository}.txt"
 
 
 def kit_files_in(directories: Iterable[Path], repositories: Iterable[str]) -> list[Path]:
-    """Return the paths under which backstay saves the kits of these repositories in the `secret_directories`."""
+    """Return the paths in `directories` at which backstay saves the recovery kits for these repositories."""
     names = [*map(kit_file_name, repositories), f"{NEW_KEYS}/{KIT_FILE}"]
     return [directory / name for directory in directories for name in names]
 
 
 def read_kit_file(path: Path) -> KitFile:
-    """The kit, or only the root key, in a file. Raises `SigningKeyInvalid`."""
+    """Read a recovery kit, or a bare root key, from a file. Raises `SigningKeyInvalid`."""
     text = read_identity(path, "--root-key", errors.SigningKeyInvalid)
     return KitFile(path, read_kit(text, str(path)), kit_locations(text))
 
 
 def readable_kits(paths: Iterable[Path]) -> Iterator[KitFile]:
-    """The kits in those of `paths` that have one."""
+    """Yield the recovery kits in `paths`, skipping files that do not contain a valid kit."""
     for path in paths:
         with suppress(errors.SigningKeyInvalid):
             yield read_kit_file(path)
 
 
 class Kits:
-    """The kits in the given files. Raises `SigningKeyInvalid`."""
+    """The recovery kits loaded from the given files. Raises `SigningKeyInvalid`."""
 
     def __init__(self, files: Sequence[Path]) -> None:
         self.given = [read_kit_file(file) for file in files]
 
     def of(self, repository: Repository, name: str = "") -> KitFile:
-        """The kit whose root key counts in `repository`. Raises `SigningKeyInvalid`.
+        """Return the recovery kit whose root key is valid for `repository`. Raises `SigningKeyInvalid`.
 
-        With the repository's `name` in backstay.toml, its own kit is also looked for beside the given files.
+        If the repository's `name` from backstay.toml is given, the directories of the given files are also searched for
+        its kit.
         """
         lasting = [kit.path for kit in self.given if name and is_lasting(str(kit.path))]
         kits = [*self.given, *readable_kits(path.parent / kit_file_name(name) for path in lasting)]

@@ -1,4 +1,4 @@
-"""The EncryptionConfigurations that need no option: that of this host's API server, and those in the backups of a repository."""
+"""Automatically find EncryptionConfigurations from this host's API server and from the backups in a repository."""
 
 import threading
 from collections.abc import Iterator
@@ -22,7 +22,7 @@ lazy from backstay.repository.points.reader import PointReader
 
 
 class KnownKeys(Decryption):
-    """Reads one more configuration whenever those read so far cannot decrypt a value."""
+    """A decryptor that loads additional EncryptionConfigurations on demand when the loaded ones cannot decrypt a value."""
 
     def __init__(self, sources: Sources, source: str) -> None:
         super().__init__({})
@@ -50,12 +50,13 @@ def _configurations(sources: Sources, source: str) -> Iterator[Decryption]:
         with suppress(errors.EncryptionConfigInvalid):
             yield read_configuration(own.text, own.path, connect=plugin_at)
     for text in _saved(sources, source):
-        with suppress(errors.EncryptionConfigInvalid):  # no plugin is asked: a backup may name any socket
+        # Do not contact KMS plugins, because a backup could specify an arbitrary socket.
+        with suppress(errors.EncryptionConfigInvalid):
             yield read_configuration(text, source)
 
 
 def _saved(sources: Sources, source: str) -> list[str]:
-    """The texts in the backups that can be read with the identities at hand, the newest first."""
+    """Return the EncryptionConfigurations stored in the backups that the available identities can decrypt, newest first."""
     if (found := find_repository(source, sources.access)) is None:
         return []
     location, _, access = found
@@ -64,7 +65,7 @@ def _saved(sources: Sources, source: str) -> list[str]:
         points = read_catalogue(repository).of_cluster(sources.cluster)
         sets = {run.name: point for point in points for run in point.of_kind(ObjectClass.COMPANIONS)}
         for point in reversed(sets.values()):
-            with suppress(errors.BackstayError):  # another backup may have the same keys
+            with suppress(errors.BackstayError):  # Another backup may contain the same keys.
                 reader = PointReader(repository, point)
                 if (listing := companions_of(reader)) is not None:
                     texts += encryption_configurations(contents_of(reader, listing, access.identities()))

@@ -1,4 +1,4 @@
-"""The settings with which the Kubernetes objects of a source are opened: its revision, its keys and its release."""
+"""Settings for reading Kubernetes objects from a source, including the revision, decryption keys and Kubernetes version."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -21,7 +21,7 @@ lazy from backstay.resolve.point_in_time import opened_objects, period_of_opened
 
 @dataclass(frozen=True, slots=True)
 class KubeSettings:
-    """The options for reading the objects of a source."""
+    """The options for reading Kubernetes objects from a source."""
 
     sources: Sources
     revision: int = 0
@@ -32,11 +32,11 @@ class KubeSettings:
     prefixes: tuple[str, ...] = ()
     with_managed_fields: bool = True
     known_keys: Decryption | None = None
-    """They decrypt the values if --encryption-config names no EncryptionConfiguration."""
+    """The keys used to decrypt values if `--encryption-config` does not specify an EncryptionConfiguration."""
 
     @contextmanager
     def open(self, source: str, reporting: Reporter, *, at: str | None = None) -> Iterator[Objects]:
-        """The objects of `source`. Raises the errors of `Sources.open`, and `EncryptionConfigInvalid`."""
+        """Open the Kubernetes objects in `source`. Raises `EncryptionConfigInvalid` or an error from `Sources.open`."""
         wanted = self.sources.at if at is None else at
         revision = self.revision if at is None else 0
         if wanted.isdigit() and not has_several_backups(source, self.sources.access):
@@ -58,7 +58,7 @@ class KubeSettings:
             raise
 
     def settings(self, revision: int = 0) -> Settings:
-        """How the objects are decoded. Raises `EncryptionConfigInvalid`."""
+        """Return the settings for decoding Kubernetes objects. Raises `EncryptionConfigInvalid`."""
         release = Release.parse(self.kubernetes_version) if self.kubernetes_version else None
         return Settings(Revision(revision), self.decryption(), release, self.prefixes, self.with_managed_fields)
 
@@ -72,12 +72,14 @@ class KubeSettings:
         at_first: str | None = None,
         at_second: str | None = None,
     ) -> Iterator[tuple[Objects, Objects]]:
-        """The objects of two sources. Raises the errors of `open`.
+        """Open the Kubernetes objects in two sources. Raises the same errors as `open`.
 
-        --cluster and --at apply only to a repository. If both sources are repositories, --cluster applies to both, and --at to the
-        first. If neither source is a repository, these options are refused. `at_first` and `at_second` take precedence over --at.
+        `--cluster` and `--at` apply only to repositories and are rejected if neither source is one. If both are,
+        `--cluster` applies to both and `--at` applies to the first. `at_first` and `at_second` take precedence over
+        `--at`.
 
-        If no state is selected, a repository stands for its latest backup as `first`, and for its newest saved state as `second`.
+        By default, a repository is read at its latest backup when it is `first`, and at its newest restore point when
+        it is `second`.
         """
         access = self.sources.access
         is_first, is_second = (has_several_backups(location, access) for location in (first, second))
@@ -86,7 +88,8 @@ class KubeSettings:
         if not self.revision:
             left = replace(left, sources=replace(left.sources, default_at="latest"))
         right = replace(plain if is_first and not is_second else self, revision=0)
-        right = replace(right, sources=replace(right.sources, copies=None))  # they were chosen for `first`
+        # The repository selection applies only to `first`.
+        right = replace(right, sources=replace(right.sources, copies=None))
         if at_second is None and (is_first or not is_second):
             at_second = ""
         with (
@@ -99,7 +102,7 @@ class KubeSettings:
     def with_other(
         self, source: str, other: str | None, reporting: Reporter
     ) -> Iterator[tuple[Objects, Objects | None]]:
-        """The objects of `source`, and those of a second source if one is named. Raises the errors of `open`."""
+        """Open the Kubernetes objects in `source` and, if specified, in a second source. Raises the same errors as `open`."""
         if other is not None:
             with self.both(source, other, reporting) as both:
                 yield both
@@ -108,21 +111,23 @@ class KubeSettings:
             yield objects, None
 
     def decryption(self) -> Decryption | None:
-        """The providers of --encryption-config, or else `known_keys`. Raises `EncryptionConfigInvalid`."""
+        """Return the providers from `--encryption-config`, falling back to `known_keys`. Raises `EncryptionConfigInvalid`."""
         return decryption_of(self._files()[1], self.kms_keys, self.kms_socket) or self.known_keys
 
     @property
     def store_keys(self) -> Sequence[Path]:
-        """The files of --encryption-config that have the keys of an encrypted store."""
+        """The `--encryption-config` files that contain encryption keys for the embedded server."""
         return self._files()[0]
 
     def configuration(self) -> str:
-        """The text of the first EncryptionConfiguration in --encryption-config; empty if the user gave none."""
+        """Return the text of the first EncryptionConfiguration passed to `--encryption-config`, or an empty string if
+        there is none.
+        """
         _, configurations = self._files()
         return read_text(configurations[0]) if configurations else ""
 
     def _files(self) -> tuple[list[Path], list[Path]]:
-        """The files of --encryption-config: key files of a store, and EncryptionConfigurations."""
+        """Split the `--encryption-config` files into key files for the embedded server and EncryptionConfigurations."""
         keys = list[Path]()
         configurations = list[Path]()
         for file in self.encryption_config:

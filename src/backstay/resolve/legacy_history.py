@@ -1,7 +1,9 @@
-"""The snapshots of etcd's history that `kube restore` of 0.7.0 has left on a host. They are read until they expire.
+"""Read the etcd history snapshots that `kube restore` in version 0.7.0 left on a host, until they expire.
 
-STATE/kube-restore/etcd-<time>.db.age
-/dev/shm/backstay-<uid>/history.key       in memory: after a restart of the host, nobody can read the snapshots
+    STATE/kube-restore/etcd-<time>.db.age
+    /dev/shm/backstay-<uid>/history.key
+
+The key is stored only in memory, so the snapshots cannot be read after the host reboots.
 """
 
 from collections.abc import Sequence
@@ -22,12 +24,12 @@ _PATTERN = "etcd-*.db.age"
 
 
 def with_legacy_key(unpacking: Unpacking, file: Path) -> Unpacking:
-    """`unpacking` for `file`, with the key if it is such a snapshot."""
+    """Return `unpacking`, using the legacy history key if `file` is a snapshot left by `kube restore` in version 0.7.0."""
     return replace(unpacking, identities=_identities) if file.match(f"{KUBE_RESTORE}/{_PATTERN}") else unpacking
 
 
 def legacy_files(directory: Path) -> list[Path]:
-    """The snapshots, newest first."""
+    """Return the legacy history snapshots in `directory`, newest first."""
     with suppress(OSError):
         return sorted(file_status.glob(directory, _PATTERN), reverse=True)
     return []
@@ -42,12 +44,12 @@ def remove_expired(directory: Path) -> None:
 
 
 def modification_time(file: Path) -> datetime:
-    """When a snapshot was written. Raises `OSError`."""
+    """Return the modification time of a snapshot file. Raises `OSError`."""
     return datetime.fromtimestamp(file.stat().st_mtime, UTC)
 
 
 def _identities() -> Sequence[Any]:
-    """The key of this user, unless the host has restarted."""
+    """Return this user's key for the legacy snapshots, which is unavailable after a reboot."""
     if (directory := private_directory()) is not None:
         file = directory / "history.key"
         with suppress(OSError):

@@ -1,6 +1,7 @@
-"""The user and the password for the etcd of this host: the given ones, or else those with which this host makes its backups.
+"""Determine the user and password for this host's etcd, falling back to the credentials that the host uses for backups.
 
-`sudo` passes on no variables, and in an outage nobody should have to search for a password that the host already has.
+`sudo` does not pass on environment variables, and during an outage the operator should not have to search for a
+password that the host already has.
 """
 
 import logging
@@ -26,13 +27,13 @@ _log = logging.getLogger(__name__)
 def with_configured_login(
     connection: ConnectionSettings, urls: Iterable[str], environment: Mapping[str, str], *, config: str = ""
 ) -> ConnectionSettings:
-    """`connection`, completed by the login of the cluster in backstay.toml that has one of `urls`, if its password is known."""
+    """Fill in the user and password from the cluster in backstay.toml that has one of `urls`, if the password is known."""
     if connection.auth_jwt_token:
         return connection
     try:
         clusters = clusters_at(load(find(config, environment, Path())), urls)
     except errors.BackstayError, OSError:
-        return connection  # a mistake in backstay.toml must not stop `doctor` or `recover`
+        return connection  # An error in backstay.toml must not stop `doctor` or `recover`.
     if len(clusters) != 1 or not clusters[0].user:
         return connection
     with_user = replace(connection, user=connection.user or clusters[0].user)
@@ -43,7 +44,9 @@ def with_configured_login(
 def configured_connection(
     cluster: Cluster, connection: ConnectionSettings, environment: Mapping[str, str]
 ) -> ConnectionSettings:
-    """The connection to `cluster`, with its saved password. An etcd that the user has named does not get that password."""
+    """Return the connection settings for `cluster`, including its saved password. The password is not used if the user
+    specified an etcd explicitly.
+    """
     if connection.names_etcd:
         return connection
     return with_saved_password(connection_to(cluster, connection), cluster, environment)
@@ -52,13 +55,13 @@ def configured_connection(
 def with_saved_password(
     connection: ConnectionSettings, cluster: Cluster, environment: Mapping[str, str]
 ) -> ConnectionSettings:
-    """`connection` with the password that `deploy systemd` has saved, if it lacks the password of the user of `cluster`."""
+    """Fill in the password saved by `deploy systemd` if `connection` uses the cluster's configured user and has no password."""
     if not connection.needs_password or connection.user != cluster.user:
         return connection
     file = f"{SYSTEM_CONFIGURATION.parent}/{deployment_name(cluster.name)}.env"
     try:
         variables = systemd_syntax.variables(HostFiles(host_root(environment)).read_bytes(file))
-    except OSError, ValueError:  # only root can read it
+    except OSError, ValueError:  # Only root can read the file.
         return connection
     _log.info("looking for the password of %s in %s", cluster.user, file)
     return replace(connection, password=variables.get("BACKSTAY_PASSWORD") or None)

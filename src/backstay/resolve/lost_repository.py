@@ -1,10 +1,10 @@
-"""Handles a configured location that used to hold a repository and is now empty.
+"""Handle a configured location that previously contained a repository and is now empty.
 
-The share may only be unmounted, so the advice covers that cause first. `init` is harmless in that case, because it refuses a
-location that is not empty or lies below a configured mount point that is not mounted.
+The share may merely be unmounted, so the advice covers that cause first. `init` is harmless in that case, because it
+rejects a location that is not empty or is under a configured mount point that is not mounted.
 
-`copy` refuses to fill the location from another repository of the cluster. The copy would have the same ID as its source, and
-other hosts would take the two for one repository that is rolled back again and again.
+`copy` refuses to populate the location from another of the cluster's repositories. The result would have the same
+repository ID as its source, so other hosts would treat the two as one repository that is repeatedly rolled back.
 """
 
 from collections.abc import Iterator
@@ -20,9 +20,9 @@ from backstay.repository.repository import Repository, open_repository
 
 
 def lost_repository(state: Path, configuration: Configuration, name: str, location: str) -> Repository | None:
-    """Return this host's copy of the description and trust documents of the repository that it last wrote at `location`.
+    """Open this host's cached description and trust documents for the repository that it last wrote to at `location`.
 
-    `location` has the form of `BlobStore.location`. Returns None if this host has never stored a backup there.
+    `location` has the format of `BlobStore.location`. Return None if this host has never stored a backup there.
     """
     with suppress(OSError, errors.BackstayError):
         writers = _writers_at(state, [cluster.name for cluster in configuration.clusters_of(name)], location)
@@ -33,7 +33,7 @@ def lost_repository(state: Path, configuration: Configuration, name: str, locati
 
 
 def explain_lost_repository(problem: errors.BackstayError, name: str, lost: Repository) -> None:
-    """Add the command that creates the repository `name` again to the next step of `problem`."""
+    """Add the command that recreates the repository `name` to the error's next step."""
     command = suggest(OWN, "backstay init {} --root-key KIT", name)
     if not lost.is_sealed:
         command = suggest(OWN, "backstay init {} --root-key KIT --plaintext", name)
@@ -48,7 +48,7 @@ def explain_lost_repository(problem: errors.BackstayError, name: str, lost: Repo
 
 
 def refuse_shared_id(configuration: Configuration, source: str, target: str) -> None:
-    """Raise `Usage` if a cluster backs up to both of these repositories, because a copy would give them the same ID."""
+    """Raise `Usage` if a cluster backs up to both repositories, because copying one to the other would give them the same ID."""
     shared = [
         cluster.name for cluster in configuration.clusters_of(target) if cluster in configuration.clusters_of(source)
     ]
@@ -68,7 +68,9 @@ def refuse_shared_id(configuration: Configuration, source: str, target: str) -> 
 
 
 def _writers_at(state: Path, clusters: list[str], location: str) -> Iterator[tuple[datetime, WriterState]]:
-    """Yield the time of each remembered backup at `location`, with this host's state of its repository."""
+    """Yield the time of each backup that this host has recorded for `location`, with the host's saved state for that
+    repository.
+    """
     for original in writer_states(state):
         writer = original.at(location)
         backups = (backup for cluster in clusters for backup in writer.last_backups(cluster).read())

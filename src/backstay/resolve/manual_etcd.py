@@ -1,4 +1,4 @@
-"""Decides whether a command means an etcd that was started by hand, and saves the command line of one that is backed up."""
+"""Determine whether a command targets a manually started etcd, and save that etcd's command line when it is backed up."""
 
 import logging
 import os
@@ -33,9 +33,10 @@ _DATABASE = "member/snap/db"
 
 
 def remember_start(options: ConnectionOptions, environment: Mapping[str, str], configuration: str) -> bool:
-    """Save the command line of the etcd at `options` if it was started by hand on this host, and return whether it was.
+    """Save the command line of the etcd at `options` if it was started manually on this host, and return whether it
+    was.
 
-    `configuration` is the real path of the backstay.toml that backs it up, or empty.
+    `configuration` is the resolved path of the backstay.toml that configures its backups, or an empty string.
     """
     state = machine.state_directory(environment)
     host = LocalHost(host_root(environment))
@@ -62,7 +63,7 @@ def remember_start(options: ConnectionOptions, environment: Mapping[str, str], c
 
 
 def configuration_in_use(access: Access) -> str:
-    """The real path of backstay.toml; empty if there is none."""
+    """Return the resolved path of backstay.toml, or an empty string if there is none."""
     try:
         return os.path.realpath(access.configuration_file())
     except errors.BackstayError, OSError:
@@ -78,11 +79,14 @@ def host_for(
     saves: bool = False,
     only_examines: bool = False,
 ) -> LocalHost:
-    """The host for `doctor` and `recover`: a `ManualHost` if they mean a single member that was started by hand.
+    """Return the host for `doctor` and `recover`, which is a `ManualHost` if they target a manually started
+    single-member etcd.
 
-    That is the one with `data_dir`, else the one at `endpoints` or at those of backstay.toml, else the only one. A caller that
-    will ask a person to stop it `saves` its command line. Raises `InstallationUnclear` if several fit, or if another etcd
-    was last backed up. A caller that `only_examines` gets the installed etcd if that may be meant too.
+    The etcd is selected by `data_dir`, then by `endpoints` or the endpoints in backstay.toml, and otherwise must be the
+    only one. Set `saves` to save its command line if the operator will be asked to stop it. If `only_examines` is set
+    and the installed etcd could also be the target, the installed etcd is used.
+
+    Raises `InstallationUnclear` if several instances match or if a different etcd was last backed up.
     """
     host = LocalHost(access.root)
     state = machine.state_directory(access.environment)
@@ -118,7 +122,11 @@ def host_for(
 
 
 class _Found:
-    """The etcds of a host. `known` were started by hand; `singles` are those of them that `doctor` and `recover` can mean."""
+    """The etcd instances on a host.
+
+    `known` contains the manually started instances, and `singles` is the single-member subset that `doctor` and
+    `recover` can target.
+    """
 
     def __init__(self, host: LocalHost, state: Path, known: Sequence[ManualEtcd], discovery: EtcdHost) -> None:
         self.host = host
@@ -131,7 +139,10 @@ class _Found:
 
 
 def _with_directory(found: _Found, data_dir: Path) -> list[ManualEtcd]:
-    """The stores that --data-dir names. Raises `InstallationUnclear` if it can name nothing else for this user."""
+    """Return the manually started etcd instances that match `--data-dir`.
+
+    Raises `InstallationUnclear` if none matches and the option cannot refer to any other etcd for this user.
+    """
     fitting = [one for one in found.singles if one.data_directory == data_dir.resolve()]
     if found.known and not fitting and not found.has_installation and os.geteuid() != 0:
         raise errors.InstallationUnclear(
@@ -145,13 +156,15 @@ def _with_directory(found: _Found, data_dir: Path) -> list[ManualEtcd]:
 def _last_backed_up(
     found: _Found, file: str, urls: Sequence[str], *, is_named: bool, only_examines: bool
 ) -> LastBackedUp | None:
-    """The store that the configuration `file` has last backed up, if it still counts. Raises `InstallationUnclear`."""
+    """Return the etcd instance that was last backed up with the configuration `file`, if that record still applies.
+    Raises `InstallationUnclear`.
+    """
     installed_urls = [url for etcd in found.discovery.found for url in etcd.client_urls]
     last = last_backed_up(found.state, file, urls or installed_urls)
     if last is None:
         return None
     if any(one.data_directory == last.directory and one not in found.singles for one in found.known):
-        return None  # it has become an installation, or has other members
+        return None  # This etcd has since become a managed installation or gained other members.
     if not found.has_installation:
         return last
     may_ask = bool(file) and not only_examines
@@ -161,11 +174,11 @@ def _last_backed_up(
 
 
 def _at_address(found: _Found, last: LastBackedUp | None, urls: Sequence[str]) -> list[ManualEtcd]:
-    """The stores at the address of the `last` backup, else at `urls`, else all."""
+    """Return the etcd instances at the address of the last backup, otherwise those at `urls`, otherwise all of them."""
     if last is not None:
         return [one for one in found.singles if _listens_at(one.etcd, last.endpoints, found.host)]
     if found.has_installation and (os.geteuid() == 0 or not urls):
-        return []  # somebody's experiment must not take the place of a control plane
+        return []  # A manually started test instance must not be selected instead of the control plane's etcd.
     if urls:
         return [one for one in found.singles if _listens_at(one.etcd, urls, found.host)]
     return found.singles
@@ -176,13 +189,15 @@ def _running_if_any(fitting: list[ManualEtcd]) -> list[ManualEtcd]:
 
 
 def _refuse_unknown_cluster(access: Access, cluster: str) -> None:
-    """A mistyped name must not select the only store."""
+    """Reject an unknown cluster name so that a typo does not select the only etcd instance."""
     if cluster and (configuration := access.find_configuration()) is not None and configuration.clusters:
         named_cluster(configuration, cluster, access.configuration_file())
 
 
 def _save_if_running(found: _Found, chosen: ManualEtcd, last: LastBackedUp | None, file: str) -> None:
-    """Save the command line of `chosen`. If the `last` backup could not save one, `chosen` becomes the store of `file`."""
+    """Save the command line of `chosen` if it is running. If the last backup could not save a command line, also
+    associate `chosen` with the configuration `file`.
+    """
     if not chosen.etcd.process:
         return
     if last is not None and not _is_saved(last, found.known):
@@ -193,7 +208,9 @@ def _save_if_running(found: _Found, chosen: ManualEtcd, last: LastBackedUp | Non
 def _host_of(
     found: _Found, chosen: ManualEtcd, last: LastBackedUp | None, file: str, clusters: Sequence[Cluster]
 ) -> ManualHost:
-    """The host of `chosen`. The directories of its earlier starts may be sources, and those of other etcds never are."""
+    """Return the `ManualHost` for `chosen`. Its earlier data directories may be used as recovery sources, but the
+    directories of other etcd instances may not.
+    """
     others = [one.data_directory for one in found.known if not _is_same(one, chosen, file)]
     neighbours = frozenset(filter(None, (*found.installed, *others)))
     used = {one.data_directory for one in found.known}
@@ -205,9 +222,10 @@ def _host_of(
 
 
 def refuse_member_of_several(host: Host, source: str) -> None:
-    """Raise `LayoutUnsupported` if the only etcd of this host was started manually and has other members.
+    """Raise `LayoutUnsupported` if this host's only etcd is a manually started member of a multi-member cluster.
 
-    `recover` cannot stop and start the other members, so the error has the command that restores `source` for all of them.
+    `recover` cannot stop and start the other members, so the error includes the command that restores `source` for all
+    of them.
     """
     if isinstance(host, ManualHost):
         return
@@ -236,9 +254,10 @@ def refuse_member_of_several(host: Host, source: str) -> None:
 
 
 def refuse_unknown_start(host: Host, access: Access) -> None:
-    """Raise `NoEtcdFound` for an ordinary user whose backstay.toml names a local store of which nothing else is known.
+    """Raise `NoEtcdFound` if a non-root user's backstay.toml specifies a local etcd whose command line and data
+    directory are unknown.
 
-    `recover` would take this for a new control plane, and ask for root.
+    Otherwise `recover` would assume a new control plane and ask for root privileges.
     """
     if isinstance(host, ManualHost) or os.geteuid() == 0:
         return
@@ -260,14 +279,18 @@ def refuse_unknown_start(host: Host, access: Access) -> None:
 
 
 def configured_clusters(access: Access, name: str = "") -> list[Cluster]:
-    """The clusters of backstay.toml, or the one with `name`; none if there is no such file, or if it has a mistake."""
+    """Return the clusters in backstay.toml, or only the cluster called `name`. The result is empty if the file is
+    missing or invalid.
+    """
     configuration = access.find_configuration()
     clusters = configuration.clusters.values() if configuration is not None else ()
     return [cluster for cluster in clusters if name in ("", cluster.name)]
 
 
 def _known(host: Host, state: Path) -> list[ManualEtcd]:
-    """Those that run, then those that a backstay.toml has backed up, then those that were only seen."""
+    """Return the manually started etcd instances: running instances first, then those that were backed up, then those
+    that were only detected.
+    """
     saved = sorted(saved_etcds(state), key=lambda one: not one.configurations)
     return [*(_with_configurations(one, saved) for one in trusted_etcds(host)), *saved]
 
@@ -278,7 +301,11 @@ def _with_configurations(running: ManualEtcd, saved: Iterable[ManualEtcd], new: 
 
 
 def _of_configuration(fitting: Sequence[ManualEtcd], file: str) -> list[ManualEtcd]:
-    """Leave out the stores of other projects. An address does not identify a store: they take turns on etcd's default port."""
+    """Exclude etcd instances that belong to other configuration files.
+
+    The address does not identify an instance, because different instances may use etcd's default port at different
+    times.
+    """
     if own := [one for one in fitting if file in one.configurations or not one.configurations]:
         return own
     other = fitting[0]
@@ -292,7 +319,10 @@ def _of_configuration(fitting: Sequence[ManualEtcd], file: str) -> list[ManualEt
 
 
 def _installed(discovery: EtcdHost, host: Host) -> set[Path | None]:
-    """The data directory of each installation; None for one on other hosts. A settings file alone starts no etcd."""
+    """Return the data directory of each etcd installation, using None for a remote installation.
+
+    A settings file on its own is ignored because it does not start etcd.
+    """
     settings = set(map(host.path, SETTINGS_FILES))
     return {etcd.data_dir and etcd.data_dir.resolve() for etcd in discovery.found if etcd.found_in not in settings}
 
@@ -304,7 +334,7 @@ def _installed_at(discovery: EtcdHost, urls: Sequence[str], host: Host) -> list[
 
 
 def _supervised_processes(discovery: EtcdHost, host: Host) -> set[int | None]:
-    """Those of static pods, and of the units and containers that discovery has found."""
+    """Return the PIDs of static pods and of the systemd units and containers that discovery found."""
     units = {etcd.unit for etcd in discovery.found if etcd.unit}
     files = HostFiles(host.root)
     in_docker = {first_process_of(files, etcd.container) for etcd in discovery.found if etcd.container}
@@ -316,7 +346,10 @@ def _is_in_use(directory: Path | None) -> bool:
 
 
 def _may_listen_at(hidden: Process, urls: Sequence[str], host: Host) -> bool:
-    """Without the flag, a variable may have any address of this host."""
+    """Check whether an etcd process whose environment cannot be read may be listening at one of `urls`.
+
+    Without `--listen-client-urls`, an environment variable could specify any local address.
+    """
     if listening := hidden.flag("listen-client-urls"):
         ports = set(map(port_of, listening.split(",")))
         urls = [url for url in urls if port_of(url) in ports]
@@ -326,7 +359,9 @@ def _may_listen_at(hidden: Process, urls: Sequence[str], host: Host) -> bool:
 def _directory_in_use(
     hidden: Sequence[Process], saved: Iterable[ManualEtcd], urls: Sequence[str], host: Host
 ) -> Path | None:
-    """The data directory of the `hidden` etcd that answers at `urls`. Only the lock on a database proves it."""
+    """Return the data directory of the etcd at `urls` when its working directory cannot be read. A candidate is
+    accepted only if its database is locked.
+    """
     earlier = [one.data_directory for one in saved if _listens_at(one.etcd, urls, host)]
     typed = [Path(named).resolve() for one in hidden if (named := one.flag("data-dir") or "").startswith("/")]
     in_use = {directory for directory in (*earlier, *typed) if _is_in_use(directory)}
@@ -336,9 +371,9 @@ def _directory_in_use(
 def _displaces_installation(
     last: LastBackedUp, discovery: EtcdHost, host: Host, *, is_named: bool, may_ask: bool
 ) -> bool:
-    """Whether the etcd that was `last` backed up is meant instead of an installed one.
+    """Check whether the last backed-up etcd should be targeted instead of an installed etcd.
 
-    If both may be meant, it raises `InstallationUnclear` for a caller that `may_ask`.
+    Raises `InstallationUnclear` if either could be the target and `may_ask` is set.
     """
     if _is_unused_since(last.since, discovery, host):
         return True
@@ -355,7 +390,10 @@ def _is_saved(last: LastBackedUp, known: Iterable[ManualEtcd]) -> bool:
 def _with_last_first(
     fitting: Sequence[ManualEtcd], last: LastBackedUp, installed: set[Path | None]
 ) -> list[ManualEtcd]:
-    """Puts first those that run, were `last` backed up, or were seen since. Raises `InstallationUnclear` if all are older."""
+    """Sort the current instances first: those that are running, were backed up last, or have been seen since.
+
+    Raises `InstallationUnclear` if all instances are older than the last backup.
+    """
 
     def is_current(one: ManualEtcd) -> bool:
         return bool(one.etcd.process) or one.data_directory == last.directory or one.saved_at > last.since
@@ -367,7 +405,11 @@ def _with_last_first(
 
 
 def _is_unused_since(since: float, discovery: EtcdHost, host: Host) -> bool:
-    """Whether the installations are only left over, such as the unit of a package. etcd writes its database at each start."""
+    """Check whether the etcd installations have been unused since the given time, such as a leftover unit from a
+    package.
+
+    This relies on etcd writing to its database on every start.
+    """
     if discovery.findings or discovery.server or discovery.k0s or discovery.static_pods:
         return False
     try:
@@ -407,7 +449,9 @@ def _has_installation(discovery: EtcdHost, host: Host) -> bool:
 
 
 def _only_one(fitting: Sequence[ManualEtcd], file: str) -> ManualEtcd:
-    """The first of `fitting`, if the others are its earlier starts."""
+    """Return the first instance in `fitting`. Raises `InstallationUnclear` unless the others are earlier starts of the
+    same etcd.
+    """
     chosen = fitting[0]
     others = [one for one in fitting if not _is_same(one, chosen, file)]
     if not others:
@@ -421,7 +465,10 @@ def _only_one(fitting: Sequence[ManualEtcd], file: str) -> ManualEtcd:
 
 
 def _is_same(one: ManualEtcd, other: ManualEtcd, file: str) -> bool:
-    """Two directories are starts of one store only if they have one address, and `file` is their only backstay.toml."""
+    """Check whether two entries describe the same etcd instance.
+
+    Entries with different data directories match only if they share an address and `file` is their only backstay.toml.
+    """
     if one.data_directory == other.data_directory:
         return True
     is_one_project = one.configurations | other.configurations == {file}
@@ -429,7 +476,7 @@ def _is_same(one: ManualEtcd, other: ManualEtcd, file: str) -> bool:
 
 
 def _as_configured(etcd: Installation, clusters: Iterable[Cluster], host: Host) -> Installation:
-    """`etcd` with the address and the certificates with which it is backed up."""
+    """Return `etcd` with the address and certificates that are configured for its backups."""
     for cluster in clusters:
         if urls := [url for url in cluster.endpoints if _listens_at(etcd, [url], host)]:
             cacert, cert, key = (str(path or "") for path in (cluster.cacert, cluster.cert, cluster.key))

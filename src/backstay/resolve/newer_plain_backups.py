@@ -1,4 +1,6 @@
-"""Finds a backup in a plain copy that is newer than the best state of the repositories. No command turns to it by itself."""
+"""Find a backup in a plain-file destination that is newer than the best restore point in the repositories. Commands do
+not use it automatically.
+"""
 
 from datetime import datetime
 from typing import NamedTuple
@@ -11,17 +13,20 @@ from backstay.resolve.repositories import Access, opened_destination
 
 
 class NewerFile(NamedTuple):
-    """`address` can be given as SOURCE."""
+    """A newer plain-file backup. `address` can be passed as SOURCE."""
 
     address: str
     saved: datetime
 
 
 def newer_file(location: str, access: Access, cluster: str, revision: int, time: datetime) -> NewerFile | None:
-    """The last good backup of `cluster` at `location` after this `revision` and `time`. Raises the errors of the storage."""
+    """Return the latest valid backup of `cluster` at `location` that is newer than both `revision` and `time`. Storage
+    errors are propagated.
+    """
     with opened_destination(location, access) as store:
         names = (parse_name(blob.name) for blob in store.list(PREFIX))
-        if not any(name is not None and name.saved > time for name in names):  # the usual case reads no record
+        # In the common case, the file names are sufficient and no backup metadata is read.
+        if not any(name is not None and name.saved > time for name in names):
             return None
         files = [held.file for held in examine(Destination(store), Origin(name=cluster)).backups]
     own = (file for file in files if file.good and file.whose is Whose.OWN)

@@ -1,4 +1,6 @@
-"""The shell of a person who copies a command from an alert or from the console, and has neither our user nor our directory."""
+"""Describe the shell in which an operator runs a command copied from an alert or the console, where the user and
+working directory may differ from ours.
+"""
 
 import os
 import shutil
@@ -10,7 +12,7 @@ from backstay.runtime import machine
 
 
 def other_terminal(access: Access) -> Shell:
-    """The shell for commands that must find the configuration and the state directory of `access`."""
+    """Return the shell settings with which a suggested command finds the same configuration and state directory as `access`."""
     shell = current_shell()
     needs_sudo = os.geteuid() == 0 and shutil.which("sudo", path=access.environment.get("PATH", ""))
     return shell._replace(
@@ -21,7 +23,9 @@ def other_terminal(access: Access) -> Shell:
 
 
 def _state_directory(access: Access) -> str:
-    """Empty if a command with the same configuration finds it."""
+    """Return the state directory to pass explicitly, or an empty string if a command with the same configuration finds
+    it by default.
+    """
     if not access.is_state_given:
         return ""
     usual = usual_state_directory(access.environment, access.find_configuration())
@@ -30,7 +34,7 @@ def _state_directory(access: Access) -> str:
 
 
 def _configuration(access: Access) -> str:
-    """Empty if there is none, or if every command finds it."""
+    """Return the configuration path to pass explicitly, or an empty string if there is none or it is the system default."""
     try:
         file = access.config or access.configuration_file()
     except errors.ConfigurationNotFound:

@@ -1,7 +1,8 @@
-"""Opens the Kubernetes objects of a source at a time between two backups, from the history in the later backup.
+"""Open a source's Kubernetes objects at a time between two backups, using the revision history in the later backup.
 
-A backup of 14:00 holds every change since etcd's last compaction. The Leases in it tell which revision was the newest at 13:57. A
-snapshot file and a data directory have such a history too. Commands and the console open objects with this module.
+For example, a backup taken at 14:00 contains every change since etcd's last compaction, and its Lease objects show
+which revision was current at 13:57. Snapshot files and data directories contain the same kind of history. Commands and
+the console use this module to open objects.
 """
 
 import re
@@ -42,9 +43,10 @@ _REVISION_OF_ETCD = re.compile(r"live@([1-9][0-9]{0,18})")
 def opened_objects(
     sources: Sources, source: str, settings: Settings, reporter: Reporter, *, at: str = "", keys: Sequence[Path] = ()
 ) -> Iterator[Objects]:
-    """The objects of `source`. `at` names a backup of a repository, or a time; `keys` are the key files of an encrypted store.
+    """Open the Kubernetes objects in `source`. `at` specifies a backup or a time, and `keys` lists key files for an
+    encrypted embedded server database.
 
-    Raises the errors of `Sources.open` and of `decrypted`.
+    Errors from `Sources.open` and `decrypted` are propagated.
     """
     if revision_of_etcd := live_revision(at):
         sources, source, at = replace(sources_of_cluster(sources, source), cluster=""), "live", ""
@@ -78,28 +80,33 @@ def opened_objects(
 
 
 def names_revision(at: str) -> bool:
-    """Whether `at` is a `state_name` with a revision, which may be only in etcd's recent history."""
+    """Check whether the `--at` value has the form BACKUP@REVISION or live@REVISION. That revision may exist only in the
+    running etcd's history.
+    """
     return _REVISION_OF_BACKUP.fullmatch(at) is not None or live_revision(at) is not None
 
 
 def names_backup(at: str) -> bool:
-    """Check whether `at` is a `state_name` without a revision, which is the ID of a backup."""
+    """Check whether the `--at` value is a full backup ID without a revision."""
     return _REVISION_OF_BACKUP.fullmatch(f"{at}@1") is not None
 
 
 def live_state_name(revision: int) -> str:
-    """Return the --at of a revision in the running etcd. If etcd was restored, the backups use that number for other data."""
+    """Return the `--at` value for a revision in the running etcd.
+
+    It needs its own form because, after a restore, the same revision number can refer to different data in the backups.
+    """
     return f"live@{revision}"
 
 
 def live_revision(at: str) -> Revision | None:
-    """Return the revision in a `live_state_name`, or None for any other value of --at."""
+    """Return the revision in an `--at` value of the form live@REVISION, or None for any other value."""
     found = _REVISION_OF_ETCD.fullmatch(at)
     return None if found is None else Revision(int(found[1]))
 
 
 def is_same_revision(one: str, other: str) -> bool:
-    """Whether two values of `state_name` have the same revision of the same lineage."""
+    """Check whether two `--at` values refer to the same revision in the same lineage."""
     first, second = (_REVISION_OF_BACKUP.fullmatch(at) for at in (one, other))
     if first is None or second is None:
         return one == other
@@ -109,7 +116,7 @@ def is_same_revision(one: str, other: str) -> bool:
 def _after_backup(
     sources: Sources, source: str, at: str, settings: Settings, keys: Sequence[Path], opened: ExitStack
 ) -> Objects | None:
-    """A revision after a backup that the archive lacks: from a later backup, or from etcd's recent history."""
+    """Open a revision that is missing from the change archive, using a later backup or the running etcd's history."""
     if (name := _REVISION_OF_BACKUP.fullmatch(at)) is None or settings.at:
         return None
     revision = Revision(int(name["revision"]))
@@ -130,19 +137,25 @@ def _after_backup(
 
 
 def state_name(backup: str, own_revision: int, revision: int | None) -> str:
-    """The --at of a revision in the history of a backup, or in the changes after it. No later backup changes its meaning."""
+    """Return the `--at` value for a revision in a backup's history or in the changes after it. Later backups do not
+    change its meaning.
+    """
     return backup if revision in (None, own_revision) else f"{backup}@{revision}"
 
 
 def name_within(end: State, own_revision: int, revision: int | None) -> str:
-    """Return the `state_name` of a revision in the history of `end`. In a fork of the archive, it also identifies the branch."""
+    """Return the `--at` value for a revision in the history of the restore point `end`. If the change archive has
+    forked, it also identifies the branch.
+    """
     if end.window is not None and revision is not None and end.window.start < revision <= end.window.end:
         return end._replace(revision=revision).address()
     return state_name(end.point.id, own_revision, revision)
 
 
 def name_of_opened(objects: Objects) -> str:
-    """The `state_name` of objects that were opened from a repository; empty if they come from etcd's recent history."""
+    """Return the `--at` value for objects opened from a repository, or an empty string if they came from the running
+    etcd's history.
+    """
     source = _undecrypted(objects)
     if not isinstance(source, RepositorySource):
         return ""
@@ -152,25 +165,27 @@ def name_of_opened(objects: Objects) -> str:
 
 
 def state_of_opened(objects: Objects) -> SavedState | None:
-    """Return the state of a repository from which objects were opened, or None for other sources."""
+    """Return the repository restore point from which the objects were opened, or None for other sources."""
     source = _undecrypted(objects)
     return source.state if isinstance(source, RepositorySource) else None
 
 
 def file_of_opened(objects: Objects) -> Path:
-    """The file from which objects were opened."""
+    """Return the path of the file from which the objects were opened."""
     source = _undecrypted(objects)
     assert isinstance(source, StoredSource)
     return source.path
 
 
 def is_live(objects: Objects) -> bool:
-    """Whether objects were opened from a running etcd."""
+    """Check whether the objects were opened from a running etcd."""
     return isinstance(_undecrypted(objects), LiveSource)
 
 
 def label_of_opened(objects: Objects) -> str:
-    """One word that tells a person which state this is: the cluster and the time of a backup, or a file; and the revision."""
+    """Return a label without spaces that identifies the opened data by cluster and backup time, or by file name,
+    followed by the revision.
+    """
     source, name = _undecrypted(objects), "live"
     if isinstance(source, RepositorySource) and source.state.is_archived:
         name = f"{source.point.manifest.cluster}-archive-{source.state.time:%Y-%m-%dT%H%M%SZ}"
@@ -182,7 +197,9 @@ def label_of_opened(objects: Objects) -> str:
 
 
 def period_of_opened(objects: Objects, now: datetime) -> str:
-    """The sentence with which "nothing found" names what was read of a repository; empty for other sources."""
+    """Describe which restore point was searched, for use in "not found" messages. Return an empty string if the source
+    is not a repository.
+    """
     source = _undecrypted(objects)
     if not isinstance(source, RepositorySource):
         return ""
@@ -208,7 +225,9 @@ def _undecrypted(objects: Objects) -> Source:
 
 
 def dated_revision(objects: Objects, text: str, now: datetime) -> Revision | None:
-    """The newest revision at the time in `text`. None if `text` is not a time, or if the history does not go back that far."""
+    """Return the latest revision at the time in `text`, or None if `text` is not a time or the history does not go back
+    that far.
+    """
     span = _span(text, now)
     if span is None:
         return None
@@ -216,9 +235,9 @@ def dated_revision(objects: Objects, text: str, now: datetime) -> Revision | Non
 
 
 def backup_after(points: Sequence[Manifest], text: str) -> Manifest | None:
-    """The first backup after the time in `text`, because its history may include that time.
+    """Return the first backup after the time in `text`, whose revision history may cover that time.
 
-    None if there is no later backup, or if `text` is not an absolute time.
+    Return None if there is no later backup or if `text` is not an absolute time.
     """
     span = read_time(text)
     return None if span is None else next((point for point in points if point.time >= span.begin + span.length), None)

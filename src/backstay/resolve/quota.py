@@ -1,7 +1,7 @@
-"""Finds the quota of an etcd: the size of its database file at which it refuses every write.
+"""Find etcd's space quota, the database size at which it rejects writes.
 
-No key of etcd has it. A running etcd reports it. For other sources, it is in the flags of etcd's Pod or, for a data directory of
-this host, in the manifest or the unit that starts etcd.
+The quota is not stored in etcd's keys. A running etcd reports it. For other sources, it is read from the flags in
+etcd's pod or, for a local data directory, from the manifest or systemd unit that starts etcd.
 """
 
 from collections.abc import Mapping
@@ -17,9 +17,10 @@ lazy from backstay.host.discovery import discover
 
 
 def quota_of(objects: Objects, source: str, environment: Mapping[str, str]) -> int | None:
-    """The quota in bytes of the etcd whose `objects` were opened from `source`. 0 means that it has none, None that it is unknown.
+    """Return the space quota in bytes of the etcd from which `objects` were opened: 0 if it has no quota, or None if it
+    is unknown.
 
-    Raises the errors of reading `objects`.
+    Errors from reading `objects` are propagated.
     """
     if isinstance(objects.source, LiveSource):
         return objects.source.quota()

@@ -1,4 +1,6 @@
-"""The changes that no backup has: the history in the running etcd, which the API server compacts every five minutes."""
+"""Read changes that have not been backed up yet from the running etcd's revision history, which the API server compacts
+every five minutes.
+"""
 
 import logging
 from collections.abc import Iterator, Sequence
@@ -40,7 +42,9 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HistoryPart:
-    """Every revision from `first` up to that of `objects`, as etcd had them at `time`. `source` is `live`, or a snapshot."""
+    """A range of revision history from `first` to the revision of `objects`, as of `time`. `source` is `live` or the
+    path of a snapshot.
+    """
 
     source: str
     objects: Objects
@@ -48,14 +52,16 @@ class HistoryPart:
     time: datetime
 
     def has(self, revision: int) -> bool:
-        """Whether the state at `revision` can be read."""
+        """Check whether the data at `revision` can be read from this range."""
         return self.first <= revision <= self.objects.revision
 
 
 class RecentHistory(Closing):
-    """The recent history of the etcd that `sources` names. `present` reads the cluster to which that etcd must belong.
+    """The recent revision history of the etcd specified by `sources`. `present` reads from the cluster to which that
+    etcd must belong.
 
-    An etcd that is out of reach is no error, because the backups can still be restored. `why_missing` then has the reason.
+    An unreachable etcd is not an error, because the backups can still be restored. `why_missing` then contains the
+    reason.
     """
 
     def __init__(
@@ -70,7 +76,7 @@ class RecentHistory(Closing):
         self.why_missing = COMPACTED
 
     def after(self, backup: Objects, until: int | None = None) -> Iterator[HistoryPart]:
-        """The known parts of the history from `backup` up to the revision `until`, newest first and without overlaps."""
+        """Yield the available, non-overlapping history ranges from `backup` up to revision `until`, newest first."""
         for part in self._parts():
             if not is_same_etcd(backup, part.objects) or part.objects.revision < backup.revision:
                 if part.source == LIVE:
@@ -83,12 +89,12 @@ class RecentHistory(Closing):
                 until = first
 
     def part_with(self, revision: int, backup: Objects) -> HistoryPart | None:
-        """The part that has a revision after `backup`."""
+        """Return the history range that contains `revision` and comes from the same etcd as `backup`, if any."""
         having = (part for part in self._parts() if part.has(revision) and is_same_etcd(backup, part.objects))
         return next(having, None)
 
     def is_of_running_etcd(self, backup: Source) -> bool:
-        """Whether `backup` is known to be of the running etcd."""
+        """Check whether `backup` is known to have been taken from the running etcd."""
         objects = open_objects(decrypted(backup, self._keys), self._settings)
         return self.live is not None and is_same_etcd(objects, self.live.objects)
 
@@ -102,16 +108,17 @@ class RecentHistory(Closing):
 
     @cached_property
     def connection(self) -> ConnectionOptions:
-        """The way to the running etcd. Raises the errors of `reach`."""
+        """The connection options for the running etcd. Raises the same errors as `reach`."""
         sources = self._sources
         root = host_root(sources.access.environment)
-        # Nobody has asked for this connection. Beside the files of another host, our own loopback address is a wild guess.
+        # The user did not request this connection, so do not probe the local default address when working on another
+        # host's files.
         probe = listens if root == Path("/") else lambda _: False
         return reach(sources.complete(sources.connection), root=root, listens=probe).options
 
     @cached_property
     def live(self) -> HistoryPart | None:
-        """The history of the running etcd; None if that is out of reach, or belongs to another cluster."""
+        """The running etcd's revision history, or None if etcd is unreachable or belongs to another cluster."""
         snapshot = self._sources.live_snapshot
         try:
             source = LiveSource(Client(self.connection)) if snapshot is None else open_direct(str(snapshot))
@@ -153,7 +160,9 @@ class RecentHistory(Closing):
 
 
 def _is_abandoned(snapshot: Source, running: Source) -> bool:
-    """Whether the running etcd has given the revisions of `snapshot` to other writes, as it does after a restore."""
+    """Check whether the running etcd has reused the snapshot's revision numbers for other writes, which happens after a
+    restore.
+    """
     if running.revision < snapshot.revision:
         return True
     written = {entry.key: entry.mod_revision for entry in snapshot.keys(Selection(), sizes=False)}
@@ -162,7 +171,7 @@ def _is_abandoned(snapshot: Source, running: Source) -> bool:
 
 
 def sources_of_cluster(sources: Sources, source: str) -> Sources:
-    """`sources` with the etcd and the state directory that backstay.toml has for the repository `source`."""
+    """Return `sources` with the etcd connection and state directory that backstay.toml configures for the repository `source`."""
     if (repository := find_repository(source, sources.access)) is None:
         return sources
     location, _, access = repository

@@ -1,8 +1,12 @@
-"""Opens a repository with the given identities, and compares it with the last state that this host remembers.
+"""Open a repository with the given identities and check it against the state that this host last saw.
 
-`BACKSTAY_IDENTITY` has the same values as --identity: a file, the identity itself, or `kms`. With `kms`, the key services among
-the recipients of the repository decrypt it; their credentials come from the environment. `BACKSTAY_PASSPHRASE` is a passphrase.
-`BACKSTAY_STATE_DIR` is the state directory; the default is /var/lib/backstay for root, and a directory in the home for other users.
+The following environment variables are used:
+
+* `BACKSTAY_IDENTITY` is an alternative to `--identity`: a file, the private key itself or `kms`. With `kms`, the
+  repository is decrypted by the key management services among its recipients, using credentials from the environment.
+* `BACKSTAY_PASSPHRASE` is a passphrase.
+* `BACKSTAY_STATE_DIR` is the state directory. It defaults to /var/lib/backstay for root and to a location in the home
+  directory for other users.
 """
 
 import os
@@ -77,7 +81,7 @@ _CHECKED = "checked-manifests"
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """The given identities, and the state directory."""
+    """The identities, state directory and other settings used to access repositories."""
 
     identity_files: tuple[str, ...]
     passphrase: str
@@ -85,17 +89,17 @@ class Access:
     environment: Mapping[str, str]
     config: str = ""
     is_state_given: bool = False
-    """Whether a flag or a variable set the state directory."""
+    """Whether the state directory was set by a flag or an environment variable."""
     named: Named | None = None
-    """The repository in the configuration, if the user gave its name."""
+    """The repository's configuration entry, if the user specified it by name."""
     given: tuple[SlotIdentity, ...] = ()
-    """Identities that a program has already read. They replace all other identities."""
+    """Identities that the caller has already loaded. They override all other identities."""
     upload: Rate | None = None
     download: Rate | None = None
-    """The speed limits for all storages together; None means unlimited."""
+    """The combined bandwidth limits for all storage backends. None means unlimited."""
     configuration: Configuration | None = None
     recovered_root: Path | None = None
-    """The root of the host that `doctor` or `recover` works on."""
+    """The root directory of the host on which `doctor` or `recover` operates."""
 
     @classmethod
     def from_arguments(
@@ -109,7 +113,9 @@ class Access:
         limit_upload: int | None = None,
         limit_download: int | None = None,
     ) -> Access:
-        """Read the arguments, completed by the environment and by the configuration that names the repository."""
+        """Create an `Access` from command-line arguments, with defaults from the environment and the repository's
+        configuration.
+        """
         chosen = state_directory or environment.get("BACKSTAY_STATE_DIR") or ""
         state = Path(chosen) if chosen else usual_state_directory(environment, named.configuration if named else None)
         passphrase = environment.get("BACKSTAY_PASSPHRASE", "")
@@ -120,7 +126,7 @@ class Access:
         return access if named is None else access.of(named.configuration)
 
     def of(self, configuration: Configuration) -> Access:
-        """Complete the state directory and the limits from a configuration."""
+        """Return a copy with the state directory and bandwidth limits filled in from `configuration`."""
         state = self.state_directory if self.is_state_given else usual_state_directory(self.environment, configuration)
         return replace(
             self,
@@ -131,7 +137,9 @@ class Access:
         )
 
     def for_recovery(self, root: Path) -> Access:
-        """The access on the host at `root`, with the settings of backstay that its units have, such as an identity."""
+        """Return a copy for recovering the host at `root`, including the `BACKSTAY_*` settings saved for its systemd
+        units, such as an identity.
+        """
         access = replace(self, recovered_root=root)
         saved = with_saved_variables({}, access._variable_files())
         own = {name: text for name, text in saved.items() if name.startswith("BACKSTAY_") and "_SFTP_" not in name}
@@ -143,20 +151,24 @@ class Access:
         return self.recovered_root or host_root(self.environment)
 
     def configuration_file(self) -> Path:
-        """The path of backstay.toml. Raises `ConfigurationNotFound`."""
+        """Return the path of backstay.toml. Raises `ConfigurationNotFound`."""
         return find(self.config, self.environment, Path())
 
     def find_configuration(self) -> Configuration | None:
-        """The content of backstay.toml, for a command that also works without one, or with a mistake in it."""
+        """Load backstay.toml, or return None if it is missing or invalid. This is for commands that can run without a
+        configuration.
+        """
         with suppress(errors.BackstayError, OSError):
             return self.configuration or load(self.configuration_file())
         return None
 
     def credentials(self, location: str | Location) -> Mapping[str, str]:
-        """The environment, completed by the saved variables of the clusters that use this storage.
+        """Return the environment, supplemented with the variables saved for the clusters that use this storage
+        location.
 
-        Another storage gets them only in a recovery, which may lack backstay.toml. Those of maintenance need an identity.
-        A repository's own variables, such as AWS_ACCESS_KEY_ID_FOR_FAR, take the place of the general ones.
+        Other locations receive the saved variables only during a recovery, when backstay.toml may be missing. The
+        variables saved for maintenance are included only if an identity was given. Per-repository variables, such as
+        `AWS_ACCESS_KEY_ID_FOR_FAR`, override the general variables.
         """
         variables = self._with_saved(location)
         if not any(OWN_VARIABLE in name for name in variables):
@@ -164,7 +176,7 @@ class Access:
         return for_storage(variables, self.storage_name(location))
 
     def storage_name(self, location: str | Location) -> str:
-        """The name of the repository at `location` in backstay.toml; empty if it has none."""
+        """Return the name that backstay.toml gives the repository at `location`, or an empty string if there is none."""
         where = parse_location(location) if isinstance(location, str) else location
         configuration = self.find_configuration()
         entries = configuration.repositories.values() if configuration is not None else ()
@@ -176,7 +188,7 @@ class Access:
         return with_saved_variables(self.environment, files, is_configured=bool(self.storage_name(location)))
 
     def credential_files(self, location: str | Location) -> list[Path]:
-        """The files from which `credentials` come."""
+        """Return the environment files from which `credentials` reads saved variables."""
         if not (files := self._variable_files()):
             return []
         where = parse_location(location) if isinstance(location, str) else location
@@ -187,7 +199,7 @@ class Access:
         return own or (files if self.recovered_root else [])
 
     def unit_environment(self, cluster: str) -> Mapping[str, str]:
-        """The environment, completed by the variables that were saved for the units of `cluster`."""
+        """Return the environment, supplemented with the variables saved for the systemd units of `cluster`."""
         if not (files := self._variable_files()):
             return self.environment
         return with_saved_variables(self.environment, (file for file in files if file.stem == deployment_name(cluster)))
@@ -197,32 +209,33 @@ class Access:
 
     @property
     def is_given(self) -> bool:
-        """Whether the user gave an identity, a passphrase or key services."""
+        """Whether the user specified an identity, a passphrase or key management services."""
         return bool(self.identity_files or self.environment.get("BACKSTAY_IDENTITY") or self.passphrase or self.given)
 
     @property
     def personal_state(self) -> str:
-        """The state directory if it is not the one that root uses; otherwise empty. The units of systemd run as root."""
+        """The state directory if it differs from root's, which the systemd units use. Otherwise an empty string."""
         return "" if self.state_directory == machine.system_state() else os.path.abspath(self.state_directory)
 
     def identities(self) -> tuple[AgeIdentity, ...]:
-        """The identities of the files and of the environment. Raises `IdentityInvalid`."""
+        """Return the identities from the key files and the environment. Raises `IdentityInvalid`."""
         return tuple(identity for identities in self.identities_by_file().values() for identity in identities)
 
     def identities_by_file(self) -> dict[str, Sequence[AgeIdentity]]:
-        """The identities under the name of their file or variable. Raises `IdentityInvalid`."""
+        """Return the identities, indexed by the name of their file or environment variable. Raises `IdentityInvalid`."""
         found: dict[str, Sequence[AgeIdentity]] = {
-            name: () if is_ssh_key(text) else read_identities(text, name)  # an SSH key opens no repository
+            name: () if is_ssh_key(text) else read_identities(text, name)  # SSH keys cannot decrypt a repository.
             for name, text in given_identities(self.identity_files, self.environment)
         }
         configured = self.named.entry.identity if self.named is not None else None
-        # The configured file exists only on a few hosts. On the other hosts, commands show only what is not encrypted.
+        # The configured identity file exists on only some hosts. On the others, commands show only unencrypted
+        # information.
         if not any(found.values()) and configured is not None and os.path.exists(configured):
             found[str(configured)] = read_identities(read_identity(configured), str(configured))
         return found
 
     def kits(self) -> list[RecoveryKit]:
-        """The recovery kits among the given identities."""
+        """Return the recovery kits among the specified identities."""
         if self.given or not self.is_given:
             return []
         return [kit for _, text in given_identities(self.identity_files, self.environment) for kit in kits_in(text)]
@@ -235,7 +248,7 @@ class Access:
         adopt_log: bool = False,
         source_wal_dir: Path | None = None,
     ) -> Unpacking:
-        """How to open a compressed or encrypted snapshot."""
+        """Return the settings for opening a compressed or encrypted snapshot."""
         return unpacking_with(
             self.identity_files,
             self.environment,
@@ -246,7 +259,11 @@ class Access:
         )
 
     def scratch(self, given: Path | None = None) -> Path:
-        """The directory for temporary files: `given`, the configured one, or the usual one. A missing disk stops no backup."""
+        """Return the directory for temporary files: `given`, the configured directory or the default.
+
+        If the configured directory is unavailable, the default is used so that a missing disk does not prevent a
+        backup.
+        """
         if given is not None:
             return given
         configuration = self.find_configuration()
@@ -262,18 +279,18 @@ class Access:
         return usual
 
     def services(self, location: str) -> KeyServices:
-        """The key services of the repository at `location`."""
+        """Return the key management services for the repository at `location`."""
         return KeyServices(self._with_saved(location))
 
     @property
     def asks_services(self) -> bool:
-        """Whether the user wants key services to decrypt backups, with the identity `kms`."""
+        """Whether the user specified the identity `kms` to decrypt backups with key management services."""
         files = self.identity_files or (self.environment.get("BACKSTAY_IDENTITY", ""),)
         return IDENTITY_WORD in files
 
 
 def _rate(kibibytes: int | None) -> Rate | None:
-    """A limit in KiB per second, like in restic."""
+    """Convert a bandwidth limit in KiB per second, the unit that restic uses, to a `Rate`."""
     if kibibytes is None:
         return None
     return Rate(kibibytes << 10, SystemClock())
@@ -283,7 +300,9 @@ def _rate(kibibytes: int | None) -> Rate | None:
 def opened_store(
     location: str | Location, access: Access, retry_policy: RetryPolicy | None = None, *, read_only: bool = False
 ) -> Iterator[BlobStore]:
-    """The store at `location`, with the credentials and speed limits of `access`. Calls to a remote store are repeated."""
+    """Open the storage at `location` with the credentials and bandwidth limits from `access`. Failed requests to remote
+    storage are retried.
+    """
     where = parse_location(location) if isinstance(location, str) else location
     with _naming_origin(where, access):
         opened = open_store(where, access.credentials(where))
@@ -297,9 +316,10 @@ def opened_store(
 
 @contextmanager
 def _naming_origin(where: Location, access: Access, only_of: str = "") -> Iterator[None]:
-    """Add to a refusal where the credentials came from: the shell and the units may have different ones.
+    """Add the source of the credentials to access-denied errors, because the shell and the systemd units may use
+    different credentials.
 
-    While a store is open, another one may be open too. Then `only_of` is the location whose refusals are meant.
+    Several storage locations can be open at once, so `only_of` restricts this to errors from one location.
     """
     try:
         yield
@@ -316,9 +336,9 @@ def _naming_origin(where: Location, access: Access, only_of: str = "") -> Iterat
 def opened_destination(
     location: str, access: Access, retry_policy: RetryPolicy | None = None
 ) -> AbstractContextManager[BlobStore]:
-    """The store into which a command puts backups, although it may be empty. Raises `StorageAbsent` if its disk is not mounted.
+    """Open a possibly empty storage location for writing backups. Raises `StorageAbsent` if its disk is not mounted.
 
-    `opened_repository` needs no such check, because an empty mount point has no repository.
+    `opened_repository` does not need this check because an empty mount point does not contain a repository.
     """
     if (where := parse_location(location)).scheme == "file":
         require_mounted(where.path)
@@ -341,21 +361,24 @@ def opened_repository(
     for_changes_of: str = "",
     reports_forwarding: bool = True,
 ) -> Iterator[Repository]:
-    """The repository at `location`, opened with the given identities, or else with this host's own and the configured ones.
+    """Open the repository at `location` with the specified identities, or else with this host's own keys and the
+    configured identities.
 
-    Raises `RepositoryRolledBack` if this host remembers a newer state of the repository, or another repository in its place.
+    Raises `RepositoryRolledBack` if this host has seen a newer state of the repository, or a different repository at
+    this location.
 
-    `read_only` is for commands that only read, and for dry runs; `may_pin` lets them still reserve a backup. `cache` is a directory
-    for blocks of a remote repository, which stay encrypted; it also enables the cache of last changes in the state directory.
-    Commands that verify or write must not use a cache.
-
-    With `accepts_remains`, the recovery kit as an identity opens a repository whose older files are gone
-    (`backups.repair.recovery_kit`).
-    With `reads_only_new`, the documents of a remote repository come from the state directory, unless a listing shows a change.
-    `for_changes_of` names the cluster whose timer only adds a batch, every two minutes. That takes the same few requests in every
-    repository: unchanged trust documents come from the state directory, and only this cluster's last manifest is looked for.
-    Suggested commands call the repository by its `name` in the configuration, if it has one.
-    A forwarding note is reported, unless the caller sets `reports_forwarding` to False and reports it later.
+    * `read_only` is for read-only commands and dry runs. `may_pin` still allows them to pin a backup.
+    * `cache` is a directory for encrypted blocks of a remote repository. It also enables the cache of recent changes in
+      the state directory. Commands that verify or write must not use a cache.
+    * `accepts_remains` allows a recovery kit, passed as an identity, to open a repository whose older files have been
+      deleted (`backups.repair.recovery_kit`).
+    * `reads_only_new` reads a remote repository's documents from the state directory unless a listing shows that they
+      have changed.
+    * `for_changes_of` specifies the cluster whose timer only adds an archive batch every two minutes. To keep the
+      number of requests small and constant, unchanged trust documents are read from the state directory and only this
+      cluster's last manifest is looked up.
+    * `name` is the repository's configured name, if any, for use in suggested commands.
+    * `reports_forwarding` can be set to False if the caller reports the forwarding note later.
     """
     with _known_as(name, location, access), opened_store(location, access, retry_policy) as writable:
         store = ReadOnlyStore(writable) if read_only else writable
@@ -397,10 +420,12 @@ def opened_repository(
         repository.warn = reporter.warn
         if may_pin:
             repository.pin_store = writable
-        if not access.is_given:  # with a key of the user, success must prove that this key opens the backup
+        # Do not use the host's keys if the user supplied a key, so that success shows that the user's key can decrypt
+        # the backup.
+        if not access.is_given:
             seen.lend_epochs(repository)
         if cache is not None and repository.is_sealed and parse_location(location).scheme != "file":
-            # These objects never change, and each read checks their seal or signature.
+            # These objects are safe to cache because they are immutable and are authenticated on every read.
             repository.store = CachingStore(store, cache, (object_names.RUNS, object_names.MANIFESTS))
         if repository.is_sealed and (cache is not None or for_changes_of):
             repository.changes_cache = StateDirectory(access.state_directory).changes_cache(repository.id)
@@ -419,7 +444,7 @@ def opened_repository(
             if repository.has_used_identity and (may_pin or not read_only):
                 seen.note_key_use(SystemClock().now())
         except errors.ChainBroken, errors.SignatureWrong, errors.ObjectDamaged:
-            if reads_only_new:  # a faulty transfer must not stay in the cache
+            if reads_only_new:  # Discard the cache in case it contains a corrupt download.
                 shutil.rmtree(documents, ignore_errors=True)
             raise
         except errors.SigningKeyInvalid as problem:
@@ -432,7 +457,9 @@ def opened_repository(
 
 
 def explain_loss(problem: errors.BackstayError, location: str, store: BlobStore, access: Access) -> None:
-    """Add the advice for a destroyed repository to `problem`, if `store` is empty although this host has had backups in it."""
+    """Add advice for recreating a destroyed repository to `problem` if `store` is empty although this host has stored
+    backups in it.
+    """
     if not isinstance(problem, errors.RepositoryMissing | errors.StorageAbsent):
         return
     if (lost := remembered_repository(location, store, access)) is not None:
@@ -440,7 +467,7 @@ def explain_loss(problem: errors.BackstayError, location: str, store: BlobStore,
 
 
 def remembered_repository(location: str, store: BlobStore, access: Access) -> Repository | None:
-    """Return the documents that this host has kept of the configured repository in `store`, if it has written backups there."""
+    """Return this host's cached documents for the configured repository in `store`, if it has written backups there."""
     configuration, name = access.find_configuration(), access.storage_name(location)
     if configuration is None or not name:
         return None
@@ -449,7 +476,7 @@ def remembered_repository(location: str, store: BlobStore, access: Access) -> Re
 
 @contextmanager
 def _unchanged_from_cache(store: BlobStore, location: str, access: Access) -> Iterator[BlobStore]:
-    """`store`, but a listed document of a remote storage is read again only if its size or its time has changed."""
+    """Wrap remote storage in a cache that re-reads a listed document only if its size or modification time has changed."""
     if parse_location(location).scheme == "file":
         yield store
         return
@@ -457,12 +484,14 @@ def _unchanged_from_cache(store: BlobStore, location: str, access: Access) -> It
     try:
         yield ListingCacheStore(store, directory)
     except errors.ChainBroken, errors.SignatureWrong, errors.ObjectDamaged:
-        shutil.rmtree(directory, ignore_errors=True)  # a faulty transfer must not stay in the cache
+        shutil.rmtree(directory, ignore_errors=True)  # Discard the cache in case it contains a corrupt download.
         raise
 
 
 def _known_as(name: str, location: str, access: Access) -> AbstractContextManager[None]:
-    """While two repositories are open, an error may be about either, so advice names neither."""
+    """Set the repository name used in suggested commands. If two repositories are open, neither name is used because an
+    error could refer to either.
+    """
     if access.named is not None and access.named.entry.location == location:
         name = name or access.named.entry.name
     name = name or location
@@ -471,7 +500,7 @@ def _known_as(name: str, location: str, access: Access) -> AbstractContextManage
 
 
 def _remains(store: BlobStore, access: Access) -> Repository | None:
-    """What is left of a repository; None if it is whole, or if no recovery kit was given."""
+    """Open a partially deleted or corrupt repository with a recovery kit. Return None if it is intact or no kit was given."""
     kits = access.kits()
     if not kits:
         return None
@@ -482,10 +511,10 @@ def _remains(store: BlobStore, access: Access) -> Repository | None:
     except (errors.ObjectMissing, *BROKEN):
         pass
     except errors.BackstayError:
-        return None  # the usual way explains it
+        return None  # The normal code path will report this error.
     if (found_id := repository_id(store)) is None:
         return None
-    # The kit of a repository without encryption has only the root key.
+    # The recovery kit of an unencrypted repository contains only the root key.
     given = given_identities(access.identity_files, access.environment)
     identities = access.identities() if any(list(age_identities_in(text)) for _, text in given) else ()
     roots = [kit.root.public for kit in kits]
@@ -493,7 +522,7 @@ def _remains(store: BlobStore, access: Access) -> Repository | None:
 
 
 def explain_key(problem: errors.BackstayError, access: Access, *, has_read: bool, has_asked: bool) -> None:
-    """Complete the error `KeyUnavailable` with what was tried; see `TriedKeys`."""
+    """Add details about the keys that were tried to a `KeyUnavailable` error (see `TriedKeys`)."""
     configured = access.named.entry.identity if access.named is not None else None
     tried = TriedKeys(
         access.identity_files, access.environment, configured,
@@ -504,7 +533,9 @@ def explain_key(problem: errors.BackstayError, access: Access, *, has_read: bool
 
 
 def asked_identities(access: Access, repository: Repository) -> tuple[SlotIdentity, ...]:
-    """The identities that need the trust document: those from a passphrase, and the key services that are recipients."""
+    """Return the identities that depend on the trust document: keys derived from a passphrase, and recipients in key
+    management services.
+    """
     recipients = repository.trust.recipients
     found: list[SlotIdentity] = []
     if access.passphrase:
@@ -520,7 +551,7 @@ def asked_identities(access: Access, repository: Repository) -> tuple[SlotIdenti
 
 
 def _spellings(passphrase: str) -> tuple[str, ...]:
-    """The passphrase, and without the quotes and the carriage return that `docker run --env-file` keeps."""
+    """Return the passphrase both as given and without the quotes and carriage return that `docker run --env-file` preserves."""
     plain = passphrase.rstrip("\r\n")
     if len(plain) > 1 and plain[0] == plain[-1] and plain[0] in "\"'":
         plain = plain[1:-1]
@@ -528,10 +559,11 @@ def _spellings(passphrase: str) -> tuple[str, ...]:
 
 
 def _require_known_to_kit(access: Access, repository: Repository) -> None:
-    """Raise `RepositoryRolledBack` if a given kit has replaced another one, and no given kit has signed the repository.
+    """Raise `RepositoryRolledBack` if a replacement recovery kit was given but none of the given kits has signed the
+    repository.
 
-    Somebody with the old kit can put the old trust documents back, and admit a host whose forged backups the new kit opens. A new
-    machine remembers nothing, so only the kit can notice that.
+    An attacker with the old kit can restore the old trust documents and admit a host whose forged backups the new kit
+    can decrypt. A new machine has no saved state, so only the kit can reveal this.
     """
     kits = access.kits()
     if any(kit.is_replacement for kit in kits) and not any(repository.is_signed_by(kit.root.public) for kit in kits):
@@ -547,7 +579,7 @@ def _require_known_to_kit(access: Access, repository: Repository) -> None:
 
 
 def full_location(location: str, access: Access) -> str:
-    """`location` as it can be typed on any machine: an absolute path, or a bucket with its server."""
+    """Return `location` in a form that works on any machine: an absolute path, or a bucket URL that includes its endpoint."""
     where = parse_location(location)
     if where.scheme == "file":
         return os.path.abspath(where.path)
@@ -559,26 +591,28 @@ def full_location(location: str, access: Access) -> str:
 
 
 def state_of(access: Access, repository: Repository, key: SigningKey | None = None) -> WriterState:
-    """The state that this host keeps of the repository at its location. `key` signs if the state has no signing key."""
+    """Return this host's saved state for the repository at its location. `key` is used for signing if the state has no
+    signing key.
+    """
     return state_at(access, repository.id, repository.store.location, key)
 
 
 def state_at(access: Access, repository_id: str, location: str, key: SigningKey | None = None) -> WriterState:
-    """As `state_of`, for a repository that cannot be opened yet."""
+    """Return this host's saved state like `state_of`, for a repository that cannot be opened yet."""
     return WriterState(access.state_directory, repository_id, LocalDisk(), key).at(location)
 
 
 def remember_trust(access: Access, repository: Repository) -> None:
-    """Remember the new trust document, so that this host notices if somebody removes it.
+    """Record the new trust document in this host's state so that its removal can be detected.
 
-    Ignores errors, because the trust has already changed.
+    Errors are ignored because the new document has already been stored.
     """
     with suppress(errors.BackstayError):
         state_of(access, repository).see_trust(open_repository(repository.store, ()))
 
 
 def usual_state_directory(environment: Mapping[str, str], configuration: Configuration | None) -> Path:
-    """The state directory in the configuration, or the default."""
+    """Return the configured state directory, or the default."""
     if configuration is not None and configuration.state_dir is not None:
         return configuration.state_dir
     return machine.state_directory(environment)

@@ -1,7 +1,7 @@
-"""REPO on a command line: a location, a directory, or a name in backstay.toml.
+"""Resolve the REPO argument, which can be a location, a directory or a name in backstay.toml.
 
-A text with a slash or a scheme is a location. Any other text is first looked up in the configuration, and then taken as a
-directory or file. If neither exists, the error suggests the nearest name.
+A value that contains a slash or a URL scheme is a location. Any other value is looked up in the configuration first and
+then treated as a directory or file. If neither exists, the error suggests the closest name.
 """
 
 import os
@@ -20,13 +20,13 @@ lazy from backstay.config.problems import nearest
 lazy from backstay.config.search_path import candidates, find
 lazy from backstay.resolve.connection_options import ConnectionSettings
 
-# A dataclass resolves the lazy imports in its annotations, but not those behind an alias.
+# Use a type alias because a dataclass resolves lazy imports in its annotations, but not through an alias.
 type _Entry = RepositoryEntry
 
 
 @dataclass(frozen=True, slots=True)
 class Named:
-    """A repository in a configuration."""
+    """A repository entry together with its configuration and the path of the configuration file."""
 
     entry: _Entry
     configuration: Configuration
@@ -36,14 +36,15 @@ class Named:
 def look_up(
     text: str, config: str, environment: Mapping[str, str], directory: Path, *, accepts_plain: bool = False
 ) -> Named | None:
-    """The configured repository with the name `text`; None for a location.
+    """Return the configured repository named `text`, or None if `text` is a location.
 
-    `config` is the value of --config, or empty. Raises `Usage` for an unknown name and for plain copies unless it `accepts_plain`,
-    `ConfigurationInvalid`, and `ConfigurationNotFound` for a missing `config`.
+    `config` is the value of `--config`, or empty. Raises `Usage` for an unknown name, or for a plain-file destination
+    unless `accepts_plain` is set. Also raises `ConfigurationInvalid`, or `ConfigurationNotFound` if `config` does not
+    exist.
     """
     if not text or "/" in text or text in (".", "..") or text.startswith("::"):
         return None
-    if ":" in text and translated(text):  # a location in the syntax of another program, such as s3:bucket
+    if ":" in text and translated(text):  # This is a location in another tool's syntax, such as s3:bucket.
         return None
     is_there = file_status.exists(directory / text)
     if (file := configuration_file(config, environment, directory)) is None:
@@ -53,7 +54,7 @@ def look_up(
     except errors.BackstayError:
         with suppress(UnicodeDecodeError):
             if is_there and f"repositories.{text}]" not in file.read_bytes().decode("utf-8-sig"):
-                return None  # `text` is an existing directory, so the mistake in the configuration does not matter
+                return None  # `text` is an existing directory, so the configuration error is irrelevant.
         raise
     entry = configuration.repositories.get(text)
     if entry is None:
@@ -72,7 +73,9 @@ def look_up(
 
 
 def configuration_file(config: str, environment: Mapping[str, str], directory: Path) -> Path | None:
-    """The file that `config` or a variable names, else the first in the usual places. Raises `ConfigurationNotFound`."""
+    """Return the configuration file specified by `config` or `BACKSTAY_CONFIG`, or the first one in the default
+    locations. Raises `ConfigurationNotFound`.
+    """
     if config or environment.get("BACKSTAY_CONFIG"):
         return find(config, environment, directory)
     return next((path for path in candidates(environment, directory) if os.path.isfile(path)), None)
@@ -89,7 +92,8 @@ def _unknown(text: str, configuration: Configuration, file: Path) -> errors.Back
             next_step=f"specify one of this cluster's repositories: {listed}. To select the cluster, use "
             f"`{fragment('--cluster {}', text)}`",
         )
-    if text in ("replace", "rotate", "renew", "new"):  # as in `backstay kit replace`
+    # The user probably typed a command such as `backstay kit replace`.
+    if text in ("replace", "rotate", "renew", "new"):
         return errors.Usage(
             f"`{text}` is not a repository",
             next_step=advice("to replace the recovery kit, run `backstay recipient replace --root-key KIT`"),
@@ -110,7 +114,9 @@ def _unknown(text: str, configuration: Configuration, file: Path) -> errors.Back
 
 
 def named_cluster(configuration: Configuration, name: str, file: Path) -> Cluster:
-    """The cluster with this name, or the only cluster. Raises `Usage`, with the nearest name."""
+    """Return the cluster called `name`, or the only cluster if `name` is empty. Otherwise raise `Usage`, suggesting the
+    closest name.
+    """
     if name in configuration.clusters:
         return configuration.clusters[name]
     if not name and len(configuration.clusters) == 1:
@@ -135,7 +141,7 @@ def named_cluster(configuration: Configuration, name: str, file: Path) -> Cluste
 
 
 def configured_cluster(named: Named | None, wanted: str) -> Cluster | None:
-    """The cluster `wanted`, else the only cluster with a copy in the repository."""
+    """Return the cluster called `wanted` or, if that is empty, the only cluster that uses the repository."""
     if named is None:
         return None
     if wanted:
@@ -145,7 +151,9 @@ def configured_cluster(named: Named | None, wanted: str) -> Cluster | None:
 
 
 def connection_to(cluster: Cluster, connection: ConnectionSettings) -> ConnectionSettings:
-    """The connection to `cluster`: flags and variables, completed by the configuration."""
+    """Return the connection settings for `cluster`, using the configuration for values that flags and environment
+    variables do not set.
+    """
     if connection.names_etcd:
         return connection
 

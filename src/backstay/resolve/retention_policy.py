@@ -1,4 +1,4 @@
-"""The retention policy that backstay.toml gives a repository, and the backups that its other repositories have too."""
+"""Find a repository's retention policy in backstay.toml, and determine which of its backups also exist in other repositories."""
 
 from collections.abc import Collection
 from dataclasses import dataclass, replace
@@ -22,10 +22,10 @@ lazy from backstay.backups.retention.other_copies import held_elsewhere
 
 @dataclass(frozen=True, slots=True)
 class ConfiguredPolicy:
-    """A policy, its cluster, and its origin.
+    """A retention policy, the cluster to which it applies and where it was configured.
 
-    With `RepositoryEntry.requires_copy`, a backup is deleted only if another repository has a copy of it. `others` are the
-    locations of these other repositories.
+    If `RepositoryEntry.requires_copy` is set, a backup is deleted only if it also exists in another repository.
+    `others` contains the locations of those repositories.
     """
 
     policy: Policy
@@ -35,7 +35,9 @@ class ConfiguredPolicy:
 
 
 def with_entry_of(location: str, access: Access, form: Form = Form.REPOSITORY) -> Access:
-    """`access` with the entry of backstay.toml that has this location, so that a repository has one policy under both its names."""
+    """Return `access` with the backstay.toml entry for this location, so that the same policy applies whether a
+    repository is specified by name or by location.
+    """
     if access.named is not None:
         return access
     try:
@@ -50,15 +52,16 @@ def with_entry_of(location: str, access: Access, form: Form = Form.REPOSITORY) -
 
 
 def max_key_loss_of(access: Access, cluster: str) -> float:
-    """The `max_key_loss` of `cluster` in the backstay.toml that names the repository; without one, the default."""
+    """Return the cluster's `max_key_loss` from the backstay.toml that defines the repository, or the default value."""
     configured = access.named.configuration.clusters.get(cluster) if access.named is not None else None
     return MAX_KEY_LOSS if configured is None else configured.max_key_loss
 
 
 def configured_policy(access: Access, cluster: str) -> ConfiguredPolicy | None:
-    """The policy for `cluster`. If `cluster` is empty, the policy for the only cluster that has backups in the repository.
+    """Return the retention policy for `cluster` or, if it is empty, for the only cluster that uses the repository.
 
-    None if backstay.toml has no such cluster. Raises `Usage` if `cluster` is empty and several clusters use the repository.
+    Return None if backstay.toml does not define that cluster. Raises `Usage` if `cluster` is empty and several clusters
+    use the repository.
     """
     named, clusters = access.named, _clusters(access, cluster)
     if named is None or not clusters:
@@ -83,7 +86,7 @@ def configured_policy(access: Access, cluster: str) -> ConfiguredPolicy | None:
 
 
 def configured_policies(access: Access) -> list[ConfiguredPolicy]:
-    """The policy of each cluster that has backups in the repository, according to backstay.toml."""
+    """Return the retention policy of each cluster that is configured to use the repository."""
     found = (configured_policy(access, cluster.name) for cluster in _clusters(access, ""))
     return [configured for configured in found if configured is not None]
 
@@ -98,9 +101,10 @@ def _clusters(access: Access, cluster: str) -> tuple[Cluster, ...]:
 def copied_points(
     repository: Repository, configured: ConfiguredPolicy, access: Access, reporter: Reporter
 ) -> Collection[str] | None:
-    """The backups that `requires_copy` does not protect: another repository has them, or they are older than the tier's `keep`.
+    """Return the IDs of the backups that `requires_copy` does not protect, because they exist in another repository or
+    are older than the tier's `keep` period.
 
-    None if the configuration does not require a second copy.
+    Return None if the configuration does not require backups to exist in another repository.
     """
     if not configured.others:
         return None

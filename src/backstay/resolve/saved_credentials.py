@@ -1,4 +1,6 @@
-"""The credentials that `deploy systemd` has saved for the units. Commands need them too, because sudo passes on no variables."""
+"""Load the credentials that `deploy systemd` saved for the systemd units. Commands also need them because sudo does not
+pass on environment variables.
+"""
 
 import contextlib
 import re
@@ -26,20 +28,25 @@ CREDENTIALS = {
     "sftp": ("BACKSTAY_SFTP_KEY", "BACKSTAY_SFTP_PASSWORD"),
     "vault-transit": ("VAULT_TOKEN", "VAULT_TOKEN_FILE"),
 }
-"""For each provider, the variables that say who we are. A region or an endpoint does not."""
+"""The environment variables that contain credentials for each provider. Settings such as the region or endpoint are not
+included.
+"""
 _PARTS = {"AWS_SESSION_TOKEN": "AWS_ACCESS_KEY_ID", "AZURE_CLIENT_ID": "AZURE_CLIENT_SECRET"}
-"""Variables that fit only the credential that they came with."""
+"""Environment variables that are valid only together with a specific credential."""
 
 
 def merge_variables(given: Mapping[str, str], saved: Mapping[str, str]) -> dict[str, str]:
-    """`given`, completed by `saved`. All credentials of one provider come from the same side, because a mix would be refused."""
+    """Fill in the variables missing from `given` with those in `saved`. Each provider's credentials come from a single
+    source, because a mixture would be rejected.
+    """
     return _merged(without_saved_own(given, saved), saved)
 
 
 def without_saved_own(given: Mapping[str, str], saved: Mapping[str, str]) -> dict[str, str]:
-    """`given` without the credentials and settings that are `saved` as one repository's own, while the others have other ones.
+    """Remove from `given` the credentials and settings that are saved for one specific repository, if other
+    repositories use different credentials.
 
-    A shell still has them after `config add`, and they would lock the other repositories out.
+    The shell still has these variables after `config add`, and they would prevent access to the other repositories.
     """
     given = dict(given)
     for repository in {name.partition(OWN_VARIABLE)[2] for name in saved}:
@@ -64,18 +71,20 @@ def _merged(given: Mapping[str, str], saved: Mapping[str, str]) -> dict[str, str
 
 
 def own_variable(name: str, repository: str) -> str:
-    """The variable that takes the place of `name` for one repository, such as AWS_ACCESS_KEY_ID_FOR_FAR."""
+    """Return the name of the environment variable that overrides `name` for one repository, such as
+    `AWS_ACCESS_KEY_ID_FOR_FAR`.
+    """
     return f"{name}{OWN_VARIABLE}{re.sub(r'[^A-Z0-9]', '_', repository.upper())}"
 
 
 def own_variables(variables: Mapping[str, str], repository: str) -> dict[str, str]:
-    """The variables that apply only to `repository`, under their general names."""
+    """Return the environment variables that are specific to `repository`, with the repository suffix removed from their names."""
     suffix = own_variable("", repository)
     return {name.removesuffix(suffix): text for name, text in variables.items() if repository and name.endswith(suffix)}
 
 
 def for_storage(variables: Mapping[str, str], repository: str) -> Mapping[str, str]:
-    """`variables` as `repository` sees them. One of its own that is empty hides the general one."""
+    """Return `variables` with the overrides for `repository` applied. An empty override unsets the general variable."""
     own = own_variables(variables, repository)
     return {name: text for name, text in _merged(own, variables).items() if own.get(name) != ""}
 
@@ -83,19 +92,23 @@ def for_storage(variables: Mapping[str, str], repository: str) -> Mapping[str, s
 def with_saved_variables(
     environment: Mapping[str, str], files: Iterable[Path], *, is_configured: bool = True
 ) -> Mapping[str, str]:
-    """`environment`, completed by these files of variables. An earlier file takes precedence.
+    """Return `environment` supplemented with the given environment files, of which earlier files take precedence.
 
-    For a storage that backstay.toml does not have, the shell's credentials count even if they are another repository's own.
+    For storage that is not in backstay.toml, the shell's credentials are used even if they are saved for another
+    repository.
     """
     merge = merge_variables if is_configured else _merged
     for file in files:
-        with contextlib.suppress(OSError, ValueError):  # only root can read them
+        with contextlib.suppress(OSError, ValueError):  # Only root can read these files.
             environment = merge(environment, systemd_syntax.variables(file.read_bytes()))
     return environment
 
 
 def describe_origin(names: Sequence[str], environment: Mapping[str, str], files: Sequence[Path]) -> str:
-    """Where the variables with these `names` come from; empty if none is set. A unit has its file's values in `environment`."""
+    """Describe where the environment variables in `names` came from, or return an empty string if none is set.
+
+    In a systemd unit, `environment` already contains the values from the unit's file.
+    """
 
     def chosen(variables: Mapping[str, str]) -> dict[str, str]:
         return {name: variables[name] for name in names if variables.get(name)}
@@ -111,7 +124,9 @@ def describe_origin(names: Sequence[str], environment: Mapping[str, str], files:
 
 
 def deployments_using(configuration: Configuration, location: Location) -> list[str]:
-    """The names of the deployments that store backups at `location`, and then of those that use the same bucket or server."""
+    """Return the names of the deployments that store backups at `location`, followed by deployments that use the same
+    bucket or server.
+    """
     places = [
         (parse_location(place), deployment_name(cluster.name))
         for cluster in configuration.clusters.values()

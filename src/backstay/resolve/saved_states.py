@@ -1,4 +1,6 @@
-"""Checks that the last states of deletions are still there. Any host may have deleted or written off a backup since."""
+"""Check that the restore points recorded for deletions still exist, because any host may since have deleted or written
+off a backup.
+"""
 
 from collections.abc import Collection, Sequence
 from functools import partial
@@ -20,7 +22,7 @@ _ANSWER_SECONDS = 10.0
 
 
 def naming_last_states(findings: Sequence[Finding], cluster: Cluster, access: Access) -> tuple[Finding, ...]:
-    """`findings`, with the last state of each mass deletion that this host has a record of."""
+    """Return `findings` with the last restore point before each mass deletion that this host has recorded."""
     if not any(event.backup.is_deletion for event in find_events(findings)):
         return tuple(findings)
     deletions = read_log(access.state_directory, cluster.name).deletions
@@ -28,7 +30,9 @@ def naming_last_states(findings: Sequence[Finding], cluster: Cluster, access: Ac
 
 
 def still_saved(deletions: Sequence[Deletion], cluster: Cluster, access: Access) -> list[Deletion]:
-    """`deletions` without the states that are gone. A copy that does not answer may still have its own."""
+    """Return `deletions` without the restore points that no longer exist. Restore points in unreachable destinations
+    are kept because they may still exist.
+    """
     shown = (one for one in deletions if (one.was_backed_up or one.massive_at) and not one.is_back)
     states = {state for deletion in shown for state in deletion.saved_states}
     jobs = {

@@ -1,4 +1,4 @@
-"""The directory in which backstay saves the new private keys and secret files that belong to a backstay.toml."""
+"""Locate the directory in which backstay saves new private keys and secret files for a backstay.toml."""
 
 from pathlib import Path
 
@@ -9,20 +9,24 @@ lazy from backstay.durable.atomic_write import make_directories
 
 
 def secret_directory(configuration_file: Path, state: Path) -> Path:
-    """Return the directory of the file, or a directory below `state` if the file is in a git working tree."""
-    real = configuration_file.resolve()  # /etc/backstay/backstay.toml may be a symbolic link
+    """Return the configuration file's directory, or a directory under `state` if the file is in a git working tree."""
+    real = configuration_file.resolve()  # /etc/backstay/backstay.toml may be a symbolic link.
     if working_tree_of(real.parent) is None:
         return real.parent
     return StateDirectory(state.absolute()).secrets_of(real)
 
 
 def secret_directories(configuration_file: Path, state: Path) -> list[Path]:
-    """Return the directories in which to look for keys. Keys may be older than the working tree around them."""
+    """Return the directories to search for keys. The configuration directory is always included because keys may have
+    been saved there before it became part of a git working tree.
+    """
     return list(dict.fromkeys((configuration_file.resolve().parent, secret_directory(configuration_file, state))))
 
 
 def prepare_secret_directory(directory: Path, state: Path) -> None:
-    """Create `directory` if it is below `state`. Any other missing directory may be a typing error or an unmounted disk."""
+    """Create `directory` if it is under `state`. Other missing directories are not created because they may indicate a
+    typo or an unmounted disk.
+    """
     secrets = StateDirectory(state.absolute()).secrets
     if directory.is_relative_to(secrets):
         with translated(directory):

@@ -1,5 +1,5 @@
-"""Creates servers from parts of several packages: a server of a store, a server of a backup, and self-signed certificates for them.
-Only the command line calls this module.
+"""Assemble servers for an embedded database or a backup, and create their self-signed certificates. Only the CLI uses
+this module.
 """
 
 import os
@@ -41,9 +41,10 @@ def open_server(
     clock: Clock | None = None,
     keys: StoreOptions | None = None,
 ) -> OpenedServer:
-    """Open the store in the data directory of `settings`, or create a new one. `keys` has the keys of an encrypted store.
+    """Open or create the database in the configured data directory and return its server. `keys` contains the keys for
+    an encrypted database.
 
-    Raises what `server.startup.open_server` raises.
+    Raises the same errors as `server.startup.open_server`.
     """
     clock = clock or SystemClock()
     settings = _with_certificate(settings, settings.data_directory / "fixtures" / "client", clock)
@@ -58,12 +59,12 @@ def open_backup(
     unpacking: Unpacking | None = None,
     keys: StoreOptions | None = None,
 ) -> OpenedServer:
-    """Serve a snapshot file or a data directory, read-only, as of the revision `at_revision`. None means the newest revision.
+    """Serve a snapshot file or data directory read-only at `at_revision`, or at the latest revision if it is None.
 
-    `keys` has the keys of an encrypted store.
+    `keys` contains the keys for an encrypted database. An uncompressed file is not copied until a client requests a
+    snapshot.
 
-    An uncompressed file is not copied until a client requests a snapshot. Raises `ListeningFailed`,
-    `ServerCertificateUnusable`, what `open_store` raises, and what `view_state` raises.
+    Raises `ListeningFailed`, `ServerCertificateUnusable`, or an error from `open_store` or `view_state`.
     """
     _refuse_joining(settings)
     store = open_store(source, refuse_in_use=False, unpacking=unpacking)
@@ -80,13 +81,13 @@ def open_point_server(
     progress: Progress,
     keys: StoreOptions | None = None,
 ) -> OpenedServer:
-    """Serve a backup of a repository, read-only, as of the revision `at_revision`. None means the newest revision.
+    """Serve a backup from a repository read-only at `at_revision`, or at the latest revision if it is None.
 
-    First rebuilds and verifies the backup in an unnamed file in `scratch`. The repository is not needed afterwards.
-    Raises what `open_backup` and `open_private` raise.
+    The backup is first rebuilt and verified in an anonymous file in `scratch`, after which the repository is no longer
+    needed. Raises the same errors as `open_backup` and `open_private`.
     """
     _refuse_joining(settings)
-    # Revisions after the backup come from the archive.
+    # Revisions after the backup come from the change archive.
     later = at_revision if point.newest_revision > point.facts.revision else None
     store = open_private(point, scratch, entropy=os.urandom, progress=progress, revision=later).store
     return _serve_store(settings, store, store.path, at_revision, keys)
@@ -104,14 +105,14 @@ def _refuse_joining(settings: ServerSettings) -> None:
 def _serve_store(
     settings: ServerSettings, store: OpenedStore, file: Path, at_revision: int | None, keys: StoreOptions | None
 ) -> OpenedServer:
-    """A server of `store`. When the server is closed, it closes the store too."""
+    """Return a read-only server for `store`. Closing the server also closes `store`."""
     clock, options = SystemClock(), keys or StoreOptions()
     held = ExitStack()
     held.callback(store.close)
 
     def read() -> tuple[StoreState, Path]:
         state = view_state(store, Revision(at_revision) if at_revision is not None else None)
-        # Alarms of the original cluster must not block reading.
+        # Clear the original cluster's alarms so that they do not block reads.
         state.alarms = set()
         check_keys(store.path, state, options.sealing, options.given_up)
         state.sealing = options.sealing
@@ -146,9 +147,9 @@ def _urls(settings: ServerSettings) -> tuple[Url, ...]:
 
 
 def _with_certificate(settings: ServerSettings, directory: Path, clock: Clock) -> ServerSettings:
-    """`settings` with a self-signed certificate in `directory`, if --auto-tls is set.
+    """Return `settings` with a self-signed certificate in `directory` if `--auto-tls` is set.
 
-    An existing certificate is used again. etcd uses the same file names.
+    An existing certificate is reused. The file names are the same as etcd's.
     """
     if not _makes_certificate(settings):
         return settings
@@ -165,6 +166,6 @@ def _with_certificate(settings: ServerSettings, directory: Path, clock: Clock) -
         key = generate.new_key(generate.Algorithm.ECDSA_P256)
         made = generate.issue(SERVER, key, hosts, validity, None, os.urandom)
         for path, content in ((key_file, generate.key_pem(key)), (certificate, generate.certificate_pem(made))):
-            path.unlink(missing_ok=True)  # after an interrupted start, only one of the two files may exist
+            path.unlink(missing_ok=True)  # After an interrupted start, only one of the two files may exist.
             write_durable(LocalDisk(), path, content, mode=_KEY_MODE)
     return replace(settings, tls=replace(settings.tls, certificate=certificate, key=key_file))

@@ -1,4 +1,4 @@
-"""The signing keys for a host without a state directory of its own, such as a pod."""
+"""Load signing keys for a host that does not have its own state directory, such as a pod."""
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -12,7 +12,7 @@ _KEY_VARIABLE = "BACKSTAY_SIGNING_KEY"
 
 
 def signing_keys(files: Sequence[Path], environment: Mapping[str, str]) -> tuple[SigningKey, ...]:
-    """The signing keys in the files, one on each line, or in the environment. Each repository has its own key."""
+    """Read the signing keys from `files`, one key per line, or from the environment. Each repository has its own key."""
     variable = environment.get(_KEY_VARIABLE, "")
     if not files and SIGNING_KEY in variable.upper():
         return read_signing_keys(variable, _KEY_VARIABLE)

@@ -1,17 +1,18 @@
-"""Opens a SOURCE: a snapshot file (local or in a bucket), a folder of them, a data directory, `live`, or a backup in a repository.
+"""Open a SOURCE: a local or remote snapshot file, a directory of snapshots, a data directory, `live` or a backup in a
+repository.
 
-Used by the library, and by every command that reads keys or objects:
+This module is used by the library and by every command that reads keys or objects:
 
     sources = Sources(connection, access, at="latest")
     with sources.open(source, reporter) as opened:                  a `backstay.sources.Source`
-    with sources.open(other, reporter, at="latest") as second:      another source; this `at` replaces the `at` of `sources`
+    with sources.open(other, reporter, at="latest") as second:      another source; this `at` overrides `sources.at`
 
-Without `at`, a repository stands for its newest saved state (`chosen_state.py`).
+Without `at`, a repository is opened at its newest restore point (`chosen_state.py`).
 
-A repository is given by its address, by its name in the configuration, or as a directory with a `backstay.json`. If a file or a
-directory without `backstay.json` has the same name as a repository in the configuration, the file or directory is opened.
-`REPO@BACKUP` also names the backup, so that a command with two sources can open a different backup for each source. With a
-configuration, the id of a backup or `latest` is enough (`copy_choice.py`).
+A repository can be specified by URL, by its configured name, or as a directory that contains `backstay.json`. A file,
+or a directory without `backstay.json`, takes precedence over a configured repository with the same name. `REPO@BACKUP`
+also selects a backup, so a command with two sources can open a different backup for each. If a configuration exists, a
+backup ID or `latest` is sufficient (`copy_choice.py`).
 """
 
 from collections.abc import Callable, Iterator
@@ -49,7 +50,7 @@ lazy from backstay.sources import Source
 lazy from backstay.sources.open import LIVE, is_repository_text, open_direct
 lazy from backstay.sources.repository.open import open_state
 
-# A dataclass resolves the lazy imports in its annotations, but not those behind an alias.
+# Use a type alias because a dataclass resolves lazy imports in its annotations, but not through an alias.
 type _Choice = CopyChoice | None
 
 NO_CACHE = "none"
@@ -67,23 +68,26 @@ class Sources:
     adopt_log: bool = False
     source_wal_dir: Path | None = None
     in_part: bool = False
-    """Whether what cannot be read is left out: keys that the user of a running etcd may not read, and the damaged part of a list
-    of backups. Otherwise, both cause an error."""
+    """Whether to skip unreadable data instead of raising an error. This covers keys that the etcd user is not permitted
+    to read and corrupt parts of a repository's backup list.
+    """
     complete: Callable[[ConnectionSettings], ConnectionSettings] = password_required
-    """Asks the user for a missing password, if there is a terminal."""
+    """A callback that prompts for a missing password if a terminal is available."""
     may_pin: bool = False
-    """Whether a backup is reserved against a sweep while it is read. That writes a small file to the repository."""
+    """Whether to protect a backup from pruning while it is being read, which writes a small file to the repository."""
     live_snapshot: Path | None = None
-    """A snapshot that is read in place of `live`, so that no compaction takes the history away from this command."""
+    """A snapshot to read instead of `live`, so that compaction cannot remove revision history while the command runs."""
     copies: _Choice = None
-    """The copies of the cluster, if the user has named no repository."""
+    """The cluster's ranked repositories, if the user did not specify a repository."""
     default_at: str = ""
-    """The state of a repository if the user has selected none. Empty means the newest saved state."""
+    """The `--at` value to use for a repository if the user does not specify one. Empty selects the newest restore point."""
     on_omission: Callable[[], None] = lambda: None
-    """Called when a state is opened although newer changes may exist. The command line then exits with status 3."""
+    """A callback invoked when a restore point is opened although newer changes may exist. The CLI then exits with status 3."""
 
     def of_all_copies(self, at: str, reporter: Reporter, *, accepts_older: bool = True) -> Sources:
-        """These options with the `copies` for `at`, as `choose_copy` takes it. Raises the errors of `repository_of`."""
+        """Return these options with `copies` set to the result of `choose_copy` for `at`. Raises the same errors as
+        `repository_of`.
+        """
         access = self.access
         default = repository_of(at, configured_repositories(access.config, access.environment), access, self.cluster)
         cache = self.cache_directory(access)
@@ -91,7 +95,7 @@ class Sources:
         return replace(self, copies=copies, cluster=copies.best.cluster)
 
     def in_best_copy(self, source: str) -> str:
-        """`source`, which is the default repository or `latest`, in the best of the `copies`."""
+        """Rewrite `source`, which is the default repository or `latest`, to refer to the best repository in `copies`."""
         if self.copies is None or self.copies.best.name == self.copies.default:
             return source
         name = self.copies.best.name
@@ -102,9 +106,11 @@ class Sources:
 
     @contextmanager
     def open(self, source: str, reporter: Reporter, *, at: str | None = None, revision: int = 0) -> Iterator[Source]:
-        """Open `source` for the `with` block, and report the findings. `revision` is the one that the caller will read, if any.
+        """Open `source` as a context manager and report its findings. `revision` is the revision that the caller will
+        read, if any.
 
-        Raises the errors of `open_direct`, `reach` and of opening a repository. Errors about damage get the name of the file.
+        Errors from `open_direct`, `reach` and opening a repository are propagated. The file name is added to corruption
+        errors.
         """
         try:
             with self._opened(source, reporter, self.at if at is None else at, revision) as opened:
@@ -127,7 +133,7 @@ class Sources:
 
     @contextmanager
     def chosen_state(self, source: str, reporter: Reporter, at: str = "") -> Iterator[ChosenState]:
-        """Open the repository `source`, and choose the state for `at`. Raises the errors of `choose_state`."""
+        """Open the repository `source` and select the restore point for `at`. Raises the same errors as `choose_state`."""
         found = find_repository(source, self.access)
         assert found is not None
         location, point, access = found
@@ -141,19 +147,23 @@ class Sources:
             )
 
     def report_omissions(self, source: str, reporter: Reporter) -> None:
-        """Report the newest changes that cannot be read, for a command that reads the whole history of the repository `source`."""
+        """Report any recent changes that cannot be read from the repository `source`. This is for commands that read
+        its whole history.
+        """
         with self.chosen_state(source, SilentReporter()) as chosen:
             report_unread(chosen, reporter)
             if chosen.omissions:
                 self.on_omission()
 
     def connect(self, reporter: Reporter) -> Client:
-        """A client of the running etcd that the connection options name; the caller closes it. Raises the errors of `reach`."""
+        """Return a client for the etcd specified by the connection options. The caller must close it. Raises the same
+        errors as `reach`.
+        """
         root = host_root(self.access.environment)
         return Client(reach_and_report(self.complete(self.connection), reporter, root=root).options)
 
     def cache_directory(self, access: Access) -> Path | None:
-        """The cache directory for remote repositories; None without a cache."""
+        """Return the cache directory for remote repositories, or None if there is no cache."""
         if self.cache == NO_CACHE:
             return None
         if directory := self.cache or access.environment.get("BACKSTAY_CACHE_DIR", ""):
@@ -210,7 +220,7 @@ class Sources:
 
 
 def refuse_point(source: str, at: str, cluster: str) -> None:
-    """Raise `Usage` if a backup is named for a source that is not a repository."""
+    """Raise `Usage` if `--at` or `--cluster` is used with a source that is not a repository."""
     if at or cluster:
         raise errors.Usage(
             f"cannot select a backup because `{source}` is not a repository",
@@ -223,12 +233,16 @@ def refuse_point(source: str, at: str, cluster: str) -> None:
 
 
 def has_several_backups(source: str, access: Access) -> bool:
-    """Whether --at and --cluster choose a backup in `source`: it is a repository, or a folder of snapshots."""
+    """Check whether `source` is a repository or a directory of snapshots, from which `--at` and `--cluster` can select
+    a backup.
+    """
     return find_repository(source, access) is not None or needs_choice(source)
 
 
 def find_repository(source: str, access: Access) -> tuple[str, str, Access] | None:
-    """Location, backup (or empty) and access of the repository that `source` names; None for other sources."""
+    """Return the location, backup name (possibly empty) and `Access` for the repository that `source` refers to, or
+    None for other sources.
+    """
     if source == LIVE or is_bucket_snapshot(source, access):
         return None
     whole = _location(source, access)
@@ -247,7 +261,7 @@ def find_repository(source: str, access: Access) -> tuple[str, str, Access] | No
 def _location(text: str, access: Access) -> tuple[str, Access] | None:
     _, has_scheme, rest = text.partition("://")
     if has_scheme:
-        # Only an `@` in the path separates the name of a backup. An `@` before the host separates the name of the user.
+        # Only an `@` in the path introduces a backup name. An `@` before the host ends the user name.
         path = rest.partition("/")[2]
         return (text, access) if is_repository_text(text) and "@" not in path else None
     is_repository = is_repository_text(text)
@@ -262,4 +276,4 @@ def _named(text: str, access: Access) -> Named | None:
     try:
         return look_up(text, access.config, access.environment, Path())
     except errors.Usage:
-        return None  # `text` is neither a file nor a name in the configuration: the caller reports a missing file
+        return None  # `text` is neither a file nor a configured name, so the caller will report a missing file.

@@ -1,4 +1,4 @@
-"""Tells apart the credentials of two storages, if a shell has only those of one: for a copy, and for a new repository."""
+"""Determine which of two storage locations the shell's credentials belong to when copying or adding a repository."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -14,13 +14,15 @@ from backstay.runtime.variables import OWN_VARIABLE
 
 SOURCE = "source"
 TARGET = "target"
-"""The names of the two sides of a copy in variables, such as AWS_ACCESS_KEY_ID_FOR_TARGET."""
+"""The suffixes that identify the source and target of `backstay copy` in environment variables, such as
+`AWS_ACCESS_KEY_ID_FOR_TARGET`.
+"""
 _FEW_RETRIES = RetryPolicy(attempts=2, total_seconds=10)
 _NEVER_HIDDEN = ("AWS_EC2_METADATA_DISABLED",)
 
 
 def reaches(location: str, access: Access) -> bool:
-    """Whether the storage at `location` answers a listing with these credentials."""
+    """Check whether the storage at `location` can be listed with these credentials."""
     try:
         with opened_store(location, access, _FEW_RETRIES) as store:
             store.list(object_names.TRUST)
@@ -30,9 +32,11 @@ def reaches(location: str, access: Access) -> bool:
 
 
 def access_to_side(access: Access, side: str, location: str, other: str) -> Access:
-    """The access to `location`, the `SOURCE` or `TARGET` of a copy whose `other` side may need other credentials.
+    """Return the `Access` for the source or target of a copy operation, whose `other` side may need different
+    credentials.
 
-    If only this side is in backstay.toml, the shell's credentials are meant for the other one, and this side uses its saved ones.
+    If only this side is in backstay.toml, the shell's credentials are assumed to be for the other side, and this side
+    uses its saved credentials.
     """
     suffixes = (own_variable("", SOURCE), own_variable("", TARGET))
     has_own = bool(own_variables(access.environment, side))
@@ -51,9 +55,10 @@ def access_to_side(access: Access, side: str, location: str, other: str) -> Acce
 
 
 def with_own_credentials(access: Access, name: str, location: str, saved: Mapping[str, str]) -> Access:
-    """`access`, in which the shell's credentials belong to the repository `name` alone, if the `saved` ones do not reach it.
+    """Return `access` with the shell's credentials restricted to the repository `name` if the `saved` credentials
+    cannot access it.
 
-    `access` must have the configuration in which `name` is at `location`.
+    The configuration in `access` must define `name` at `location`.
     """
     scheme = parse_location(location).scheme
     given = general_variables(scheme, access.environment)
@@ -63,24 +68,25 @@ def with_own_credentials(access: Access, name: str, location: str, saved: Mappin
     others = _without_general(scheme, access.environment)
     if reaches(location, replace(access, environment={**others, **saved})):
         return access
-    hidden = dict.fromkeys(general_variables(scheme, known), "")  # such as the region of the other provider
+    # Unset saved settings that may not apply, such as the other provider's region.
+    hidden = dict.fromkeys(general_variables(scheme, known), "")
     own = {own_variable(variable, name): text for variable, text in (hidden | given).items()}
     return replace(access, environment={**others, **own})
 
 
 def has_login(scheme: str, variables: Mapping[str, str]) -> bool:
-    """Whether `variables` say who we are to a storage of this kind."""
+    """Check whether `variables` contains credentials for this type of storage."""
     return any(map(variables.get, CREDENTIALS.get(scheme, ())))
 
 
 def without_storage_variables(variables: Mapping[str, str]) -> dict[str, str]:
-    """Return `variables` without the credentials and settings of any storage."""
+    """Return `variables` without any storage credentials or settings."""
     found = {name for scheme in CREDENTIALS for name in storage_variables(scheme, variables)} - set(_NEVER_HIDDEN)
     return {name: text for name, text in variables.items() if name not in found}
 
 
 def general_variables(scheme: str, variables: Mapping[str, str]) -> dict[str, str]:
-    """Return the credentials and settings for this kind of storage that are not limited to one repository."""
+    """Return the credentials and settings for this type of storage that are not specific to one repository."""
     found = storage_variables(scheme, variables)
     return {name: text for name, text in found.items() if OWN_VARIABLE not in name and name not in _NEVER_HIDDEN}
 

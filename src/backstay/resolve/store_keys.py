@@ -1,4 +1,4 @@
-"""Reads the keys of an encrypted store from a file: the store's own key file, or an EncryptionConfiguration of kube-apiserver."""
+"""Read the embedded server's encryption keys from its own key file or from a kube-apiserver EncryptionConfiguration."""
 
 import re
 from collections.abc import Iterable
@@ -16,31 +16,33 @@ _CONFIGURATION = re.compile(r"^\s*\{|^\s*\"?(apiVersion|kind|resources)\"?\s*:",
 
 
 def read_store_keys(path: Path) -> Sealing:
-    """The keys in `path`. Raises `EncryptionConfigInvalid`, `SourceUnreadable`, `KmsPluginFailed`."""
+    """Read the embedded server's encryption keys from `path`. Raises `EncryptionConfigInvalid`, `SourceUnreadable` or
+    `KmsPluginFailed`.
+    """
     return keys_from(read_text(path), str(path))
 
 
 def keys_from(text: str, where: str) -> Sealing:
-    """The keys in `text`, which was read from `where`. Raises `EncryptionConfigInvalid`, `KmsPluginFailed`."""
+    """Parse the encryption keys in `text`, which was read from `where`. Raises `EncryptionConfigInvalid` or `KmsPluginFailed`."""
     if is_configuration(text):
         return read_sealing(text, where)
     return read_key_file(text, where)
 
 
 def is_configuration(text: str) -> bool:
-    """Whether a file is an EncryptionConfiguration, and not a store's own key file."""
+    """Check whether `text` is an EncryptionConfiguration rather than a key file for the embedded server."""
     return _CONFIGURATION.search(text) is not None
 
 
 def is_readable_by_others(path: Path) -> bool:
-    """Whether other users of this host can read the file."""
+    """Check whether the file's permissions grant access to other users."""
     return bool(path.stat().st_mode & _SHARED)
 
 
 def decrypted(source: Source, files: Iterable[Path]) -> Source:
-    """`source` as the clients of its store see it. Each value must be sealed with a key in `files`, or not be sealed.
+    """Wrap `source` so that values encrypted by the embedded server are decrypted.
 
-    Raises the errors of `read_store_keys`.
+    Each value must be unencrypted or encrypted with a key from `files`. Raises the same errors as `read_store_keys`.
     """
     for file in files:
         source = DecryptedSource(source, read_store_keys(file).open)

@@ -1,4 +1,4 @@
-"""Rejects a time that selects a state if its time zone would have to be guessed. The command line and the library call this."""
+"""Reject restore point times whose time zone is ambiguous. Both the CLI and the library use this module."""
 
 from collections.abc import Callable
 from contextlib import suppress
@@ -9,13 +9,13 @@ from backstay.errors.suggest import advice
 from backstay.text.time_syntax import NotYetToday, lacks_zone, read_relative, read_time
 
 Retype = Callable[[str], str]
-"""Returns what the user must type to use another time: a whole command, or an argument."""
+"""A function that formats the command or argument that the user should enter to select a different time."""
 
 
 def require_zone(text: str, now: datetime, retype: Retype) -> None:
-    """Raise `Usage` for a time of day without a zone if this host is not in UTC, and for a time that has not come yet today.
+    """Raise `Usage` for a time of day that has no time zone on a non-UTC host, or that is still in the future today.
 
-    Any other text passes, including a tag or an invalid time, because the caller reports those.
+    Other values, including tags and invalid times, are accepted because the caller handles them.
     """
     if lacks_zone(text) and (offset := _local_offset(text, now)) is not None:
         plain = text.strip()
@@ -43,7 +43,9 @@ def require_zone(text: str, now: datetime, retype: Retype) -> None:
 
 
 def _local_offset(text: str, now: datetime) -> str | None:
-    """Return the host's offset at the local time `text`, such as `+01:00`. None if the host is in UTC, or if `text` is no time."""
+    """Return the host's UTC offset at the local time `text`, such as `+01:00`, or None if the host uses UTC or `text`
+    is not a time.
+    """
     local = now.astimezone()
     wall = now + (local.utcoffset() or timedelta())
     meant = None
@@ -52,7 +54,7 @@ def _local_offset(text: str, now: datetime) -> str | None:
             span = read_time(text) or read_relative(text, wall)
         except NotYetToday:
             meant = local
-        else:  # daylight saving time may have begun or ended since
+        else:  # Use the offset at that time, because daylight saving time may have started or ended since.
             meant = None if span is None else span.begin.replace(tzinfo=None).astimezone()
     if meant is None or not (meant.utcoffset() or local.utcoffset()):
         return None

@@ -1,10 +1,11 @@
-"""A helper process that cleans up after its parent has ended, even if the parent was killed. It uses only the standard library.
+"""A helper process that cleans up after its parent exits, even if the parent was killed. It uses only the standard
+library.
 
-    python runtime/child_cleanup.py run PROGRAM ARGUMENT...    runs a program, and stops it when the parent ends
-    python runtime/child_cleanup.py remove DIRECTORY           removes the directory when the parent ends
+    python runtime/child_cleanup.py run PROGRAM ARGUMENT...    runs a command and stops it when the parent exits
+    python runtime/child_cleanup.py remove DIRECTORY           removes the directory when the parent exits
 
-The parent holds the other end of this process's standard input. The kernel closes that end when the parent ends for any reason.
-`runtime.child_processes` builds the commands.
+The parent holds the write end of this process's standard input, which the kernel closes when the parent exits for any
+reason. `runtime.child_processes` builds the command lines.
 """
 
 import contextlib
@@ -18,12 +19,13 @@ import time
 
 STOP_SECONDS = 30.0
 KILLED = 128 + signal.SIGKILL
-"""The exit status if the program has ended by SIGKILL."""
+"""The exit status used if the child process was killed by SIGKILL."""
 
 
 def _run(command: list[str]) -> int:
-    """Run the program and return its status. When the standard input is closed, the program gets SIGTERM, and later SIGKILL."""
-    # The program is the etcd of a drill. It is as large as the real one, and the kernel must kill it first.
+    """Run the command and return its exit status. When standard input is closed, send it SIGTERM and, after a timeout, SIGKILL."""
+    # The child is the etcd for a restore test, which is as large as the production etcd, so the OOM killer must select
+    # it first.
     with contextlib.suppress(OSError), open("/proc/self/oom_score_adj", "w", encoding="ascii") as score:
         score.write("1000")
     program = subprocess.Popen(command, stdin=subprocess.DEVNULL)
@@ -41,7 +43,7 @@ def _run(command: list[str]) -> int:
 
 
 def _remove(directory: str) -> None:
-    """Remove the directory. This is repeated, because a server that ends at the same time may still write into it."""
+    """Remove the directory, retrying because a server that is shutting down may still be writing to it."""
     until = time.monotonic() + 2 * STOP_SECONDS
     while os.path.lexists(directory) and time.monotonic() < until:
         shutil.rmtree(directory, ignore_errors=True)
@@ -52,6 +54,6 @@ if __name__ == "__main__":
     action, *arguments = sys.argv[1:]
     if action == "run":
         status = {0: 0, -signal.SIGKILL: KILLED}.get(_run(arguments), 1)
-        os._exit(status)  # a normal exit aborts while the other thread reads the standard input
+        os._exit(status)  # A normal exit would abort while the other thread is reading standard input.
     sys.stdin.buffer.read()
     _remove(arguments[0])

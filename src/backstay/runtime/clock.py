@@ -1,4 +1,4 @@
-"""Clocks as parameters: code gets a `Clock` instead of reading the system's time, so that tests can set the time."""
+"""An injectable clock. Code takes a `Clock` instead of reading the system time, so that tests can control time."""
 
 import math
 import time
@@ -13,23 +13,23 @@ _SLICE_SECONDS = 0.25
 
 
 class Clock(Protocol):
-    """Wall time for names and records, monotonic time for deadlines, and waiting."""
+    """A source of wall-clock time for names and records and monotonic time for deadlines, with a method for sleeping."""
 
     def now(self) -> datetime:
-        """The wall time, in UTC."""
+        """Return the current wall-clock time in UTC."""
         ...
 
     def monotonic(self) -> float:
-        """Seconds of a clock that never goes back; only differences are meaningful."""
+        """Return the value of a monotonic clock in seconds. Only differences are meaningful."""
         ...
 
     def sleep(self, seconds: float) -> None:
-        """Wait for `seconds`."""
+        """Sleep for the given number of seconds."""
         ...
 
 
 class SystemClock:
-    """The clock of this machine."""
+    """A `Clock` that uses the system time."""
 
     def now(self) -> datetime:
         return datetime.now(UTC)
@@ -43,10 +43,10 @@ class SystemClock:
 
 
 def slices(seconds: float | None) -> Iterator[float]:
-    """The time limits for the parts of a wait of `seconds`, or without end for None. There is at least one part.
+    """Split a wait of `seconds` (None for no limit) into short timeouts, yielding at least one.
 
-    Python runs a signal's handler only when the main thread wakes. A signal does not wake it if another thread gets the signal, or
-    if the signal comes just before the wait. So nothing may wait long in one piece.
+    Python runs signal handlers only when the main thread wakes up. A signal does not wake it if it is delivered to
+    another thread or arrives just before the wait, so long waits must be split.
     """
     ends = math.inf if seconds is None else time.monotonic() + seconds
     while (left := ends - time.monotonic()) > _SLICE_SECONDS:
@@ -56,7 +56,9 @@ def slices(seconds: float | None) -> Iterator[float]:
 
 @cache
 def boot_id() -> str:
-    """Identifies the current boot of this machine: the same for all processes, also in containers; empty without /proc."""
+    """Return the ID of the current boot, which is the same for all processes, including those in containers. It is
+    empty if /proc is unavailable.
+    """
     try:
         return _BOOT.read_text(encoding="ascii").strip()
     except OSError:

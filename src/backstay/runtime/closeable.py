@@ -6,7 +6,7 @@ from typing import Self
 
 
 class Closing(ABC):
-    """Closes itself at the end of a `with` block."""
+    """A base class that calls `close` at the end of a `with` block."""
 
     @abstractmethod
     def close(self) -> None:
@@ -22,7 +22,7 @@ class Closing(ABC):
 
 
 class AsyncClosing(ABC):
-    """Closes itself at the end of an `async with` block."""
+    """A base class that calls `close` at the end of an `async with` block."""
 
     @abstractmethod
     async def close(self) -> None:

@@ -22,7 +22,9 @@ _LOADED_WHEN_CONFIGURED = (
     "backstay.library",
     "backstay.server",
 )
-"""Modules with large or optional dependencies. A process that needs one loads it when it opens its configuration."""
+"""Modules with large or optional dependencies, which are not preloaded. A process that needs one imports it when it
+loads its configuration.
+"""
 
 
 def resolve_lazy_imports(package: str = "backstay") -> None:

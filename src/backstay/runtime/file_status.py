@@ -1,8 +1,8 @@
-"""Whether a path exists, what kind of file it is, and which paths match a pattern.
+"""Check whether paths exist, determine their file type and match glob patterns without hiding errors.
 
-These functions raise `OSError` if they cannot tell. The methods of `Path` with the same names answer "no" for every error.
-A database behind a missing permission, on a failing disk or on a dead mount would then seem to be gone, and backstay would act
-on that. Where "no" is harmless, use `os.path`.
+These functions raise `OSError` if the result cannot be determined, whereas the corresponding `Path` methods return
+False on any error. With those methods, a database would appear to have been deleted after a permission error, a disk
+failure or a dead mount, and backstay would act on that. Use `os.path` where a false negative is harmless.
 """
 
 import errno
@@ -16,30 +16,30 @@ _NOTHING_THERE = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP)
 
 
 def exists(path: Path) -> bool:
-    """Whether there is anything at `path`. A link counts only if its target exists."""
+    """Check whether `path` exists. A symbolic link exists only if its target does."""
     return _mode(path) is not None
 
 
 def is_file(path: Path) -> bool:
-    """Whether `path` is a regular file, or a link to one."""
+    """Check whether `path` is a regular file or a symbolic link to one."""
     return stat.S_ISREG(_mode(path) or 0)
 
 
 def is_dir(path: Path) -> bool:
-    """Whether `path` is a directory, or a link to one."""
+    """Check whether `path` is a directory or a symbolic link to one."""
     return stat.S_ISDIR(_mode(path) or 0)
 
 
 def is_symlink(path: Path) -> bool:
-    """Whether `path` itself is a symbolic link."""
+    """Check whether `path` is a symbolic link."""
     return stat.S_ISLNK(_mode(path, follow_symlinks=False) or 0)
 
 
 def glob(directory: Path, pattern: str) -> Iterator[Path]:
-    """The paths below `directory` that match `pattern`.
+    """Yield the paths under `directory` that match `pattern`.
 
-    There are none in a directory that is missing, or that this user may not list. An error in a subdirectory is raised after
-    the last match, so a caller that stops early does not walk the whole tree.
+    A directory that is missing or that the user may not list has no matches. An error in a subdirectory is raised after
+    the last match, so that a caller that stops early does not walk the whole tree.
     """
     if is_dir(directory):
         _try_to_list(directory)
@@ -54,7 +54,9 @@ def _matches(directory: Path, pattern: str) -> Iterator[Path]:
 
 
 def _try_to_list(directory: Path) -> None:
-    """Raise the error that `Path.glob` hides. A directory in /proc ends with its process."""
+    """List a directory to raise any error that `Path.glob` would suppress. A directory in /proc disappears when its
+    process exits, which is not an error.
+    """
     with suppress(PermissionError, FileNotFoundError, NotADirectoryError, ProcessLookupError):
         os.listdir(directory)
 
@@ -66,5 +68,5 @@ def _mode(path: Path, *, follow_symlinks: bool = True) -> int | None:
         if problem.errno not in _NOTHING_THERE:
             raise
         return None
-    except ValueError:  # no file has such a name, as one with a null byte
+    except ValueError:  # The path is invalid, for example because it contains a null byte.
         return None

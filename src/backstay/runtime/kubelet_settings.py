@@ -1,6 +1,6 @@
-"""Reads the settings of a host's kubelet: its flags, its configuration file, and the drop-ins of that file.
+"""Read a host's kubelet settings from its flags, configuration file and drop-in files.
 
-A flag overrides the configuration, and a later file an earlier one. A file that cannot be read counts as empty.
+Flags override the configuration, and later files override earlier ones. An unreadable file is treated as empty.
 """
 
 import contextlib
@@ -32,24 +32,28 @@ _LARGEST_BYTES = 1 << 20
 
 
 class ConfigurationFile(NamedTuple):
-    """A KubeletConfiguration in YAML or JSON. A drop-in adds to a mapping, which another file replaces."""
+    """A KubeletConfiguration file in YAML or JSON. A drop-in is merged into existing mappings, whereas other files
+    replace them.
+    """
 
     content: bytes
     is_drop_in: bool = False
 
     def get(self, field: str) -> object:
-        """The value of `field`; None if the file has none."""
+        """Return the value of `field`, or None if the file does not set it."""
         return _field_in(self.content, field)
 
 
 class KubeletSettings(NamedTuple):
-    """The `flags` by their names without dashes, and the `files` in the order in which the kubelet reads them."""
+    """The kubelet's flags, indexed by name without leading dashes, and its configuration files in the order in which it
+    reads them.
+    """
 
     flags: Mapping[str, str]
     files: Sequence[ConfigurationFile]
 
     def get(self, field: str, flag: str) -> str:
-        """A setting by its names in a file and on the command line; empty if it has its default."""
+        """Return a setting given its configuration field name and flag name, or an empty string if it is not set."""
         if self.flags.get(flag):
             return self.flags[flag]
         values = (file.get(field) for file in reversed(self.files))
@@ -57,7 +61,9 @@ class KubeletSettings(NamedTuple):
 
 
 def read_kubelet_settings(root: Path, command_line: Mapping[str, str] | None = None) -> KubeletSettings:
-    """The settings on the host at `root`. Without the flags of its `command_line`, only the usual files count."""
+    """Read the kubelet settings of the host at `root`. If the `command_line` flags are not given, only the standard
+    files are read.
+    """
     flags = {**_flags_in_files(root), **(command_line or {})}
     configurations = [glob.escape(flags["config"])] if "config" in flags else _CONFIGURATIONS
     drop_ins = [f"{glob.escape(flags['config-dir'])}/**/*.conf"] if "config-dir" in flags else _DROP_INS
@@ -82,7 +88,9 @@ def _flags_in_files(root: Path) -> dict[str, str]:
 
 
 def _contents(root: Path, patterns: Sequence[str]) -> Iterator[bytes]:
-    """The files that match. Others have written the paths, so `..` must not lead out of `root`."""
+    """Yield the contents of the matching files. The paths are untrusted, so they are normalised to prevent `..` from
+    escaping `root`.
+    """
     for pattern in patterns:
         relative = os.path.normpath(f"/{pattern}").lstrip("/")
         for name in sorted(glob.glob(relative, root_dir=root, recursive=True), key=lambda name: name.split("/")):
@@ -91,7 +99,9 @@ def _contents(root: Path, patterns: Sequence[str]) -> Iterator[bytes]:
 
 
 def _field_in(content: bytes, field: str) -> object:
-    if field.encode() not in content.replace(b"\0", b""):  # avoids importing the parser; the kubelet also reads UTF-16
+    # Avoid importing the YAML parser if the field is absent. NUL bytes are removed because the kubelet also accepts
+    # UTF-16.
+    if field.encode() not in content.replace(b"\0", b""):
         return None
     with contextlib.suppress(yaml.YAMLError, ValueError, RecursionError):
         document = next(yaml.safe_load_all(content.replace(b"\t", b" ")), None)

@@ -1,10 +1,10 @@
-"""The defaults of this machine: what a command uses if no option, setting or variable of backstay names something else.
+"""Default paths and addresses for this machine, used unless an option, setting or environment variable overrides them.
 
-`BACKSTAY_SANDBOX=DIRECTORY` replaces all of them, so that tests, the demo and the labs never touch a real installation. In a
-sandbox, every user has root's places below that directory, and there is no default endpoint.
+`BACKSTAY_SANDBOX=DIRECTORY` replaces all of these defaults so that tests, the demo and the labs never touch a real
+installation. In a sandbox, every user uses root's paths under that directory, and there is no default endpoint.
 
-`BACKSTAY_HOST_ROOT` moves only the host, on which etcd is installed. A container that sees its host at /host keeps its own
-configuration and state.
+`BACKSTAY_HOST_ROOT` relocates only the host on which etcd is installed. A container that mounts its host at /host keeps
+its own configuration and state.
 """
 
 import os
@@ -14,45 +14,46 @@ from pathlib import Path
 SANDBOX_VARIABLE = "BACKSTAY_SANDBOX"
 SYSTEM_CONFIGURATION = Path("/etc/backstay/backstay.toml")
 SYSTEM_STATE = "/var/lib/backstay"
-"""These two are the paths on any host. For this machine, call `system_configuration` and `system_state`."""
+"""The standard system paths on any host. For this machine, use `system_configuration` and `system_state` instead."""
 
 
 def sandbox() -> Path | None:
-    """The directory that stands for this machine; None on the real one.
+    """Return the sandbox directory that replaces this machine's root, or None if no sandbox is in use.
 
-    It holds for the whole process, so that a caller with its own set of variables cannot leave it by accident.
+    The setting is process-wide so that a caller with its own environment mapping cannot accidentally escape the
+    sandbox.
     """
     directory = os.environ.get(SANDBOX_VARIABLE)
     return Path(directory) if directory else None
 
 
 def root() -> Path:
-    """The root directory of this machine."""
+    """Return this machine's root directory, or the sandbox directory if one is set."""
     return sandbox() or Path("/")
 
 
 def system_configuration() -> Path:
-    """The backstay.toml that every user finds."""
+    """Return the path of the system-wide backstay.toml."""
     return root() / SYSTEM_CONFIGURATION.relative_to("/")
 
 
 def personal_configuration(environment: Mapping[str, str]) -> Path | None:
-    """The backstay.toml of this user; None without a home directory."""
+    """Return the path of the current user's backstay.toml, or None if there is no home directory."""
     if sandbox():
         return None
     for base in (Path(environment.get("XDG_CONFIG_HOME", "")), Path(environment.get("HOME", ""), ".config")):
-        if base.is_absolute():  # the XDG specification says that programs must ignore a relative path
+        if base.is_absolute():  # The XDG specification requires relative paths to be ignored.
             return base / "backstay" / SYSTEM_CONFIGURATION.name
     return None
 
 
 def system_state() -> Path:
-    """The state directory of root, and so of the units."""
+    """Return root's state directory, which the systemd units also use."""
     return root() / SYSTEM_STATE.lstrip("/")
 
 
 def state_directory(environment: Mapping[str, str]) -> Path:
-    """The state directory of this user, which has the keys of this host."""
+    """Return the current user's state directory, which contains this host's keys."""
     if sandbox() or os.geteuid() == 0:
         return system_state()
     base = environment.get("XDG_STATE_HOME") or Path(environment.get("HOME") or "/", ".local/state")
@@ -60,7 +61,7 @@ def state_directory(environment: Mapping[str, str]) -> Path:
 
 
 def cache_directory(environment: Mapping[str, str]) -> Path | None:
-    """The cache of remote repositories; None without a home directory."""
+    """Return the cache directory for remote repositories, or None if there is no home directory."""
     base = environment.get("XDG_CACHE_HOME")
     if not base and not environment.get("HOME"):
         return None
@@ -70,20 +71,20 @@ def cache_directory(environment: Mapping[str, str]) -> Path | None:
 
 
 def home(environment: Mapping[str, str]) -> Path:
-    """The directory in which other programs keep this user's files, such as the kubeconfig and the keys of ssh."""
+    """Return the user's home directory, where other tools keep files such as the kubeconfig and SSH keys."""
     return Path(environment.get("HOME") or sandbox() or "~").expanduser()
 
 
 def scratch_directory() -> Path:
-    """The directory for large temporary files. /tmp is in memory on many systems."""
+    """Return the directory for large temporary files. /tmp is avoided because it is memory-backed on many systems."""
     return sandbox() or Path("/var/tmp")
 
 
 def shared_memory() -> Path:
-    """The directory for files that must not survive a reboot."""
+    """Return the directory for files that must not survive a reboot."""
     return sandbox() or Path("/dev/shm")
 
 
 def default_endpoint() -> str | None:
-    """The address that etcdctl tries if nobody names one."""
+    """Return etcdctl's default endpoint, or None in a sandbox."""
     return None if sandbox() else "127.0.0.1:2379"

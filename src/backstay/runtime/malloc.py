@@ -1,23 +1,27 @@
-"""Controls when glibc returns freed memory to the system.
+"""Control when glibc returns freed memory to the system.
 
-By default, glibc returns it too early in a busy server, which needs it again at once, and too late after a backup.
+By default, glibc returns memory too early in a busy server, which needs it again immediately, and too late after a
+backup.
 """
 
 from typing import Any
 lazy import ctypes
 
 KEPT_BYTES = 16 << 20
-"""How much freed memory is kept: enough for the pieces of a file in transfer."""
+"""The amount of freed memory to keep for reuse, which is enough for the chunks of a file transfer."""
 SERVER_KEPT_BYTES = 128 << 20
-"""The same for a server: enough for ten lists of 5 MB and their copies. With new memory for each, it is half as fast."""
+"""The amount of freed memory that a server keeps, which is enough for ten 5 MB list responses and their copies.
+Allocating new memory for each response halves the throughput.
+"""
 TRIM_THRESHOLD, MMAP_THRESHOLD = -1, -3
 
 
 def keep_small_blocks(kept_bytes: int = KEPT_BYTES) -> None:
-    """Keep up to `kept_bytes` of freed blocks for reuse. Blocks larger than a quarter of this go back to the system at once.
+    """Keep up to `kept_bytes` of freed memory for reuse. Blocks larger than a quarter of this size are returned to the
+    system immediately.
 
-    If small blocks were not kept, a server would request new memory for every long answer, page by page, which takes much of
-    its time. If large blocks were kept, a backup would waste memory: each table that grows leaves its old block as an unused gap.
+    Without reuse, a server would spend much of its time faulting in new pages for each large response. Keeping large
+    blocks would waste memory during a backup, because each table that grows leaves its old block unused.
     """
     if (mallopt := _c_function("mallopt")) is not None:
         mallopt(TRIM_THRESHOLD, kept_bytes)
@@ -25,14 +29,15 @@ def keep_small_blocks(kept_bytes: int = KEPT_BYTES) -> None:
 
 
 def give_memory_back() -> None:
-    """Return freed memory to the system, for example after a checkpoint, which frees most of a store's memory.
+    """Return freed memory to the system, for example after a checkpoint, which frees most of the embedded server's
+    memory.
 
-    This takes 0.2 ms per megabyte, and other Python threads continue meanwhile.
+    This takes 0.2 ms per megabyte and does not block other Python threads.
     """
     if (trim := _c_function("malloc_trim")) is not None:
         trim(0)
 
 
 def _c_function(name: str) -> Any:
-    """A function of the C library; None if it does not exist, as outside glibc."""
+    """Return a C library function, or None if it does not exist, for example on systems without glibc."""
     return getattr(ctypes.CDLL(None), name, None)

@@ -1,4 +1,4 @@
-"""How much memory this process can still get, and whom the kernel kills first when there is none."""
+"""Determine how much memory is available to this process, and adjust its priority for the OOM killer."""
 
 import contextlib
 import errno
@@ -13,15 +13,19 @@ _RWF_NOWAIT = 8
 
 
 def raise_oom_score() -> None:
-    """Let the kernel kill this process and its children before etcd. That needs no privilege, so it works in pods too."""
-    with contextlib.suppress(OSError):  # only Linux has the score
+    """Make the OOM killer select this process and its children before etcd. This does not require privileges, so it
+    also works in pods.
+    """
+    with contextlib.suppress(OSError):  # The OOM score exists only on Linux.
         Path("/proc/self/oom_score_adj").write_text(str(HIGHEST_OOM_SCORE), encoding="ascii")
 
 
 def create_in_memory(name: str) -> int:
-    """The descriptor of a new file that exists only in memory. Raises `OSError`, also on systems other than Linux.
+    """Create an anonymous in-memory file and return its descriptor. Raises `OSError`, including on systems other than
+    Linux.
 
-    conda-forge's and older uv's builds of Python lack `os.memfd_create`, because they are compiled for an old glibc.
+    The conda-forge and older uv builds of Python do not provide `os.memfd_create` because they are compiled against an
+    old glibc.
     """
     if hasattr(os, "memfd_create"):
         return os.memfd_create(name)
@@ -35,14 +39,15 @@ def create_in_memory(name: str) -> int:
 
 
 def is_in_memory(descriptor: int) -> bool:
-    """Whether the file was made by `create_in_memory`."""
+    """Check whether the file was created by `create_in_memory`."""
     return os.path.realpath(f"/proc/self/fd/{descriptor}").startswith("/memfd:")
 
 
 def is_in_page_cache(descriptor: int, offset: int) -> bool:
-    """Check whether the byte at `offset` can be read without waiting for the disk. False if the system cannot tell.
+    """Check whether the byte at `offset` can be read without waiting for the disk. Return False if this cannot be
+    determined.
 
-    This calls the C library because conda-forge's and uv's builds of Python lack `os.RWF_NOWAIT`.
+    This calls the C library because the conda-forge and uv builds of Python do not provide `os.RWF_NOWAIT`.
     """
     preadv2 = getattr(ctypes.CDLL(None), "preadv64v2", None)
     if preadv2 is None:
@@ -53,13 +58,17 @@ def is_in_page_cache(descriptor: int, offset: int) -> bool:
 
 
 def available_memory(root: Path = Path("/")) -> int:
-    """The bytes that both the machine and the control groups of this process have left; 0 if that is unknown."""
+    """Return the available memory in bytes, taking both the machine and this process's cgroups into account, or 0 if it
+    is unknown.
+    """
     of_machine = _figures(root / "proc/meminfo").get("MemAvailable:", 0) << 10
     return max(0, min([of_machine, *_left_in_control_groups(root)]))
 
 
 def _left_in_control_groups(root: Path) -> Iterator[int]:
-    """Each limit, less the memory that the kernel cannot reclaim. In a container, the top directory is its own group."""
+    """Yield each cgroup's memory limit minus its unreclaimable usage. In a container, the top-level directory is the
+    container's own cgroup.
+    """
     top = root / "sys/fs/cgroup"
     for line in _text(root / "proc/self/cgroup").splitlines():
         _, controllers, path = line.split(":", 2)

@@ -1,10 +1,12 @@
-"""The only access to the Rust extension `backstay._native`: whether it is available, and if not, why.
+"""Load the Rust extension `backstay._native` and report why it is unavailable if it cannot be loaded.
+
+All access to the extension goes through this module:
 
     if native.absent is None:
         return native.extension.LogWriter(...)
-    ...the same in Python
+    ...the Python implementation
 
-Everything in the extension also exists in Python. `BACKSTAY_NATIVE=0` turns the extension off.
+Everything in the extension also has a Python implementation. `BACKSTAY_NATIVE=0` disables the extension.
 """
 
 import importlib
@@ -16,13 +18,13 @@ lazy from backstay import _native as extension
 __all__ = ["IMPLEMENTATION", "SWITCH", "absent", "extension", "slowness_note"]
 
 SWITCH = "BACKSTAY_NATIVE"
-"""The environment variable that turns the extension off if it is `0`, at run time or during the installation."""
+"""The environment variable that disables the Rust extension when set to `0`, at run time or during installation."""
 _NOTE = "native_absent.txt"
-"""A file that explains why an installation has no extension (hatch_build.py writes it)."""
+"""A file written by hatch_build.py that explains why the Rust extension was not installed."""
 
 
 def _load() -> str | None:
-    """Load the extension; returns None, or the reason why it is not available."""
+    """Load the Rust extension. Return None on success, or the reason why it is unavailable."""
     if os.environ.get(SWITCH) == "0":
         return f"the extension is disabled by {SWITCH}=0"
     try:
@@ -32,19 +34,23 @@ def _load() -> str | None:
             return (resources.files("backstay") / _NOTE).read_text("utf-8").strip()
         except FileNotFoundError:
             return "backstay was installed without the extension"
-    except (ImportError, SystemError) as problem:  # built for another machine, C library or kind of Python
+    except (ImportError, SystemError) as problem:
+        # The extension was built for a different machine, C library or Python variant.
         return f"the extension failed to load: {problem}"
     return None
 
 
 absent = _load()
-"""Why the Python code is used; None if the extension is available. Check it before each use of `extension`."""
+"""The reason why the Rust extension is unavailable, or None if it is loaded. Check this before each use of `extension`."""
 IMPLEMENTATION = "python" if absent else "native"
 """The implementation in use, `python` or `native`."""
 
 
 def slowness_note() -> str:
-    """What the missing extension costs, and how to get it. Empty if it runs, or if the user has turned it off."""
+    """Return a note on the performance impact of the missing Rust extension and how to install it.
+
+    The note is empty if the extension is loaded or the user has disabled it.
+    """
     if absent is None or os.environ.get(SWITCH) == "0":
         return ""
     return (

@@ -1,4 +1,4 @@
-"""The error for a process that runs out of memory. It names the used memory and the limit."""
+"""Detect out-of-memory failures and build an error that reports the memory usage and limit."""
 
 import errno
 import resource
@@ -13,15 +13,18 @@ _GROUP = Path("/sys/fs/cgroup/memory.max")
 
 
 def is_out_of_memory(failure: BaseException) -> bool:
-    """Check whether `failure` means that memory ran out, although it may name a file that was being mapped or written."""
-    if isinstance(failure, RuntimeError):  # each thread needs address space for its stack
+    """Check whether `failure` was caused by running out of memory, even if it refers to a file that was being mapped or
+    written.
+    """
+    # Starting a thread can fail because each thread needs address space for its stack.
+    if isinstance(failure, RuntimeError):
         is_limited = resource.getrlimit(resource.RLIMIT_AS)[0] != resource.RLIM_INFINITY
         return is_limited and str(failure) == "can't start new thread"
     return isinstance(failure, MemoryError) or (isinstance(failure, OSError) and failure.errno == errno.ENOMEM)
 
 
 def memory_error() -> BackstayError:
-    """The error `MemoryExhausted`, with the used memory and the limit."""
+    """Return a `MemoryExhausted` error that includes the memory usage and limit."""
     had = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss << 10
     limit = memory_limit()
     allowed = f"; its limit is {size_text(limit)}" if limit is not None else ""
@@ -32,7 +35,7 @@ def memory_error() -> BackstayError:
 
 
 def memory_limit() -> int | None:
-    """The lowest memory limit of this process or its container; None without a limit."""
+    """Return the lowest memory limit of this process or its container, or None if there is no limit."""
     limits = [resource.getrlimit(limit)[0] for limit in (resource.RLIMIT_DATA, resource.RLIMIT_AS)]
     found = [limit for limit in limits if limit != resource.RLIM_INFINITY]
     try:

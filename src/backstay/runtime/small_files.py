@@ -1,4 +1,4 @@
-"""Reads the small files that users name: configurations, keys, certificates and tokens. A large file is refused at once."""
+"""Read small user-specified files, such as configuration files, keys, certificates and tokens. Oversized files are rejected."""
 
 import errno
 from pathlib import Path
@@ -7,7 +7,7 @@ LARGEST_BYTES = 1 << 20
 
 
 def read_small(path: Path | str, limit: int = LARGEST_BYTES) -> bytes:
-    """The contents of a file or a pipe. Raises `OSError`, also if there are more than `limit` bytes."""
+    """Return the contents of a file or pipe. Raises `OSError` if it cannot be read or is larger than `limit` bytes."""
     with open(path, "rb") as file:
         content = file.read(limit + 1)
     if len(content) > limit:

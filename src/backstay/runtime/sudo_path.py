@@ -1,6 +1,7 @@
-"""Finds the programs that a person has installed, but that sudo does not find.
+"""Find installed binaries that are not on sudo's PATH.
 
-sudo replaces PATH with its `secure_path`. RHEL and its rebuilds leave /usr/local/bin out of that, where pipx, k0s and k3s install.
+sudo replaces PATH with its `secure_path`. On RHEL and its derivatives, this excludes /usr/local/bin, where pipx, k0s
+and k3s install their binaries.
 """
 
 import os
@@ -8,14 +9,14 @@ import re
 
 LOCAL_PROGRAMS = "/usr/local/bin"
 SUDO_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-"""The usual `secure_path`."""
+"""The typical value of sudo's `secure_path`."""
 
 _SUDOERS = "/etc/sudoers"
 _SECURE_PATH = re.compile(r'(?m)^Defaults\s[^#\n]*?\bsecure_path\s*=\s*"?([^"\s,]+)')
 
 
 def programs_hidden_from_sudo(root: str = "") -> frozenset[str]:
-    """The programs in `LOCAL_PROGRAMS` of the host below `root`, unless sudo is known to search there."""
+    """Return the binaries in /usr/local/bin on the host at `root`, or an empty set if sudo is known to search that directory."""
     try:
         return frozenset() if _searches_local_programs(root) else frozenset(os.listdir(root + LOCAL_PROGRAMS))
     except OSError:
@@ -23,7 +24,9 @@ def programs_hidden_from_sudo(root: str = "") -> frozenset[str]:
 
 
 def _searches_local_programs(root: str) -> bool:
-    """Only root can read sudo's settings. For other users, the distribution decides."""
+    """Check whether sudo's `secure_path` includes /usr/local/bin. Only root can read sudoers, so for other users the
+    result is inferred from the distribution.
+    """
     directory, path = f"{root}{_SUDOERS}.d", LOCAL_PROGRAMS
     try:
         included = sorted(os.listdir(directory)) if os.path.isdir(directory) else []
@@ -31,7 +34,7 @@ def _searches_local_programs(root: str) -> bool:
             with open(name, errors="replace") as file:
                 path = (path, *_SECURE_PATH.findall(file.read()))[-1]
     except FileNotFoundError:
-        return True  # there is no sudo
+        return True  # sudo is not installed.
     except OSError:
         return not os.path.exists(f"{root}/etc/redhat-release")
     return LOCAL_PROGRAMS in path.split(":")

@@ -1,7 +1,7 @@
-"""Rejects an environment variable whose value contains characters from the file or command that set it.
+"""Reject environment variables whose values contain stray characters from the file or command that set them.
 
-`docker run --env-file` keeps quotation marks, Windows adds a carriage return, and `echo KEY | base64` puts a line break into a
-Kubernetes Secret. Such a value would otherwise select the wrong directory, or fail as an invalid signature.
+`docker run --env-file` keeps quotation marks, Windows adds a carriage return, and `echo KEY | base64` puts a line break
+into a Kubernetes Secret. Such a value would otherwise select the wrong directory or cause an invalid signature error.
 """
 
 import re
@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from backstay import errors
 
 OWN_VARIABLE = "_FOR_"
-"""Separates the name of a storage variable from the name of the one repository that it applies to."""
+"""The separator between a storage environment variable's name and the name of the repository to which it applies."""
 _FREE_FORM_NAME = r"BACKSTAY_\w*(?:PASSWORD|PASSPHRASE|USER)"
 _DOCUMENT = r"(?i)(?:SECRET|SIGNING)-KEY-|AGE-PLUGIN-|PRIVATE KEY|^\s*\{"
 """Matches the content of a key file, which has its own parser."""

@@ -1,4 +1,4 @@
-"""Waiting with a deadline. A loop that polls through this module can neither wait forever nor forget to pause."""
+"""Polling helpers that enforce a deadline and a pause between attempts."""
 
 from collections.abc import Callable, Iterator
 
@@ -8,14 +8,14 @@ INTERVAL_SECONDS = 0.1
 
 
 def poll(clock: Clock, *, timeout: float, interval: float = INTERVAL_SECONDS) -> Iterator[float]:
-    """Yield the elapsed seconds: at once, and then after each pause, until `timeout` seconds have passed.
+    """Yield the elapsed seconds immediately and then after each pause, until `timeout` seconds have passed.
 
         for _ in poll(clock, timeout=30):
             if member.is_ready():
                 return
         raise errors.ClusterNotReady("the member was not ready within 30 s")
 
-    The body runs at least once. No pause goes beyond the deadline, and the body runs after every pause.
+    The loop body runs at least once and after every pause. Pauses do not extend beyond the deadline.
     """
     start = clock.monotonic()
     yield 0.0
@@ -41,7 +41,9 @@ def retry[T](
     timeout: float,
     interval: float = INTERVAL_SECONDS,
 ) -> T:
-    """The result of `call`, which is repeated `on` these exceptions. After `timeout` seconds, the last exception is raised."""
+    """Return the result of `call`, retrying if it raises one of the exceptions in `on`. After `timeout` seconds, the
+    last exception is re-raised.
+    """
     for _ in poll(clock, timeout=timeout, interval=interval):
         try:
             return call()

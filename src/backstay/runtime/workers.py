@@ -1,7 +1,7 @@
-"""Runs work at several places at once, so that a place that fails or hangs does not stop the others.
+"""Run jobs for several destinations concurrently so that one that fails or hangs does not block the others.
 
-`ThreadedWorkers` gives each place a thread, and waits for a limited time. A place that is not done by then has failed
-for this run. Its thread continues, but does not delay the end of the process. That is safe because every write is
+`ThreadedWorkers` starts a thread for each destination and waits until a timeout. A job that has not finished by then is
+treated as failed. Its thread keeps running but does not delay process exit, which is safe because every write is
 atomic.
 """
 
@@ -23,17 +23,20 @@ _log = logging.getLogger(__name__)
 
 
 CLUSTERS_AT_ONCE = 2
-"""Threads help because storages wait, and signatures are checked without Python's global lock. More threads only
-compete for that lock."""
+"""The number of clusters processed concurrently. Threads help because storage I/O and signature verification release
+the GIL, but more threads would only contend for it.
+"""
 
 
 class Workers(Protocol):
-    """Runs jobs in parallel. In tests, another class runs them one after the other."""
+    """Runs jobs in parallel. Tests use a sequential implementation."""
 
     def work[Result](
         self, jobs: Mapping[str, Callable[[], Result]], seconds: float
     ) -> Mapping[str, Result | errors.BackstayError]:
-        """Run `jobs`, for at most `seconds`. Returns the result or the error of each, in the same order. Raises nothing."""
+        """Run `jobs` for at most `seconds` and return each job's result or error, in the same order. This method does
+        not raise.
+        """
         ...
 
 
@@ -68,23 +71,23 @@ class ThreadedWorkers:
 
 
 def of_all_clusters[Result](jobs: Iterable[Callable[[], Result]]) -> list[Result]:
-    """Run one job for each cluster, two at a time. Returns the results in the same order, or raises the first error."""
+    """Run one job per cluster, two at a time. Return the results in order, or raise the first error."""
     pool = ThreadPoolExecutor(CLUSTERS_AT_ONCE, thread_name_prefix="backstay-cluster")
     try:
         return list(pool.map(with_known_values(operator.call), jobs))
     finally:
-        pool.shutdown(wait=False, cancel_futures=True)  # Ctrl-C does not wait for a storage that hangs
+        pool.shutdown(wait=False, cancel_futures=True)  # Do not wait, so that Ctrl-C is not blocked by hung storage.
 
 
 def unexpected(defect: Exception) -> errors.BackstayError:
-    """Convert an unexpected exception into an error for the report, so that the run continues with the other copies."""
+    """Convert an unexpected exception into a reportable error so that work can continue on the other destinations."""
     problem = memory_error() if is_out_of_memory(defect) else errors.Unexpected(f"{type(defect).__name__}: {defect}")
     problem.__cause__ = defect
     return problem
 
 
 def outcome[Result](job: Callable[[], Result]) -> Result | errors.BackstayError:
-    """Run `job`. Returns its result or its error."""
+    """Run `job` and return its result, or its error instead of raising it."""
     try:
         return job()
     except errors.BackstayError as problem:

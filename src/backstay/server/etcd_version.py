@@ -1,4 +1,4 @@
-"""The version that clients see: backstay behaves like this release of etcd."""
+"""The etcd version that backstay emulates and reports to clients."""
 
 from typing import Final
 

@@ -1,4 +1,4 @@
-"""The event loop of a server. It tells when it has nothing to do, so that another thread may use the store meanwhile."""
+"""The server's event loop, which signals when it is idle so that another thread can access the database in the meantime."""
 
 import asyncio
 import selectors
@@ -22,18 +22,20 @@ class _Selector(selectors.DefaultSelector):
 
 
 class ServerLoop(asyncio.SelectorEventLoop):
-    """An event loop for one store."""
+    """The event loop of an embedded server, with a hook that runs around each blocking wait."""
 
     def __init__(self) -> None:
         self._waiting = _Selector()
         super().__init__(self._waiting)
 
     def set_while_idle(self, while_idle: WhileIdle = nullcontext) -> None:
-        """Wait for events only inside of this context. No callback or task of the loop runs while it is entered."""
+        """Set the context manager that the loop enters while it blocks waiting for events. No callbacks or tasks run
+        inside this context.
+        """
         self._waiting.while_idle = while_idle
 
 
 def run(main: Coroutine[Any, Any, None]) -> None:
-    """Like `asyncio.run`, on a `ServerLoop`."""
+    """Run `main` like `asyncio.run`, but on a `ServerLoop`."""
     with asyncio.Runner(loop_factory=ServerLoop) as runner:
         runner.run(main)

@@ -1,4 +1,4 @@
-"""The ids in the header of every response."""
+"""The IDs included in every response header."""
 
 from typing import NamedTuple
 
@@ -6,7 +6,7 @@ from backstay.text.values import ClusterId, MemberId
 
 
 class MemberIdentity(NamedTuple):
-    """Three fields of the header. They do not change while the server runs."""
+    """The cluster ID, member ID and Raft term for response headers. They do not change while the server is running."""
 
     cluster: ClusterId
     member: MemberId

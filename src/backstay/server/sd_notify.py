@@ -1,4 +1,4 @@
-"""Notifies systemd that a service is ready, reloads or stops, with a datagram to its socket."""
+"""Notify systemd that the service is ready, reloading or stopping by sending a datagram to its notification socket."""
 
 import contextlib
 import socket
@@ -9,12 +9,15 @@ VARIABLE = "NOTIFY_SOCKET"
 READY = "READY=1"
 STOPPING = "STOPPING=1"
 ADDRESSES = "X_BACKSTAY_ADDRESSES"
-"""The name of the line that tells a parent process the server's addresses, because the server may have chosen its port itself.
-systemd ignores names that begin with `X_`."""
+"""The notification field that reports the server's addresses to its parent process, which is needed if the server chose
+its own port. systemd ignores fields that start with `X_`.
+"""
 
 
 def notify(environment: Mapping[str, str], *lines: str) -> bool:
-    """Send `lines` to the process that started this process. Returns False if that process does not listen."""
+    """Send `lines` to the service manager's notification socket. Return False if no socket is configured or the message
+    cannot be sent.
+    """
     address = environment.get(VARIABLE, "")
     if not address.startswith(("/", "@")):
         return False
@@ -22,12 +25,12 @@ def notify(environment: Mapping[str, str], *lines: str) -> bool:
         socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC) as speaker,
         contextlib.suppress(OSError),
     ):
-        # A leading @ means the zero byte of an abstract socket name.
+        # A leading @ stands for the null byte of an abstract socket name.
         speaker.sendto("\n".join(lines).encode(), address.replace("@", "\0", 1) if address[0] == "@" else address)
         return True
     return False
 
 
 def reloading() -> tuple[str, str]:
-    """The lines that announce a reload, with its start time for systemd."""
+    """Return the notification lines that announce a reload to systemd, including its start time."""
     return "RELOADING=1", f"MONOTONIC_USEC={time.monotonic_ns() // 1000}"

@@ -1,4 +1,4 @@
-"""Shuts a server down once. A later call can only shorten the time that the shutdown may take."""
+"""Run the server shutdown exactly once. Repeated requests can only shorten the grace period."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
@@ -6,7 +6,9 @@ from typing import Any
 
 
 class Shutdown:
-    """Calls `end(wait_for)`, which closes everything. `await wait_for(idle)` returns when `idle` ends, or when the time is up."""
+    """A shutdown coordinator that calls `end(wait_for)` once to close the server. `await wait_for(idle)` returns when
+    `idle` completes or the grace period expires.
+    """
 
     def __init__(self, end: Callable[[WaitFor], Coroutine[Any, Any, None]]) -> None:
         self._end = end
@@ -14,7 +16,7 @@ class Shutdown:
         self._is_late = asyncio.Event()
 
     async def run(self, grace_seconds: float) -> None:
-        """Shut down, and wait until that is done. If this is called more than once, the shortest time counts."""
+        """Start the shutdown and wait for it to finish. If this method is called more than once, the earliest deadline applies."""
         loop = asyncio.get_running_loop()
         if grace_seconds <= 0:
             self._is_late.set()

@@ -1,9 +1,9 @@
-"""Opens a server from its settings. This module connects all parts of `server`.
+"""Assemble the embedded server from its settings.
 
-    settings -> open sockets, read certificates -> open store and engine -> handler -> frontend and HTTP
+    settings -> open sockets, read certificates -> open database and engine -> handler -> frontend and HTTP
 
-The sockets come first, so that no store is created for a server that cannot listen. Call everything on the event loop's thread,
-which is also the store's thread. `open_server` may be called before the loop runs.
+The sockets are opened first so that no data directory is created for a server that cannot listen. Everything must be
+called on the event loop thread, although `open_server` may be called before the loop is running.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -48,7 +48,9 @@ _LARGEST_KEY_FILE = 1 << 20
 
 
 class OpenedServer:
-    """An open store with open sockets. It serves clients from `start` to `stop`. Call `close` at the end."""
+    """A server whose database and sockets are open. It serves clients between `start` and `stop`, and must be closed
+    with `close`.
+    """
 
     def __init__(
         self,
@@ -62,7 +64,7 @@ class OpenedServer:
         self.runner = runner
         self.settings = settings
         self.findings = tuple(findings)
-        """The problems that were found and repaired when the store was opened."""
+        """The problems that were detected and repaired when the database was opened."""
         self._addresses = addresses
         self._closes = closes
         cluster, member, term = runner.identity
@@ -81,18 +83,18 @@ class OpenedServer:
 
     @property
     def identity(self) -> Mapping[str, str]:
-        """Cluster and member id, as etcd prints them."""
+        """The cluster ID and member ID, formatted as etcd prints them."""
         cluster, member, _ = self.runner.identity
         return {"cluster-id": hex_id(cluster), "member-id": hex_id(member)}
 
     @property
     def ports(self) -> tuple[int, ...]:
-        """The ports in use, beginning with the ports of the client URLs; 0 for a unix socket."""
+        """The bound ports, starting with the client URLs, with 0 for Unix sockets."""
         return tuple(listener.port for listener in self._addresses.listeners)
 
     @property
     def traffic(self) -> tuple[tuple[str, str, bool], ...]:
-        """For each address: the protocols (`grpc+http`), the address, and whether it uses TLS."""
+        """The protocols (such as `grpc+http`), address and TLS status of each listener."""
         return tuple(
             (_protocols(listener.serves), listener.unix_path or listener.where, listener.tls is not None)
             for listener in self._addresses.listeners
@@ -100,31 +102,31 @@ class OpenedServer:
 
     @property
     def transport(self) -> ChosenTransport:
-        """The transport, and the reason if it is not the native transport."""
+        """The transport in use and, if it is not the native transport, the reason for the fallback."""
         return self._server.transport
 
     async def start(self) -> None:
-        """Start to serve clients, on the running event loop."""
+        """Start serving clients on the running event loop."""
         await self._server.start()
 
     async def wait(self) -> None:
-        """Wait until the server is stopped. Raises `JournalStopped` or `StoreDefect` if the store has failed."""
+        """Wait until the server has stopped. Raises `JournalStopped` or `StoreDefect` if it has failed."""
         await self._server.wait()
 
     async def stop(self, grace_seconds: float) -> None:
-        """Refuse new calls, end the streams, and wait up to `grace_seconds` for running calls."""
+        """Reject new calls, close all streams and wait up to `grace_seconds` for in-flight calls."""
         await self._server.stop(grace_seconds)
 
     def reload_certificates(self) -> None:
-        """Read the certificate files now. If this raises `ServerCertificateUnusable`, the old certificates stay in use."""
+        """Reload the certificate files. If `ServerCertificateUnusable` is raised, the previous certificates remain in use."""
         self._server.reload_certificates()
 
     def change_keys(self, sealing: Sealing) -> None:
-        """See `StoreRunner.change_keys`."""
+        """Re-encrypt all values with `sealing`. See `StoreRunner.change_keys`."""
         self.runner.change_keys(sealing)
 
     def close(self) -> None:
-        """Write all submitted entries to disk, and release the directory and the sockets."""
+        """Flush all submitted entries to disk, and release the data directory and the sockets."""
         self._addresses.close()
         self.runner.close()
         if self._closes is not None:
@@ -138,9 +140,11 @@ def open_server(
     randomness: Random,
     keys: StoreOptions | None = None,
 ) -> OpenedServer:
-    """Open the store in the data directory of `settings`, or create a store there. `keys` are the keys of an encrypted store.
+    """Open or create the data directory specified in `settings`. `keys` supplies the encryption keys if encryption at
+    rest is enabled.
 
-    Raises `ListeningFailed`, `ServerCertificateUnusable`, `SeveralMembersWanted`, and the errors of `open_runner`.
+    May raise `ListeningFailed`, `ServerCertificateUnusable`, `SeveralMembersWanted` or any error raised by
+    `open_runner`.
     """
     directory = settings.data_directory
     if settings.joins_existing and not file_status.exists(directory / MEMBER):
@@ -181,12 +185,12 @@ def open_view(
     findings: Sequence[Finding] = (),
     closes: Callable[[], None] | None = None,
 ) -> OpenedServer:
-    """Serve a backup read-only: `read` returns its state and its file.
+    """Open a server that serves a backup read-only. `read` returns the loaded data and the path of its file.
 
-    `contents` makes the file for clients that request a snapshot. `require_unchanged` raises `SourceChanged` if another process
-    has changed the file. This error stops the server.
+    `contents` builds the file for clients that request a snapshot. `require_unchanged` raises `SourceChanged` if
+    another process has modified the file, which stops the server.
 
-    Raises `ListeningFailed`, `ServerCertificateUnusable`, and the errors of `read`.
+    May raise `ListeningFailed`, `ServerCertificateUnusable` or any error raised by `read`.
     """
     addresses = Addresses(settings)
     try:
@@ -223,7 +227,7 @@ def _running_options(settings: ServerSettings, addresses: Addresses) -> RunningO
 
 
 def _advertised(settings: ServerSettings, addresses: Addresses) -> tuple[str, ...]:
-    """The client URLs to advertise. A port 0 is replaced by the port that the system has chosen."""
+    """Return the client URLs to advertise, replacing port 0 with the port chosen by the operating system."""
     chosen = {
         url.text: listener.port
         for url, listener in zip(settings.listen_client_urls, addresses.listeners, strict=False)

@@ -1,7 +1,7 @@
-"""Starts and stops the gRPC and HTTP services of a store, which share one inbox.
+"""Start and stop the embedded server's gRPC and HTTP services, which share one inbox.
 
-handler -- inbox --+-- frontend: the native wire, or grpcio --+-- clients
-                   +-- HTTP/1.1 ------------------------------+
+handler -- inbox --+-- frontend: native (Rust) or grpcio --+-- clients
+                   +-- HTTP/1.1 ---------------------------+
 """
 
 import asyncio
@@ -30,7 +30,9 @@ NATIVE = ChosenTransport("native")
 
 @dataclass(frozen=True, slots=True)
 class ServerOptions:
-    """Identity, listeners, and the options of calls and HTTP. If `native` is False, grpcio is used even if the extension exists."""
+    """The server's identity, listeners, and gRPC and HTTP options. If `native` is False, grpcio is used even if the
+    Rust extension is available.
+    """
 
     identity: MemberIdentity
     listeners: tuple[Listener, ...]
@@ -40,9 +42,9 @@ class ServerOptions:
 
 
 class StoreServer:
-    """Serves the store of `handler`. Attach `inbox` to the handler before `start`.
+    """The network server for `handler`. Attach `inbox` to the handler before calling `start`.
 
-    `sockets` has the listeners' sockets in their order, if the caller has already opened them.
+    If the caller has already opened the listening sockets, pass them in `sockets`, in the same order as the listeners.
     """
 
     def __init__(
@@ -55,7 +57,7 @@ class StoreServer:
         sockets: Sequence[socket.socket] = (),
     ) -> None:
         self.frontend, self.transport = _open_frontend(handler, journal, options, sockets)
-        """The part that accepts connections, and the name of its transport."""
+        """The frontend that accepts connections, and the transport that it uses."""
         self._http = HttpService(
             self.inbox,
             statistics,
@@ -68,16 +70,16 @@ class StoreServer:
 
     @property
     def inbox(self) -> Inbox:
-        """The inbox for the calls of clients."""
+        """The inbox that queues client calls for the handler."""
         return self.frontend.inbox
 
     @property
     def ports(self) -> tuple[int, ...]:
-        """The ports in use, in the order of the listeners; 0 for a unix socket."""
+        """The bound port of each listener, in order, with 0 for Unix sockets."""
         return self.frontend.ports
 
     async def start(self) -> None:
-        """Listen, and begin to serve, on the running event loop. Raises `ListeningFailed`."""
+        """Start listening and serving on the running event loop. Raises `ListeningFailed` on error."""
         try:
             await self.frontend.start(self._http.connection)
         except BaseException:
@@ -87,24 +89,25 @@ class StoreServer:
         _log.info("serving over the %s transport", name, extra=fields(reason=reason) if reason else None)
 
     async def wait(self) -> None:
-        """Wait until the server is stopped. Raises `JournalStopped` or `StoreDefect` if the store has failed."""
+        """Wait until the server has stopped. Raises `JournalStopped` or `StoreDefect` if it has failed."""
         await self.frontend.wait()
 
     async def stop(self, grace_seconds: float) -> None:
-        """Refuse new connections, end the streams, wait up to `grace_seconds` for running calls, and close.
+        """Reject new connections, close all streams, wait up to `grace_seconds` for in-flight calls and then shut down.
 
-        If this is called more than once, the shortest time counts.
+        If this method is called more than once, the earliest deadline applies.
         """
         self.frontend.refuse_new()
         loop = asyncio.get_running_loop()
         until = loop.time() + grace_seconds
-        await self._http.finish(grace_seconds)  # do this first, because stopping the frontend closes the shared inbox
+        # Finish HTTP requests first, because stopping the frontend closes the shared inbox.
+        await self._http.finish(grace_seconds)
         await self.frontend.stop(max(0.0, until - loop.time()))
 
     def reload_certificates(self) -> None:
-        """Read the certificate files now, instead of at the next handshake.
+        """Reload the certificate files now instead of at the next handshake.
 
-        If this raises `ServerCertificateUnusable`, the old certificates stay in use.
+        If `ServerCertificateUnusable` is raised, the previous certificates remain in use.
         """
         self.frontend.reload_certificates()
 

@@ -1,4 +1,4 @@
-"""One file or data directory of etcd: open, inspect, save, verify, restore.
+"""Open, inspect, save, verify and restore individual etcd snapshot files and data directories.
 
-Uses `formats` (the bytes) and `store` (the effect of log entries). Does not depend on the command line.
+This package uses `formats` for binary encodings and `store` to apply WAL entries. It does not depend on the CLI.
 """

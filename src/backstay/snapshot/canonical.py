@@ -1,9 +1,11 @@
-"""Builds the canonical database file of a set of elements. The caller decides whether the file is written or only hashed.
+"""Build the canonical bbolt database file for a set of key-value pairs. The caller decides whether the file is written
+or only hashed.
 
-The same elements give the same bytes on every machine. So a backup can record the hash of the file that every restore must
-produce. Pages 0 and 1, the meta pages, are built last. So `pages_sha256` hashes page 2 and all later pages first, then 0 and 1.
+The same input produces the same bytes on every machine, so a backup can record the hash of the file that every restore
+must produce. The meta pages (0 and 1) are built last, so `pages_sha256` covers page 2 onwards first, followed by pages
+0 and 1.
 
-    file = SnapshotFile(durable, page_size)                     for a restore, a salvage, or a snapshot of a stopped member
+    file = SnapshotFile(durable, page_size)   # for a restore, a salvage or a snapshot of a stopped member
     built = build_canonical(entries, records, page_size=page_size, sink=file.add)
     sha256 = file.finish(built)
 """
@@ -30,17 +32,19 @@ lazy from backstay.runtime import native
 Element = tuple[bytes, bytes]
 Bucket = tuple[bytes, Iterable[Element]]
 BucketElement = tuple[bytes, bytes, bytes]
-"""Bucket, key, value. An empty key creates the bucket."""
+"""A (bucket, key, value) tuple. An empty key only creates the bucket."""
 
 _DIGEST_BYTES = 8 << 20
 _FEW_PIECES = 16
-"""Up to this many pieces are hashed one by one. If there are more pieces, each is only a page, so they are joined first."""
+"""The maximum number of chunks to hash individually. Longer lists consist of single pages, so they are concatenated first."""
 _READ_BYTES = 16 << 20
 
 
 @dataclass(frozen=True, slots=True)
 class CanonicalFile:
-    """The facts about a built file. `hash` is the HASH that `etcdutl snapshot status` prints; `meta_pages` belong at offset 0."""
+    """Metadata about a built database file. `hash` is the HASH printed by `etcdutl snapshot status`, and `meta_pages`
+    must be written at offset 0.
+    """
 
     pages_sha256: str
     size: int
@@ -57,11 +61,11 @@ def build_canonical(
     sink: Callable[[list[bytes]], None] | None = None,
     promised: str = "",
 ) -> CanonicalFile:
-    """Build the file of `records` (bucket `key`, in order) and `entries` (all other buckets, in order).
+    """Build a database file from sorted `records` (the `key` bucket) and sorted `entries` (all other buckets).
 
-    `sink` gets the pages from page 2 on. `promised` is the SHA-256 that the pages must have, if the caller already knows it. Then
-    this function does not compute the SHA-256, and the caller must read the file back to check it. Raises `FormatError` for
-    unsorted or too large elements.
+    `sink` receives the pages from page 2 onwards. If the expected SHA-256 of the pages is already known, pass it as
+    `promised`. The hash is then not computed, and the caller must read the file back to verify it. Raises `FormatError`
+    if elements are unsorted or too large.
     """
     return _built(_buckets(entries, records), page_size, sink, promised, in_any_order=False)
 
@@ -69,9 +73,10 @@ def build_canonical(
 def build_in_any_order(
     buckets: Iterable[Bucket], *, page_size: int, sink: Callable[[list[bytes]], None]
 ) -> CanonicalFile:
-    """Like `build_canonical`, for a caller that knows some buckets only after it has passed the others.
+    """Build a database like `build_canonical`, but accept the buckets in any order, for callers that can produce some
+    buckets only after others.
 
-    The file is a valid database for `SnapshotFile`, but it is not canonical, and its `hash` is not etcd's.
+    The result is a valid database for `SnapshotFile`, but it is not canonical and its `hash` differs from etcd's.
     """
     return _built(buckets, page_size, sink, "", in_any_order=True)
 
@@ -98,9 +103,10 @@ def _built(
 
 
 class SnapshotFile:
-    """Writes a snapshot: `add` takes the pages as they are built, `finish` writes the meta pages and the SHA-256.
+    """A snapshot file writer. `add` writes pages as they are built, and `finish` writes the meta pages and the SHA-256
+    trailer.
 
-    Before `finish`, the meta pages are zeros, so an incomplete file is not a valid database.
+    The meta pages are zeroed until `finish`, so an incomplete file is not a valid database.
     """
 
     def __init__(self, file: DurableFile, page_size: int) -> None:
@@ -111,17 +117,20 @@ class SnapshotFile:
         file.write([bytes(2 * page_size)])
 
     def follow(self, size: int) -> ReadBack:
-        """Read the pages back while they are written, for a file that is expected to have `size` bytes. The caller advances it.
+        """Start reading pages back while the file is being written. `size` is the expected final size, and the caller
+        must advance the returned reader.
 
-        The SHA-256 of a file begins with its meta pages. If they turn out to be others, `complete` reads the file again.
+        The file's SHA-256 starts with the meta pages, so they are predicted from `size`. If the prediction is wrong,
+        `complete` reads the file again.
         """
         self._following = ReadBack(self._file.descriptor, usual_meta_pages(size, self._page_size))
         return self._following
 
     def finish(self, built: CanonicalFile, where: Path, *, is_scratch: bool = False) -> bytes:
-        """Write the meta pages, read the file back to check it, and append its SHA-256. Returns the SHA-256.
+        """Write the meta pages, read the file back to verify it, and append and return its SHA-256.
 
-        A scratch file need not survive a power cut. Raises `PointUnproven` if the file differs from what was built.
+        Scratch files are not synced because they need not survive a power failure. Raises `PointUnproven` if the file
+        differs from what was built.
         """
         with self.complete(built, where, is_scratch=is_scratch) as read_back:
             sha256 = read_back.sha256()
@@ -129,7 +138,7 @@ class SnapshotFile:
         return sha256
 
     def complete(self, built: CanonicalFile, where: Path, *, is_scratch: bool) -> ReadBack:
-        """Write the meta pages, and begin to read the file back. It is now a database without a SHA-256 at its end."""
+        """Write the meta pages and start reading the file back. The file is then a valid database without a SHA-256 trailer."""
         self._file.write_at(built.meta_pages, 0)
         if not is_scratch:
             self._file.sync()
@@ -142,9 +151,11 @@ class SnapshotFile:
 
 
 class ReadBack(Closing):
-    """Reads a file back in a thread, and compares its pages with those that were built. The file must stay open until `close`.
+    """A background reader that verifies that a file contains the pages that were built. The file must stay open until
+    `close` is called.
 
-    `first` are its meta pages. So the caller may replace them in the file, and append pages, while the thread runs.
+    The meta pages are supplied as `first` instead of being read, so the caller may overwrite them and append pages
+    while the thread is running.
     """
 
     def __init__(self, descriptor: int, first: bytes) -> None:
@@ -159,12 +170,12 @@ class ReadBack(Closing):
         self._where = ""
 
     def advance(self, size: int) -> None:
-        """Report that the file is written up to the offset `size`."""
+        """Notify the reader that the file has been written up to offset `size`."""
         while size - self._position >= _READ_BYTES:
             self._read_up_to(self._position + _READ_BYTES)
 
     def expect(self, built: CanonicalFile, where: str) -> None:
-        """Report that the file is complete."""
+        """Notify the reader that the file is complete and should match `built`."""
         self._expected = built.pages_sha256
         self._where = where
         self.advance(built.size)
@@ -173,7 +184,9 @@ class ReadBack(Closing):
         self._result = self._thread.submit(self._digests.finish)
 
     def sha256(self) -> bytes:
-        """Wait for the SHA-256 of the file. Raises `PointUnproven` if the file differs from what was built."""
+        """Wait for the read-back to finish and return the file's SHA-256. Raises `PointUnproven` if the file differs
+        from what was built.
+        """
         assert self._result is not None
         for read in self._reads:
             read.result()
@@ -187,11 +200,11 @@ class ReadBack(Closing):
         return whole
 
     def require(self) -> None:
-        """Like `sha256`, for a caller that needs only the proof."""
+        """Wait for the read-back to finish, and raise `PointUnproven` if the file differs from what was built."""
         self.sha256()
 
     def close(self) -> None:
-        """End the thread. Idempotent."""
+        """Stop the background thread. This method is idempotent."""
         self._thread.shutdown(cancel_futures=True)
 
     def _read_up_to(self, end: int) -> None:
@@ -209,7 +222,9 @@ class ReadBack(Closing):
 
 
 class _PagesDigests:
-    """Two SHA-256 of a file that begins with the pages `first`: one of the whole file, and one with `first` moved to the end."""
+    """Two SHA-256 digests of a file that starts with the pages `first`: one in file order, and one with `first` moved
+    to the end.
+    """
 
     def __init__(self, first: bytes) -> None:
         self._first = first
@@ -225,9 +240,11 @@ class _PagesDigests:
 
 
 class _PagesDigest:
-    """Computes the SHA-256 of pages in a thread. Hashing releases the GIL, and takes as long as building.
+    """A background SHA-256 hasher for pages. Hashing takes as long as building the pages but releases the GIL, so the
+    two can overlap.
 
-    The batches are large, because before each batch the thread waits for the GIL, which the builder holds for milliseconds.
+    Batches are large because the thread must acquire the GIL before each one, and the builder holds the GIL for
+    milliseconds at a time.
     """
 
     def __init__(self) -> None:
@@ -250,7 +267,7 @@ class _PagesDigest:
             self._hash()
 
     def finish(self, last: bytes) -> str:
-        """The digest of all pages and `last`, as hex digits."""
+        """Return the hex digest of all pages followed by `last`."""
         self._batch.append(last)
         self._hash()
         if self._hashing is not None:
@@ -260,7 +277,7 @@ class _PagesDigest:
     def _hash(self) -> None:
         batch, self._batch, self._size = self._batch, [], 0
         if self._hashing is not None:
-            self._hashing.result()  # at most one batch waits, so that memory stays bounded
+            self._hashing.result()  # Wait for the previous batch to keep memory use bounded.
         self._hashing = self._thread.submit(self._update, batch)
 
     def _update(self, batch: list[bytes]) -> None:

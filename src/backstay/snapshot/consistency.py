@@ -1,7 +1,7 @@
-"""Checks whether the parts of a snapshot are consistent, and reports what a restore would keep, such as authentication.
+"""Check a snapshot's internal consistency, and report settings that a restore would preserve, such as authentication.
 
-`verify` calls each check and shows its findings under the name of the check. Checks are pure functions from an `Inspection` to
-findings. The inspection itself already reports damaged pages, records and entries.
+`verify` runs each check and lists its findings under the check's name. Each check is a pure function from an
+`Inspection` to findings. Corrupt pages, records and entries are already reported by the inspection itself.
 """
 
 from collections.abc import Callable, Iterator
@@ -35,10 +35,10 @@ lazy from backstay.findings.snapshots import (
 )
 
 _SMALL_SHARE = 8
-"""If less than an eighth of the pages is reachable, the file is suspicious (etcd-files section 8.3)."""
+"""A file is considered suspicious if fewer than one in this many pages are reachable (see etcd-files, section 8.3)."""
 
 _FEW_PAGES = 64
-"""The share of reachable pages is checked only in files with at least this many pages."""
+"""The minimum number of pages that a file must have for its proportion of reachable pages to be checked."""
 
 _MAX_LISTED = 5
 _SUSPICIOUS_RELEASES = ((3, 5, 0), (3, 5, 2))
@@ -48,7 +48,7 @@ StoreCheck = Callable[[Inspection], Iterator[Finding]]
 
 
 def check_schema(inspection: Inspection) -> Iterator[Finding]:
-    """Check that all buckets belong to etcd, and that the root bucket has no entries except buckets."""
+    """Check that the database has exactly the buckets that etcd uses, and that the root bucket contains only buckets."""
     if inspection.root_strays:
         count = len(inspection.root_strays)
         yield ROOT_STRAY.at(
@@ -106,7 +106,7 @@ def check_leases(inspection: Inspection) -> Iterator[Finding]:
 
 
 def check_membership(inspection: Inspection) -> Iterator[Finding]:
-    """Check that the list of members, the list of removed members and raft's configuration agree."""
+    """Check that the member list, the list of removed members and the Raft configuration are consistent."""
     contents = inspection.contents
     members = {member.id: member for member in contents.members}
     zombies = sorted(members.keys() & set(contents.removed_members))
@@ -131,7 +131,7 @@ def check_membership(inspection: Inspection) -> Iterator[Finding]:
 
 
 def check_alarms(inspection: Inspection) -> Iterator[Finding]:
-    """Check that no alarm is raised."""
+    """Check that no alarm is active."""
     for alarm in inspection.contents.alarms[:_MAX_LISTED]:
         known = alarm.kind in schema.AlarmType.__members__.values()
         name = schema.AlarmType(alarm.kind).name if known else f"number {alarm.kind}"
@@ -139,7 +139,7 @@ def check_alarms(inspection: Inspection) -> Iterator[Finding]:
 
 
 def check_applied_index(inspection: Inspection) -> Iterator[Finding]:
-    """Check that the file contains the index of the last log entry that etcd applied."""
+    """Check that the file contains the consistent index, which is the index of the last WAL entry that etcd applied."""
     if not inspection.contents.consistent_index and inspection.records.record_count:
         evidence = "the index does not exist" if inspection.contents.consistent_index is None else "the index is 0"
         yield CONSISTENT_INDEX_MISSING.at("bucket meta, consistent_index", evidence)
@@ -177,14 +177,15 @@ _TORN_CODES = frozenset(
 
 
 def check_carried(inspection: Inspection) -> Iterator[Finding]:
-    """Report the settings that a restore keeps, and that users often forget."""
+    """Report easily overlooked settings that a restore preserves, such as enabled authentication."""
     if inspection.contents.auth_enabled:
         yield AUTH_ENABLED.at("bucket auth", f"authentication is enabled; users: {inspection.contents.user_count}")
     if inspection.contents.sealed_with:
         yield VALUES_SEALED.at(
             "bucket meta", f"the values are encrypted with these keys: {', '.join(inspection.contents.sealed_with)}"
         )
-    if inspection.contents.salvaged_at == inspection.current_revision:  # otherwise the store has newer writes
+    # Otherwise, the database has been written to since the salvage.
+    if inspection.contents.salvaged_at == inspection.current_revision:
         yield SALVAGED.at(
             "bucket meta", f"salvaged from a corrupt file; latest revision: {inspection.contents.salvaged_at}"
         )
@@ -195,7 +196,9 @@ def check_carried(inspection: Inspection) -> Iterator[Finding]:
 
 
 def check_release(inspection: Inspection, etcd_version: str = "") -> Iterator[Finding]:
-    """Check that the file is not from a release that can lose writes. Without `etcd_version`, the content shows the release."""
+    """Check that the file was not written by an etcd release that can lose writes. If `etcd_version` is not given, the
+    release is inferred from the contents.
+    """
     if etcd_version:
         parts = tuple(int(part) for part in etcd_version.removeprefix("v").split(".")[:3] if part.isdigit())
         first, last = _SUSPICIOUS_RELEASES
@@ -212,7 +215,8 @@ def check_release(inspection: Inspection, etcd_version: str = "") -> Iterator[Fi
 
 
 def _looks_like_an_early_3_5(contents: Contents) -> bool:
-    # etcd 3.5.1 stores a member's client URLs only in its v2 store. etcd 3.4 and newer 3.5 releases also use the database.
+    # etcd 3.5.1 stores a member's client URLs only in the v2 store, whereas 3.4 and later 3.5 releases also store them
+    # in the database.
     published = [member for member in contents.members if member.name]
     return contents.cluster_version.startswith("3.5.") and any(not member.client_urls for member in published)
 

@@ -1,7 +1,7 @@
-"""Decodes the small buckets of a snapshot: meta, leases, members, alarms, auth and cluster.
+"""Decode a snapshot's metadata buckets: meta, leases, members, alarms, auth and cluster.
 
-`Contents.take` gets each element of every bucket except `key`, and keeps only the data that later checks need.
-Elements that cannot be decoded become findings, even if etcd would ignore them.
+`Contents.take` receives each element of every bucket except `key`, and retains only the data needed by later checks.
+Elements that cannot be decoded are reported as findings, even if etcd would ignore them.
 """
 
 import re
@@ -26,7 +26,7 @@ _VERSION = re.compile(rb"\d+\.\d+\.\d+", re.ASCII)
 
 @dataclass(slots=True)
 class Contents:
-    """Everything except the records. None means that an entry is absent or cannot be decoded."""
+    """The decoded contents of all buckets except `key`. A field is None if its entry is missing or cannot be decoded."""
 
     consistent_index: int | None = None
     term: int | None = None
@@ -50,7 +50,7 @@ class Contents:
     _reported: int = 0
 
     def take(self, bucket: bytes, key: bytes, value: bytes) -> None:
-        """Add one element, or a finding if it cannot be decoded."""
+        """Decode and store one bucket element, or record a finding if it is invalid."""
         decode = _DECODERS.get(bucket)
         if decode is None:
             return
@@ -72,7 +72,7 @@ class Contents:
 
 
 def contents_with_log(store: OpenedStore, before: Contents) -> Contents:
-    """The small buckets after applying the log. Findings about the buckets in the database remain."""
+    """Return the metadata buckets as they are after replaying the WAL, keeping the findings already reported in `before`."""
     contents = Contents()
     for name in store.bucket_names():
         if name != schema.KEY:
@@ -84,7 +84,9 @@ def contents_with_log(store: OpenedStore, before: Contents) -> Contents:
 
 
 def readable_compact_revision(store: OpenedStore) -> Revision:
-    """The compact revision. Damaged compaction markers are ignored, because `Contents` reports them when it reads bucket `meta`."""
+    """Return the compact revision, ignoring corrupt compaction markers. `Contents` reports those markers when it reads
+    the `meta` bucket.
+    """
     if store.tail is not None:
         return store.compact_revision
     return stored_compact_revision(store.database)

@@ -1,7 +1,7 @@
-"""Two hashes of a file: SHA-256 of its content, computed in the background, and HashKV at any revision.
+"""Compute a snapshot's SHA-256 (in the background) and its HashKV at any revision.
 
-`inspect` uses the SHA-256, and `backstay hashkv` uses HashKV. etcd has a third hash, the HASH of `snapshot status`. `inspect`
-computes this HASH while it reads the elements.
+`inspect` uses the SHA-256, and `backstay hashkv` uses HashKV. etcd's third hash, the HASH shown by `snapshot status`,
+is computed by `inspect` as it reads the database.
 """
 
 import hashlib
@@ -17,15 +17,16 @@ from backstay.text.values import Revision
 lazy from backstay.snapshot import native_walk
 
 _CHUNK_BYTES = 32 << 20
-"""Chunks are large, because after each chunk the thread must wait for the GIL. The main thread holds the GIL for milliseconds."""
+"""The hashing chunk size. It is large because the thread must reacquire the GIL after each chunk, which can take milliseconds."""
 
 _WORTH_A_THREAD_BYTES = 1 << 20
 
 
 class BackgroundDigest:
-    """Computes the SHA-256 of buffer[:size] in a thread, while the main thread reads the store. Hashing releases the GIL.
+    """A context manager that computes the SHA-256 of `buffer[:size]` on a background thread. Hashing releases the GIL,
+    so the main thread can read the database in parallel.
 
-    Use this as a context manager; the buffer must stay open until the block ends. If the block ends early, the digest is abandoned.
+    The buffer must stay open until the block exits. If the block exits early, the computation is cancelled.
     """
 
     def __init__(self, buffer: Buffer, size: int) -> None:
@@ -68,24 +69,27 @@ class BackgroundDigest:
                     with view[start : min(start + _CHUNK_BYTES, self._size)] as chunk:
                         self._digest.update(chunk)
         except BaseException as problem:
-            # `result` raises it again, because no caller can catch an exception of this thread.
+            # Save the exception so that `result` can re-raise it on the calling thread.
             self._failure = problem
 
 
 def hash_kv_of(store: OpenedStore, at: Revision, rule: HashRule = CURRENT_RULE) -> HashKV:
-    """HashKV of `store` at revision `at` (0 = current), by `rule`.
+    """Compute the HashKV of `store` at revision `at` (0 for the current revision) using `rule`.
 
-    Raises `RevisionFuture`, `RevisionCompacted`, and `FormatError` at the first damage.
+    Raises `RevisionFuture` or `RevisionCompacted` if the revision is unavailable, and `FormatError` if the data is
+    corrupt.
     """
     compact_revision = store.compact_revision
     if at < 0:
-        # etcd accepts a negative revision. No record is that old, so the result is the hash of an empty store.
+        # etcd accepts a negative revision. No record is that old, so the result is the hash of an empty database.
         return HashKV(EMPTY_HASH, at, compact_revision)
     wanted = hashkv.check_revision(at, store.revision, compact_revision, rule)
     return hash_kv_at(store, wanted, compact_revision, rule)
 
 
 def hash_kv_at(store: OpenedStore, at: Revision, compact_revision: Revision, rule: HashRule) -> HashKV:
-    """Like `hash_kv_of`, but does not check the revisions. `compact_revision` may be higher than the store's own."""
+    """Compute HashKV like `hash_kv_of`, but without validating the revisions. `compact_revision` may be higher than the
+    stored compact revision.
+    """
     found = None if native.absent else native_walk.hash_kv(store, at, compact_revision, rule)
     return found or hashkv.hash_kv(store.pages, at, compact_revision, rule)

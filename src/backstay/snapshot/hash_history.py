@@ -1,6 +1,7 @@
-"""What a host remembers about the comparisons of a cluster's members. Its backups and its watch share this.
+"""The local history of hash comparisons between a cluster's members, shared by the backups and health monitoring on
+this host.
 
-docs/formats/etcd-history.md describes the file.
+The file format is described in docs/formats/etcd-history.md.
 """
 
 import json
@@ -19,57 +20,62 @@ lazy from backstay.etcd.stored_hashes import Agreement
 _log = logging.getLogger(__name__)
 
 DUE_AFTER_SECONDS = 20 * 3600
-"""Less than a day, so that a nightly backup never comes too early."""
+"""The interval after which members are compared again. It is less than a day so that a comparison is always due at the
+next nightly backup.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LastComparison:
-    """When a member was last compared with others, and at which revision. Times are seconds since 1970."""
+    """The time, revision and result of a member's last hash comparison with the other members. Times are Unix timestamps."""
 
     time: float
     revision: int
     differs: bool = False
     last_differed: float | None = None
     cluster_revision: int = 0
-    """The revision of the cluster at `time`. A stored hash is that of an earlier revision."""
+    """The cluster's revision at `time`. It can be higher than `revision` because stored hashes cover an earlier revision."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HashHistory:
-    """`compactions` are the last two compact revisions that this host has seen. `members` are by their ids."""
+    """The hash comparison history of a cluster. `compactions` holds the last two compact revisions seen by this host,
+    and `members` is keyed by member ID.
+    """
 
     compactions: tuple[int, ...] = ()
     members: Mapping[str, LastComparison] = field(default_factory=dict)
 
     def compaction_before(self, compact_revision: int) -> int | None:
-        """The newest known compaction before that at `compact_revision`."""
+        """Return the latest known compact revision below `compact_revision`, or None."""
         return max((earlier for earlier in self.compactions if earlier < compact_revision), default=None)
 
     def with_compaction(self, compact_revision: int) -> HashHistory:
-        """Note the present compact revision. Higher ones are from before a restore, and are forgotten."""
+        """Return a copy that records the current compact revision. Higher revisions predate a restore and are discarded."""
         known = (self.compaction_before(compact_revision), compact_revision)
         return replace(self, compactions=tuple(revision for revision in known if revision is not None and revision > 0))
 
     def is_due(self, member: MemberId, now: float) -> bool:
-        """Whether a comparison of `member` is worth a pause of its writes."""
+        """Check whether `member` is due for a hash comparison, which briefly pauses its writes."""
         last = self.members.get(hex_id(member))
         return last is None or last.differs or not 0 <= now - last.time < DUE_AFTER_SECONDS
 
     def differs(self, member: MemberId) -> bool:
-        """Whether the last comparison of `member` has shown a difference."""
+        """Check whether the last comparison found that the data of `member` differed from the other members."""
         last = self.members.get(hex_id(member))
         return last is not None and last.differs
 
     def is_new(self, member: MemberId, revision: int) -> bool:
-        """Whether `member` was not yet compared at `revision` or later."""
+        """Check whether `member` has not yet been compared at `revision` or later."""
         last = self.members.get(hex_id(member))
         return last is None or revision > last.revision
 
     def with_stored_hashes(self, agreement: Agreement, now: float, cluster_revision: int) -> HashHistory:
-        """Note a comparison of stored hashes, made while the cluster is at `cluster_revision`.
+        """Return a copy that records a comparison of stored compaction hashes, made while the cluster was at
+        `cluster_revision`.
 
-        The compactions may have stopped, or lag by days. So an agreement puts off the fresh hash only if it covers all that the
-        cluster had at the last comparison.
+        Compaction may have stopped or may lag by days. Matching hashes therefore postpone the next full hash only if
+        they cover the revision that the cluster had reached at the previous comparison.
         """
         same = frozenset(member for member in agreement.same if self.is_new(member, agreement.revision))
         members = dict(self.with_fresh_hashes(agreement._replace(same=same), now).members)
@@ -82,7 +88,9 @@ class HashHistory:
         return replace(self, members=members)
 
     def with_fresh_hashes(self, agreement: Agreement, now: float) -> HashHistory:
-        """Note a comparison of the present data. It counts even at a lower revision, as after a restore."""
+        """Return a copy that records a comparison of the members' current data. The result is recorded even if the
+        revision has decreased, as it does after a restore.
+        """
         members = dict(self.members)
         for member in map(hex_id, agreement.same):
             last_differed = members[member].last_differed if member in members else None
@@ -93,16 +101,18 @@ class HashHistory:
 
 
 class HashHistoryFile:
-    """The history of one cluster in the directory `state`. Without a directory or an id, nothing is stored."""
+    """A cluster's hash comparison history, stored in the state directory. It is not persisted if `state` or `cluster` is None."""
 
     def __init__(self, state: Path | None, cluster: ClusterId | None) -> None:
         self._file = None if state is None or cluster is None else StateDirectory(state).hashes / hex_id(cluster)
         self.history = HashHistory() if self._file is None else _read(self._file)
 
     def update(self, change: Callable[[HashHistory], HashHistory]) -> None:
-        """Apply `change` to `history` and to the file, which another command may have changed meanwhile.
+        """Apply `change` to both the in-memory history and the file, which another command may have updated in the
+        meantime.
 
-        A full disk must not prevent a backup. The next one then only compares the members sooner than it has to.
+        Write errors are only logged, so that a full disk does not prevent a backup. At worst, the next backup compares
+        the members earlier than necessary.
         """
         self.history = change(self.history)
         if self._file is None:
@@ -118,7 +128,7 @@ class HashHistoryFile:
 
 
 def read_differences(state: Path) -> dict[str, float]:
-    """When the data of a member last differed from that of the others, by its id, for all clusters."""
+    """Return the time at which each member's data last differed from its peers, keyed by member ID, across all clusters."""
     try:
         files = [file for file in StateDirectory(state).hashes.iterdir() if not is_temporary(file)]
     except OSError:
@@ -128,7 +138,7 @@ def read_differences(state: Path) -> dict[str, float]:
 
 
 def _read(file: Path) -> HashHistory:
-    """Empty if the file is missing or damaged. Then every member is due."""
+    """Read a history file. If it is missing or corrupt, return an empty history so that every member is due for comparison."""
     try:
         return from_json(HashHistory, json.loads(file.read_bytes()), ignores_unknown=True)
     except OSError, ValueError:

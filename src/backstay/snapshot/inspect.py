@@ -1,10 +1,11 @@
-"""Reads a store on disk once, and collects everything that other commands need.
+"""Read a snapshot or data directory once and collect the information that other commands need.
 
-`status` prints a part of the inspection, `verify` evaluates it, and `save` uses it to decide whether a file may be kept. One pass
-checks the structure, surveys the records, computes etcd's HASH and decodes the small buckets; a thread computes the SHA-256
-meanwhile. HashKV depends on the newest record of each key, so HashKV needs a second pass, which runs only on request.
+`status` prints part of the inspection, `verify` evaluates it, and `save` uses it to decide whether to keep a file. A
+single pass checks the structure, scans the records, computes etcd's HASH and decodes the metadata buckets, while a
+background thread computes the SHA-256. HashKV depends on the latest record of each key, so it requires a second pass,
+which runs only on request.
 
-The inspection of a damaged file succeeds, and lists the damage.
+Inspecting a corrupt file does not fail; the corruption is listed in the result.
 """
 
 import contextlib
@@ -32,13 +33,14 @@ def inspect(
     classifies: bool = False,
     progress: Progress | None = None,
 ) -> Inspection:
-    """Inspect an opened store.
+    """Inspect an open snapshot or data directory.
 
-    With `with_hash_kv`, HashKV at the newest revision is computed by this rule, unless the store is damaged. Without `with_hash`,
-    etcd's HASH may be 0, so that large values need not be read completely. With `classifies`, the pass for HashKV also classifies
-    the records for a backup, if possible.
+    If `with_hash_kv` is given, HashKV at the latest revision is computed using that rule, unless the database is
+    corrupt. If `with_hash` is false, etcd's HASH may be reported as 0, which avoids reading large values in full. If
+    `classifies` is true, the HashKV pass also classifies the records for a backup where possible.
 
-    For a data directory, structure and HASH describe only its database. Records and other entries include the changes in the log.
+    For a data directory, the structure check and HASH cover only the database file, whereas records and other entries
+    include the changes in the WAL.
     """
     with contextlib.ExitStack() as stack:
         digest = None
@@ -56,14 +58,16 @@ def inspect(
 
 
 def inspect_database(database: Database, *, with_hash_kv: HashRule | None = None) -> Inspection:
-    """Inspect a database without its log and without a trailer to compare."""
+    """Inspect a database file on its own, without a WAL or a SHA-256 trailer."""
     return _read(OpenedStore(Path(), database, ()), with_hash_kv, SilentProgress(), with_hash=True)
 
 
 def _read(
     store: OpenedStore, rule: HashRule | None, progress: Progress, *, with_hash: bool, classifies: bool = False
 ) -> Inspection:
-    """Read undamaged stores with the Rust extension, and all other stores in Python, which reports the damage."""
+    """Inspect the database with the Rust extension if possible, falling back to the Python implementation, which can
+    report corruption.
+    """
     found = None
     if native.absent is None:
         found = native_walk.read(store, rule, progress, with_hash=with_hash, classifies=classifies)

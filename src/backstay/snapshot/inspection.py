@@ -1,4 +1,4 @@
-"""The result of reading a store once: counts, hashes, contents, and all findings."""
+"""The result of inspecting a snapshot or data directory: counts, hashes, metadata and findings."""
 
 from dataclasses import dataclass, field
 from enum import Enum
@@ -13,19 +13,19 @@ lazy from backstay.snapshot.contents import Contents
 
 
 class Trailer(Enum):
-    """The result of comparing a file with the SHA-256 at its end."""
+    """The result of checking a file against its SHA-256 trailer."""
 
     RIGHT = "right"
     WRONG = "wrong"
     MISSING = "missing"
     NOT_COMPARED = "not compared"
     NOT_DUE = "not due"
-    """The database in a data directory never has a SHA-256 at its end."""
+    """No trailer is expected, because the database belongs to a data directory."""
 
 
 @dataclass(frozen=True, slots=True)
 class Inspection:
-    """The facts about a store. Sizes are in bytes."""
+    """The results of inspecting an etcd database. Sizes are in bytes."""
 
     file_size: int
     content_size: int
@@ -36,7 +36,7 @@ class Inspection:
     hash: int
     element_count: int
     element_bytes: int
-    """The total size of all elements in leaf pages. A database file with these elements cannot be smaller."""
+    """The total size of all elements in leaf pages, which is a lower bound on the size of a database file that contains them."""
     buckets: dict[bytes, int]
     root_strays: tuple[bytes, ...]
     nested_buckets: tuple[bytes, ...]
@@ -48,19 +48,19 @@ class Inspection:
     structure_findings: tuple[Finding, ...]
     record_findings: tuple[Finding, ...]
     classification: Classification | None = field(default=None, repr=False, compare=False)
-    """The classification of records for a backup, if requested and possible without reading the store again."""
+    """The classification of the records for a backup, if it was requested and did not require an extra pass."""
 
     @property
     def compact_revision(self) -> Revision:
-        """The higher of the two compaction markers."""
+        """The higher of the scheduled and finished compaction revisions."""
         return hashkv.compact_revision_of(self.contents.scheduled_compact, self.contents.finished_compact)
 
     @property
     def current_revision(self) -> Revision:
-        """The revision that a server has after starting with this store."""
+        """The revision that etcd would report after starting from this database."""
         return Revision(max(self.records.last_revision, self.compact_revision, 1))
 
     @property
     def findings(self) -> tuple[Finding, ...]:
-        """Everything that was found while reading, structure first."""
+        """All findings from the inspection, with structural findings first."""
         return (*self.structure_findings, *self.record_findings, *self.contents.findings)

@@ -1,4 +1,4 @@
-"""Reads the list of members from a data directory's raft snapshot and log."""
+"""Read the member list from a data directory's Raft snapshot and WAL."""
 
 from contextlib import suppress
 from dataclasses import replace
@@ -17,12 +17,16 @@ from backstay.store.state import Membership
 from backstay.text.values import MemberId
 
 _PUBLICATION_MARKS = (b"/attributes", b"\xaa\x51")
-"""The path of the v2 request, and the tag of the field `cluster_member_attr_set`."""
+"""Byte patterns that identify a request to publish member attributes: the v2 request path and the protobuf tag of
+`cluster_member_attr_set`.
+"""
 _LONGEST_PUBLICATION = 4096
 
 
 def members_in_log(member_directory: Path, log_directory: Path) -> tuple[Member, ...]:
-    """The voters of a directory whose database is damaged, by its newest raft snapshot and its log; empty if neither has them."""
+    """Return the voting members according to the latest Raft snapshot and the WAL, for use when the database is
+    corrupt. The result is empty if neither lists any.
+    """
     members: dict[MemberId, Member] = {}
     index = 0
     for path in sorted(file_status.glob(member_directory / "snap", "*.snap"), reverse=True):
@@ -37,7 +41,7 @@ def members_in_log(member_directory: Path, log_directory: Path) -> tuple[Member,
                 _apply(decode_conf_change(entry.data), members)
             elif entry.kind is EntryType.NORMAL and entry.index > index and _may_publish(entry.data):
                 _publish(entry.data, members)
-    # A member that has never started has no name.
+    # A member that has never started has no name, so use its peer host name instead.
     named = (
         replace(one, name=one.name or urlsplit(one.peer_urls[0]).hostname or "")
         for one in members.values()
@@ -47,12 +51,12 @@ def members_in_log(member_directory: Path, log_directory: Path) -> tuple[Member,
 
 
 def _may_publish(data: bytes) -> bool:
-    """Spares decoding the writes of clients."""
+    """Check cheaply whether an entry might publish member attributes, to avoid decoding client writes."""
     return len(data) < _LONGEST_PUBLICATION and any(mark in data for mark in _PUBLICATION_MARKS)
 
 
 def _publish(data: bytes, members: dict[MemberId, Member]) -> None:
-    """A member publishes its name at each start."""
+    """Apply the request with which a member publishes its name each time it starts."""
     with suppress(FormatError, Refused):
         request = requests.decode_request(data).body
         if isinstance(request, requests.MemberAttributesSet):
@@ -65,6 +69,7 @@ def _apply(change: ConfChange, members: dict[MemberId, Member]) -> None:
     before = members.get(change.node_id)
     if change.kind is ConfChangeType.REMOVE_NODE:
         members.pop(change.node_id, None)
-    elif change.member is not None:  # a promotion has no addresses, and a learner gets its name only when it starts
+    elif change.member is not None:
+        # A promotion does not include peer URLs, and a learner has no name until it starts.
         urls = change.member.peer_urls or (before.peer_urls if before else ())
         members[change.node_id] = replace(before or change.member, peer_urls=urls, is_learner=change.member.is_learner)

@@ -1,4 +1,4 @@
-"""Reads the list of members in a store."""
+"""Read the member list from a snapshot or data directory."""
 
 from backstay.formats import schema
 from backstay.formats.membership import Member, decode_member_key
@@ -8,7 +8,7 @@ from backstay.text.values import MemberId
 
 
 def members_of(store: OpenedStore) -> tuple[Member, ...]:
-    """The members that `store` lists. Raises `FormatError`."""
+    """Return the cluster members recorded in `store`. Raises `FormatError` if the database is corrupt."""
     contents = Contents()
     for key, value in store.bucket_items(schema.MEMBERS):
         contents.take(schema.MEMBERS, key, value)
@@ -16,5 +16,5 @@ def members_of(store: OpenedStore) -> tuple[Member, ...]:
 
 
 def removed_members_of(store: OpenedStore) -> frozenset[MemberId]:
-    """The ids of the members that the cluster of `store` had earlier. Raises `FormatError`."""
+    """Return the IDs of the members that have been removed from the cluster. Raises `FormatError` if the database is corrupt."""
     return frozenset(decode_member_key(key) for key, _ in store.bucket_items(schema.MEMBERS_REMOVED))

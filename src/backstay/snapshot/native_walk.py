@@ -1,6 +1,7 @@
-"""Reads a store like `walk`, but faster, with the Rust extension. It supports only stores in which nothing is unusual.
+"""A faster version of `walk` that uses the Rust extension and handles only well-formed databases.
 
-It reports no findings. If something is unusual it returns None, and `walk` reads the store.
+It does not diagnose corruption. If it encounters anything unexpected, it returns None and the caller falls back to
+`walk`.
 """
 
 from collections.abc import Callable
@@ -21,17 +22,17 @@ lazy from backstay.repository.points.source import Classification
 lazy from backstay.snapshot.walk import release
 
 _STEP_BYTES = 32 << 20
-"""Bytes that are read before control returns to Python, to show progress and to handle interrupts."""
+"""The number of bytes to read before returning to Python to report progress and handle interrupts."""
 _RELEASE_BYTES = 16 << 30
-"""Bytes to read before the mapped pages are released. The number is high, because mapping pages again is slow."""
+"""The number of bytes to read before releasing the mapped pages. The value is high because remapping pages is slow."""
 
 
 def read(
     store: OpenedStore, rule: HashRule | None, progress: Progress, *, with_hash: bool, classifies: bool = False
 ) -> Inspection | None:
-    """Read the database of `store`, then its log. HashKV is computed by `rule`.
+    """Inspect the database of `store` and then its WAL, computing HashKV using `rule`.
 
-    With `classifies` each record is also hashed, for a backup.
+    If `classifies` is true, each record is also hashed for use in a backup.
     """
     database, compact = store.database, readable_compact_revision(store)
     check = StructureCheck(database)
@@ -81,7 +82,7 @@ def read(
 
 
 def classified(store: OpenedStore) -> Classification | None:
-    """Which records of `store` a backup keeps, and their digests."""
+    """Determine which records of `store` a backup retains, and compute their digests."""
     progress, compact = SilentProgress(), store.compact_revision
     kernel = _surveyed(store, compact, Revision(mvcc.MAX_REVISION), progress, with_hash=False)
     if kernel is None:
@@ -98,7 +99,7 @@ def _classification(kernel: native.extension.StorePass) -> Classification | None
 
 
 def hash_kv(store: OpenedStore, at: Revision, compact_revision: Revision, rule: HashRule) -> HashKV | None:
-    """HashKV of `store` at revision `at`, as after a compaction at `compact_revision`."""
+    """Compute the HashKV of `store` at revision `at`, as if it had been compacted at `compact_revision`."""
     progress = SilentProgress()
     kernel = _surveyed(store, compact_revision, at, progress, with_hash=True)
     return _hashed(kernel, store.database, at, compact_revision, rule, progress) if kernel is not None else None
@@ -107,7 +108,7 @@ def hash_kv(store: OpenedStore, at: Revision, compact_revision: Revision, rule: 
 def _surveyed(
     store: OpenedStore, compact: Revision, until: Revision, progress: Progress, *, with_hash: bool
 ) -> native.extension.StorePass | None:
-    """Read all pages once; None if something is unusual."""
+    """Read all pages once, or return None if the database contains anything unexpected."""
     database = store.database
     buffer, meta = database.buffer, database.meta
     kernel = native.extension.StorePass.begin(
@@ -137,7 +138,7 @@ def _hashed(
 
 
 def _finished(step: Callable[[Buffer, int], int | None], database: Database, progress: Progress) -> bool:
-    """Call `step` until everything is read. False if something is unusual."""
+    """Call `step` until the whole database has been read. Return False if it encounters anything unexpected."""
     walked = 0
     while size := step(database.buffer, _STEP_BYTES):
         progress.advance(size)

@@ -1,4 +1,4 @@
-"""Orders the endpoints of a cluster so that members whose data is known to differ come last."""
+"""Order a cluster's endpoints so that members whose data is known to have diverged come last."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -12,9 +12,10 @@ lazy from backstay.runtime.clock import SystemClock
 
 
 def with_majority_first(options: ConnectionOptions, state: Path | None) -> ConnectionOptions:
-    """`options`, with the other members before those that this host has found to differ. Usually that costs no request.
+    """Return `options` with the endpoints reordered so that members known to have diverged come last. This usually does
+    not require a request.
 
-    The archive continues a backup. So it must read from a member that has the data of that backup.
+    The change archive continues from a backup, so it must read from a member whose data matches that backup.
     """
     if state is None or not read_differences(state):
         return options
@@ -27,6 +28,6 @@ def with_majority_first(options: ConnectionOptions, state: Path | None) -> Conne
             return options
         located = locate_members(agreeing, options, SystemClock())
     except errors.BackstayError:
-        return options  # the caller reports what is wrong with etcd
+        return options  # The caller will report the problem with etcd.
     first = [health.endpoint for health in located.values() if health.problem is None]
     return replace(options, endpoints=tuple(dict.fromkeys((*first, *options.endpoints))))

@@ -1,9 +1,9 @@
-"""Opens a backup as the read-only state of a store, at its newest or an older revision, without a copy or a restore.
+"""Open a backup as read-only server state, at its latest or an earlier revision, without copying or restoring it.
 
-    opened store --> index of its records up to a revision, including those in the log --> read-only StoreState
+    opened backup --> index of its records up to a revision, including the WAL --> read-only StoreState
 
-A view shows the last leases, users and alarms of the backup, because their history is not stored. An old revision must
-not be older than the newest compaction.
+Leases, users and alarms have no history, so a view always shows their latest values. The requested revision must not be
+older than the last compaction.
 """
 
 from collections.abc import Iterable, Iterator
@@ -33,9 +33,11 @@ _PIECE_BYTES = 1 << 20
 
 
 def view_state(store: OpenedStore, at: Revision | None = None) -> StoreState:
-    """The state of `store`, at revision `at` of its history (None: the newest). Keep `store` open: the state reads its files.
+    """Load `store` as of revision `at`, or the latest revision if `at` is None. `store` must stay open because the
+    result reads from its files.
 
-    Raises `RevisionFuture`, `RevisionCompacted`, and `FormatError` for damage.
+    Raises `RevisionFuture` or `RevisionCompacted` if the revision is unavailable, and `FormatError` if the data is
+    corrupt.
     """
     check_revision(store, at)
     try:
@@ -60,7 +62,7 @@ def view_state(store: OpenedStore, at: Revision | None = None) -> StoreState:
 
 
 def check_revision(store: OpenedStore, at: Revision | None) -> None:
-    """Raise `RevisionFuture` or `RevisionCompacted` unless `store` still has everything that existed at `at`."""
+    """Raise `RevisionFuture` or `RevisionCompacted` unless revision `at` is available in `store`."""
     if at is None:
         return
     what, where = f"revision {at} is not in `{shown(store.path)}`", shown(store.path)
@@ -71,7 +73,7 @@ def check_revision(store: OpenedStore, at: Revision | None) -> None:
 
 
 def _go_back(state: StoreState, store: OpenedStore, at: Revision) -> None:
-    """Rebuild the index without the records after `at`. The state shows only records in its index."""
+    """Rebuild the index without the records after revision `at`, which hides them from reads."""
     granted = state.leases.granted
     state.index, state.leases = KeyIndex(), LeaseTable()
     state.leases.granted = granted
@@ -89,16 +91,17 @@ def _go_back(state: StoreState, store: OpenedStore, at: Revision) -> None:
 
 
 def view_file(store: OpenedStore, state: StoreState) -> tuple[int, Iterator[bytes]]:
-    """Make a database file of the view, for Maintenance.Snapshot. Returns its size in bytes, and its content in pieces.
+    """Produce a database file of the view for the Snapshot RPC, and return its size in bytes and an iterator over its
+    content.
 
-    If the view shows the whole content of a backup file without version gaps, the pieces are read from that file. Otherwise, a new
-    file is built in the directory for temporary files.
+    If the view covers an entire backup file that has no gaps in its key versions, that file is streamed directly.
+    Otherwise, a new file is built in the temporary directory.
     """
     gap = min(inspect(store, with_trailer=False, with_hash=False).records.last_version_gap, state.revision)
     if store.tail is None and state.revision == store.revision and not gap:
         return store.content_size, _content(store)
-    # Closing a temporary file deletes it.
-    file = NamelessFile(scratch_place())  # `_pieces` closes it
+    # The temporary file is deleted when it is closed.
+    file = NamelessFile(scratch_place())  # Closed by `_pieces`.
     try:
         file.write(bytes(2 * layout.DEFAULT_PAGE_SIZE))
         built = bbolt.build(_buckets(store, state, gap), lambda pages: file.writelines(pages))

@@ -1,7 +1,7 @@
-"""Proves that a snapshot can be rebuilt: builds the pages of a new file from its content, and reads these pages again.
+"""Verify that a snapshot can be rebuilt, by building the pages of a new file from its content and reading them back.
 
-`verify` uses this module for the level `rebuilt`. Each new page is decoded when it is built, and then dropped. No page is
-written to disk.
+`verify` uses this module for the `rebuilt` verification level. Each page is decoded as soon as it is built and then
+discarded, so nothing is written to disk.
 """
 
 from collections.abc import Iterable
@@ -19,7 +19,7 @@ from backstay.telemetry import Progress, SilentProgress
 
 @dataclass(frozen=True, slots=True)
 class Rebuilt:
-    """The facts about the rebuilt file: etcd's HASH, HashKV, and the numbers of elements and pages."""
+    """The result of rebuilding a database: etcd's HASH, the HashKV, and the element and page counts."""
 
     hash: int
     element_count: int
@@ -28,7 +28,7 @@ class Rebuilt:
 
 
 def rebuild(database: Database, feed: HashFeed, progress: Progress | None = None) -> Rebuilt:
-    """Rebuild every bucket of `database` and read the result back. `feed` gets the rebuilt records.
+    """Rebuild every bucket of `database` and read the result back, passing the rebuilt records to `feed`.
 
     Raises `FormatError` if the source or the rebuilt pages cannot be read.
     """
@@ -40,7 +40,7 @@ def rebuild(database: Database, feed: HashFeed, progress: Progress | None = None
         if bucket is None:
             raise FormatError(f"the database lists bucket {name!r}, but the bucket cannot be read", offset=0)
         reader = _Reader(extend(checksum, name), feed if name == schema.KEY else None, progress, database.page_size)
-        # Build one bucket at a time, because a page does not contain the name of its bucket.
+        # Build one bucket at a time, because a page does not identify the bucket to which it belongs.
         build([(name, Grown(database, bucket))], reader.take, page_size=database.page_size)
         reader.finish(name)
         checksum, element_count = reader.checksum, element_count + reader.element_count
@@ -49,7 +49,9 @@ def rebuild(database: Database, feed: HashFeed, progress: Progress | None = None
 
 
 class _Reader:
-    """Gets the pages from the builder, and decodes them. The last page is the root bucket's leaf, which has the bucket's name."""
+    """A sink that decodes the pages produced by the builder. The last page is the root bucket's leaf, which contains
+    the bucket name.
+    """
 
     def __init__(self, checksum: int, feed: HashFeed | None, progress: Progress, page_size: int) -> None:
         self.checksum = checksum
@@ -73,7 +75,7 @@ class _Reader:
             self._progress.advance(len(some))
 
     def finish(self, name: bytes) -> None:
-        """Read the last page."""
+        """Decode the final page, and check that it contains the bucket `name`."""
         root = _leaf(self._held)
         data, spans, _ = root
         if len(spans) != 1 or data[: spans[0][2]] != name:

@@ -1,4 +1,4 @@
-"""Writes a snapshot of an older revision in the history of a store."""
+"""Write a snapshot of a database as of an earlier revision."""
 
 from itertools import takewhile
 from pathlib import Path
@@ -11,7 +11,11 @@ from backstay.text.values import Revision
 
 
 def write_at_revision(store: OpenedStore, revision: int, target: Path, disk: Disk) -> None:
-    """Leases and users have no history, so they stay as they are. Raises `RevisionCompacted`, `RevisionFuture`."""
+    """Write a snapshot of `store` as of `revision` to `target`.
+
+    Leases and users have no history, so their latest values are used. Raises `RevisionCompacted` or `RevisionFuture` if
+    the revision is unavailable.
+    """
     end = (check_revision(Revision(revision), store.revision, store.compact_revision) + 1).to_bytes(8, "big")
     records = takewhile(lambda element: element[0] < end, store.elements(1))
     page_size = store.database.page_size

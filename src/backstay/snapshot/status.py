@@ -1,7 +1,7 @@
-"""The numbers of `snapshot status`, as each release of etcd prints them (etcd-files section 3.3).
+"""Computes the output of `snapshot status` as each etcd release prints it (see etcd-files section 3.3).
 
-The releases count TOTAL KEYS differently: up to 3.5, it is the number of elements in all buckets; from 3.6 on, the number of
-existing keys. The VERSION exists since 3.6.
+The meaning of TOTAL KEYS depends on the release: up to 3.5 it is the number of elements in all buckets, and since 3.6
+it is the number of live keys. The VERSION column was added in 3.6.
 """
 
 import re
@@ -13,13 +13,14 @@ from backstay.text.values import size_text
 lazy from backstay.findings.snapshots import TRAILER_MISSING, TRAILER_WRONG
 lazy from backstay.snapshot.consistency import check_schema
 
-# The versions that etcd's parser accepts: three numbers without leading signs, then pre-release and build.
+# Matches the versions that etcd's parser accepts: three unsigned numbers, followed by optional pre-release and build
+# suffixes.
 _SEMANTIC_VERSION = re.compile(r"\d+\.\d+\.\d+(?:-[0-9A-Za-z.-]+)?(?:\+[0-9A-Za-z.-]+)?", re.ASCII)
 
 
 @dataclass(frozen=True, slots=True)
 class Dialect:
-    """How a release of etcd prints the status of a snapshot."""
+    """The snapshot status format of a particular etcd release."""
 
     release: str
     counts_elements: bool
@@ -35,7 +36,7 @@ NEWEST = DIALECTS["3.7"]
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """The status of a snapshot, as etcd defines it. `version` is None in dialects without it."""
+    """The status of a snapshot, as defined by etcd. `version` is None for etcd releases that do not report it."""
 
     hash: int
     revision: int
@@ -44,7 +45,7 @@ class Status:
     version: str | None
 
     def as_json(self) -> dict[str, object]:
-        """The fields of etcd's JSON, in its order."""
+        """Return the fields of etcd's JSON output, in the same order as etcd."""
         fields: dict[str, object] = {
             "hash": self.hash,
             "revision": self.revision,
@@ -54,12 +55,12 @@ class Status:
         return fields if self.version is None else {**fields, "version": self.version}
 
     def as_row(self) -> list[str]:
-        """The values in the order of etcd's outputs `table` and `simple`."""
+        """Return the values in the column order of etcd's `table` and `simple` output formats."""
         cells = [f"{self.hash:x}", str(self.revision), str(self.total_key), size_text(self.total_size)]
         return cells if self.version is None else [*cells, self.version]
 
     def as_fields(self) -> list[tuple[str, object]]:
-        """The labels and values of etcd's output `fields`."""
+        """Return the labels and values for etcd's `fields` output format."""
         values: list[tuple[str, object]] = [
             ("Hash", self.hash),
             ("Revision", self.revision),
@@ -70,7 +71,7 @@ class Status:
 
 
 def status_of(inspection: Inspection, dialect: Dialect = NEWEST) -> Status:
-    """The numbers that etcd's tool of this dialect prints for the same file."""
+    """Return the snapshot status that the etcd release described by `dialect` would print for the same file."""
     version = inspection.contents.storage_version
     return Status(
         hash=inspection.hash,
@@ -82,7 +83,7 @@ def status_of(inspection: Inspection, dialect: Dialect = NEWEST) -> Status:
 
 
 def damage_of(inspection: Inspection) -> list[Finding]:
-    """The findings that make the numbers unreliable: errors of structure and records, and a wrong SHA-256."""
+    """Return the findings that make the snapshot status unreliable: structural errors, invalid records and a SHA-256 mismatch."""
     damage = [finding for finding in inspection.findings if finding.severity is Severity.ERROR]
     damage += [finding for finding in check_schema(inspection) if finding.severity is Severity.ERROR]
     if inspection.trailer is Trailer.WRONG:
@@ -91,7 +92,7 @@ def damage_of(inspection: Inspection) -> list[Finding]:
 
 
 def doubts_about(inspection: Inspection) -> list[Finding]:
-    """Warnings about problems that do not affect the numbers."""
+    """Return warnings about problems that do not affect the values in the snapshot status."""
     doubts = [finding for finding in inspection.findings if finding.severity is Severity.WARNING]
     if inspection.trailer is Trailer.MISSING:
         doubts.append(

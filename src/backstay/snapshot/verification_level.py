@@ -1,10 +1,10 @@
-"""The levels to which a backup can be verified. `verify.py` describes and performs their checks."""
+"""Defines the verification levels of a backup. The checks for each level are documented and implemented in `verify.py`."""
 
 from enum import IntEnum
 
 
 class Level(IntEnum):
-    """A level of verification; each includes the lower ones."""
+    """A verification level. Each level includes the checks of all lower levels."""
 
     NONE = 0
     LISTED = 1

@@ -1,14 +1,15 @@
-"""Verifies a snapshot in levels; each level includes the lower ones.
+"""Verifies a snapshot up to a given level. Each level includes the previous ones.
 
-    listed      it exists and can be read
-    intact      it is complete, both meta pages are valid, every page is in its place and every key in order
-    authentic   the SHA-256 at its end, which was appended when it was saved, is correct
-    coherent    it is a database of etcd, every record is valid and in order, no revision is missing, and compaction markers,
-                leases, members and alarms are consistent
-    rebuilt     a new file built from its content has the same hashes (HASH and HashKV of etcd)
+    listed      the file exists and is readable
+    intact      the file is complete, both meta pages are valid, and the page layout and key order are correct
+    authentic   the SHA-256 checksum that was appended when the snapshot was saved is correct
+    coherent    the file is an etcd database, all records are valid and in order, no revision is missing, and
+                compaction markers, leases, members and alarms are consistent
+    rebuilt     a new database built from the contents has the same hashes (etcd's HASH and HashKV)
 
-The next level, `drilled`, needs a server and is not part of this module. All checks up to the requested level run, even if lower
-ones fail, so that the report is complete. The level reached is the level below the lowest failed check.
+The next level, `drilled`, requires a running server and is implemented elsewhere. All checks up to the requested level
+run even if earlier ones fail, so that the report is complete. The level reached is the one below the lowest level with
+a failed check.
 """
 
 from collections.abc import Iterable, Iterator
@@ -38,12 +39,14 @@ class Check:
     looked_at: str
     findings: tuple[Finding, ...]
     is_possible: bool = True
-    """False if there was nothing to compare with. Then the level is not reached."""
+    """False if the check could not be performed because there was nothing to compare against. In that case the check's
+    verification level is not reached.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class Verification:
-    """The outcome of `verify`."""
+    """The result of verifying a snapshot with `verify`."""
 
     wanted: Level
     reached: Level
@@ -52,7 +55,7 @@ class Verification:
 
     @property
     def findings(self) -> tuple[Finding, ...]:
-        """The findings of all checks, in their order."""
+        """The findings of all checks, in the order in which the checks ran."""
         return tuple(finding for check in self.checks for finding in check.findings)
 
 
@@ -63,7 +66,9 @@ def verify(
     etcd_version: str = "",
     progress: Progress | None = None,
 ) -> Verification:
-    """Verify an opened store up to `level`. `etcd_version` is the release that wrote the store; empty if unknown."""
+    """Verify an open etcd database up to `level`. `etcd_version` is the etcd release that wrote the database, or empty
+    if unknown.
+    """
     progress = progress or SilentProgress()
     inspection = inspect(
         store,
@@ -80,7 +85,7 @@ def verify(
 def judge(
     inspection: Inspection, level: Level, *, etcd_version: str = "", opening: Iterable[Finding] = ()
 ) -> list[Check]:
-    """The checks up to `level` that need only an inspection (all below `rebuilt`)."""
+    """Run the checks up to `level` that require only the inspection results, which are the checks below the `rebuilt` level."""
     checks = [Check(Level.LISTED, "readable", f"{size_text(inspection.file_size)}", ())]
     if level >= Level.INTACT:
         checks += _intact(inspection)
@@ -95,7 +100,9 @@ def judge(
 
 
 def reached(checks: Iterable[Check], wanted: Level) -> Level:
-    """The level below the lowest failed check; `wanted` if no check failed. A check that was not possible counts as failed."""
+    """Return the verification level just below the lowest failed check, or `wanted` if no check failed. A check that
+    could not be performed is treated as failed.
+    """
     failed = [check.level for check in checks if not check.is_possible or _has_error(check.findings)]
     return Level(min([wanted, *(level - 1 for level in failed)]))
 
@@ -178,7 +185,7 @@ def _rebuilt(store: OpenedStore, inspection: Inspection, progress: Progress) -> 
         )
     if inspection.hash_kv is None or inspection.root_strays or inspection.nested_buckets:
         return Check(Level.REBUILT, "rebuild", "skipped because the content is corrupt", (), is_possible=False)
-    # Survey the source again. The rebuilt records must then have the HashKV of the first pass.
+    # Scan the source database again. The rebuilt records must have the same HashKV as in the first pass.
     survey = KeyspaceSurvey(inspection.compact_revision)
     try:
         _feed_survey(store, survey)

@@ -1,8 +1,9 @@
-"""The content of a store without its version gaps (`formats.record_scan`), for every file that etcd may start on.
+"""Removes gaps in key version numbers (see `formats.record_scan`) from database files that etcd may be started from.
 
-A compaction at the last gap leaves no older record of that key, and so closes all gaps. Usually the store is already compacted that
-far, and only records that nobody can read are left out. But if real etcd has already stored a wrong version, the compact revision
-rises to that put. No key or value changes in either case.
+Compacting at the revision of the last gap removes the older records of the affected key and closes all gaps. Usually
+the database has already been compacted that far, so only inaccessible records are dropped. If etcd has already stored
+an incorrect version, the compact revision is raised to the revision of that put. Keys and values are unchanged in both
+cases.
 """
 
 from collections.abc import Iterable
@@ -18,12 +19,16 @@ lazy from backstay.store.compaction import surviving
 
 
 def compact_revision_without_gaps(compact_revision: Revision, last_gap: int) -> Revision:
-    """The compact revision of a store after its gaps are closed. `last_gap` is `KeyspaceTotals.last_version_gap`."""
+    """Return the compact revision that a database has after its version gaps are closed. `last_gap` is the value of
+    `KeyspaceTotals.last_version_gap`.
+    """
     return Revision(max(compact_revision, last_gap)) if last_gap else compact_revision
 
 
 def records_without_gaps(store: OpenedStore, last_gap: int) -> Iterable[Element]:
-    """The elements of bucket `key`. Raises `FormatError`."""
+    """Return the elements of the `key` bucket, compacted far enough to remove gaps in key version numbers. Raises
+    `FormatError` if the database is corrupt.
+    """
     if not last_gap:
         return store.all_elements()
     at = compact_revision_without_gaps(store.compact_revision, last_gap)
@@ -31,7 +36,9 @@ def records_without_gaps(store: OpenedStore, last_gap: int) -> Iterable[Element]
 
 
 def entry_without_gaps(store: OpenedStore, last_gap: int, bucket: bytes, key: bytes, value: bytes) -> Element:
-    """An element of a bucket other than `key`, as it goes with `records_without_gaps`."""
+    """Return an element of a bucket other than `key`, with the compaction marker adjusted to match the output of
+    `records_without_gaps`.
+    """
     if (bucket, key) == (schema.META, schema.SCHEDULED_COMPACT) and last_gap > max(store.compact_revision, 0):
         return key, mvcc.encode_revision(mvcc.RevisionKey(last_gap, 0))
     return key, value
@@ -40,7 +47,9 @@ def entry_without_gaps(store: OpenedStore, last_gap: int, bucket: bytes, key: by
 def write_without_gaps(
     store: OpenedStore, last_gap: int, file: DurableFile, where: Path
 ) -> tuple[CanonicalFile, bytes]:
-    """Write a snapshot of `store` into the empty `file`, and read it back. Also returns the SHA-256 of the file."""
+    """Write a snapshot of `store` without version gaps to the empty `file` and read it back. Return a description of
+    the new database and the file's SHA-256.
+    """
     page_size = store.database.page_size
     snapshot = SnapshotFile(file, page_size)
     entries = ((name, *entry_without_gaps(store, last_gap, name, key, value)) for name, key, value in store.entries())
@@ -49,7 +58,7 @@ def write_without_gaps(
 
 
 def describe_closed_gaps(compact_revision: Revision, last_gap: int) -> str:
-    """What users must know about a file in which gaps were closed."""
+    """Return a message that explains to the user which records were omitted to remove gaps in key version numbers."""
     if last_gap <= compact_revision:
         return (
             "the compacted records were omitted because they contain gaps in the version numbers of some keys. These "

@@ -1,6 +1,7 @@
-"""The pass of `inspect` in Python: it reads everything that can be read, and reports all damage.
+"""Python implementation of the database scan behind `inspect`. It reads as much as possible and reports all corruption
+that it finds.
 
-`native_walk` is faster on files in which nothing is unusual.
+`native_walk` is faster for files that have no anomalies.
 """
 
 import mmap
@@ -21,11 +22,11 @@ from backstay.text.values import Revision
 _ADVANCE_BYTES = 1 << 20
 _RELEASE_BYTES = 64 << 20
 _BATCH_PAGES = 32
-"""How many pages of records the survey processes at a time."""
+"""The number of record pages that the keyspace scan processes at a time."""
 
 
 def read(store: OpenedStore, rule: HashRule | None, progress: Progress) -> Inspection:
-    """Read the database of `store`, then its log. With a `rule`, also compute HashKV if there is no damage."""
+    """Scan the database of `store` and then its WAL. If `rule` is given and no corruption is found, also compute the HashKV."""
     walk = _Walk(store, progress)
     walk.run()
     if store.tail is not None:
@@ -34,7 +35,7 @@ def read(store: OpenedStore, rule: HashRule | None, progress: Progress) -> Inspe
 
 
 class _Walk:
-    """Reads all pages, and collects the results."""
+    """A scan that reads every database page and collects the results."""
 
     def __init__(self, store: OpenedStore, progress: Progress) -> None:
         self._store = store
@@ -51,7 +52,7 @@ class _Walk:
         self._nested: list[bytes] = []
 
     def run(self) -> None:
-        """Walk the whole file."""
+        """Scan the entire database file."""
         self._progress.begin("checking", self._database.data_size)
         # Local variables are faster than attributes, and this loop runs once per page, often for a single record.
         take = self._contents.take
@@ -99,7 +100,7 @@ class _Walk:
         self._progress.advance(unreported)
 
     def add_log(self) -> None:
-        """Add the records that only the log has. Update the content of all other buckets from the log."""
+        """Add the records that exist only in the WAL, and apply the WAL's changes to the other buckets."""
         self._tail = list(self._store.tail_pages())
         self._survey.feed_pages(self._tail)
         self._contents = contents_with_log(self._store, self._contents)
@@ -109,7 +110,7 @@ class _Walk:
             self._buckets[name] = self._buckets.get(name, 0) + element_count
 
     def inspection(self, rule: HashRule | None) -> Inspection:
-        """The results, after `run`."""
+        """Return the results of the scan. Must be called after `run`."""
         database, check = self._database, self._check
         self._survey.finish()
         intact = not any(finding.severity is Severity.ERROR for finding in (*check.findings, *self._survey.findings))
@@ -160,7 +161,9 @@ def _leaves(database: Database) -> Iterator[Elements]:
 
 
 def _extend_without_headers(checksum: int, elements: Elements) -> int:
-    """For etcd's HASH, a nested bucket counts as a key without a value. etcd itself never nests buckets."""
+    """Update the checksum, treating a nested bucket as a key without a value, as etcd's HASH does. etcd itself never
+    creates nested buckets.
+    """
     data = elements.data
     for flags, key, value, end in elements.spans:
         checksum = extend(checksum, data[key : value if flags & layout.ELEMENT_IS_BUCKET else end])
@@ -168,6 +171,6 @@ def _extend_without_headers(checksum: int, elements: Elements) -> int:
 
 
 def release(database: Database) -> None:
-    """Return mapped pages to the kernel, so that the memory of this process does not grow to the size of the file."""
+    """Release the memory-mapped pages to the kernel so that the process's memory usage does not grow to the size of the file."""
     if isinstance(database.buffer, mmap.mmap) and hasattr(mmap, "MADV_DONTNEED"):
         database.buffer.madvise(mmap.MADV_DONTNEED)

@@ -1,7 +1,7 @@
-"""A file that another program has put into a bucket, such as a snapshot of k3s, RKE2 or talos-backup, and its download.
+"""Downloads files that other tools have uploaded to a bucket, such as snapshots from k3s, RKE2 or talos-backup.
 
-A snapshot is not read from beginning to end, so it is downloaded as a whole, and then opened like any other file.
-`resolve.buckets` finds such files by their addresses.
+Reading a snapshot requires random access, so the whole file is downloaded and then opened like a local file.
+`resolve.buckets` locates these files by URL.
 """
 
 import os
@@ -21,7 +21,9 @@ from backstay.telemetry import Progress
 
 @dataclass(frozen=True, slots=True)
 class BucketFile:
-    """An object of an open store. `address` names it for people; `typed` has the parameters too, and can be given to a command."""
+    """An object in an open blob store. `address` is the URL shown to the user. `typed` also includes the URL
+    parameters, so it can be passed to a command.
+    """
 
     store: BlobStore
     blob: Blob
@@ -29,9 +31,10 @@ class BucketFile:
     typed: str
 
     def download(self, directory: Path, progress: Progress, *, length: int | None = None) -> Path:
-        """Write the file, or its first `length` bytes, to a path below `directory` that only this user can read.
+        """Download the file, or its first `length` bytes, to a path under `directory` that only the current user can
+        read.
 
-        Raises `TargetFull`, `SourceChanged`, and the errors of storages.
+        Raises `TargetFull`, `SourceChanged` or an error from the storage backend.
         """
         path = path_of(self.address, directory)
         size = self.blob.size if length is None else min(length, self.blob.size)
@@ -40,7 +43,7 @@ class BucketFile:
         with translated(path):
             path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             (directory / ADDRESS_FILE).write_text(self.typed)
-            # One byte more than expected shows that the object has grown.
+            # Request one extra byte to detect whether the object has grown.
             chunks = self.store.get(self.blob.name, length=size + 1 if length is None else size)
             with open(path, "wb", buffering=0, opener=_private) as file, closing(chunks):
                 for chunk in chunks:
@@ -55,7 +58,9 @@ class BucketFile:
 
     @contextmanager
     def downloaded(self, scratch: Path, progress: Progress) -> Iterator[Path]:
-        """A temporary copy below `scratch`. It is removed even if this process is killed. Messages name it with `shown`."""
+        """Download the file to a temporary directory under `scratch` and yield its path. The file is removed even if
+        the process is killed. Use `shown` to format the path in messages.
+        """
         with scratch_directory(scratch, in_clear=True) as directory:
             path = self.download(directory, progress)
             progress.finish()

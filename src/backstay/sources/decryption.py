@@ -1,4 +1,4 @@
-"""Decrypts the values of a source, if `backstay serve` has stored them encrypted."""
+"""Decrypts values that were encrypted at rest by `backstay serve`."""
 
 from collections.abc import Callable, Iterator, Sequence
 
@@ -11,7 +11,9 @@ from backstay.text.values import Revision
 
 
 class DecryptedSource(Closing):
-    """Wraps `source`, and applies `open_value(key, value)` to every value. Sizes are those of the encrypted values."""
+    """A wrapper around `source` that decrypts each value with `open_value(key, value)`. Reported sizes refer to the
+    encrypted values.
+    """
 
     def __init__(self, source: Source, open_value: Callable[[bytes, bytes], bytes]) -> None:
         self._source = source
@@ -19,7 +21,7 @@ class DecryptedSource(Closing):
 
     @property
     def encrypted(self) -> Source:
-        """The wrapped source."""
+        """The underlying source, which returns the values still encrypted."""
         return self._source
 
     def describe(self) -> str:

@@ -1,8 +1,9 @@
-"""Converts keys to text, for people and JSON. Bytes that are not printable are escaped, so every key has exactly one spelling.
+r"""Converts etcd keys to text for display and JSON output. Non-printable bytes are escaped so that each key has exactly
+one representation.
 
-b"/registry/pods/default/web"    /registry/pods/default/web
-b"/app/\\x00\\xff"                 /app/\\x00\\xff
-b"a\\\\b"                          a\\\\b
+    b"/registry/pods/default/web"    /registry/pods/default/web
+    b"/app/\x00\xff"                 /app/\x00\xff
+    b"a\\b"                          a\\b
 """
 
 import re
@@ -12,7 +13,7 @@ _ESCAPE = re.compile(rb"\\(x[0-9A-Fa-f]{2}|[\\*])")
 
 
 def key_text(key: bytes) -> str:
-    """`key` as text: backslashes are doubled, and bytes that are not printable UTF-8 become `\\xNN`."""
+    r"""Return `key` as text. Backslashes are doubled, and bytes that are not printable UTF-8 are escaped as `\xNN`."""
     text = key.replace(b"\\", rb"\\").decode("utf-8", "backslashreplace")
     if text.isprintable():
         return text
@@ -20,12 +21,14 @@ def key_text(key: bytes) -> str:
 
 
 def key_bytes(text: str) -> bytes:
-    """The key for `text`; a backslash that does not begin an escape stands for itself, and `\\*` is an asterisk."""
+    r"""Convert escaped text back to a key. `\*` is a literal asterisk, and a backslash that does not start an escape
+    sequence is kept as is.
+    """
     return _ESCAPE.sub(_unescaped, text.encode("utf-8", "surrogateescape"))
 
 
 def hex_lines(value: bytes) -> list[str]:
-    """A hex dump: offset, sixteen bytes, and their ASCII text in each line."""
+    """Return a hex dump of `value`. Each line contains the offset, 16 bytes in hex and their ASCII representation."""
     lines = []
     for offset in range(0, len(value), _ROW_BYTES):
         row = value[offset : offset + _ROW_BYTES]

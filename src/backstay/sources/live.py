@@ -1,7 +1,7 @@
-"""A running etcd as a source. A range is read in several pages, all at the same revision.
+"""Reads keys from a running etcd. Range reads are paginated, and all pages are read at the same revision.
 
-`open.py` creates it with a connected client; closing the source closes the client. A user with restricted permissions can read
-some of the keys: `live_access.py` finds out which.
+`open.py` creates the source from a connected client, and closing the source closes the client. For users with
+restricted permissions, `live_access.py` determines which keys are readable.
 """
 
 import heapq
@@ -34,17 +34,18 @@ _RELEASES_WITH_LEASES = ("3.3.", "3.4.", "3.5.", "3.6.")
 
 
 class LiveSource(Closing):
-    """The data of a running etcd. Reads are linearizable, except those that search for the compact revision.
+    """A source that reads from a running etcd. Reads are linearizable, except for those used to find the compact
+    revision.
 
-    If the user may not read every key, a request for more than the permitted keys fails. With `in_part`, the other keys are left
-    out instead, and `findings` says so.
+    By default, a request fails if it includes keys that the user is not permitted to read. If `in_part` is true, those
+    keys are omitted instead, and the omission is reported in `findings`.
     """
 
     def __init__(self, client: Client, *, in_part: bool = False) -> None:
         self._client = client
         self._in_part = in_part
         self._readable: tuple[KeyRange, ...] = ()
-        """The keys that the user may read; empty before the first request."""
+        """The key ranges that the user is permitted to read. Empty until the first request has been made."""
 
     def describe(self) -> str:
         endpoints = ", ".join(str(endpoint) for endpoint in self._client.options.endpoints)
@@ -66,22 +67,24 @@ class LiveSource(Closing):
 
     @property
     def salvaged_at(self) -> Revision | None:
-        return None  # a running etcd does not show the mark
+        return None  # A running etcd does not expose the marker that identifies salvaged data.
 
     @property
     def file_size(self) -> int:
         return self._client.maintenance.status().database_size_bytes
 
     def keys_of_version_2(self) -> Finding | None:
-        """The finding if etcd also has keys of the API v2, which this source never returns."""
+        """Return a finding if etcd also contains v2 API keys, which this source does not read."""
         return live_access.keys_of_version_2(self._client)
 
     def lease(self, lease: LeaseId) -> LeaseTimeToLive:
-        """The granted and the remaining time of a lease."""
+        """Return the granted and remaining TTL of a lease."""
         return self._client.lease.time_to_live(lease)
 
     def quota(self) -> int | None:
-        """The quota for the database in bytes; None if etcd does not report it. 3.6 and later have it in their status."""
+        """Return the database quota in bytes, or None if etcd does not report it. etcd 3.6 and later include the quota
+        in the status response.
+        """
         status = self._client.maintenance.status()
         options = self._client.options
         found = status.quota_bytes or read_metric(options, options.endpoints[0], _QUOTA)
@@ -98,7 +101,7 @@ class LiveSource(Closing):
                     yield Entry(item.key, item.create_revision, item.mod_revision, item.version, item.lease, size)
 
     def mod_revisions(self, revision: Revision = NEWEST) -> dict[bytes, int]:
-        """Return the revision of each key's last write. This is cheaper for etcd than `keys`, which also needs the leases."""
+        """Return the mod revision of each key. This puts less load on etcd than `keys`, which also has to fetch lease IDs."""
         pages = self._pages(Selection(), revision, keys_only=True)
         return {item.key: item.mod_revision for page in pages for item in page.items}
 
@@ -151,7 +154,9 @@ class LiveSource(Closing):
                 yield record
 
     def follow(self, selection: Selection, after: Revision, *, seconds: float | None = None) -> Iterator[Record]:
-        """Yield each change of the selected keys after revision `after`, as it happens. Stops after `seconds`; None means never."""
+        """Yield changes to the selected keys after revision `after` as they occur. Stop after `seconds`, or continue
+        indefinitely if `seconds` is None.
+        """
         matches = selection.matches
         key, range_end = _range_of(selection)
         for record in live_history.follow(self._client, key, range_end, after, seconds):
@@ -159,20 +164,26 @@ class LiveSource(Closing):
                 yield record
 
     def require_unchanged(self) -> None:
-        """Nothing to check: a running etcd is not a file, and every answer belongs to the requested revision."""
+        """Do nothing. Unlike a file, a running etcd needs no modification check because every response is consistent
+        with the requested revision.
+        """
 
     def close(self) -> None:
         self._client.close()
 
     def _first_between(self, keys: Sequence[bytes], revision: Revision) -> dict[bytes, KeyValue]:
-        """Read as many keys as `keys` has, from its range, in one request. Sorted keys of one directory are usually adjacent."""
+        """Fetch up to `len(keys)` keys from the range spanned by `keys` in a single request. This usually returns the
+        requested keys, because sorted keys in the same directory tend to be adjacent.
+        """
         if len(keys) == 1 or not keys[0] or self._permitted() != _EVERYTHING:
             return {}
         page = self._client.kv.range(keys[0], range_end=keys[-1] + b"\0", revision=revision, limit=len(keys))
         return {item.key: live_history.as_stored(item) for item in page.items}
 
     def _probe(self, revision: int = NEWEST, *, serializable: bool = False) -> RangeResult:
-        """The answer to a small request, for its revision or its error. It asks for a key that the user may read."""
+        """Send a count-only request for a key that the user is permitted to read. Callers use the request to get the
+        current revision or to see whether `revision` causes an error.
+        """
         key = (self._readable or _EVERYTHING)[0].start
         try:
             found = self._client.kv.range(key, revision=revision, count_only=True, serializable=serializable)
@@ -187,17 +198,19 @@ class LiveSource(Closing):
         return found
 
     def _permitted(self) -> tuple[KeyRange, ...]:
-        """The keys that the user may read."""
+        """Return the key ranges that the user is permitted to read."""
         if not self._readable:
             self._probe()
         return self._readable
 
     def _may_read(self, key: bytes) -> bool:
-        """Whether to ask etcd for `key`. Without `in_part`, etcd itself refuses the request."""
+        """Check whether `key` should be requested from etcd. Without `in_part` this is always true, and etcd enforces
+        the permissions itself.
+        """
         return not self._in_part or any(permitted.holds(key) for permitted in self._permitted())
 
     def _ranges(self, selection: Selection) -> list[tuple[bytes, bytes]]:
-        """The key and the range end of each request that is necessary for `selection`."""
+        """Return the key and range end of each request needed to read `selection`."""
         whole = _range_of(selection)
         if not self._in_part:
             return [whole]
@@ -205,16 +218,18 @@ class LiveSource(Closing):
         return [(permitted.start, live_access.request_end(permitted)) for permitted in common if not permitted.is_empty]
 
     def _pages(self, selection: Selection, revision: Revision, *, keys_only: bool = False) -> Iterator[RangeResult]:
-        """The keys of `selection` in pages, all at the same revision."""
+        """Yield the keys of `selection` page by page, reading all pages at the same revision."""
         for key, range_end in self._ranges(selection):
             for page in self._client.kv.range_pages(key, range_end=range_end, revision=revision, keys_only=keys_only):
                 revision = revision or page.header.revision
                 yield page
 
     def _with_leases(self, items: Sequence[results.KeyValue], revision: Revision) -> Sequence[results.KeyValue]:
-        """The `items` of a page that has only keys. From 3.7 on, etcd reads such a page from its index, which has no leases.
+        """Return the `items` of a keys-only page with their lease IDs filled in.
 
-        To sort by value, it reads the records, and still sends no values. That order allows no paging, hence two requests.
+        Since 3.7, etcd serves keys-only requests from its index, which does not contain leases. Sorting by value forces
+        etcd to read the stored records without sending their values. A second request is needed because results sorted
+        by value cannot be paginated.
         """
         if not items or self._sends_leases:
             return items
@@ -231,10 +246,10 @@ class LiveSource(Closing):
     def _sends_leases(self) -> bool:
         try:
             return self._client.maintenance.status().version.startswith(_RELEASES_WITH_LEASES)
-        except errors.PermissionDenied:  # only root may ask
+        except errors.PermissionDenied:  # Only etcd's root user is allowed to request the status.
             return False
 
 
 def _range_of(selection: Selection) -> tuple[bytes, bytes]:
-    """The key range that contains every key that the selection can match."""
+    """Return a key range that covers every key that the selection can match."""
     return selection.prefix or _ANY_KEY, prefix_end(selection.prefix)

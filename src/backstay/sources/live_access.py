@@ -1,7 +1,7 @@
-"""Finds the keys of a running etcd that a user may read, and the keys that a request cannot return.
+"""Determines which keys of a running etcd a user is permitted to read, and which keys cannot be returned.
 
-etcd refuses a request for all keys if the user may read only some of them. But every user may ask for their own roles, and for the
-permissions of these roles.
+etcd rejects a request for all keys if the user can read only some of them. However, every user can list their own roles
+and the permissions of those roles.
 """
 
 import json
@@ -20,7 +20,9 @@ _MOST_NAMED = 5
 
 
 def readable_ranges(client: Client) -> tuple[KeyRange, ...]:
-    """The ranges of keys that the user of `client` may read; empty if there are none, or if the client has no user name."""
+    """Return the key ranges that the client's user is permitted to read. The result is empty if the user has no read
+    permissions or the client has no user name.
+    """
     name = client.options.credentials.user
     if not name:
         return ()
@@ -32,18 +34,18 @@ def readable_ranges(client: Client) -> tuple[KeyRange, ...]:
 
 
 def common_part(one: KeyRange, other: KeyRange) -> KeyRange:
-    """The keys that are in both ranges; the result may be empty."""
+    """Return the intersection of two key ranges, which may be empty."""
     ends = [side.end for side in (one, other) if side.end is not None]
     return KeyRange(max(one.start, other.start), min(ends, default=None))
 
 
 def request_end(wanted: KeyRange) -> bytes:
-    """The end of a range as a request specifies it."""
+    """Return the end of the key range in the form that an etcd request expects."""
     return FROM_KEY if wanted.end is None else wanted.end
 
 
 def keys_withheld(client: Client, readable: tuple[KeyRange, ...]) -> Finding:
-    """The finding that names the keys that the user may read."""
+    """Return a finding that reports the user's restricted access and lists the readable key ranges."""
     names = ", ".join(map(_range_text, readable[:_MOST_NAMED]))
     more = f" and {len(readable) - _MOST_NAMED} more" if len(readable) > _MOST_NAMED else ""
     return KEYS_WITHHELD.at(f"user {client.options.credentials.user}", f"can only read {names}{more}")
@@ -61,7 +63,9 @@ def _range_text(keys: KeyRange) -> str:
 
 
 def keys_of_version_2(client: Client) -> Finding | None:
-    """The finding for an etcd that also has keys of the API v2; None if it has none, or does not serve that API."""
+    """Return a finding if etcd also contains v2 API keys. Return None if there are no such keys or etcd does not serve
+    the v2 API.
+    """
     options = client.options
     try:
         nodes = json.loads(read_page(options, options.endpoints[0], "/v2/keys/"))["node"]["nodes"]

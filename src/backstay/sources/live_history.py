@@ -1,12 +1,14 @@
-"""Reads the history of a key range that a running etcd still has: the state at the compact revision, and all later changes.
+"""Reads the history of a key range from a running etcd: the data at the compact revision, followed by all later
+changes.
 
     compact revision            now
     |---- one range request ----|---- events of a watch from the next revision on ----| stop
 
-A watch sends nothing if there were no further changes, so this module asks etcd for the progress of the watch. etcd answers only
-when the watch has sent all events, but releases before 3.4.31 and 3.5.13 answer too early. So this module waits for two answers in
-a row without an event between them, and checks the answers of those releases against the keys.
-`etcd grpc-proxy` never answers, so a long silence is checked against the keys too.
+A watch stays idle when there are no more changes, so this module sends progress requests to detect the end of the
+history. etcd should respond only after the watch has delivered all events, but releases before 3.4.31 and 3.5.13
+respond too early. The module therefore waits for two consecutive responses with no event between them, and for the
+affected releases it also checks the keys for undelivered changes. `etcd grpc-proxy` never responds to progress
+requests, so the keys are also checked after a long idle period.
 """
 
 import _thread
@@ -26,15 +28,19 @@ from backstay.text.values import NO_COMPACTION, Revision
 lazy from backstay.repository.records import Seek
 
 _ASK_SECONDS = 0.15
-"""The pause between two requests for progress. Every 0.1 s, etcd sends events to watches that lag behind; the pause is longer."""
+"""The interval between watch progress requests. It is longer than the 0.1 s interval at which etcd sends events to
+lagging watchers.
+"""
 
 _SILENT_ASKS = 20
 _MOST_SILENCES = 10
 _ANSWERS = 2
 _FEW_KEYS = 50
-"""Up to this many values at the compact revision are read one by one."""
+"""If no more than this many values are needed at the compact revision, they are fetched individually."""
 _AHEAD_BYTES = 32 << 20
-"""So much of the values at the compact revision is read in pages. Each further value takes a request."""
+"""The approximate number of bytes to prefetch with paginated reads at the compact revision. Each remaining value
+requires a separate request.
+"""
 
 
 def records(
@@ -46,9 +52,11 @@ def records(
     since: Revision = FIRST,
     seek: Seek | None = None,
 ) -> Iterator[Record]:
-    """The records of the range from `since` up to `revision`, in order. Sub revisions are numbered from 0, as etcd returns none.
+    """Yield the key-value records in the range from revision `since` to `revision`, in order. Sub-revisions are
+    numbered from 0 because etcd does not return them.
 
-    Keys that `seek` skips may be missing. Raises `RevisionCompacted` if the history is compacted while it is read.
+    Keys skipped by `seek` may be omitted. Raises `RevisionCompacted` if the history is compacted while it is being
+    read.
     """
     first = Revision(1) if compact_revision == NO_COMPACTION else Revision(compact_revision + 1)
     if compact_revision != NO_COMPACTION and since <= compact_revision:
@@ -91,9 +99,10 @@ def records(
 def follow(
     client: Client, key: bytes, range_end: bytes, after: Revision, seconds: float | None = None
 ) -> Iterator[Record]:
-    """Yield the records of the range after revision `after`, as they are written. Stops after `seconds`; None means never.
+    """Yield the key-value records in the range after revision `after` as they are written. Stop after `seconds`, or
+    continue indefinitely if `seconds` is None.
 
-    Raises `RevisionCompacted` if the next record is already compacted.
+    Raises `RevisionCompacted` if the next record has already been compacted.
     """
     sub, last = 0, 0
     with client.watch(key, range_end=range_end, start_revision=Revision(after + 1), fragment=True) as watcher:
@@ -106,21 +115,25 @@ def follow(
 
 @contextmanager
 def _cancelling(watcher: Watcher) -> Iterator[Watcher]:
-    """The garbage collector may close an abandoned reader in a thread that holds the connection's lock.
+    """Yield `watcher` and cancel the watch on exit.
 
-    So another thread cancels its watch. `threading` would take locks too.
+    The garbage collector may close an abandoned generator in a thread that already holds the connection's lock, so in
+    that case the watch is cancelled from a new thread. The thread is started with `_thread` because `threading` also
+    acquires locks.
     """
     with ExitStack() as stack:
         try:
             yield stack.enter_context(watcher)
         except GeneratorExit:
-            with suppress(RuntimeError):  # the interpreter is ending
+            with suppress(RuntimeError):  # Threads cannot be started during interpreter shutdown.
                 _thread.start_new_thread(stack.pop_all().close, ())
             raise
 
 
 def _state(client: Client, key: bytes, range_end: bytes, at: Revision, seek: Seek | None) -> Iterator[Record]:
-    """The records that a compaction at `at` has kept, oldest first, without the keys that `seek` skips."""
+    """Yield the key-value records that survived the compaction at revision `at`, oldest first, omitting the keys that
+    `seek` skips.
+    """
     pages = client.kv.range_pages(key, range_end=range_end or key + b"\0", revision=at, keys_only=True)
     found = [item for page in pages for item in page.items]
     wanted = [item for item in found if seek is None or seek(item.key) == item.key]
@@ -133,7 +146,7 @@ def _state(client: Client, key: bytes, range_end: bytes, at: Revision, seek: See
 
 
 def _first_values(client: Client, key: bytes, range_end: bytes, at: Revision) -> dict[bytes, results.KeyValue]:
-    """The first items of the range by their keys, up to about `_AHEAD_BYTES`."""
+    """Prefetch about `_AHEAD_BYTES` of items from the start of the range and return them indexed by key."""
     items: dict[bytes, results.KeyValue] = {}
     size = 0
     for page in client.kv.range_pages(key, range_end=range_end, revision=at):
@@ -152,15 +165,16 @@ def _record(event: Event, sub: int) -> Record:
 
 
 def as_stored(item: results.KeyValue) -> KeyValue:
-    """Convert a `KeyValue` of the client into the `KeyValue` of a store."""
+    """Convert a `KeyValue` returned by the etcd client to the `KeyValue` type used for stored data."""
     return KeyValue(item.key, item.create_revision, item.mod_revision, item.version, item.value, item.lease)
 
 
 def _may_send_more(client: Client, key: bytes, range_end: bytes, seen: Revision, revision: Revision) -> bool:
-    """Whether the keys show a change after the revision `seen`, up to `revision`.
+    """Check whether the keys in the range changed between revisions `seen` and `revision`.
 
-    They show no key that was both created and deleted in that time. So this first waits for a scan of the history that etcd has
-    begun: etcd confirms no new watch during a scan.
+    Comparing the keys cannot detect a key that was both created and deleted in that interval. The function therefore
+    first waits for any history scan in progress to finish, by creating a new watch: etcd does not confirm new watches
+    during a scan.
     """
     with client.watch(key, range_end=range_end) as watcher:
         watcher.poll(math.inf)
@@ -174,7 +188,9 @@ def _may_send_more(client: Client, key: bytes, range_end: bytes, seen: Revision,
 
 
 def _asking_for_progress(watcher: Watcher) -> Iterator[WatchBatch | None]:
-    """The batches of `watcher`, among them the answers to repeated requests for its progress. None stands for a long silence."""
+    """Yield the responses of `watcher` while periodically sending progress requests. Yield None if etcd has not
+    responded for a long time.
+    """
     unanswered = 0
     while True:
         for batch in _batches(watcher, _ASK_SECONDS):
@@ -187,9 +203,10 @@ def _asking_for_progress(watcher: Watcher) -> Iterator[WatchBatch | None]:
 
 
 def _batches(watcher: Watcher, seconds: float) -> Iterator[WatchBatch]:
-    """The batches of the next `seconds`.
+    """Yield the watch responses that arrive within the next `seconds`.
 
-    No thread keeps the time: the garbage collector may close a generator while it holds a lock that `Thread.join` needs.
+    A timer thread is not used, because the garbage collector may close a generator while holding a lock that
+    `Thread.join` needs.
     """
     ends = time.monotonic() + seconds
     while (left := ends - time.monotonic()) > 0:

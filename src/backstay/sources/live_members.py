@@ -1,4 +1,4 @@
-"""Asks each member of a running etcd for its state. The console shows the answers."""
+"""Queries the health of each member of a running etcd cluster for display in the console."""
 
 from dataclasses import replace
 from typing import NamedTuple
@@ -9,20 +9,24 @@ from backstay.etcd.member_addresses import locate_members
 from backstay.etcd.messages.results import Member
 
 _SECONDS = 3.0
-"""How long a member may take to answer."""
+"""The timeout for connecting to a member and for each request."""
 
 
 class MemberHealth(NamedTuple):
-    """A member and its answer; None if it has no address for clients, for example because it has never started."""
+    """An etcd member and its health. `health` is None if the member has no client URL, for example because it has never
+    started.
+    """
 
     member: Member
     health: EndpointHealth | None
 
 
 def members_of(client: Client) -> list[MemberHealth]:
-    """All members, sorted by name. This needs no quorum. Raises the errors of connecting if no member answers.
+    """Return all members and their health, sorted by name. This does not require quorum. Raises a connection error if
+    no member responds.
 
-    A member is asked at the address that the user has specified, because its own address may be unreachable from this host.
+    Members are contacted at the endpoints that the user specified, because their advertised URLs may be unreachable
+    from this host.
     """
     given = client.options
     options = replace(given, dial_timeout_seconds=_SECONDS, command_timeout_seconds=_SECONDS)

@@ -1,12 +1,12 @@
-"""Finds the newest record or all records of one key in a database, by searching for the key's bytes.
+"""Finds the latest record or all records of a key by searching the raw database file for the key's bytes.
 
-Every release writes the key first in a record's value, so the bytes of a record of key K are
+Every etcd release encodes the key as the first field of a record's value, so a record for key K has this layout:
 
     8 bytes main, '_', 8 bytes sub, 't' on tombstones   |   0a  length of K (varint)  K  ...
 
-A search for the right-hand part finds every record of K, and also equal bytes in other values and on free pages. So each hit is
-checked in the tree by its revision, newest first. The search takes a tenth of a second in a store of 1 GiB; walking the tree takes
-several times as long.
+Searching for the right-hand part finds every record of K, but also produces false matches in other values and on free
+pages. Each match is therefore confirmed by looking up its revision in the B+ tree, newest first. The search takes 0.1 s
+on a 1 GiB database, whereas traversing the tree takes several times as long.
 """
 
 from collections.abc import Iterable, Iterator
@@ -18,24 +18,28 @@ from backstay.runtime import native
 from backstay.text.values import Revision
 
 CHUNK_BYTES = 128 << 10
-"""Small enough to stay in the processor's cache between copying and searching."""
+"""The search chunk size, chosen so that a chunk stays in the CPU cache between being copied and being searched."""
 
 HIT_LIMIT = 1_000_000
 CANDIDATE_LIMIT = 10_000
-"""With more candidates than this, the search does not help, and the caller must walk the tree."""
+"""The maximum number of candidate revisions. Above this limit the byte search has no benefit, and the caller must
+traverse the B+ tree instead.
+"""
 
 
 class TooManyHits(Exception):
-    """The key's bytes occur so often that checking every hit would take longer than reading everything."""
+    """Raised when a key's bytes occur so often in the file that checking every match would take longer than a full scan."""
 
 
 def newest_record(
     buffer: Buffer, bucket: Bucket, key: bytes, at: Revision, *, descriptor: int | None = None
 ) -> Record | None:
-    """The newest record of `key` at or below revision `at`, which may be a tombstone; None if the key has no such record.
+    """Return the latest record of `key` at or below revision `at`, or None if there is none. The record may be a
+    tombstone.
 
-    `descriptor` is the open file that `buffer` maps. The extension needs it to search the file; if it is None, Python searches
-    `buffer`. Raises `TooManyHits`, and `FormatError` if a page on the way to the record is damaged.
+    `descriptor` is the file descriptor of the file mapped by `buffer`, which the native extension needs for its search.
+    If it is None, `buffer` is searched in Python. Raises `TooManyHits`, or `FormatError` if a page on the path to the
+    record is corrupt.
     """
     candidates = [revision for revision in _candidates(buffer, key, descriptor) if 0 < revision.main <= at]
     for revision in sorted(candidates, reverse=True):
@@ -46,7 +50,9 @@ def newest_record(
 
 
 def all_records(buffer: Buffer, bucket: Bucket, key: bytes, *, descriptor: int | None = None) -> Iterator[Record]:
-    """Every record of `key`, oldest first, tombstones included. Raises the errors of `newest_record` before the first record."""
+    """Yield every record of `key`, oldest first, including tombstones. Raises the same errors as `newest_record`;
+    `TooManyHits` is raised before the first record is yielded.
+    """
     for revision in sorted(candidate for candidate in _candidates(buffer, key, descriptor) if candidate.main > 0):
         value = bucket.get(mvcc.encode_revision(revision))
         if value is not None and hashkv.user_key(value, 0, len(value)) == key:
@@ -54,7 +60,7 @@ def all_records(buffer: Buffer, bucket: Bucket, key: bytes, *, descriptor: int |
 
 
 def _candidates(buffer: Buffer, key: bytes, descriptor: int | None) -> set[RevisionKey]:
-    """The revisions directly before `key`'s bytes anywhere in the file."""
+    """Return the revisions that immediately precede an occurrence of the encoded `key` anywhere in the file."""
     found: set[RevisionKey] = set()
     for hits, position in enumerate(_offsets(buffer, protowire.bytes_field(1, key), descriptor), 1):
         for size in (mvcc.KEY_SIZE, mvcc.TOMBSTONE_KEY_SIZE):
@@ -66,7 +72,9 @@ def _candidates(buffer: Buffer, key: bytes, descriptor: int | None) -> set[Revis
 
 
 def _offsets(buffer: Buffer, needle: bytes, descriptor: int | None) -> Iterable[int]:
-    """The positions of `needle`. If its first byte occurs only once, hits cannot overlap, and the extension can search."""
+    """Return the offsets of `needle` in the buffer. The native extension is used only if the first byte of `needle`
+    does not recur in it, which guarantees that matches cannot overlap.
+    """
     if native.absent is None and descriptor is not None and needle.rfind(needle[:1]) == 0:
         return native.extension.find_all(descriptor, len(buffer), [needle], HIT_LIMIT + 1)
     return _offsets_in_python(buffer, needle)
@@ -74,7 +82,7 @@ def _offsets(buffer: Buffer, needle: bytes, descriptor: int | None) -> Iterable[
 
 def _offsets_in_python(buffer: Buffer, needle: bytes) -> Iterator[int]:
     for start in range(0, len(buffer), CHUNK_BYTES):
-        # Copying first is worth it: searching bytes is several times faster than searching a mapped file.
+        # Copy the chunk first, because searching `bytes` is several times faster than searching a memory-mapped file.
         first = max(0, start - len(needle) + 1)
         chunk = buffer[first : start + CHUNK_BYTES]
         position = chunk.find(needle)

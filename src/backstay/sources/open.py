@@ -1,7 +1,7 @@
-"""Opens the source that a user has named, unless it is a repository: `live`, a data directory, or a file.
+"""Opens a source other than a repository: a running etcd (`live`), a data directory or a file.
 
-`resolve.sources`, which also opens repositories, uses this module, and jobs use it for their own files. For `live`, the caller
-must provide a client; gRPC is loaded only in this case.
+This module is used by `resolve.sources`, which adds support for repositories, and by jobs that open their own files.
+For `live`, the caller must provide a client. gRPC is imported only in that case.
 """
 
 from collections.abc import Callable
@@ -19,7 +19,7 @@ lazy from backstay.etcd.client import Client
 lazy from backstay.sources.live import LiveSource
 
 LIVE = "live"
-"""The name for a running etcd. To open a file with this name, a user writes `./live`."""
+"""The source name that refers to a running etcd. To open a file with the same name, the user must specify `./live`."""
 
 
 def open_direct(
@@ -29,11 +29,11 @@ def open_direct(
     unpacking: Unpacking | None = None,
     in_part: bool = False,
 ) -> Source:
-    """The source for `text`: `live` (`connect` creates the client), a file, or a data directory.
+    """Open the source named by `text`: a file, a data directory or `live`, for which `connect` creates the client.
 
-    A file may be packed or encrypted; it is opened with `unpacking`. A directory with a single snapshot in it stands for
-    that snapshot. With `in_part`, keys that the user of a running etcd may not read are left out. Raises the errors of `open_store`
-    and `connect`.
+    Compressed or encrypted files are opened using `unpacking`. If a directory contains a single snapshot, that snapshot
+    is opened. If `in_part` is true, keys that the etcd user is not permitted to read are omitted. Errors from
+    `open_store` and `connect` are propagated.
     """
     if text == LIVE:
         if connect is None:
@@ -54,6 +54,6 @@ def open_direct(
 
 
 def is_repository_text(text: str) -> bool:
-    """Whether `text` is the address of a repository, or a directory that contains a repository."""
+    """Check whether `text` is a repository URL or a directory that contains a repository."""
     scheme, separator, _ = text.partition("://")
     return scheme in SCHEMES if separator else text != LIVE and file_status.is_file(Path(text) / DESCRIPTION)

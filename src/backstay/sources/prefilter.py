@@ -1,22 +1,24 @@
-"""Checks the bytes of values, so that a source need not decode values that cannot match a search."""
+"""Filters values by their raw bytes so that a search does not have to decode values that cannot match."""
 
 from collections.abc import Callable
 from typing import NamedTuple
 
 HEAD_BYTES = 256
-"""How many bytes at the beginning of a value are checked."""
+"""The number of leading bytes of a value that the filter examines."""
 
 
 class Sieve(NamedTuple):
-    """Accepts a value that contains any of `needles`, and a value that `lets_through` accepts by its first bytes.
+    """A search prefilter that accepts a value if it contains any of `needles` or if `lets_through` accepts its first
+    bytes.
 
-    `lets_through` accepts values whose printed form can contain text that is not in their bytes. If a value begins with its type,
-    as in Kubernetes (`k8s`, NUL), `lets_through` must decide by the type alone, because its answer is cached for each type.
+    `lets_through` accepts values whose decoded form can contain text that does not appear in the raw bytes. If a value
+    starts with a type header, as Kubernetes values do (`k8s` followed by NUL), `lets_through` must decide based on the
+    type alone because the result is cached per type.
     """
 
     needles: tuple[bytes, ...]
     lets_through: Callable[[bytes], bool]
 
     def may_hold(self, value: bytes) -> bool:
-        """Whether the sieve accepts `value`."""
+        """Check whether `value` passes the filter and may therefore match the search."""
         return any(needle in value for needle in self.needles) or self.lets_through(value[:HEAD_BYTES])

@@ -1,8 +1,8 @@
-"""The place of every selected key's newest record in a store on disk: found in one pass over the records, without copying values.
+"""Locates the latest record of each selected key in an on-disk database, in a single pass and without copying values.
 
-A store may have a gigabyte of values, so only a number is kept per key: the position and length of its KeyValue in the file.
-Records that are not in the file (the end of the log, pages in an unusual form) are kept as bytes. The numbers in a KeyValue are
-read after the pass, and only for keys that still exist.
+A database may contain a gigabyte of values, so only one integer is kept per key, encoding the offset and length of its
+KeyValue in the file. Records that exist only in the WAL or have an unusual encoding are kept as bytes. The numeric
+fields of a KeyValue are decoded after the pass, and only for keys that still exist.
 
     0a 05 "/a/b1"  10 02  18 07  20 03  2a 85 01 ...       key, create 2, mod 7, version 3, a value of 133 bytes
 """
@@ -36,9 +36,10 @@ _ELEMENT, _ELEMENT_SIZE = layout.LEAF_ELEMENT, layout.ELEMENT_SIZE
 _PUT_SIZE = mvcc.KEY_SIZE
 _MOST_HITS = 1_000_000
 _HEAD_BYTES = 32
-"""The numbers after the key of an ordinary KeyValue take fewer bytes than this."""
+"""An upper bound on the size in bytes of the numeric fields that follow the key in a typical KeyValue."""
 
-# create, mod and version of at most 35 bits, and the length of the value: the fields after nearly every key.
+# Matches the fields that follow the key in almost every record: the create revision, mod revision and version (up to 35
+# bits each), and the value length.
 _NUMBERS = re.compile(
     rb"\x10([\x80-\xff]{0,4}[\x00-\x7f])\x18([\x80-\xff]{0,4}[\x00-\x7f])\x20([\x80-\xff]{0,4}[\x00-\x7f])"
     rb"(?:\x2a([\x80-\xff]{0,4}[\x00-\x7f]))?",
@@ -47,7 +48,9 @@ _NUMBERS = re.compile(
 
 
 def live_locations(store: OpenedStore, selection: Selection, at: Revision) -> RecordLocations:
-    """The place of each selected key's newest record at `at`, without keys that are deleted at that revision."""
+    """Return the location of each selected key's latest record as of revision `at`. Keys that are deleted as of that
+    revision are omitted.
+    """
     matches = None if selection.pattern is None and not selection.prefix else selection.matches
     if native.absent is None and selection.pattern is None:
         found = NativeLocations(store.database.buffer)
@@ -68,7 +71,7 @@ def live_locations(store: OpenedStore, selection: Selection, at: Revision) -> Re
 
 
 class _Walk:
-    """One pass over the records of a store, leaf by leaf."""
+    """A single scan over the records of a database, one leaf page at a time."""
 
     def __init__(
         self, store: OpenedStore, matches: Callable[[bytes], object] | None, at: Revision, alive: RecordLocations
@@ -85,10 +88,11 @@ class _Walk:
         self._seen = bytearray(len(self._buffer) // self._page_size + 1)
 
     def leaf(self, number: int) -> bool:
-        """Add the records of page `number`. Returns true if all later pages are newer than needed. Raises `FormatError`.
+        """Add the records on page `number`. Return True if the remaining pages are past the target revision and can be
+        skipped. Raises `FormatError` if the page is corrupt.
 
-        This method must be fast, because a store with large values has a page for every record. So it reads only the page's
-        header, the keys, and a few bytes of each value.
+        This method is performance-critical because a database with large values has one page per record. It therefore
+        reads only the page header, the keys and a few bytes of each value.
         """
         buffer, page_size, alive, matches = self._buffer, self._page_size, self.alive, self._matches
         offset = number * page_size
@@ -118,38 +122,42 @@ class _Walk:
                 key = hashkv.user_key(buffer, value_at, value_end)
                 location = value_at << _LENGTH_BITS | value_size if len(key) >= 0x80 else buffer[value_at:value_end]
             if not key or (matches is not None and not matches(key)):
-                continue  # a record without a key is the mark that a restore with a revision bump leaves
+                # Skip unselected keys and records without a key, which are markers left by a restore with a revision
+                # bump.
+                continue
             if self._has_limits:
                 revision = buffer[key_at:value_at]
                 if revision >= self._limit:
                     return True
                 if revision < self._first:
-                    continue  # no release adds a record of revision 0 to its index
+                    continue  # No etcd release indexes records at revision 0.
             if key_size == _PUT_SIZE and buffer[key_at + 8] == mvcc.SEPARATOR:
                 alive[key] = location
             elif mvcc.decode_revision(buffer[key_at:value_at]).tombstone:
                 alive.pop(key, None)
             else:
                 alive[key] = location
-        if self._is_whole:  # only the first page can have records of revision 0
+        if self._is_whole:  # Only the first page can contain records at revision 0.
             self._has_limits = False
         return False
 
     def _refused(self, number: int, is_again: int) -> FormatError:
-        """The error for a page that is not a leaf. If reading the page raises a more precise error, that error is raised."""
+        """Return the error for an invalid leaf page. If parsing the page raises a more specific error, that error is
+        propagated instead.
+        """
         if is_again:
             return FormatError(f"page {number} is referenced twice", offset=number * self._page_size)
         page = self._store.database.page(number)
         return page.fail("a bucket page is neither a branch nor a leaf page")
 
     def small_database(self) -> None:
-        """Add the records of a database whose only leaf is stored inside another page."""
+        """Add the records of a small database whose only leaf is stored inline in another page."""
         for record in self._store.records():
             if not self._add(record):
                 return
 
     def tail(self) -> None:
-        """Add the records that are only in the log."""
+        """Add the records that exist only in the WAL."""
         for record in self._store.tail_records():
             if not self._add(record):
                 return
@@ -167,7 +175,7 @@ class _Walk:
 
 
 def entries(store: OpenedStore, alive: RecordLocations) -> Iterator[Entry]:
-    """The fields of the records except their values, in the order of keys."""
+    """Yield the metadata of each record, without its value, sorted by key."""
     if not isinstance(alive, NativeLocations):
         yield from _plain_entries(store, alive)
         return
@@ -177,7 +185,7 @@ def entries(store: OpenedStore, alive: RecordLocations) -> Iterator[Entry]:
 
 
 def entry_fields(store: OpenedStore, alive: RecordLocations) -> Iterator[EntryFields]:
-    """Like `entries`, but as plain tuples, which take a third less time."""
+    """Return the same data as `entries` as plain tuples, which reduces the run time by a third."""
     if not isinstance(alive, NativeLocations):
         return _plain_entries(store, alive)
     return (entry_of(entry[0], _bytes(store, entry[1])) if len(entry) == 2 else entry for entry in alive.entries())
@@ -187,14 +195,15 @@ def _plain_entries(store: OpenedStore, alive: RecordLocations) -> Iterator[Entry
     buffer = store.database.buffer
     match, make = _NUMBERS.match, tuple.__new__
     for key, location in alive.in_order():
-        if isinstance(location, int) and len(key) < 0x80:  # the key comes first, after two bytes
+        # The record starts with the key, after a two-byte tag and length.
+        if isinstance(location, int) and len(key) < 0x80:
             at = (location >> _LENGTH_BITS) + 2 + len(key)
             length = (location & _LENGTH_MASK) - 2 - len(key)
             found = match(buffer[at : at + min(_HEAD_BYTES, length)])
             if found is not None:
                 create, mod, version, content = found.groups()
                 size = _number(content) if content else 0
-                # If the record does not end with the value, a lease or an unknown field follows.
+                # If the value is not the last field of the record, it is followed by a lease or an unknown field.
                 if found.end() + size == length:
                     created = _number(create)
                     writes = version[0] if len(version) == 1 else _number(version)
@@ -204,13 +213,15 @@ def _plain_entries(store: OpenedStore, alive: RecordLocations) -> Iterator[Entry
 
 
 def items(store: OpenedStore, alive: RecordLocations) -> Iterator[KeyValue]:
-    """The records themselves, in the order of keys."""
+    """Yield the decoded key-value records, sorted by key."""
     for _, location in alive.in_order():
         yield mvcc.decode_key_value(_bytes(store, location))
 
 
 def sifted_items(store: OpenedStore, alive: RecordLocations, sieve: Sieve) -> Iterator[KeyValue]:
-    """The `items` that `sieve` accepts. With `NativeLocations`, most other records are not read completely."""
+    """Yield the key-value records that pass the prefilter `sieve`. With `NativeLocations`, most non-matching records
+    are not read in full.
+    """
     found = alive.in_order()
     if isinstance(alive, NativeLocations) and (hits := _hits(store, sieve.needles)) is not None:
         found = alive.sifted(hits, sieve.lets_through)
@@ -221,7 +232,9 @@ def sifted_items(store: OpenedStore, alive: RecordLocations, sieve: Sieve) -> It
 
 
 def _hits(store: OpenedStore, needles: tuple[bytes, ...]) -> list[int] | None:
-    """The positions of any of `needles`, in order; None if there are too many to be useful."""
+    """Return the sorted file offsets at which any of `needles` occurs. Return None if the file cannot be searched or
+    there are too many matches to be useful.
+    """
     if not needles:
         return []
     if store.descriptor is None:
@@ -233,9 +246,10 @@ def _hits(store: OpenedStore, needles: tuple[bytes, ...]) -> list[int] | None:
 def differing(
     before: OpenedStore, alive_before: RecordLocations, after: OpenedStore, alive_after: RecordLocations
 ) -> Iterator[tuple[bytes, KeyValue | None, KeyValue | None]]:
-    """The keys whose records differ in their bytes, with both records, in the order of keys; None stands for a missing record.
+    """Yield each key whose stored bytes differ between the two databases, together with both records, sorted by key. A
+    missing record is returned as None.
 
-    Records with the same bytes are equal, so they are not decoded.
+    Byte-identical records are skipped without being decoded.
     """
     for key in keys_to_compare(alive_before, alive_after):
         mine, other = alive_before.get(key), alive_after.get(key)
@@ -244,7 +258,7 @@ def differing(
 
 
 def item(store: OpenedStore, location: RecordLocation | None) -> KeyValue | None:
-    """The record at a place; None if there is no place."""
+    """Decode the record at `location`, or return None if `location` is None."""
     return mvcc.decode_key_value(_bytes(store, location)) if location is not None else None
 
 
@@ -256,7 +270,7 @@ def _bytes(store: OpenedStore, location: RecordLocation) -> bytes:
 
 
 def stored_bytes(location: RecordLocation) -> int:
-    """The size of a record as it is stored, in bytes."""
+    """Return the stored size of a record in bytes."""
     return location & _LENGTH_MASK if isinstance(location, int) else len(location)
 
 
@@ -275,7 +289,9 @@ def _number(varint: bytes) -> int:
 
 
 def entry_of(key: bytes, data: bytes) -> Entry:
-    """The fields of the KeyValue in `data`; of its value only the size is read. Raises `FormatError`."""
+    """Decode the metadata of the KeyValue in `data`, reading only the size of its value. Raises `FormatError` if the
+    data is malformed.
+    """
     numbers = {2: 0, 3: 0, 4: 0, 6: 0}
     size, position, end = 0, 0, len(data)
     read_varint = protowire.read_varint

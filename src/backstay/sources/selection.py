@@ -1,12 +1,12 @@
-"""Selects keys by a prefix, or by a pattern over the segments of a path.
+r"""Selects etcd keys by prefix or by a glob pattern over path segments.
 
     /registry/pods/                   all keys with this prefix
-    /registry/*/production/*          `*` is one or more bytes within one segment
-    /registry/**/web                  `**` is anything, slashes included
-    /registry/a\\*b                    an escaped asterisk stands for itself
+    /registry/*/production/*          `*` matches one or more bytes within a segment
+    /registry/**/web                  `**` matches anything, including slashes
+    /registry/a\*b                    an escaped asterisk matches a literal asterisk
 
-A pattern must match the whole key. Sources read only keys below `prefix`, so a longer part before the first asterisk means less
-to read.
+A pattern must match the whole key. Sources read only the keys that start with `prefix`, so a longer literal part before
+the first asterisk reduces the amount of data read.
 """
 
 import re
@@ -20,17 +20,19 @@ lazy from backstay.sources.key_text import key_bytes
 
 @dataclass(frozen=True, slots=True)
 class Selection:
-    """A selection of keys. If `pattern` is None, it selects every key below `prefix`."""
+    """A key filter. If `pattern` is None, it selects every key that starts with `prefix`."""
 
     prefix: bytes = b""
     pattern: re.Pattern[bytes] | None = None
     text: str = field(default="", compare=False)
     seek: Seek | None = field(default=None, compare=False)
-    """A hint: the caller does not need the keys that it skips. A repository leaves them out; other sources may return them."""
+    """An optional hint that identifies keys the caller does not need. Repository sources skip these keys, but other
+    sources may still return them.
+    """
 
     @classmethod
     def parse(cls, text: str) -> Selection:
-        """The selection for `text`; the empty text selects every key."""
+        """Parse a key prefix or glob pattern. An empty string selects all keys."""
         parts = _split(text)
         prefix = key_bytes(parts[0])
         if len(parts) == 1:
@@ -40,7 +42,9 @@ class Selection:
 
     @property
     def matches(self) -> Callable[[bytes], object]:
-        """A function that returns a true value for each selected key. A loop over many keys should read this property once."""
+        """A predicate that returns a true value for selected keys. When looping over many keys, read this property once
+        before the loop.
+        """
         if self.pattern is not None:
             return self.pattern.fullmatch
         prefix = self.prefix
@@ -51,7 +55,7 @@ class Selection:
 
 
 def seek_among(keys: Iterable[bytes]) -> Seek:
-    """A `Selection.seek` that skips all keys except `keys`."""
+    """Return a `Selection.seek` function that skips every key not in `keys`."""
     wanted = sorted(keys)
     return lambda key: wanted[index] if (index := bisect_left(wanted, key)) < len(wanted) else None
 
@@ -60,7 +64,7 @@ _GLOBS = {"*": rb"[^/]+", "**": rb".*"}
 
 
 def _split(text: str) -> list[str]:
-    """`text` split into literal parts and globs, in order; the first part is literal and may be empty."""
+    """Split `text` into alternating literal parts and wildcards. The first part is always literal and may be empty."""
     parts, literal, position = [], "", 0
     while position < len(text):
         if text[position] == "\\":

@@ -1,7 +1,7 @@
-"""The interface of every source of keys, and the values that it returns.
+"""Defines the interface for sources of etcd keys and the types that it returns.
 
-`stored.py` (files and directories) and `live.py` implement it; `tests/contract/test_sources.py` tests all of them against the
-same rules.
+Implementations include `stored.py` (files and data directories) and `live.py`. They are all tested against the same
+contract in `tests/contract/test_sources.py`.
 """
 
 from collections.abc import Iterator, Sequence
@@ -14,13 +14,15 @@ lazy from backstay.formats.mvcc import KeyValue, Record
 lazy from backstay.sources.selection import Selection
 
 NEWEST = Revision(0)
-"""As a revision argument, this means the newest revision."""
+"""A special revision argument that selects the latest revision."""
 FIRST = Revision(1)
-"""The first revision of every etcd."""
+"""The initial revision of an etcd cluster."""
 
 
 class Entry(NamedTuple):
-    """A key at some revision, without its value. `size` is the length of the value in bytes; None if it was not requested."""
+    """The metadata of a key at a given revision. `size` is the length of the value in bytes, or None if sizes were not
+    requested.
+    """
 
     key: bytes
     create_revision: Revision
@@ -31,88 +33,98 @@ class Entry(NamedTuple):
 
 
 type EntryFields = tuple[bytes, int, int, int, int, int | None]
-"""An `Entry`, or a plain tuple with its fields."""
+"""An `Entry`, or a plain tuple with the same fields."""
 
 
 class Counts(NamedTuple):
-    """The number of keys, and the bytes of their values if requested."""
+    """The number of keys and, if requested, the total size of their values in bytes."""
 
     keys: int
     value_bytes: int | None
 
 
 class Source(Protocol):
-    """A source of keys. Use it in a `with` block.
+    """A readable source of etcd keys, to be used as a context manager.
 
-    Every revision argument accepts `NEWEST`. For revisions that the source does not have, the methods raise `RevisionCompacted` or
-    `RevisionFuture`. A damaged file raises `FormatError` when the damaged part is read.
+    All revision arguments accept `NEWEST`. Methods raise `RevisionCompacted` or `RevisionFuture` if the requested
+    revision is not available. If a file is corrupt, `FormatError` is raised when the corrupt part is read.
     """
 
     def describe(self) -> str:
-        """A description of the source in one line, for people."""
+        """Return a one-line, human-readable description of the source."""
         ...
 
     @property
     def findings(self) -> tuple[Finding, ...]:
-        """Problems found on opening, such as a damaged log; the content itself is not checked."""
+        """Problems detected when the source was opened, such as a corrupt WAL. The data itself is not verified on opening."""
         ...
 
     @property
     def revision(self) -> Revision:
-        """The newest revision."""
+        """The latest revision in the source."""
         ...
 
     @property
     def compact_revision(self) -> Revision:
-        """The oldest revision that can be read; `NO_COMPACTION` if all revisions can be read."""
+        """The oldest readable revision, or `NO_COMPACTION` if no revisions have been compacted."""
         ...
 
     @property
     def salvaged_at(self) -> Revision | None:
-        """The revision at which `snapshot salvage` wrote the store; keys may be missing up to it. None for other stores."""
+        """The revision at which `snapshot salvage` wrote the database, or None if the database was not salvaged. Keys
+        written up to this revision may be missing.
+        """
         ...
 
     @property
     def file_size(self) -> int:
-        """The size of etcd's database file in bytes, with its free pages."""
+        """The size of etcd's database file in bytes, including free pages."""
         ...
 
     def keys(self, selection: Selection, revision: Revision = NEWEST, *, sizes: bool = True) -> Iterator[Entry]:
-        """The keys that exist at `revision`, in the order of their bytes."""
+        """Iterate over the selected keys that exist at `revision`, in lexicographic byte order."""
         ...
 
     def count(self, selection: Selection, revision: Revision = NEWEST, *, sizes: bool = True) -> Counts:
-        """The number of keys that `keys` would return and, with `sizes`, the size of their values."""
+        """Count the selected keys that exist at `revision`. If `sizes` is true, also sum the sizes of their values."""
         ...
 
     def get(self, key: bytes, revision: Revision = NEWEST) -> KeyValue | None:
-        """One key with its value; None if it does not exist at `revision`."""
+        """Return a key and its value, or None if the key does not exist at `revision`."""
         ...
 
     def items(self, selection: Selection, revision: Revision = NEWEST) -> Iterator[KeyValue]:
-        """The keys that exist at `revision` with their values, in the order of their bytes. Use it to read many keys."""
+        """Iterate over the selected keys and their values at `revision`, in lexicographic byte order. Use this method
+        for bulk reads.
+        """
         ...
 
     def items_of(self, keys: Sequence[bytes], revision: Revision = NEWEST) -> Iterator[KeyValue]:
-        """The items with these keys, which must be sorted. Use it for a part of a long list."""
+        """Iterate over the items for the given keys, which must be sorted. Use this method to read a subset of a long key list."""
         ...
 
     def history(self, key: bytes) -> Iterator[Record]:
-        """Every stored revision of one key, oldest first, tombstones included; empty for an unknown key."""
+        """Iterate over every stored revision of `key`, oldest first, including tombstones. The result is empty if the
+        key is unknown.
+        """
         ...
 
     def versions(self, key: bytes) -> Iterator[Record]:
-        """Like `history`. For a backup in a repository, this includes compacted revisions that earlier backups still have."""
+        """Iterate over the revisions of `key`, like `history`. For a backup in a repository, also include compacted
+        revisions that earlier backups still contain.
+        """
         ...
 
     def records(self, selection: Selection, first: Revision = FIRST) -> Iterator[Record]:
-        """Every stored revision of the selected keys from `first` on, in the order of revisions, tombstones included."""
+        """Iterate over every stored revision of the selected keys from revision `first` onwards, in revision order,
+        including tombstones.
+        """
         ...
 
     def require_unchanged(self) -> None:
-        """Raise `SourceChanged` if the source is a file that has been changed since it was opened.
+        """Raise `SourceChanged` if the source is a file that has been modified since it was opened.
 
-        Call it before you publish a result that was made from the source.
+        Call this method before publishing any result derived from the source.
         """
         ...
 

@@ -1,6 +1,7 @@
-"""A store on disk as a source: a snapshot file, a bare `db`, or a data directory with its log.
+"""Reads keys from etcd data on disk: a snapshot file, a standalone `db` file or a data directory with its WAL.
 
-`open.py` creates it. Values are decoded only when they are returned; everything else uses positions (`record_offsets`).
+Sources are created by `open.py`. Values are decoded only when they are returned; other operations work on file offsets
+(see `record_offsets`).
 """
 
 import itertools
@@ -26,11 +27,13 @@ lazy from backstay.sources.prefilter import Sieve
 
 _ALL = Selection()
 _SEARCHES_BEFORE_INDEX = 8
-"""Indexing all keys takes about as long as this many searches through the file."""
+"""The number of file searches after which an index is built. Indexing all keys takes about as long as this many searches."""
 
 
 class StoredSource(Closing):
-    """A snapshot file, a bare database, or a data directory including the newer part of its log."""
+    """A source that reads a snapshot file, a standalone database file or a data directory, including WAL entries that
+    are newer than the database.
+    """
 
     def __init__(self, store: OpenedStore) -> None:
         self._store = store
@@ -67,7 +70,7 @@ class StoredSource(Closing):
         return found if sizes else (entry._replace(size=None) for entry in found)
 
     def key_fields(self, revision: Revision) -> Iterator[EntryFields]:
-        """All `keys` as plain tuples, for an index."""
+        """Iterate over the metadata of all keys as plain tuples, for building an index."""
         return record_offsets.entry_fields(self._store, self._alive(_ALL, revision))
 
     def count(self, selection: Selection, revision: Revision = NEWEST, *, sizes: bool = True) -> Counts:
@@ -92,13 +95,15 @@ class StoredSource(Closing):
         yield from record_offsets.items(self._store, alive)
 
     def sifted_items(self, selection: Selection, revision: Revision, sieve: Sieve) -> Iterator[KeyValue]:
-        """The `items` that `sieve` accepts."""
+        """Iterate over the selected items that pass the prefilter `sieve`."""
         return record_offsets.sifted_items(self._store, self._alive(selection, revision), sieve)
 
     def differing_items(
         self, selection: Selection, revision: Revision, other: StoredSource, other_revision: Revision
     ) -> Iterator[tuple[bytes, KeyValue | None, KeyValue | None]]:
-        """The selected keys that differ between this source at `revision` and `other`, with both records, in order."""
+        """Iterate over the selected keys that differ between this source at `revision` and `other` at `other_revision`.
+        Each key is returned with both records, in key order.
+        """
         there = other._alive(selection, other_revision)
         return record_offsets.differing(self._store, self._alive(selection, revision), other._store, there)
 
@@ -137,13 +142,15 @@ class StoredSource(Closing):
                         yield record
 
     def live_sizes(self, revision: Revision = NEWEST) -> Iterator[tuple[Entry, int]]:
-        """Every key with the size of its record in bytes."""
+        """Iterate over all live keys together with the stored size of each record in bytes."""
         alive = self._alive(_ALL, revision)
         sizes = (record_offsets.stored_bytes(location) for _, location in alive.in_order())
         return zip(record_offsets.entries(self._store, alive), sizes, strict=True)
 
     def superseded_sizes(self, revision: Revision = NEWEST) -> Iterator[tuple[bytes, int]]:
-        """The key and size of every record that is superseded or deleted at a revision, tombstones included. No value is read."""
+        """Yield the key and size of every record that has been superseded or deleted as of `revision`, including
+        tombstones. Values in the database file are not decoded.
+        """
         at, alive = self._checked(revision), self._alive(_ALL, revision)
         living = array("Q", sorted(position >> 32 for _, position in alive.in_order() if isinstance(position, int)))
         is_whole = len(living) == len(alive)
@@ -167,7 +174,9 @@ class StoredSource(Closing):
                 yield record.item.key, len(data)
 
     def sample(self, count: int) -> Iterator[KeyValue]:
-        """The oldest and the newest `count` stored records, without tombstones. Only the first and the last pages are read."""
+        """Yield a sample of about `count` of the oldest and `count` of the newest stored records, skipping tombstones
+        in the database. Only the first and last pages are read.
+        """
         bucket = self._store.database.bucket(schema.KEY)
         for reverse in (False, True):
             left = count
@@ -188,7 +197,7 @@ class StoredSource(Closing):
         self._store.close()
 
     def _alive(self, selection: Selection, revision: Revision) -> RecordLocations:
-        """The places of the selected keys. The result for all keys is cached, so that listing again is fast."""
+        """Return the record locations of the selected keys. The result for all keys is cached to speed up repeated listings."""
         at = self._checked(revision)
         if self._whole is not None and self._whole[0] == at:
             everything = self._whole[1]
@@ -204,7 +213,8 @@ class StoredSource(Closing):
             return self._whole[1]
         self._searches[at] += 1
         if self._searches[at] == _SEARCHES_BEFORE_INDEX:
-            # A search still finds the intact keys of a corrupt file, and it reports the corruption that affects its key.
+            # If the file is corrupt, fall back to searching, which still finds intact keys and reports corruption that
+            # affects the requested key.
             with suppress(errors.FormatError):
                 index = self._alive(_ALL, at)
                 self._searches.clear()

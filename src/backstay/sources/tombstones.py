@@ -1,4 +1,4 @@
-"""Lists the deleted keys whose tombstones are still in the source. etcd removes a tombstone at the next compaction."""
+"""Lists deleted keys whose tombstones are still present in a source. etcd removes tombstones during compaction."""
 
 from typing import NamedTuple
 
@@ -8,14 +8,14 @@ from backstay.text.values import NO_COMPACTION, Revision
 
 
 class DeletedKey(NamedTuple):
-    """A key that does not exist any more, and the revision that deleted it."""
+    """A deleted key and the revision at which it was deleted."""
 
     key: bytes
     revision: Revision
 
 
 def deleted_keys(source: Source, selection: Selection, at: Revision = NEWEST) -> list[DeletedKey]:
-    """The selected keys that were deleted up to revision `at` and not created again, in the order of their bytes."""
+    """Return the selected keys that had been deleted and not recreated as of revision `at`, sorted by key."""
     found: dict[bytes, Revision] = {}
     last = at or source.revision
     for revision, item in source.records(selection):
@@ -29,7 +29,7 @@ def deleted_keys(source: Source, selection: Selection, at: Revision = NEWEST) ->
 
 
 def last_readable(source: Source, deleted: DeletedKey) -> Revision | None:
-    """The last revision at which the key existed; None if etcd has compacted this revision."""
+    """Return the last revision at which a deleted key existed, or None if that revision has been compacted."""
     before = Revision(deleted.revision - 1)
     compacted = source.compact_revision
     return before if compacted == NO_COMPACTION or before >= compacted else None

@@ -1,6 +1,6 @@
-"""The multi-version store: its state, and how log entries change it.
-Newer records are in memory, and older ones in a database file (the base).
+"""The embedded server's multi-version (MVCC) store: its state and the logic that applies WAL entries to it. Recent
+records are held in memory, and older records are in a database file called the base.
 
-The modules directly in this package use no files, clock or network. The server uses these modules. Commands that read the
-log of a data directory use them too.
+The top-level modules of this package do not access files, the clock or the network. They are used by the server and by
+commands that read the WAL of a data directory.
 """

@@ -1,7 +1,8 @@
-"""The immutable base under a store's state: records of a bbolt file, looked up by revision.
+"""Provides read access to the base: the immutable bbolt file that holds the MVCC store's older records, looked up by
+revision.
 
-Newer records are in memory (`state`). Pages that the base refers to never change. Lookups read the mapped file, and raise
-`FormatError` if it is damaged.
+Newer records are held in memory (see `state`). Pages referenced by the base are never modified. Lookups read the
+memory-mapped file and raise `FormatError` if it is corrupt.
 """
 
 import re
@@ -19,7 +20,8 @@ from backstay.runtime import native
 from backstay.store.key_index import MAIN_SHIFT, MOST_SUB, SUB_SHIFT, pack, unpack
 from backstay.store.record_lookup import RecordLookup
 
-# The fields between the key and the value of an ordinary put: create, mod, version, and the length of the value.
+# Matches the fields between the key and the value of a typical put: the create revision, mod revision, version and
+# value length.
 _PUT_FIELDS = re.compile(
     rb"\x10[\x80-\xff]*[\x00-\x7f]\x18[\x80-\xff]*[\x00-\x7f]\x20[\x80-\xff]*[\x00-\x7f](?:\x2a([\x80-\xff]*[\x00-\x7f]))?",
     re.DOTALL,
@@ -27,19 +29,19 @@ _PUT_FIELDS = re.compile(
 
 
 type PackedHead = tuple[int, bytes, int]
-"""(packed revision, key, lease)."""
+"""A tuple of a record's packed revision, key and lease ID."""
 type PackedElement = tuple[int, layout.Item]
-"""(packed revision, element of bucket `key`)."""
+"""A tuple of a packed revision and the corresponding element of the `key` bucket."""
 
 _LONGEST_QUICK_KEY = 127
 _COPY_BYTES = 64 << 10
 _PAGES_AT_ONCE, _BYTES_AT_ONCE = 256, 1 << 20
 _PAGES_AT_A_TIME = 16
-"""How many pages to read at once for callers that may stop after a few records."""
+"""The number of pages to read at a time for callers that may stop after a few records."""
 
 
 class RecordHead(NamedTuple):
-    """A record without its value, which may be megabytes."""
+    """The metadata of a record, without the value, which may be several megabytes in size."""
 
     revision: RevisionKey
     key: bytes
@@ -47,10 +49,12 @@ class RecordHead(NamedTuple):
 
 
 class Base:
-    """The buckets of a database, for reading. Raises `FormatError` where its tree is damaged."""
+    """A read-only view of a database's buckets. Methods raise `FormatError` if the B+ tree is corrupt."""
 
     def __init__(self, database: Database, before: Base | None = None, new_leaves: Sequence[PagePlace] = ()) -> None:
-        """With `before`, the records must be those of `before`, followed by `new_leaves`. Then only the new leaves are read."""
+        """Open a view of `database`. If `before` is given, the database must contain the records of `before` followed
+        by `new_leaves`, and only the new leaves are read.
+        """
         self.database = database
         self._records: Bucket | None = database.bucket(schema.KEY)
         self._lookup: RecordLookup | None = None
@@ -59,12 +63,14 @@ class Base:
             self._lookup = RecordLookup(database, self._records, known, new_leaves)
 
     def record(self, main: int, sub: int) -> KeyValue:
-        """The put at this revision, which the key index refers to. Raises `FormatError` if the file does not have it."""
+        """Return the put at the given revision, as referenced by the key index. Raises `FormatError` if the record is
+        missing from the file.
+        """
         item = self._lookup.item(main, sub) if self._lookup is not None else None
         return item if item is not None else self._missing(main)
 
     def records(self, packed: Sequence[int]) -> list[KeyValue]:
-        """The same as `record`, for many packed revisions."""
+        """Return the puts at the given packed revisions. This is the bulk form of `record`."""
         items = self._lookup.items(packed) if self._lookup is not None else [None] * len(packed)
         return [
             item if item is not None else self._missing(packed_revision >> MAIN_SHIFT)
@@ -79,60 +85,69 @@ class Base:
         keys_only: bool,
         ciphers: Sequence[native.extension.ValueCipher] = (),
     ) -> bytes | None:
-        """See `RecordLookup.encode`."""
         if self._lookup is None:
             return None
         return self._lookup.encode(packed, newer, keys_only=keys_only, ciphers=ciphers)
 
     def load_versions(self) -> None:
-        """Keep `create_revision` and `version` in memory, as etcd does, so that a list without values need not read the file."""
+        """Load each key's `create_revision` and `version` into memory, as etcd does, so that keys-only range requests
+        do not have to read the file.
+        """
         if self._lookup is not None:
             self._lookup.load_versions()
 
     @property
     def versions(self) -> native.extension.KeyVersions | None:
-        """What `load_versions` has kept, if anything."""
+        """The create revisions and versions cached by `load_versions`, or None if they have not been loaded."""
         return self._lookup.versions if self._lookup is not None else None
 
     def _missing(self, main: int) -> NoReturn:
         raise FormatError(f"the record at revision {main} is missing from bucket `key`", offset=0)
 
     def size_of(self, packed: Sequence[int]) -> int:
-        """About how many bytes those puts at these revisions take that the base has. Raises `FormatError`."""
+        """Return the approximate total size in bytes of the puts at the given revisions, ignoring puts that are not in
+        the database file. Raises `FormatError` if the file is corrupt.
+        """
         return self._lookup.size_of(packed) if self._lookup is not None else 0
 
     def items(self, bucket: bytes) -> list[tuple[bytes, bytes]]:
-        """All elements of a small bucket; an empty list if it does not exist."""
+        """Return all elements of a small bucket, or an empty list if the bucket does not exist."""
         found = self.database.bucket(bucket)
         return list(found.items()) if found is not None else []
 
     def last_revision(self) -> int:
-        """The main revision of the newest record; 0 if the base has no records."""
+        """Return the main revision of the latest record, or 0 if the database has no records."""
         last = self._records.last_key() if self._records is not None else None
         return mvcc.decode_revision(last).main if last is not None else 0
 
     def pages(self) -> Iterator[RecordPage]:
-        """All records in order, as they are stored. Raises `FormatError`."""
+        """Yield the raw pages of records in revision order. Raises `FormatError` if the file is corrupt."""
         for leaf in self._records.leaves() if self._records is not None else ():
             yield RecordPage(leaf.page.buffer, list(leaf.spans()))
 
     def heads(self) -> Iterator[RecordHead]:
-        """Every record in order, without values. Raises `FormatError`."""
+        """Yield the revision, key and lease of every record in revision order. Raises `FormatError` if the file is corrupt."""
         for page in self.heads_by_page(with_leases=True):
             for packed, key, lease in page:
                 yield RecordHead(unpack(packed), key, lease)
 
     def heads_since(self, main: int) -> Iterator[list[PackedHead]]:
-        """The heads from revision `main` on, and a few older ones from the same page, in short lists. Their leases are 0."""
+        """Yield small batches of record metadata starting at revision `main`. The first batch may include older records
+        from the same page. Lease IDs are reported as 0.
+        """
         if self._lookup is not None:
             yield from self._heads(self._lookup.first_page(main), _PAGES_AT_A_TIME, with_leases=False)
 
     def heads_by_page(self, *, with_leases: bool) -> Iterator[list[PackedHead]]:
-        """The same as `heads`, but in lists with packed revisions, which is faster. Leases are 0 without `with_leases`."""
+        """Yield record metadata in batches with packed revisions, which is faster than `heads`. Lease IDs are reported
+        as 0 unless `with_leases` is true.
+        """
         return self._heads(0, _PAGES_AT_ONCE, with_leases=with_leases)
 
     def elements_by_page(self) -> Iterator[list[PackedElement]]:
-        """All elements of bucket `key` with their packed revisions, in lists. Raises `FormatError`."""
+        """Yield the elements of the `key` bucket and their packed revisions in batches. Raises `FormatError` if the
+        file is corrupt.
+        """
         buffer, size = self.database.buffer, self.database.page_size
         return self._read_leaves(
             0,
@@ -157,11 +172,13 @@ class Base:
         read_natively: Callable[[Sequence[int]], tuple[list[Read], int]],
         read_page: Callable[[Page], list[Read]],
     ) -> Iterator[list[Read]]:
-        """Read the leaves from `position` on. The extension reads the usual ones, and returns how many it has read."""
+        """Read the leaf pages from `position` onwards. The native extension handles regular pages and returns the
+        number it has read; other pages are read in Python.
+        """
         if self._records is None or self._lookup is None:
             return
         pages = self._lookup.pages
-        if not pages:  # a few records inside their parent's page
+        if not pages:  # The bucket is small enough to be stored inline in its parent's page.
             yield from (read_page(leaf.page) for leaf in self._records.leaves())
         while position < len(pages):
             found, count = read_natively(pages[position : position + at_once]) if native.absent is None else ([], 0)
@@ -181,7 +198,9 @@ def _page_elements(page: Page) -> list[PackedElement]:
 
 
 def _page_heads(page: Page, *, with_leases: bool) -> list[PackedHead]:
-    """The heads of one leaf. Most are read from a copy of its first 64 KiB, which is faster than many reads of the mapping."""
+    """Return the metadata of the records on a leaf page. Most of it is read from a copy of the first 64 KiB of the
+    page, which is faster than many small reads from the memory map.
+    """
     buffer, offset, page_end = page.buffer, page.offset, page.end
     copy = buffer[offset : min(page_end, offset + _COPY_BYTES)]
     room, size = len(copy) - 2 - _LONGEST_QUICK_KEY, page_end - offset
@@ -195,7 +214,7 @@ def _page_heads(page: Page, *, with_leases: bool) -> list[PackedHead]:
         if value_end > size:
             raise page.fail("leaf element lies outside its page", offset + element)
         element += layout.ELEMENT_SIZE
-        # A plain put, its key shorter than 128 bytes: 0a LENGTH KEY ...
+        # Fast path for a regular put with a key shorter than 128 bytes, encoded as `0a LENGTH KEY ...`.
         if key_size == mvcc.KEY_SIZE and value_start <= room and value_size > 2 and copy[value_start] == 0x0A:
             length = copy[value_start + 1]
             main, separator, sub = mvcc.REVISION_STRUCT.unpack_from(copy, key_start)
@@ -222,7 +241,9 @@ def _head(buffer: Buffer, key_start: int, value_start: int, value_end: int, *, w
 
 
 def _lease_of(buffer: Buffer, key: bytes, value_start: int, value_end: int) -> int:
-    """The lease of a put. Most puts have none: then the value is the last field, and only its length must be read."""
+    """Return the lease ID of a put. Most puts have no lease, in which case the value is the last field and only its
+    length has to be read.
+    """
     key_header = 2 if len(key) < 0x80 else 3 if len(key) < 0x4000 else 4
     found = _PUT_FIELDS.match(buffer, value_start + key_header + len(key), value_end)
     if found is not None:

@@ -1,4 +1,4 @@
-"""Selects the records of a database that remain after a compaction. `KeyIndex.compact` follows the same rule for whole keys."""
+"""Selects the database records that survive a compaction. `KeyIndex.compact` applies the same rule to the in-memory key index."""
 
 from collections.abc import Callable, Collection, Iterable, Iterator
 from itertools import chain
@@ -11,10 +11,12 @@ from backstay.store.record_leaves import Row
 
 
 def survivor_test(records: Iterable[tuple[int, bytes]], at: int) -> Callable[[int], bool]:
-    """A function that tells whether a compaction at `at` keeps the record with a packed revision.
+    """Return a predicate that checks whether the record with a given packed revision survives a compaction at revision
+    `at`.
 
-    `records` are the packed revision and the key of every record, in order. Up to `at`, only the newest record of each key remains.
-    If it is a tombstone, it remains only at `at` itself, where a watch must still report it.
+    `records` contains the packed revision and key of every record, in revision order. Of the records up to `at`, only
+    the latest for each key is kept. A tombstone is kept only if it is at exactly revision `at`, because a watch must
+    still be able to report it.
     """
     first, later = at << MAIN_SHIFT, (at + 1) << MAIN_SHIFT
     newest: dict[bytes, int] = {}
@@ -27,7 +29,9 @@ def survivor_test(records: Iterable[tuple[int, bytes]], at: int) -> Callable[[in
 
 
 def surviving(base: Base, at: int, newer: Collection[Row] = ()) -> Iterator[Item]:
-    """The elements of bucket `key` that a compaction at `at` keeps: those of `base`, and then those of the `newer` records."""
+    """Iterate over the elements of the `key` bucket that survive a compaction at revision `at`, first from `base` and
+    then from the `newer` records.
+    """
     older = ((packed, key) for heads in base.heads_by_page(with_leases=False) for packed, key, _ in heads)
     survives = survivor_test(chain(older, ((packed, item.key) for packed, item in newer)), at)
     return chain(

@@ -1,4 +1,4 @@
-"""Detects a database that does not belong to the log beside it, before entries of that log are applied to it."""
+"""Detects a database file that does not belong to the WAL in the same data directory, before the WAL is replayed onto it."""
 
 from backstay.errors import FormatError
 from backstay.formats import wal
@@ -14,14 +14,17 @@ NEXT_STEP_IF_FOREIGN = (
 )
 
 _MANY_WRITES = 16
-"""So many writes without a record are not explained by leases or users that have changed since."""
+"""The number of WAL writes missing from the database that indicates a mismatch. Fewer could be explained by later
+changes to leases or users.
+"""
 
 
 def why_foreign(state: StoreState, log: Log) -> str | None:
-    """How the entries that the database has already applied contradict it; None if they do not.
+    """Return a description of how the already applied WAL entries contradict the database, or None if they do not.
 
-    `state` is the database without later entries; its index must have the keys of `log.earlier`.
-    Unlike rolling a backup forward, this needs no proof that the two agree: they were found together.
+    `state` is the database before later entries are replayed, and its index must include the keys in `log.earlier`.
+    Unlike rolling a backup forward, this check does not require positive evidence of a match, because the database and
+    the WAL were found in the same directory.
     """
     if not log.earlier or log.earlier[-1].index != state.consistent_index:
         return None
@@ -36,7 +39,7 @@ def why_foreign(state: StoreState, log: Log) -> str | None:
         try:
             overlap = compare(state, ((entry.index, entry.data) for entry in entries), later)
         except FormatError:
-            return None  # the damage is reported when the records are read
+            return None  # The corruption is reported later, when the records are read.
         if overlap.contradiction:
             reasons.append(overlap.contradiction)
         elif not overlap.confirmed and overlap.unexplained >= _MANY_WRITES:
@@ -50,9 +53,11 @@ def why_foreign(state: StoreState, log: Log) -> str | None:
 
 
 def _is_restored_into_new_cluster(state: StoreState, log: Log) -> bool:
-    """Whether the database has records before the first election in a log that no restore has made.
+    """Check whether the database contains records that predate the first leader election, although the WAL was not
+    created by a restore.
 
-    Other programs may write such a directory, but once etcd has run on it, its database has the entry of that election.
+    Other tools may produce such a directory, but once etcd has run on it, the database has applied the entry for that
+    election.
     """
     has_only_members = log.earlier[0].index == 1 and all(entry.kind is not EntryType.NORMAL for entry in log.earlier)
     following = next((entry for entry in log.entries if entry.kind is EntryType.NORMAL), None)

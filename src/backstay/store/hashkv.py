@@ -1,8 +1,8 @@
-"""Computes HashKV of a running store on another thread, for clients that ask for it and after every compaction.
+"""Computes the HashKV of the running server on a background thread, on client request and after every compaction.
 
-The extension reads the base without Python's global lock. It needs the lock for the records in memory, so it reads them in small
-pieces, with pauses in which the store serves its clients. `formats/hashkv.py` does the same in Python, and is also used for
-unusual records.
+The native extension reads the database file without holding the GIL. In-memory records require the GIL, so they are
+read in small batches, with pauses that let the server handle clients. `formats/hashkv.py` is the Python implementation,
+which is also the fallback for records with an unusual encoding.
 """
 
 import time
@@ -19,17 +19,18 @@ from backstay.store.state import StoreState, record_pages
 from backstay.text.values import Revision
 
 _BASE_BYTES = 32 << 20
-"""The number of bytes that one call of the extension reads from the base. Between two calls, Python can handle signals."""
+"""The number of bytes that the native extension reads from the database file per call. Python can handle signals between calls."""
 _MEMORY_BYTES = 64 << 10
-"""The number of bytes that one call reads from the records in memory. Each call takes less than a tenth of a millisecond."""
+"""The number of bytes of in-memory records that the native extension reads per call. Each call takes less than 0.1 ms."""
 
 
 def plan_hash_kv(
     state: StoreState, at: Revision, compacted: Revision, *, is_compacting: bool = False
 ) -> Callable[[], HashKV]:
-    """A function that computes HashKV of the present store at revision `at`, as if it was compacted at `compacted`.
+    """Capture the current data and return a function that computes its HashKV at revision `at`, as if it had been
+    compacted at `compacted`.
 
-    Call the function on any thread. It raises `FormatError` if the base is damaged.
+    The returned function can be called from any thread. It raises `FormatError` if the database file is corrupt.
     """
     base, newer = state.base, state.frozen_rows()
 
@@ -41,7 +42,9 @@ def plan_hash_kv(
 
 
 def survey_natively(database: Database, compacted: Revision, at: Revision) -> native.extension.StorePass | None:
-    """The extension's survey of the records up to revision `at`; None if anything is unusual, so that Python must read them."""
+    """Scan the records up to revision `at` with the native extension. Return None if the scan finds an anomaly, in
+    which case the Python implementation must be used.
+    """
     buffer, meta = database.buffer, database.meta
     kernel = native.extension.StorePass.begin(
         buffer, database.page_size, meta.high_water, meta.root, compacted, at, True
@@ -52,7 +55,7 @@ def survey_natively(database: Database, compacted: Revision, at: Revision) -> na
 def _native_hash(
     database: Database, rows: Iterable[Row], at: Revision, compacted: Revision, is_compacting: bool
 ) -> HashKV | None:
-    """The hash, computed by the extension; None if the Python version must do it."""
+    """Compute the HashKV with the native extension. Return None if the Python implementation must be used instead."""
     buffer, kernel = database.buffer, survey_natively(database, compacted, at)
     if kernel is None:
         return None
@@ -68,7 +71,9 @@ def _native_hash(
             time.sleep(time.perf_counter() - begun)
     _, _, live_keys, _, _ = kernel.totals
     if is_compacting and not live_keys:
-        return None  # only the Python version has the rule for the compaction of an emptied store
+        # Only the Python implementation handles the special case of compacting a keyspace whose keys have all been
+        # deleted.
+        return None
     if not kernel.begin_hash(buffer, at, compacted, CURRENT_RULE.skips_tombstone_at_compaction, False):
         return None
     if not _read_all(kernel.read_hash, buffer) or kernel.hash_kv is None:
@@ -77,7 +82,9 @@ def _native_hash(
 
 
 def _read_all(read: Callable[[Buffer, int], int | None], buffer: Buffer) -> bool:
-    """Call `read` until everything is read. False if the extension met a record that only the Python version can read."""
+    """Call `read` until all data has been read. Return False if the native extension encounters a record that only the
+    Python implementation can read.
+    """
     while size := read(buffer, _BASE_BYTES):
         pass
     return size is not None

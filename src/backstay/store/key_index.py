@@ -1,16 +1,16 @@
-"""The ordered index of all keys with their revisions, as etcd keeps it in memory.
+"""An ordered in-memory index of all keys and their revisions, equivalent to etcd's key index.
 
-The history of a key is the list of its records in order, each a put or a tombstone. etcd also stores generations: from the put that
-creates a key to the tombstone that deletes it. This index needs no generations, because the tombstones in the list are
-marked (t):
+A key's history is the ordered list of its records, each of which is a put or a tombstone. etcd also groups records into
+generations, from the put that creates a key to the tombstone that deletes it. This index does not need generations
+because tombstones are flagged in the list (t):
 
-    put 2, put 4, deleted 5, put 7        history 2 4 5t 7        alive at 2, 3, 4 and from 7 on
+    put 2, put 4, deleted 5, put 7        history 2 4 5t 7        exists at 2, 3, 4 and from 7 onwards
     compacted at 4                        history 4 5t 7
-    compacted at 5                        history 5t 7            a tombstone at the compact revision itself remains
+    compacted at 5                        history 5t 7            a tombstone at the compact revision is kept
     compacted at 6                        history 7
 
-Most keys of a big store have only one record. Their history is stored as a number instead of a list, so the index takes only about
-300 bytes per key. A compaction skips these keys, because it never removes the only put of a key.
+Most keys in a large database have only one record. Their history is stored as an integer instead of a list, so the
+index needs only about 300 bytes per key. Compaction skips these keys because it never removes a key's only put.
 """
 
 from bisect import bisect_left
@@ -24,28 +24,33 @@ from backstay.store.sorted_keys import SortedKeys
 from backstay.text.values import Revision
 
 MAIN_SHIFT = 61
-"""With this shift, consecutive revisions are neighbours in a dictionary's table, which is fast.
+"""The bit offset of the main revision in a packed revision.
 
-The reason is that Python hashes a number modulo 2**61 - 1.
+Python hashes integers modulo 2**61 - 1, so this shift places consecutive revisions in adjacent dictionary slots, which
+speeds up access.
 """
 SUB_SHIFT = 20
-"""High enough that the hashes of one transaction's records do not collide with those of the next transactions."""
+"""The bit offset of the sub-revision in a packed revision. It is large enough that the hashes of one transaction's
+records do not collide with the hashes of the following transactions.
+"""
 MOST_SUB = (1 << MAIN_SHIFT - SUB_SHIFT) - 1
 
 _History = int | list[int]
 _KEYS_AT_ONCE = 128
-"""The waits for memory overlap if keys are looked up together. A caller that needs only one key wastes a few microseconds."""
+"""The number of keys to look up per batch. Batching lets memory accesses overlap, at a cost of a few microseconds for
+callers that need only one key.
+"""
 
 
 class KeyIndex:
-    """All keys in order, each with its history. Revisions are added in ascending order."""
+    """A sorted index of all keys and their revision histories. Revisions must be added in ascending order."""
 
     def __init__(self) -> None:
         self._keys = SortedKeys()
         self._histories: dict[bytes, _History] = {}
         self._lives = KeyLives()
         self._compactable: dict[bytes, None] = {}
-        """The keys with more than one record, or with a tombstone."""
+        """The keys that a compaction can affect because they have more than one record or a tombstone."""
 
     def __len__(self) -> int:
         return len(self._histories)
@@ -54,11 +59,11 @@ class KeyIndex:
         return key in self._histories
 
     def add(self, key: bytes, revision: RevisionKey) -> None:
-        """Add a record of `key`, which must be newer than all others."""
+        """Add a record for `key`. Its revision must be newer than every revision already in the index."""
         self.add_packed(key, pack(revision))
 
     def add_packed(self, key: bytes, packed: int) -> None:
-        """The same as `add`, for a packed revision."""
+        """Add a record for `key`, given its packed revision."""
         before = self._histories.get(key)
         if before is None:
             self._keys.add(key)
@@ -79,7 +84,7 @@ class KeyIndex:
             lives.created(key, packed)
 
     def add_tombstones(self, keys: list[bytes], revisions: list[int]) -> None:
-        """The same as `add_packed` for the deletions of many keys that exist."""
+        """Add tombstones for multiple existing keys, given their packed revisions."""
         histories, compactable = self._histories, self._compactable
         for key, packed in zip(keys, revisions, strict=True):
             before = histories[key]
@@ -91,9 +96,10 @@ class KeyIndex:
         self._lives.deleted_all(keys, revisions)
 
     def add_all(self, heads: Iterable[tuple[int, bytes, int]]) -> None:
-        """The same as `add_packed` for many records, to load a store.
+        """Add records in bulk when loading a database.
 
-        Each item is (packed revision, key, an ignored value). Afterwards, `count` is slow for revisions before the last added one.
+        Each item is a tuple of a packed revision, a key and an ignored value. After a bulk load, `count` is slow for
+        revisions older than the last one added.
         """
         histories, compactable, lives = self._histories, self._compactable, self._lives
         dead, packed = lives.dead, 0
@@ -117,12 +123,14 @@ class KeyIndex:
         lives.forget_before(packed + 1)
 
     def newest(self, key: bytes, at: Revision | None = None) -> RevisionKey | None:
-        """The newest record of `key`, not newer than revision `at`; it may be a tombstone. None if no such record exists."""
+        """Return the revision of the latest record of `key` at or before revision `at`, or None if there is none. The
+        record may be a tombstone.
+        """
         packed = self.find(key, at)
         return unpack(packed) if packed is not None else None
 
     def find(self, key: bytes, at: Revision | None = None) -> int | None:
-        """The same as `newest`, but returns a packed revision."""
+        """Return the packed revision of the latest record of `key` at or before revision `at`, or None if there is none."""
         history = self._histories.get(key)
         if history is None:
             return None
@@ -134,19 +142,23 @@ class KeyIndex:
         return history[position - 1] if position else None
 
     def newest_of(self, keys: Iterable[bytes], at: Revision | None = None) -> list[int]:
-        """The results of `find` for `keys`, without those keys that have no record."""
+        """Return the packed revision of the latest record of each key at or before revision `at`, omitting keys that
+        have no such record.
+        """
         if native.absent is None:
             bound = (at + 1) << MAIN_SHIFT if at is not None else None
             return native.extension.newest_of(list(keys), self._histories, bound)
         return [packed for key in keys if (packed := self.find(key, at)) is not None]
 
     def prefetch(self, keys: list[bytes], records: dict[int, KeyValue]) -> None:
-        """Load the histories of `keys` and their newest `records` into the processor's caches, if there is the extension."""
+        """Prefetch the histories of `keys` and their latest `records` into the CPU cache. This has no effect without
+        the native extension.
+        """
         if native.absent is None:
             native.extension.prefetch_records(keys, self._histories, records)
 
     def live_keys(self, start: bytes, end: bytes | None, at: Revision | None = None) -> Iterator[bytes]:
-        """Keys in [start, end) that exist now or at revision `at`, in order."""
+        """Iterate in order over the keys in [start, end) that exist at revision `at`, or that currently exist if `at` is None."""
         keys = self.keys(start, end)
         if at is not None and not self._lives.are_same_since((at + 1) << MAIN_SHIFT, start, end):
             batches = iter(lambda: list(islice(keys, _KEYS_AT_ONCE)), [])
@@ -155,7 +167,7 @@ class KeyIndex:
         return filterfalse(dead.__contains__, keys) if dead else keys
 
     def count(self, start: bytes, end: bytes | None, at: Revision | None = None) -> int:
-        """How many keys `live_keys` returns."""
+        """Count the keys in [start, end) that exist at revision `at`, or that currently exist if `at` is None."""
         known = self._keys.count(start, end)
         if not known:
             return 0
@@ -165,15 +177,19 @@ class KeyIndex:
         return known - self._lives.count_dead(start, end) - gained
 
     def keys_to_count(self, start: bytes, end: bytes | None, at: Revision) -> int:
-        """How many keys `count` must visit: none, unless the creations and deletions since `at` are forgotten."""
+        """Return the number of keys that `count` would have to scan. This is 0 as long as all creations and deletions
+        since revision `at` are still tracked.
+        """
         return 0 if self._lives.remembers((at + 1) << MAIN_SHIFT) else self._keys.count(start, end)
 
     def sort(self) -> None:
-        """Sort the loaded keys now. Otherwise the first range does that, while every other client waits."""
+        """Sort the loaded keys now. Otherwise the first range request would sort them and block all other clients."""
         self._keys.settle()
 
     def count_known(self, start: bytes, end: bytes | None) -> int:
-        """How many keys `keys` returns. No revision has more."""
+        """Count the indexed keys in [start, end), including deleted keys. This is an upper bound on the key count at
+        any revision.
+        """
         return self._keys.count(start, end)
 
     def _alive_at(self, keys: list[bytes], at: Revision) -> list[bytes]:
@@ -182,23 +198,26 @@ class KeyIndex:
         return [key for key in keys if (packed := self.find(key, at)) is not None and not packed & 1]
 
     def keys(self, start: bytes, end: bytes | None) -> Iterator[bytes]:
-        """Keys in [start, end) in order, also deleted keys. `end` None means no upper bound. Valid until the next write."""
+        """Iterate in order over the keys in [start, end), including deleted keys. If `end` is None, there is no upper
+        bound. The iterator is invalidated by the next write.
+        """
         return self._keys.between(start, end)
 
     def is_alive(self, key: bytes) -> bool:
-        """Whether the key exists now."""
+        """Check whether the key exists at the latest revision."""
         return key in self._histories and key not in self._lives.dead
 
     def has(self, key: bytes, packed: int) -> bool:
-        """Whether the key has a record at exactly this revision."""
+        """Check whether the key has a record at exactly the given packed revision."""
         return self.find(key, Revision(packed >> MAIN_SHIFT)) == packed
 
     def between(
         self, within: tuple[bytes, bytes | None], first: int, last: int, most: int
     ) -> list[tuple[int, bytes]] | None:
-        """Every record of a range of keys from revision `first` to `last`, in the order of revisions.
+        """Return the packed revision and key of every record in a key range from revision `first` to `last`, in
+        revision order.
 
-        None if more than `most` keys or records would have to be read.
+        Return None if this would require reading more than `most` keys or records.
         """
         if self._keys.count(*within) > most:
             return None
@@ -218,14 +237,14 @@ class KeyIndex:
         return found
 
     def compact(self, at: Revision) -> None:
-        """Remove the records that a compaction at `at` removes."""
+        """Compact the index at revision `at`."""
         for _ in self.compact_in_steps(at, len(self._histories) + 1):
             pass
 
     def compact_in_steps(self, at: Revision, keys_per_step: int) -> Iterator[list[int]]:
-        """The same as `compact`, but some keys at a time; yields the packed revisions that each step has removed.
+        """Compact the index incrementally, yielding the packed revisions removed in each step.
 
-        Keys may be added and written between the steps.
+        Keys may be added and updated between steps.
         """
         self._lives.forget_before(at << MAIN_SHIFT)
         pending = list(self._compactable)
@@ -236,7 +255,7 @@ class KeyIndex:
             yield removed
 
     def _compact_key(self, key: bytes, at: Revision) -> list[int]:
-        """Compact one key that is in `_compactable`; returns the removed revisions."""
+        """Compact the history of a key in `_compactable` and return the removed revisions."""
         history = self._histories[key]
         listed = [history] if isinstance(history, int) else history
         position = bisect_left(listed, (at + 1) << MAIN_SHIFT)
@@ -259,10 +278,11 @@ class KeyIndex:
 
 
 def pack(revision: RevisionKey) -> int:
-    """A revision as one number. Newer revisions have larger numbers. The number is odd for a tombstone, and even for a put.
+    """Pack a revision into a single integer that sorts in revision order. The result is odd for a tombstone and even
+    for a put.
 
-    `native/src/packed_revision.rs` uses the same format. Raises `FormatError` for a sub revision that does not fit: no transaction
-    has so many operations.
+    `native/src/packed_revision.rs` uses the same format. Raises `FormatError` if the sub-revision does not fit, because
+    no real transaction has that many operations.
     """
     if revision.sub > MOST_SUB:
         raise FormatError(f"the sub revision {revision.sub} is out of range", offset=0)
@@ -270,49 +290,53 @@ def pack(revision: RevisionKey) -> int:
 
 
 def unpack(packed: int) -> RevisionKey:
-    """The reverse of `pack`."""
+    """Convert a packed revision back to a `RevisionKey`."""
     return RevisionKey(packed >> MAIN_SHIFT, packed >> SUB_SHIFT & MOST_SUB, bool(packed & 1))
 
 
 # --- key counts ---
 #
-# Remembers which keys are deleted, and when keys were created and deleted recently. This makes it cheap to count a range.
+# Tracks deleted keys and recent creations and deletions so that the keys in a range can be counted cheaply.
 #
-#     keys that exist now     all keys of the index in the range - deleted keys
-#     keys that existed at R  keys that exist now - created after R + deleted after R
+#     keys that exist now     = indexed keys in the range - deleted keys
+#     keys that existed at R  = keys that exist now - created after R + deleted after R
 #
-# Updates do not change a count, so only creations and deletions are remembered. Old ones are forgotten to save memory. To count the
-# keys at an older revision, `KeyIndex` reads every key of the range.
+# Updates are not tracked because they do not affect the count. Old creations and deletions are discarded to save
+# memory, so for older revisions `KeyIndex` has to scan every key in the range.
 
 
 MOST_CHANGES = 100_000
-"""How many creations and deletions to remember. Each takes 16 bytes, because the index already has the keys and revisions."""
+"""The maximum number of key creations and deletions to track. Each needs only 16 bytes because the key and revision
+objects are shared with the index.
+"""
 _QUICK_CHANGES = 128
 
 
 class KeyLives:
-    """Creations and deletions of the keys of one index, in the order of revisions. Callers may read `dead`, but not change it."""
+    """Tracks the creations and deletions of an index's keys in revision order. Callers may read `dead`, the set of
+    deleted keys, but must not modify it.
+    """
 
     def __init__(self) -> None:
         self.dead: set[bytes] = set()
         self._in_order = SortedKeys()
-        """The keys in `dead`, sorted, to count the deleted keys of a range."""
+        """The deleted keys in sorted order, used to count the deleted keys in a range."""
         self._complete_after = 0
         self._revisions: list[int] = []
         self._keys: list[bytes] = []
 
     def created(self, key: bytes, packed: int) -> None:
-        """Note that a key was created at this revision."""
+        """Record that a key was created at the given packed revision."""
         self.forget_key(key)
         self._note(key, packed)
 
     def deleted(self, key: bytes, packed: int) -> None:
-        """Note that a key was deleted at this revision."""
+        """Record that a key was deleted at the given packed revision."""
         self.mark_dead(key)
         self._note(key, packed)
 
     def deleted_all(self, keys: list[bytes], revisions: list[int]) -> None:
-        """The same as `deleted` for many keys that exist."""
+        """Record the deletion of multiple existing keys."""
         self.dead.update(keys)
         self._in_order.add_all(keys)
         self._revisions += revisions
@@ -321,40 +345,46 @@ class KeyLives:
             self.forget_before(self._revisions[-MOST_CHANGES // 2])
 
     def mark_dead(self, key: bytes) -> None:
-        """Note that a key is deleted, without the revision."""
+        """Mark a key as deleted without recording the revision of the deletion."""
         if key not in self.dead:
             self.dead.add(key)
             self._in_order.add(key)
 
     def forget_key(self, key: bytes) -> None:
-        """Note that a key exists again, or that the index has removed it."""
+        """Remove a key from the set of deleted keys, because it has been recreated or removed from the index."""
         if key in self.dead:
             self.dead.remove(key)
             self._in_order.remove(key)
 
     def forget_before(self, packed: int) -> None:
-        """Forget all changes before this revision. `gained_since` then returns None for older revisions."""
+        """Discard the tracked changes before the given packed revision. Afterwards, `gained_since` returns None for
+        older revisions.
+        """
         position = bisect_left(self._revisions, packed)
         del self._revisions[:position], self._keys[:position]
         self._complete_after = max(self._complete_after, packed - 1)
 
     def count_dead(self, start: bytes, end: bytes | None) -> int:
-        """How many deleted keys are in [start, end)."""
+        """Count the deleted keys in [start, end)."""
         return self._in_order.count(start, end) if self.dead else 0
 
     def remembers(self, packed: int) -> bool:
-        """Whether all changes since this revision are known."""
+        """Check whether all creations and deletions since the given packed revision are still tracked."""
         return packed > self._complete_after
 
     def are_same_since(self, packed: int, start: bytes, end: bytes | None) -> bool:
-        """Whether a quick look shows that no key in [start, end) was created or deleted since a revision."""
+        """Return True if a quick check shows that no key in [start, end) has been created or deleted since the given
+        packed revision.
+        """
         first = bisect_left(self._revisions, packed)
         if not self.remembers(packed) or len(self._revisions) - first > _QUICK_CHANGES:
             return False
         return not any(start <= key and (end is None or key < end) for key in self._keys[first:])
 
     def gained_since(self, packed: int, start: bytes, end: bytes | None) -> int | None:
-        """Creations minus deletions in [start, end) since a revision; None if changes since then were forgotten."""
+        """Return the number of creations minus deletions in [start, end) since the given packed revision, or None if
+        those changes are no longer tracked.
+        """
         if not self.remembers(packed):
             return None
         gained = 0

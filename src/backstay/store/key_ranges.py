@@ -1,8 +1,8 @@
-"""Ranges of keys as requests specify them, and sets of such ranges.
+"""Key ranges as specified in etcd requests, and sets of key ranges.
 
-range_end empty      the key alone               [key, key 00)
-range_end 00         everything from the key on  [key, none)
-any other            [key, range_end), empty when range_end <= key
+range_end empty      the single key              [key, key 00)
+range_end 00         all keys from key onwards   [key, none)
+any other value      [key, range_end), which is empty if range_end <= key
 """
 
 from bisect import bisect_right
@@ -13,30 +13,30 @@ FROM_KEY_ON = b"\0"
 
 
 class KeyRange(NamedTuple):
-    """The keys from `start` on that are less than `end`. If `end` is None, there is no upper bound."""
+    """The half-open key range [start, end). If `end` is None, there is no upper bound."""
 
     start: bytes
     end: bytes | None
 
     @property
     def is_empty(self) -> bool:
-        """Whether no key can be inside."""
+        """Whether the range is empty."""
         return self.end is not None and self.end <= self.start
 
     def holds(self, key: bytes) -> bool:
-        """Whether `key` is inside."""
+        """Check whether the range contains `key`."""
         return self.start <= key and (self.end is None or key < self.end)
 
 
 def key_range(key: bytes, range_end: bytes) -> KeyRange:
-    """The range for the fields `key` and `range_end` of a request."""
+    """Convert the `key` and `range_end` fields of a request to a `KeyRange`."""
     if not range_end:
         return KeyRange(key, key + b"\0")
     return KeyRange(key, None if range_end == FROM_KEY_ON else range_end)
 
 
 class RangeSet:
-    """A union of ranges; ranges that touch count as one."""
+    """A union of key ranges. Overlapping and adjacent ranges are merged."""
 
     def __init__(self, ranges: Iterable[KeyRange]) -> None:
         merged: list[KeyRange] = []
@@ -55,7 +55,9 @@ class RangeSet:
         return iter(self._ranges)
 
     def covers(self, wanted: KeyRange) -> bool:
-        """Whether all of `wanted` is inside. For an empty range (end <= start), only its start is checked, as in etcd."""
+        """Check whether the set contains the entire range `wanted`. As in etcd, only the start of an empty range (end
+        <= start) is checked.
+        """
         if wanted.is_empty:
             return self.holds(wanted.start)
         position = bisect_right(self._starts, wanted.start)
@@ -65,7 +67,7 @@ class RangeSet:
         return end is None or (wanted.end is not None and wanted.end <= end)
 
     def holds(self, key: bytes) -> bool:
-        """Whether `key` is inside."""
+        """Check whether any range in the set contains `key`."""
         position = bisect_right(self._starts, key)
         if position == 0:
             return False

@@ -1,11 +1,11 @@
-"""Leases and the keys attached to them. This module uses no clock: a lease exists until a request revokes it."""
+"""Tracks leases and their attached keys. Expiry is not handled here: a lease exists until a request revokes it."""
 
 from backstay.formats.schema import Lease
 from backstay.text.values import LeaseId
 
 
 class LeaseTable:
-    """Every granted lease, and the keys that are attached to it."""
+    """The granted leases and the keys attached to each of them."""
 
     def __init__(self) -> None:
         self.granted: dict[LeaseId, Lease] = {}
@@ -27,15 +27,15 @@ class LeaseTable:
             self._keys[self._lease_of.pop(key)].discard(key)
 
     def keys(self, lease: LeaseId) -> list[bytes]:
-        """The keys attached to `lease`, in order."""
+        """Return the keys attached to `lease` in sorted order."""
         return sorted(self._keys.get(lease, ()))
 
     def is_attached(self, key: bytes) -> bool:
-        """Whether `key` is attached to a lease."""
+        """Check whether `key` is attached to a lease."""
         return key in self._lease_of
 
     def remove(self, lease: LeaseId) -> None:
-        """Remove a revoked lease. Its keys must have been deleted before."""
+        """Remove a revoked lease. Its keys must already have been deleted."""
         del self.granted[lease]
         for key in self._keys.pop(lease, ()):
             del self._lease_of[key]

@@ -1,6 +1,7 @@
-"""Keeps the deadlines of leases. The engine asks which leases have expired, and revokes them.
+"""Tracks lease deadlines so that the engine can revoke expired leases.
 
-Deadlines are not stored on disk. After a restart, every lease gets its whole TTL again, plus one election timeout.
+Deadlines are not persisted. After a restart, each lease gets its full TTL again (or its checkpointed remaining TTL, if
+it has one), plus one election timeout.
 """
 
 from collections.abc import Iterable
@@ -16,45 +17,48 @@ _SPARE_ALARMS = 1_000
 
 
 class Lessor:
-    """Deadlines of all granted leases, in seconds of `clock.monotonic`."""
+    """The deadlines of all granted leases, in seconds as measured by `clock.monotonic`."""
 
     def __init__(self, clock: Clock, leases: Iterable[Lease], *, extension: float) -> None:
         self._clock = clock
         self._deadlines: dict[LeaseId, float] = {}
         self._alarms: list[tuple[float, LeaseId]] = []
-        """A heap of times at which to check a lease.
+        """A min-heap of the times at which leases need to be checked for expiry.
 
-        A renewal does not change the heap: at the old time, `due` reads the new deadline, and adds the lease again.
+        Renewing a lease does not update the heap. When the old time is reached, `due` reads the new deadline and
+        reinserts the lease.
         """
         now = clock.monotonic()
         for lease in leases:
-            # A stored TTL may be larger than the maximum that etcd grants, and would not fit into an answer.
+            # Cap the stored TTL, because a value above etcd's maximum might not fit in a response.
             self._set(lease.id, now + min(lease.remaining_ttl or lease.ttl, MAXIMUM_TTL) + extension)
 
     def start(self, lease: Lease) -> None:
-        """Start the whole TTL of a lease, because it was granted or renewed."""
+        """Reset a lease's deadline to its full TTL after the lease has been granted or renewed."""
         self._set(lease.id, self._clock.monotonic() + min(lease.ttl, MAXIMUM_TTL))
 
     def stop(self, lease: LeaseId) -> None:
-        """Forget a revoked lease."""
+        """Stop tracking a revoked lease."""
         self._deadlines.pop(lease, None)
-        # Make a new heap if most of its entries belong to revoked leases.
+        # Rebuild the heap if most of its entries belong to revoked leases.
         if len(self._alarms) > 2 * len(self._deadlines) + _SPARE_ALARMS:
             self._alarms = [(deadline, lease_id) for lease_id, deadline in self._deadlines.items()]
             heapify(self._alarms)
 
     def remaining(self, lease: LeaseId) -> float:
-        """Seconds until the lease expires; 0 or less if it has expired. Raises `KeyError` for a lease that does not exist."""
+        """Return the seconds until the lease expires, which is 0 or negative if it has already expired. Raises
+        `KeyError` if the lease does not exist.
+        """
         return self._deadlines[lease] - self._clock.monotonic()
 
     def by_expiry(self) -> list[LeaseId]:
-        """All leases, in the order in which they will expire."""
+        """Return all lease IDs in order of expiry."""
         return sorted(self._deadlines, key=self._deadlines.__getitem__)
 
     def due(self, delay: float = 0.0) -> list[LeaseId]:
-        """Leases that expired at least `delay` seconds ago, at most `MAX_REVOKES_PER_SCAN`.
+        """Return up to `MAX_REVOKES_PER_SCAN` leases that expired at least `delay` seconds ago.
 
-        They are returned again until `stop` is called for them.
+        An expired lease is returned repeatedly until `stop` is called for it.
         """
         now = self._clock.monotonic() - delay
         due: list[LeaseId] = []

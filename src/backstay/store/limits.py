@@ -1,14 +1,14 @@
-"""etcd's default limits. Times are in seconds."""
+"""etcd's default limits. Durations are in seconds."""
 
 from typing import Final
 
 MAX_REQUEST_BYTES: Final = 1_572_864
 MAX_OPERATIONS: Final = 128
-"""The most operations in one transaction."""
+"""The maximum number of operations in a transaction."""
 MAXIMUM_TTL: Final = 9_000_000_000
-"""The longest TTL of a lease."""
+"""The maximum TTL of a lease, in seconds."""
 ELECTION_TIMEOUT: Final = 1.0
 PROGRESS_INTERVAL: Final = 600.0
-"""The time between two progress notifications on a watch stream."""
+"""The interval between progress notifications on a watch stream, in seconds."""
 SNAPSHOT_COUNT: Final = 10_000
-"""A checkpoint is made after this many log entries."""
+"""The number of WAL entries after which a checkpoint is taken."""

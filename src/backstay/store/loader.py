@@ -1,4 +1,4 @@
-"""Makes the state of a store from the buckets of a database."""
+"""Loads the in-memory MVCC state from the buckets of a database file."""
 
 from collections.abc import Iterable, Iterator
 
@@ -13,10 +13,10 @@ from backstay.text.values import LeaseId, Revision
 
 
 def load_state(database: Database, interest: Interest | None = None) -> StoreState:
-    """The state that is stored in a database. Raises `FormatError` if it is damaged.
+    """Load the MVCC state from a database. Raises `FormatError` if the database is corrupt.
 
-    The index takes about 300 bytes per key. With an `interest`, only its keys are indexed. Such a state can only apply the
-    entries from which the interest was made, and read these keys.
+    The index needs about 300 bytes per key. If `interest` is given, only the keys that it selects are indexed. The
+    resulting state can then only read those keys and apply the WAL entries from which `interest` was built.
     """
     state = StoreState(Base(database))
     load_into(state, interest)
@@ -24,7 +24,7 @@ def load_state(database: Database, interest: Interest | None = None) -> StoreSta
 
 
 def load_into(state: StoreState, interest: Interest | None = None) -> None:
-    """Fill a new `state` from its base, as `load_state` does."""
+    """Populate a newly created `state` from its base database, as `load_state` does."""
     base = state.base
     meta = dict(base.items(schema.META))
     state.scheduled_compaction = _read_marker(meta.get(schema.SCHEDULED_COMPACT))
@@ -34,7 +34,8 @@ def load_into(state: StoreState, interest: Interest | None = None) -> None:
     state.term = _number(meta, schema.TERM)
     if schema.SEALING in meta:
         note = decode_sealing_note(meta[schema.SEALING])
-        # If another program has written to the file since the note was made, the file may contain plain values.
+        # If another process has written to the file since the encryption metadata was saved, the file may contain
+        # unencrypted values.
         state.sealing_note = note if note.consistent_index == state.consistent_index else note._replace(rule=b"")
     _load_tables(state, base, meta)
     leases = state.leases
@@ -47,9 +48,11 @@ def load_into(state: StoreState, interest: Interest | None = None) -> None:
 
 
 def _of_interest(heads: Iterable[PackedHead], interest: Interest, state: StoreState) -> Iterator[PackedHead]:
-    """Select the heads whose key is in `interest` or is attached to one of its leases, and the heads that detach such a key.
+    """Yield the records whose key is selected by `interest` or attached to one of its leases, and the records that
+    detach such a key from its lease.
 
-    Leases are attached here and not by the caller, because the next head of the same key may be in the same list.
+    Leases are attached here instead of by the caller, because the same batch may contain a later record for the same
+    key.
     """
     for head in heads:
         _, key, lease = head

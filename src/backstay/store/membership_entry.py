@@ -1,4 +1,6 @@
-"""Changes of the raft configuration: the only journal entries that are not requests. The journal recognises them by their type."""
+"""Defines the entry type for Raft configuration changes, which are the only journal entries that are not requests. The
+journal identifies them by their Python type.
+"""
 
 
 class MembershipEntry(bytes):

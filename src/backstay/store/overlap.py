@@ -1,19 +1,21 @@
-"""Checks that a database and a log have the same history, by comparing what both contain: their overlap.
+"""Checks that a database and a WAL share the same history by comparing the writes that both contain (the overlap).
 
-Ids and terms cannot show this: two clusters that were started with the same flags have the same ids and terms. And a log has no
-revisions. So the entries are read backwards from the database's consistent_index, and the revisions backwards from its newest one.
-The database has the state at each revision, so each entry can be run again:
+IDs and terms are not sufficient, because two clusters started with the same flags have identical IDs and terms. WAL
+entries also do not record revisions. The check therefore walks backwards through the entries from the database's
+consistent_index, and through the revisions from the latest one. Because the database contains the data at each
+revision, each entry can be re-executed:
 
-    entry             on the state before revision r     on the state at r       then the entry before it ended at
-    put a 1           writes the records of r            writes                  r - 1
-    failed txn        writes nothing                     writes nothing          r
-    second `del a`    writes the records of r            writes nothing          r - 1 or r: both are followed
-    foreign put       writes other records               writes                  nowhere: a contradiction
+    entry             executed before revision r    executed at r      revision after the previous entry
+    put a 1           writes the records of r       writes             r - 1
+    failed txn        does not write                does not write     r
+    second `del a`    writes the records of r       does not write     r - 1 or r (both are tracked)
+    foreign put       writes different records      writes             none (a contradiction)
 
-Leases, users and alarms have no history. If the log shows that they have changed since an entry, that entry may have been refused.
-Below the compact revision only the newest record of each key is left, which must be what the last write to this key has put.
+Leases, users and alarms are not versioned. If the WAL shows that they have changed since an entry, that entry may have
+been rejected. Below the compact revision, only the latest record of each key remains, and it must match the last write
+to that key.
 
-docs/decisions/0092 has the reasons for these rules, and their limits.
+See docs/decisions/0092 for the rationale and limitations.
 """
 
 from collections.abc import Iterable, Iterator
@@ -38,14 +40,14 @@ from backstay.store.state import EMPTY_STORE, StoreState
 from backstay.text.values import LeaseId, MemberId, Revision
 
 type _Change = tuple[bytes, bytes | None, int]
-"""(key, value, lease) of a record. The value of a deletion is None."""
+"""A record as a (key, value, lease) tuple. The value is None for a deletion."""
 
 _DISTINCTIVE_BYTES = 8
 _MOST_POSITIONS = 8
 _MOST_CONTENTS = 10_000
 _MOST_RANGES = 256
 _LATER_ENTRIES = 1_000
-"""So many entries after the overlap are considered too."""
+"""The number of WAL entries after the overlap that are also examined."""
 
 _CHANGES_ACCESS = (
     requests.AuthEnable, requests.AuthDisable, requests.UserAdd, requests.UserDelete, requests.UserChangePassword,
@@ -56,32 +58,42 @@ _CHANGES_ACCESS = (
 
 @dataclass(slots=True)
 class Overlap:
-    """The result of a comparison."""
+    """The result of comparing a database with a WAL."""
 
     contradiction: str = ""
-    """Why database and log cannot have the same history; empty if they may."""
+    """The reason why the database and the WAL cannot share the same history, or empty if no contradiction was found."""
     unexplained: int = 0
-    """How many writes at the beginning of the overlap have no record, although they were probably not refused."""
+    """The number of writes at the start of the overlap that have no record in the database, although they were probably
+    not rejected.
+    """
     is_excused: bool = False
-    """Whether the two fit only if a write was refused under access rules that have changed since, and are not known any more."""
+    """Whether the database and the WAL match only on the assumption that a write was rejected under earlier access
+    rules that are no longer known.
+    """
     missing: int = 0
-    """How many puts below the compact revision have left no record, although they were probably not refused."""
+    """The number of puts below the compact revision that have no record in the database, although they were probably
+    not rejected.
+    """
     confirmed: int = 0
-    """How many revisions with a value were found in both."""
+    """The number of revisions containing a value that were found in both the database and the WAL."""
     confirmed_after: int = 0
-    """The log has every revision after this one."""
+    """The revision after which every revision of the database has been matched to the WAL."""
     lowest_start: int = 0
-    """The lowest revision that the store can have had before the oldest compared entry."""
+    """The lowest revision that the database can have had before the oldest compared entry."""
     contents: dict[int, int] = field(default_factory=dict)
-    """The hash of key and value of some confirmed writes, and the size of the value; 0 if several entries have them."""
+    """A sample of the matched writes, mapping the hash of each key and value to the size of the value. The size is 0 if
+    several entries write the same key and value.
+    """
     alarms: dict[Alarm, bool] = field(default_factory=dict)
     leases: dict[int, bool] = field(default_factory=dict)
-    """Whether the last entry about an alarm or a lease has created it."""
+    """For each alarm or lease, whether the last WAL entry that affected it created it (True) or removed it (False)."""
 
     def is_distinctive(self, later: Iterable[bytes]) -> bool:
-        """Whether the confirmed writes have enough bytes that are repeated neither in the overlap nor in the `later` requests.
+        """Check whether the matched writes contain enough unique data, meaning data that is not repeated in the overlap
+        or in the `later` requests.
 
-        A heartbeat that always writes the same value fits any position of any cluster, so it is not evidence. Nor is one `true`.
+        A heartbeat that always writes the same value would match any position in any cluster, so it is not evidence of
+        a shared history. A single short value such as `true` is not sufficient either.
         """
         repeated = {
             hash((put.key, put.value))
@@ -93,27 +105,29 @@ class Overlap:
 
 
 def applied_indexes(state: StoreState) -> tuple[int, ...]:
-    """The indexes that the last entry with an effect on a database can have, the most probable first.
+    """Return the possible indexes of the last WAL entry applied to the database, most likely first.
 
-    etcd 3.5.0 to 3.5.2 may store the index of an entry before its effect.
+    etcd 3.5.0 to 3.5.2 may persist an entry's index before the entry's changes.
     """
     index = state.consistent_index
     return (index, index - 1) if state.cluster.version.startswith("3.5") else (index,)
 
 
 def index_lags(state: StoreState) -> bool:
-    """Whether a database is from etcd 3.4, which stores no term, and stores its consistent_index only together with records.
+    """Check whether the database was written by etcd 3.4, which does not store the term and only updates
+    consistent_index when it writes key-value records.
 
-    Its leases and alarms may then be those of a later entry.
+    In such a database, leases and alarms may already reflect later entries.
     """
     return not state.term or state.cluster.version.startswith("3.4")
 
 
 def compare(state: StoreState, backwards: Iterable[tuple[int, bytes]], later: Iterable[bytes]) -> Overlap:
-    """Compare the database of `state` with (index, request) of the entries that it has applied, newest first.
+    """Compare the database in `state` with the WAL entries that it has applied, given in `backwards` as (index,
+    request) pairs, newest first.
 
-    `later` are the requests after these. No entry must have been applied to `state`, and its index must have the keys of the
-    compared requests. Raises `FormatError` if the database is damaged.
+    `later` contains the subsequent requests. `state` must not have had any entries replayed onto it, and its index must
+    include the keys of the compared requests. Raises `FormatError` if the database is corrupt.
     """
     overlap = Overlap(confirmed_after=state.revision)
     rules = _Rules(state, overlap)
@@ -136,7 +150,7 @@ def compare(state: StoreState, backwards: Iterable[tuple[int, bytes]], later: It
 
 
 class _Put(NamedTuple):
-    """A put in any branch. `value` and `lease` are None if it keeps those of the key."""
+    """A put from any branch of a request. `value` or `lease` is None if the put keeps the key's existing value or lease."""
 
     key: bytes
     value: bytes | None
@@ -147,7 +161,9 @@ class _Put(NamedTuple):
 
 
 class _Write(NamedTuple):
-    """An entry that may change keys. Without a `request`, it is one put, for which the key must have the revision `expected`."""
+    """A WAL entry that may modify keys. If `request` is None, the entry is a single put, which is conditional on the
+    key's mod revision if `expected` is set.
+    """
 
     puts: tuple[_Put, ...]
     request: Request | None = None
@@ -168,7 +184,9 @@ class _Write(NamedTuple):
 
 
 def _decoded(data: bytes, *, is_plain: bool) -> _Write | Message | None:
-    """The write in an entry, or else its request. `is_plain` allows the fast path, which does not decode the user."""
+    """Decode a WAL entry, returning a `_Write` if it may modify keys and the request body otherwise. `is_plain` enables
+    a fast path that does not decode the user.
+    """
     if is_plain and (plain := decode_plain_write(data)) is not None:
         return _Write((_Put(plain[0], plain[1], 0),), None, plain[2])
     try:
@@ -195,7 +213,7 @@ def _decoded(data: bytes, *, is_plain: bool) -> _Write | Message | None:
 
 
 class _Outcome(Enum):
-    """What leases, users, alarms and compactions meant for an entry."""
+    """Whether an entry was accepted or rejected, judging by the leases, users, alarms and compactions in effect at the time."""
 
     ALLOWED = auto()
     PROBABLY_ALLOWED = auto()
@@ -203,23 +221,25 @@ class _Outcome(Enum):
 
 
 class _Rules:
-    """Follows the leases, users and alarms backwards through the log."""
+    """Reconstructs the earlier state of leases, users and alarms while walking backwards through the WAL."""
 
     def __init__(self, state: StoreState, overlap: Overlap) -> None:
         self._overlap = overlap
         self._probable = StoreState(state.base)
-        """Has the access rules of the database, and the alarms that were probably active at the current entry."""
+        """A state with the database's access rules and the alarms that were probably active at the current entry."""
         self._probable.access, self._probable.alarms = state.access, set(state.alarms)
         self._leases: set[int] = set(state.leases.granted)
         self._changed_leases: set[int] = set()
         self._compact_revision = state.compact_revision
         self._may_need_permission = state.access.enabled
         self._has_changed = False
-        """Whether access rules or alarms have changed since the current entry, so that it may have been refused."""
+        """Whether access rules or alarms have changed since the current entry, in which case the entry may have been rejected."""
         self.has_access_changed = False
 
     def undo_later(self, later: Iterable[bytes]) -> None:
-        """Allow for later entries that the database may contain already: they may have granted leases, and lowered alarms."""
+        """Account for later entries that may already be reflected in the database, because they may have granted leases
+        or cleared alarms.
+        """
         seen: set[Alarm] = set()
         for data in islice(later, _LATER_ENTRIES):
             body = _decoded(data, is_plain=True)
@@ -232,7 +252,7 @@ class _Rules:
                 seen.add(alarm)
 
     def writes(self, backwards: Iterable[tuple[int, bytes]]) -> Iterator[tuple[int, _Write, _Outcome]]:
-        """The entries that may change keys. Also notes which contents they repeat."""
+        """Yield the entries that may modify keys, and record which key-value pairs are written more than once."""
         contents = self._overlap.contents
         for index, data in backwards:
             is_plain = not (self._may_need_permission or self._probable.alarms)
@@ -258,7 +278,7 @@ class _Rules:
                 check_permission(self._probable, Login(request.username, request.auth_revision), request.body)
             except Refused:
                 return _Outcome.PROBABLY_REFUSED
-            # Using a lease needs the permission for all keys that it had then.
+            # Attaching a key to a lease requires permission for all keys that were attached to the lease at that time.
             if leases and (self._may_need_permission or not leases.isdisjoint(self._changed_leases)):
                 is_certain = False
         return _Outcome.ALLOWED if is_certain else _Outcome.PROBABLY_ALLOWED
@@ -280,7 +300,8 @@ class _Rules:
         elif isinstance(body, _CHANGES_ACCESS):
             self._may_need_permission |= isinstance(body, requests.AuthDisable)
             self.has_access_changed |= self._may_need_permission
-            # With authentication on, a request from before a real change has an old auth revision, and counts as refused.
+            # With authentication enabled, a request made before an effective auth change has an outdated auth revision
+            # and is already treated as rejected.
             self._has_changed |= self._may_need_permission and not self._probable.access.enabled
 
 
@@ -288,14 +309,16 @@ class _Rules:
 
 
 class _PastState(StoreState):
-    """The keys of a state at `revision`. It refuses nothing, and is not changed by the requests that run on it."""
+    """A view of the keys at an earlier `revision`. It does not enforce permissions or alarms, and requests executed on
+    it do not modify it.
+    """
 
     def __init__(self, state: StoreState) -> None:
         super().__init__(state.base)
         self.index = state.index
 
     def changes(self, write: _Write, revision: int) -> list[_Change]:
-        """What `write` would change at `revision`."""
+        """Return the changes that `write` would make if it were executed at `revision`."""
         self.revision = Revision(revision)
         if write.request is None:
             if write.expected is not None:
@@ -313,23 +336,25 @@ class _PastState(StoreState):
         return super().keys(within, self.revision)
 
     def read_all(self, keys: Iterable[bytes], at: Revision | None = None) -> list[KeyValue]:
-        return []  # only answers need this
+        return []  # The records are only needed to build responses, which are not used here.
 
     def append(self, records: list[mvcc.Record]) -> None:
         pass
 
 
 class _History:
-    """Follows the revisions at which the store can have been, entry by entry, down to the compact revision."""
+    """Tracks the revisions that the database may have had before each WAL entry, going back as far as the compact revision."""
 
     def __init__(self, state: StoreState, overlap: Overlap) -> None:
         self._overlap = overlap
         self._past = _PastState(state)
         self._newest, self._oldest = state.revision, max(state.compact_revision, EMPTY_STORE)
         self._positions: dict[int, int] = {state.revision: 0}
-        """Each possible revision, and how many writes since its last match have no record."""
+        """Maps each candidate revision to the number of writes without a matching record since its last match."""
         self._unexcused: set[int] = {state.revision}
-        """The possible revisions that need no excuse; see `Overlap.is_excused`."""
+        """The candidate revisions that do not rely on a write having been rejected under unknown access rules (see
+        `Overlap.is_excused`).
+        """
         self._is_pruned = False
         self._revisions = _revisions_backwards(state)
         self._records: dict[int, list[_Change]] = {}
@@ -338,18 +363,20 @@ class _History:
 
     @property
     def is_left(self) -> bool:
-        """Whether the last entry may have written the compact revision. The state before it is not known."""
+        """Whether the most recently processed entry may have written the compact revision. If so, the data before that
+        entry is no longer available.
+        """
         return self._overlap.lowest_start < self._oldest
 
     @property
     def highest(self) -> int:
-        """The highest possible revision before the last entry."""
+        """The highest revision that the database can have had before the most recently processed entry."""
         return self._newest if self._is_pruned else max(self._positions)
 
     def step_back(self, index: int, write: _Write, outcome: _Outcome, has_access_changed: bool) -> bool:
-        """Go to the state before an entry. False if there is none."""
+        """Step back to the state before a WAL entry. Return False if no candidate revision is consistent with the entry."""
         overlap, before, unexcused = self._overlap, dict[int, int](), set[int]()
-        for revision, unexplained in self._positions.items():  # in ascending order
+        for revision, unexplained in self._positions.items():  # The revisions are in ascending order.
             reached = []
             if self._has_written(write, revision):
                 before[revision - 1] = 0
@@ -390,7 +417,7 @@ class _History:
             return bool(records) and self._past.changes(write, revision - 1) == records
         self._past.revision = Revision(revision - 1)
         deleted = [self._past.read(key) for key, value, _ in records if value is None]
-        # The index may lack the keys of a lease that does not exist any more.
+        # The index may not contain the keys of a lease that no longer exists.
         return 0 < len(deleted) == len(records) and all(
             not item or item.lease == write.revoked_lease for item in deleted
         )
@@ -402,7 +429,9 @@ class _History:
 
 
 def _may_have_written(write: _Write, left: list[_Change]) -> bool:
-    """Whether `write` may have made a revision of which a compaction has left these records. It leaves every put."""
+    """Check whether `write` could have produced a revision of which the records in `left` survived compaction. All puts
+    at the compact revision survive.
+    """
     if not left:
         return bool(write.deletions or write.revoked_lease)
     return all(
@@ -445,20 +474,21 @@ def _confirm(overlap: Overlap, records: list[_Change]) -> None:
 
 
 class _Survivors:
-    """Compares the records that a compaction has left with the last writes to their keys.
+    """Compares the records that survived compaction with the last WAL write to each of their keys.
 
-    The revision after each entry is known only within bounds. `later` is the entry that may have written the compact revision.
+    Only a lower and an upper bound are known for the revision after each entry. `later` is the entry that may have
+    written the compact revision.
     """
 
     def __init__(self, state: StoreState, overlap: Overlap, highest: int, later: _Write) -> None:
         self._state, self._overlap, self._highest = state, overlap, highest
         self._settled: set[bytes] = set()
-        """Keys whose state a later entry may have decided."""
+        """Keys whose final state may have been determined by a later entry."""
         self._deleted: set[KeyRange] = set()
         self._note_deletions(later)
 
     def step_back(self, index: int, write: _Write, outcome: _Outcome, has_access_changed: bool) -> bool:
-        """Go to the state before an entry. False if the database contradicts the entry."""
+        """Step back to the state before a WAL entry. Return False if the database contradicts the entry."""
         overlap, state = self._overlap, self._state
         is_sure = write.is_unconditional and outcome is _Outcome.ALLOWED
         for put in write.puts:
@@ -488,7 +518,9 @@ class _Survivors:
         return True
 
     def check_others(self) -> None:
-        """After the oldest entry: every record that is certainly newer than that entry must be a write of the log."""
+        """Check that every record that is definitely newer than the oldest WAL entry corresponds to a write in the WAL.
+        Call this after the oldest entry has been processed.
+        """
         for key in self._state.keys(KeyRange(b"", None)):
             revision = (self._state.index.find(key) or 0) >> MAIN_SHIFT
             if self._highest < revision < self._state.compact_revision and key not in self._settled:

@@ -1,7 +1,7 @@
-"""Estimates how many bytes a request adds to the database, for the quota.
+"""Estimates how many bytes a request adds to the database, for quota enforcement.
 
-The engine checks this before it applies a request. A store can grow slightly beyond its quota, as in etcd, because the size of the
-file is updated with a delay.
+The engine checks the estimate before applying a request. As in etcd, the database can slightly exceed its quota because
+the file size is updated with a delay.
 """
 
 from collections.abc import Iterable, Mapping
@@ -16,14 +16,16 @@ _LEASE_COST = 64
 
 
 def effective_quota(quota_bytes: int) -> int:
-    """Convert the user's setting into a quota in bytes. 0 selects the default. A negative number means no quota, and returns 0."""
+    """Convert the configured quota to a number of bytes. A setting of 0 selects the default, and a negative setting
+    disables the quota, in which case 0 is returned.
+    """
     if quota_bytes == 0:
         return DEFAULT_QUOTA_BYTES
     return max(quota_bytes, 0)
 
 
 def quota_in(flags: Mapping[str, str]) -> int | None:
-    """The quota in etcd's flags; 0 if it is switched off, None if the value is not a number."""
+    """Return the quota set by etcd's command-line flags, 0 if the quota is disabled, or None if the value is not a number."""
     try:
         return effective_quota(int(flags.get("quota-backend-bytes", "0")))
     except ValueError:
@@ -31,7 +33,9 @@ def quota_in(flags: Mapping[str, str]) -> int | None:
 
 
 def cost(body: Message) -> int:
-    """How many bytes `body` may add; 0 for requests that are allowed even if the quota is exceeded."""
+    """Estimate how many bytes a request may add to the database. Return 0 for requests that are allowed even when the
+    quota is exceeded.
+    """
     if isinstance(body, requests.Put):
         return PUT_OVERHEAD + len(body.key) + len(body.value)
     if isinstance(body, requests.Txn):

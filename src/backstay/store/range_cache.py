@@ -1,10 +1,12 @@
-"""A cache for range requests that clients repeat, as API servers do. Only the changed rows of a cached answer are read again.
+"""Caches the responses to repeated range requests, such as those from API servers. Only the changed rows of a cached
+response are read again.
 
-    first request      is answered as usual; its range is remembered
-    second request     is answered as usual; the encoded rows are cached, with the key and the size of each
-    later requests     only the rows of keys that have changed since are encoded again
+    first request      served normally; the range is recorded
+    second request     served normally; the encoded rows are cached with their keys and sizes
+    later requests     only the rows of keys that have changed are re-encoded
 
-Only answers that contain their whole range are cached. The engine uses this cache for every paged range at the newest revision.
+Only responses that cover their entire range are cached. The engine uses this cache for all paginated range requests at
+the latest revision.
 """
 
 from bisect import bisect_left
@@ -19,20 +21,20 @@ from backstay.store.state import StoreState
 from backstay.text.values import Revision
 
 KEPT_BYTES = 32 << 20
-"""The size of the whole cache. One answer may take at most an eighth of this size."""
+"""The total size of the cache in bytes. A single response can use at most one eighth of it."""
 _REMEMBERED = 1_000
-"""How many ranges to remember that were requested only once."""
+"""The maximum number of ranges to track that have been requested only once."""
 _CHEAP_CHANGES = 100
-"""Search at least this many new records for changes, even if the cached answer is short."""
+"""The number of new records that are always worth scanning to update a cached response, even if the response is short."""
 
 _KEY_BYTES = 120
-"""The memory for a key and its size, in addition to its row."""
+"""The estimated memory overhead in bytes of storing a row's key and size in the cache."""
 _LONG = 0x80
 
 
 @dataclass(slots=True)
 class _List:
-    """The cached answer for a range: all its keys at `revision`, and their encoded rows."""
+    """The cached response for a range: all of its keys at `revision` and their encoded rows."""
 
     within: KeyRange
     revision: Revision
@@ -42,11 +44,11 @@ class _List:
 
     @property
     def memory(self) -> int:
-        """About how many bytes of memory this answer takes."""
+        """The approximate memory usage of this cached response, in bytes."""
         return len(self.rows) + _KEY_BYTES * len(self.keys)
 
     def apply(self, changes: Mapping[bytes, KeyValue | None]) -> None:
-        """Replace, insert and remove rows."""
+        """Apply `changes` to the cached response by replacing, inserting and removing rows."""
         old, parts = memoryview(self.rows), list[bytes | memoryview]()
         keys, sizes = list[bytes](), list[int]()
         done = offset = 0
@@ -70,17 +72,19 @@ class _List:
 
 
 class RepeatedLists:
-    """The cached answers of one store."""
+    """A cache of responses to repeated range requests."""
 
     def __init__(self, state: StoreState) -> None:
         self._state = state
         self._lists: dict[tuple[bytes, bytes], _List] = {}
-        """In the order of their last use."""
+        """The cached responses, ordered from least to most recently used."""
         self._requested_once: dict[tuple[bytes, bytes], None] = {}
         self._size = 0
 
     def read(self, request: requests.Range) -> tuple[Revision, bytes, bool, int]:
-        """The same as `range_request.read_encoded`. Raises `Refused`."""
+        """Serve a range request like `range_request.read_encoded`, using the cache if possible. Raises `Refused` if the
+        request is rejected.
+        """
         if request.revision > 0 or request.keys_only or not request.range_end:
             return range_request.read_encoded(self._state, request)
         name = request.key, request.range_end
@@ -103,7 +107,7 @@ class RepeatedLists:
         return answer
 
     def _update(self, known: _List) -> bool:
-        """Update a cached answer. Returns False if reading the range again is cheaper."""
+        """Bring a cached response up to date. Return False if it is cheaper to read the range again."""
         changes = self._state.changes_since(known.revision, known.within, _CHEAP_CHANGES + 2 * len(known.keys))
         if changes is None:
             return False
@@ -122,7 +126,7 @@ class RepeatedLists:
 
 
 def _split(rows: bytes) -> tuple[list[bytes], list[int]]:
-    """The key and the size of each row: 12 LENGTH 0a LENGTH KEY ..."""
+    """Return the key and size of each encoded row. A row has the layout `12 LENGTH 0a LENGTH KEY ...`."""
     keys, sizes = list[bytes](), list[int]()
     start = 0
     while start < len(rows):
@@ -135,7 +139,7 @@ def _split(rows: bytes) -> tuple[list[bytes], list[int]]:
 
 
 def _length(data: bytes, at: int) -> tuple[int, int]:
-    """Where the content of a field begins, and its length."""
+    """Decode a field's varint length and return the offset at which the content starts, and the length."""
     length, shift = data[at] & 0x7F, 0
     while data[at] >= _LONG:
         at, shift = at + 1, shift + 7

@@ -1,4 +1,6 @@
-"""Answers range requests, including their revision, filters, sort order and limit, from a state or inside a transaction."""
+"""Executes range requests, including the revision, filter, sort and limit options, either directly on the MVCC state or
+within a transaction.
+"""
 
 import sys
 from collections.abc import Callable, Iterable, Iterator
@@ -18,7 +20,7 @@ from backstay.text.values import Revision
 
 
 class View(Protocol):
-    """The methods for reading keys that `StoreState` and `WriteBatch` have in common."""
+    """The read interface shared by `StoreState` and `WriteBatch`."""
 
     @property
     def revision(self) -> Revision: ...
@@ -41,7 +43,7 @@ SORT_KEYS: dict[int, Callable[[KeyValue], int | bytes]] = {
 
 
 def check_revision(view: View, revision: int) -> None:
-    """Raise `Refused` for a future or compacted revision."""
+    """Raise `Refused` if `revision` is in the future or has been compacted."""
     if revision > view.revision:
         raise Refused(request_errors.FUTURE_REVISION)
     if revision < view.compact_revision:
@@ -49,7 +51,7 @@ def check_revision(view: View, revision: int) -> None:
 
 
 def read_range(view: View, request: requests.Range) -> RangeAnswer:
-    """Answer `request`. Raises `Refused`."""
+    """Execute a range request. Raises `Refused` if the sort options are invalid or the requested data is unavailable."""
     if request.sort_target not in SORT_KEYS or request.sort_order not in SortOrder.__members__.values():
         raise Refused(request_errors.INVALID_SORT)
     at = _asked_revision(view, request)
@@ -76,7 +78,8 @@ def read_range(view: View, request: requests.Range) -> RangeAnswer:
     if limit:
         items = items[:limit]
     if request.keys_only:
-        # etcd 3.7 answers from its index, which has no leases, unless it must sort by value.
+        # etcd 3.7 serves keys-only requests from its index, which does not contain leases, unless the result is sorted
+        # by value.
         items = [item._replace(value=b"", lease=item.lease if by_value else 0) for item in items]
     elif not by_value:
         items = view.opened_all(items)
@@ -84,9 +87,9 @@ def read_range(view: View, request: requests.Range) -> RangeAnswer:
 
 
 def read_encoded(state: StoreState, request: requests.Range) -> tuple[Revision, bytes, bool, int]:
-    """Like `read_range`, but returns encoded rows: (revision, rows, more, total).
+    """Execute a range request and return (revision, encoded rows, more, total).
 
-    The request must have a limit, and `is_in_key_order` must be true for it.
+    The request must have a limit and must satisfy `is_in_key_order`.
     """
     at, within = _asked_revision(state, request), key_range(request.key, request.range_end)
     rows, further = read_piece(state, within, at, request.limit, keys_only=request.keys_only)
@@ -94,7 +97,9 @@ def read_encoded(state: StoreState, request: requests.Range) -> tuple[Revision, 
 
 
 def read_one_encoded(state: StoreState, key: bytes, sealing: Sealing) -> tuple[Revision, bytes, bool, int]:
-    """The same as `read_encoded` for one key of an encrypted store, at the newest revision. Raises `Refused`."""
+    """Read a single key from an encrypted database at the latest revision, and return the same tuple as `read_encoded`.
+    Raises `Refused` if the request is rejected.
+    """
     if not key:
         raise Refused(request_errors.KEY_NOT_PROVIDED)
     item = state.read(key)
@@ -102,20 +107,22 @@ def read_one_encoded(state: StoreState, key: bytes, sealing: Sealing) -> tuple[R
 
 
 def is_in_key_order(request: requests.Range) -> bool:
-    """Whether the answer contains all keys of the range in order, without filters, so that it can be read in pieces."""
+    """Check whether the request returns unfiltered keys in ascending key order, which allows the range to be read in chunks."""
     by_key = request.sort_target == SortTarget.KEY and request.sort_order in (SortOrder.NONE, SortOrder.ASCEND)
     return by_key and not request.count_only and not has_filters(request)
 
 
 def stops_at_limit(request: requests.Range) -> bool:
-    """Whether only the first keys of the range matter. With a sort target but no sort order, etcd limits before it sorts."""
+    """Check whether reading can stop once the limit is reached. If a request has a sort target but no sort order, etcd
+    applies the limit before sorting.
+    """
     if request.limit <= 0 or has_filters(request):
         return False
     return request.sort_order == SortOrder.NONE or is_in_key_order(request)
 
 
 def most_keys(state: StoreState, request: requests.Range) -> int:
-    """How many keys `request` reads at most. A single key does not count."""
+    """Return the maximum number of keys that `request` reads. Single-key requests count as 0."""
     if visited := keys_to_count(state, request):
         return visited
     if request.count_only or not request.range_end:
@@ -126,7 +133,7 @@ def most_keys(state: StoreState, request: requests.Range) -> int:
 
 
 def keys_to_count(state: StoreState, request: requests.Range) -> int:
-    """How many keys must be visited for the answer's count; usually none."""
+    """Return the number of keys that must be scanned to compute the response's count, which is usually 0."""
     if request.revision <= 0 or not request.range_end:
         return 0
     return state.index.keys_to_count(*key_range(request.key, request.range_end), Revision(request.revision))
@@ -135,14 +142,18 @@ def keys_to_count(state: StoreState, request: requests.Range) -> int:
 def read_piece(
     state: StoreState, within: KeyRange, at: Revision | None, limit: int, *, keys_only: bool
 ) -> tuple[bytes, bytes | None]:
-    """The first `limit` keys of a range as encoded rows, and the next key of the range; None if there is no next key."""
+    """Return the first `limit` keys of a range as encoded rows, together with the next key in the range or None if
+    there are no more keys.
+    """
     keys = _first(state.keys(within, at), limit)
     further = keys.pop() if len(keys) > limit else None
     return state.encode_all(keys, at, keys_only=keys_only), further
 
 
 def _first(keys: Iterator[bytes], limit: int) -> list[bytes]:
-    """The first `limit` + 1 keys. Some clients set the largest possible limit, and `islice` does not accept a larger number."""
+    """Return the first `limit` + 1 keys. The number is capped because some clients send the maximum possible limit, and
+    `islice` rejects anything larger.
+    """
     return list(islice(keys, min(limit, sys.maxsize - 1) + 1))
 
 
@@ -154,7 +165,7 @@ def _asked_revision(view: View, request: requests.Range) -> Revision | None:
 
 
 def has_filters(request: requests.Range) -> bool:
-    """Whether the request has bounds for the revisions of its keys."""
+    """Check whether the request filters by mod revision or create revision."""
     return bool(
         request.min_mod_revision
         or request.max_mod_revision
@@ -164,7 +175,7 @@ def has_filters(request: requests.Range) -> bool:
 
 
 def passes_filters(item: KeyValue, request: requests.Range) -> bool:
-    """Whether `item` is within the request's bounds for revisions."""
+    """Check whether `item` passes the request's revision filters."""
     return (
         (not request.min_mod_revision or item.mod_revision >= request.min_mod_revision)
         and (not request.max_mod_revision or item.mod_revision <= request.max_mod_revision)

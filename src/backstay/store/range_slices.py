@@ -1,8 +1,9 @@
-"""Answers a range over many keys in slices, with the same result as `range_request.read_range`.
+"""Executes large range requests in slices, with the same result as `range_request.read_range`.
 
-A generator yields after each slice. The store may change in between, because every slice is read from the same `ReadView`.
+The generators yield after each slice. Writes can proceed in between, because every slice is read from the same
+`ReadView`.
 
-A sorted range first ranks its keys, and then loads only the values that belong to the answer.
+For a sorted request, the keys are sorted first, and only the values that appear in the response are loaded.
 """
 
 import heapq
@@ -23,24 +24,24 @@ from backstay.store.read_view import ReadView, UnreadRows
 
 SLICE_KEYS = 500
 SLICE_BYTES = 1 << 20
-"""If values are large, a slice of the answer has fewer keys, so that it has about this size."""
+"""The target size of a response slice in bytes. If values are large, a slice contains fewer keys to stay near this size."""
 
 _Ranked = tuple[int | bytes, bytes]
-"""What a key is sorted by, and the key."""
+"""A pair of a sort value and the etcd key that it belongs to."""
 _RANK = itemgetter(0)
 
 
 class EncodedRows(NamedTuple):
-    """The rows of an answer, and whether the limit has left some out."""
+    """The encoded rows of a range response, and whether the limit truncated the result."""
 
     slices: list[bytes]
     more: bool
     total: int | None
-    """The number of keys in the range, if they had to be counted."""
+    """The total number of keys in the range, or None if it was already known."""
 
 
 def read_in_slices(rows: UnreadRows) -> Generator[None, None, EncodedRows]:
-    """The rows of a RangeResponse. Raises `FormatError` and `Refused`."""
+    """Read and encode the rows of a RangeResponse, yielding between slices. May raise `FormatError` or `Refused`."""
     view, request, is_counted = rows
     total, key_slices = (None, _key_slices(view, request)) if is_counted else (yield from _count(view, request))
     if request.count_only:
@@ -54,7 +55,9 @@ def read_in_slices(rows: UnreadRows) -> Generator[None, None, EncodedRows]:
 
 
 def read_deleted_in_slices(rows: UnreadRows) -> Generator[None, None, list[bytes]]:
-    """The rows of a DeleteRangeResponse. Raises `FormatError` and `Refused`."""
+    """Read and encode the previous key-value pairs for a DeleteRangeResponse, yielding between slices. May raise
+    `FormatError` or `Refused`.
+    """
 
     def encode(keys: list[bytes]) -> bytes:
         items = rows.view.state.opened_all(rows.view.read_all(keys))
@@ -66,7 +69,7 @@ def read_deleted_in_slices(rows: UnreadRows) -> Generator[None, None, list[bytes
 def encode_in_slices[Item](
     items: Iterator[Item], encode: Callable[[list[Item]], bytes]
 ) -> Generator[None, None, list[bytes]]:
-    """Encode `items`, at most `SLICE_KEYS` or about `SLICE_BYTES` at a time."""
+    """Encode `items` in slices of at most `SLICE_KEYS` items or about `SLICE_BYTES` bytes, yielding after each slice."""
     slices: list[bytes] = []
     size = 1
     while some := list(islice(items, size)):
@@ -77,7 +80,9 @@ def encode_in_slices[Item](
 
 
 def _key_slices(view: ReadView, request: requests.Range) -> Iterator[list[bytes]]:
-    """The keys that matter for the answer, in key order. Each slice is looked up anew, because writes change the index."""
+    """Yield the keys needed for the response in slices, in key order. Each slice requires a new index lookup because
+    writes may modify the index between slices.
+    """
     start, end = key_range(request.key, request.range_end)
     left = _most_needed(request)
     while keys := list(islice(view.keys(KeyRange(start, end)), min(SLICE_KEYS, left))):
@@ -86,9 +91,10 @@ def _key_slices(view: ReadView, request: requests.Range) -> Iterator[list[bytes]
 
 
 def _count(view: ReadView, request: requests.Range) -> Generator[None, None, tuple[int, Iterator[list[bytes]]]]:
-    """The number of keys in a range at an older revision, and its `_key_slices`.
+    """Count the keys in a range at an older revision. Return the count and the key slices needed for the response.
 
-    A step is measured in keys of the index, because any number of them may not have existed at that revision.
+    Each step covers a fixed number of index entries instead of matching keys, because any number of the indexed keys
+    may not have existed at that revision.
     """
     start, end = key_range(request.key, request.range_end)
     total, needed, slices = 0, _most_needed(request), list[list[bytes]]()
@@ -103,19 +109,19 @@ def _count(view: ReadView, request: requests.Range) -> Generator[None, None, tup
 
 
 def _most_needed(request: requests.Range) -> int:
-    """How many keys, from the first one on, can matter for the answer."""
+    """Return the maximum number of keys, counted from the start of the range, that are needed to build the response."""
     return request.limit + 1 if stops_at_limit(request) else sys.maxsize
 
 
 def _sorted_keys(
     view: ReadView, request: requests.Range, key_slices: Iterator[list[bytes]]
 ) -> Generator[None, None, Iterator[bytes]]:
-    """The keys that pass the filters, in the order of the answer. Keys of equal rank stay in key order."""
+    """Return the keys that pass the filters, in the requested sort order. Ties are kept in key order."""
     descends = request.sort_order == SortOrder.DESCEND
     runs: list[list[_Ranked]] = []
     for keys in key_slices:
         ranked = _rank(view, request, keys)
-        if 0 < request.limit <= SLICE_KEYS:  # keep only the best so far, and one more
+        if 0 < request.limit <= SLICE_KEYS:  # Keep only the top `limit` + 1 keys seen so far.
             runs = [sorted(chain(*runs, ranked), key=_RANK, reverse=descends)[: request.limit + 1]]
         else:
             runs.append(sorted(ranked, key=_RANK, reverse=descends))
@@ -124,7 +130,9 @@ def _sorted_keys(
 
 
 def _rank(view: ReadView, request: requests.Range, keys: list[bytes]) -> list[_Ranked]:
-    """Those of `keys` that pass the filters, with their ranks. Records are read only if the index does not know enough."""
+    """Return the keys that pass the filters, paired with their sort values. Records are only read if the index does not
+    have the required information.
+    """
     target = request.sort_target
     if target in (SortTarget.KEY, SortTarget.MOD) and not (request.min_create_revision or request.max_create_revision):
         packed = view.packed_revisions(keys)
@@ -144,9 +152,9 @@ def _rank(view: ReadView, request: requests.Range, keys: list[bytes]) -> list[_R
 
 
 def _contenders(keys: list[bytes], packed: list[int], request: requests.Range) -> tuple[list[bytes], list[int]]:
-    """The keys and revisions that can be among the first `limit` + 1 of a range that is sorted by revision.
+    """Return the keys and revisions that can be among the first `limit` + 1 results when sorting by mod revision.
 
-    The keys of one transaction have the same rank, so they stay or go together.
+    Keys written by the same transaction have the same revision, so they are kept or dropped together.
     """
     descends = request.sort_order == SortOrder.DESCEND
     last = sorted(packed, reverse=descends)[request.limit] >> MAIN_SHIFT
@@ -156,6 +164,7 @@ def _contenders(keys: list[bytes], packed: list[int], request: requests.Range) -
 
 
 def _encode(view: ReadView, request: requests.Range, keys: list[bytes]) -> bytes:
-    if request.keys_only and request.sort_target == SortTarget.VALUE:  # only then does etcd show the leases
+    # etcd includes leases in a keys-only response only when sorting by value.
+    if request.keys_only and request.sort_target == SortTarget.VALUE:
         return encode_rows(item._replace(value=b"") for item in view.read_all(keys))
     return view.encode_all(keys, keys_only=request.keys_only)

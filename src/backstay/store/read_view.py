@@ -1,4 +1,4 @@
-"""The keys as one operation has seen them, so that its rows can be read later, while the store changes."""
+"""Provides a consistent view of the keys as an operation saw them, so that its results can be read later while writes continue."""
 
 import heapq
 from collections.abc import Iterator, Mapping
@@ -14,7 +14,9 @@ from backstay.text.values import Revision
 
 
 class ReadView:
-    """The revision `at`, with the earlier `writes` of the same transaction. It is valid until a compaction passes `at`."""
+    """A view of the keys at revision `at`, overlaid with the earlier `writes` of the same transaction. The view is
+    valid until a compaction passes `at`.
+    """
 
     def __init__(self, state: StoreState, at: Revision, writes: Mapping[bytes, KeyValue | None]) -> None:
         self.state = state
@@ -23,26 +25,28 @@ class ReadView:
         self._put_keys = sorted(item.key for item in filter(None, writes.values()))
 
     def keys(self, within: KeyRange) -> Iterator[bytes]:
-        """The keys that exist inside a range, in order. The iterator is valid until the next write."""
+        """Iterate in order over the keys that exist in a range. The iterator is invalidated by the next write."""
         older = self.state.keys(within, self._at)
         if not self._writes:
             return older
         return heapq.merge(filterfalse(self._writes.__contains__, older), filter(within.holds, self._put_keys))
 
     def read_all(self, keys: list[bytes]) -> list[KeyValue]:
-        """The records of existing keys, as they are stored."""
+        """Return the stored records of the given existing keys, without decrypting them."""
         if self._are_older(keys):
             return self.state.read_all(keys, self._at)
         return [item for key in keys if (item := self._writes.get(key) or self.state.read(key, self._at))]
 
     def packed_revisions(self, keys: list[bytes]) -> list[int]:
-        """The packed revisions of existing keys, if possible without reading their records. Sub revisions may be missing."""
+        """Return the packed revisions of the given existing keys, without reading their records if possible. The
+        sub-revisions may be omitted.
+        """
         if self._are_older(keys):
             return self.state.index.newest_of(keys, self._at)
         return [item.mod_revision << MAIN_SHIFT for item in self.read_all(keys)]
 
     def encode_all(self, keys: list[bytes], *, keys_only: bool) -> bytes:
-        """See `StoreState.encode_all`."""
+        """Encode the given keys as rows of a range response, like `StoreState.encode_all`."""
         if self._are_older(keys):
             return self.state.encode_all(keys, self._at, keys_only=keys_only)
         return encode_rows(map(without_value if keys_only else self.state.opened, self.read_all(keys)))
@@ -52,26 +56,30 @@ class ReadView:
 
 
 class UnreadRows(NamedTuple):
-    """The rows of an answer that `range_slices` has yet to read."""
+    """The rows of a response that are read later by `range_slices`."""
 
     view: ReadView
     request: requests.Range
     is_counted: bool = True
-    """Whether the answer has its total. If not, the keys are counted in slices too."""
+    """Whether the response's total key count is already known. If not, the keys are also counted in slices."""
 
 
 class ReadBudget:
-    """How many keys one request may read at once. The ranges that do not fit become `UnreadRows`."""
+    """The number of keys that a request is allowed to read immediately. Ranges that exceed the budget are deferred as
+    `UnreadRows`.
+    """
 
     __slots__ = ("keys", "oldest_unread")
 
     def __init__(self, keys: int) -> None:
         self.keys = keys
         self.oldest_unread: Revision | None = None
-        """The lowest revision that unread rows need; None if the answer is complete."""
+        """The lowest revision that deferred reads still need, or None if no reads were deferred."""
 
     def spend(self, keys: int, at: Revision) -> bool:
-        """Take `keys` from the budget. Returns False if they must be read later, at the revision `at`."""
+        """Deduct `keys` from the budget. Return False if the budget is too small, in which case the keys must be read
+        later at revision `at`.
+        """
         if keys <= self.keys:
             self.keys -= keys
             return True

@@ -1,9 +1,10 @@
-"""Encodes records in memory as leaf pages of the bucket `key`, in the extension (`native/src/record_leaves.rs`) or in Python.
+"""Encodes in-memory records as leaf pages of the `key` bucket, using the native extension
+(`native/src/record_leaves.rs`) or Python.
 
-    [(packed revision, KeyValue), ...]  -->  pages, and (first key, number) of each
+    [(packed revision, KeyValue), ...]  -->  pages, plus (first key, page number) for each page
 
-This runs while the store serves clients. The extension needs Python's global lock to read the records, so it makes a few pages at
-a time, and then sleeps for as long as that took.
+Encoding runs while the server is handling clients. The extension must hold the GIL to read the records, so it encodes a
+few pages at a time and then sleeps for as long as the encoding took.
 """
 
 import time
@@ -17,16 +18,16 @@ from backstay.runtime import native
 from backstay.store.key_index import unpack
 
 type Row = tuple[int, KeyValue]
-"""A packed revision, and the record."""
+"""A packed revision and its key-value record."""
 
 _PIECE_BYTES = 64 << 10
-"""The number of bytes that one call of the extension encodes. Each call takes about 50 microseconds."""
+"""The number of bytes that the native extension encodes per call. Each call takes about 50 microseconds."""
 ROWS_AT_HAND = 5_000
-"""More rows than one call of the extension takes."""
+"""The number of rows to buffer for the native extension, which is more than a single call consumes."""
 
 
 def write_records(writer: PageWriter, rows: Iterable[Row]) -> list[PagePlace]:
-    """Write leaf pages with `rows`, which must be in the order of revisions."""
+    """Write `rows` as leaf pages. The rows must be in revision order."""
     if native.absent is not None:
         return writer.write_leaves((mvcc.encode_record(Record(unpack(packed), item)) for packed, item in rows), 0)
     positions: list[PagePlace] = []

@@ -1,8 +1,9 @@
-"""Finds a record of a base quickly by its revision.
+"""Provides fast lookup of records in the base database file by revision.
 
-Nearly every read of a store needs this, and `formats.bbolt` would decode several branch pages each time. So two arrays in memory
-have the first revision and the number of each leaf page, which takes 16 bytes per page of 4 KiB or more. The extension searches
-inside the page (`native/src/leaf_record.rs`). Without the extension, and for unusual records, this module searches in Python.
+Almost every read needs this lookup, and `formats.bbolt` would decode several branch pages each time. Instead, two
+in-memory arrays hold the first revision and the page number of each leaf page, which costs 16 bytes per page of at
+least 4 KiB. The native extension (`native/src/leaf_record.rs`) searches within a page. The search falls back to Python
+if the extension is unavailable or a record has an unusual encoding.
 """
 
 import struct
@@ -22,9 +23,11 @@ _ELEMENT = layout.LEAF_ELEMENT.unpack_from
 
 
 class RecordLookup:
-    """The records of bucket `key`. Creating this object reads all branch pages. Raises `FormatError`.
+    """An index of the leaf pages in the `key` bucket. The constructor reads all branch pages and raises `FormatError`
+    if they are corrupt.
 
-    `before` may be the lookup of the previous base, if no records were removed since. Then only the leaves in `new` are read.
+    If no records have been removed, pass the index of the previous database as `before`, and only the leaves in `new`
+    are read.
     """
 
     def __init__(
@@ -36,11 +39,13 @@ class RecordLookup:
         self._page_size = database.page_size
         self._starts = array("Q")
         self.pages = array("Q")
-        """The leaves, in order; empty for a small bucket, which bbolt stores inside its parent's page."""
+        """The page numbers of the leaves, in order. Empty for a small bucket, which bbolt stores inline in its parent's page."""
         self.versions: native.extension.KeyVersions | None = None
-        """The versions of all records, after `load_versions`. It stays None without the extension, and for unusual pages."""
+        """The key versions of all records, populated by `load_versions`. This remains None if the native extension is
+        unavailable or cannot parse a page.
+        """
         self._earlier_versions: tuple[native.extension.KeyVersions | None, int] = (None, 0)
-        """The table of `before`, and the number of its leaves."""
+        """The version table inherited from the previous index, and the number of leaves that it covers."""
         leaves: Iterable[PagePlace] = records.leaf_pages()
         if before is not None and before.pages:
             self._starts, self.pages, leaves = before._starts[:], before.pages[:], new
@@ -54,14 +59,14 @@ class RecordLookup:
         self._find = native.extension.find_record if native.absent is None and self.pages else None
 
     def load_versions(self) -> None:
-        """Fill `versions`, from those leaves that `before` has not read."""
+        """Populate `versions`, reading only the leaves that the previous index did not cover."""
         if self._find is not None:
             earlier, count = self._earlier_versions
             table, new = earlier or native.extension.KeyVersions(), self.pages[count:]
             self.versions = table.extended(self._buffer, self._page_size, new) if new else table
 
     def item(self, main: int, sub: int) -> KeyValue | None:
-        """The record of a put; None if it does not exist. Raises `FormatError`."""
+        """Return the put at the given revision, or None if it does not exist. Raises `FormatError` if the file is corrupt."""
         if self._find is not None:
             fields = self._find(self._buffer, self._page_size, self._starts, self.pages, main, sub)
             if fields is not None:
@@ -70,7 +75,7 @@ class RecordLookup:
         return decode_key_value(value) if value is not None else None
 
     def items(self, packed: Sequence[int]) -> list[KeyValue | None]:
-        """The same as `item` for many packed revisions."""
+        """Return the put at each of the given packed revisions, with None for any that do not exist."""
         if self._find is None:
             return [
                 self.item(packed_revision >> MAIN_SHIFT, packed_revision >> SUB_SHIFT & MOST_SUB)
@@ -90,9 +95,11 @@ class RecordLookup:
         keys_only: bool,
         ciphers: Sequence[native.extension.ValueCipher] = (),
     ) -> bytes | None:
-        """The puts at these revisions, from `newer` or from the base, encoded as rows of an answer. `ciphers` decrypt the values.
+        """Encode the puts at the given revisions as rows of a range response, taking them from `newer` or from the
+        database file. Values are decrypted with `ciphers`.
 
-        Returns None if the extension cannot encode them. Then the caller must encode them in Python.
+        Returns None if the native extension cannot encode the records, in which case the caller must encode them in
+        Python.
         """
         if native.absent is not None:
             return None
@@ -100,18 +107,22 @@ class RecordLookup:
         return native.extension.encode_found(leaves, packed, newer, keys_only, ciphers)
 
     def first_page(self, main: int) -> int:
-        """The position in `pages` of the leaf with the first record at or after revision `main`; otherwise the last leaf."""
+        """Return the position in `pages` at which to start searching for records at or after revision `main`."""
         return max(bisect_left(self._starts, main) - 1, 0)
 
     def value(self, main: int, sub: int) -> bytes | None:
-        """The encoded put at a revision; None if there is no such record. Raises `FormatError`."""
+        """Return the encoded put at the given revision, or None if there is no such record. Raises `FormatError` if the
+        file is corrupt.
+        """
         if not self.pages:
             return self._records.get(REVISION_STRUCT.pack(main, SEPARATOR, sub))
         span = self._span(main, sub)
         return self._buffer[span[0] : span[1]] if span is not None else None
 
     def size_of(self, packed: Sequence[int]) -> int:
-        """The total size of `value` for many packed revisions, without reading the values. Raises `FormatError`."""
+        """Return the total encoded size of the puts at the given packed revisions, without reading their values. Raises
+        `FormatError` if the file is corrupt.
+        """
         sizes: Sequence[int | None] = [None] * len(packed)
         if self._find is not None:
             sizes = native.extension.record_sizes(self._buffer, self._page_size, self._starts, self.pages, packed)
@@ -125,7 +136,7 @@ class RecordLookup:
 
     def _span(self, main: int, sub: int) -> tuple[int, int] | None:
         wanted = REVISION_STRUCT.pack(main, SEPARATOR, sub)
-        # The records of one transaction may fill many pages, which all start with the same main revision.
+        # A single transaction's records may span many pages, which then all start with the same main revision.
         low, high = self.first_page(main) + 1, bisect_right(self._starts, main)
         position = bisect_right(self.pages, wanted, low, high, key=self._first_key) - 1
         return self._in_leaf(self.pages[position], wanted)

@@ -1,21 +1,22 @@
-"""The reasons for which a request is refused, with etcd's exact messages, because clients compare the text.
+"""Defines the errors with which requests are rejected. The messages match etcd's exactly, because clients compare the
+text.
 
-Inside the store, a reason is raised with `Refused`. `Applied.refused` returns it to the caller. A refused request changes
-nothing. The codes are the names of gRPC's status codes, and the texts are those of etcd's newest releases.
+Internally, an error is raised as `Refused` and returned to the caller in `Applied.refused`. A rejected request does not
+modify the data. The codes are gRPC status code names, and the messages are taken from the latest etcd releases.
 """
 
 from typing import NamedTuple
 
 
 class Refusal(NamedTuple):
-    """One reason. `code` is the name of a gRPC status code."""
+    """The reason for rejecting a request. `code` is the name of a gRPC status code."""
 
     code: str
     text: str
 
 
 class Refused(Exception):
-    """Raised when a request is refused. Nothing was changed."""
+    """Raised when a request is rejected without being applied."""
 
     def __init__(self, refusal: Refusal) -> None:
         super().__init__(refusal.text)
@@ -37,7 +38,9 @@ COMPACTED = _refusal("OutOfRange", "mvcc: required revision has been compacted")
 FUTURE_REVISION = _refusal("OutOfRange", "mvcc: required revision is a future revision")
 INVALID_SORT = _refusal("InvalidArgument", "invalid sort option")
 TOO_MANY_REQUESTS = Refusal("Unknown", "etcdserver: too many requests")
-"""etcd's source declares ResourceExhausted, but etcd sends this code. Its clients compare the text."""
+"""etcd's source declares this error as ResourceExhausted, but the code actually sent is Unknown. Clients match on the
+message text.
+"""
 NO_SPACE = _refusal("ResourceExhausted", "mvcc: database space exceeded")
 CORRUPT = _refusal("DataLoss", "corrupt cluster")
 
@@ -84,7 +87,7 @@ SEALED_WITH_OUR_KEY = Refusal(
 
 
 def sealed_with_lost_key(name: str) -> Refusal:
-    """The refusal to read a value whose key is lost."""
+    """Return the error for reading a value whose encryption key has been lost."""
     return Refusal(
         "DataLoss", f"backstay: the value is encrypted with the key {name}, which was discarded with --without-key"
     )
@@ -92,4 +95,4 @@ def sealed_with_lost_key(name: str) -> Refusal:
 
 UNKNOWN_REQUEST = Refusal("Unimplemented", "backstay: this version does not support the request")
 UNKNOWN_ACTION = Refusal("InvalidArgument", "backstay: unknown alarm action")
-"""etcd crashes on such an action, and on every restart that replays it."""
+"""The error for an unknown alarm action. etcd crashes on such a request, and again on every restart that replays it."""

@@ -1,7 +1,7 @@
-"""The answers to applied requests. The server encodes them as responses.
+"""Result types for applied requests, which the server encodes as responses.
 
-`revision` is for the header of the response: the store's revision when the answer was made. Inside a transaction, answers
-before the first write have the old revision, and later answers have the new revision.
+`revision` is the revision at the time the result was produced, and is used for the response header. Within a
+transaction, results before the first write have the old revision and later results have the new one.
 """
 
 from typing import NamedTuple
@@ -13,66 +13,72 @@ from backstay.text.values import Revision
 
 
 class PutAnswer(NamedTuple):
-    """`previous` is None if the request did not ask for it, or if the key did not exist."""
+    """The result of a put. `previous` is None if the previous value was not requested or the key did not exist."""
 
     revision: Revision
     previous: KeyValue | None = None
 
 
 class RangeAnswer(NamedTuple):
-    """`total` counts all keys in the range, whatever the limit and the filters."""
+    """The result of a range request. `total` is the number of keys in the range, regardless of the limit and filters."""
 
     revision: Revision
     items: tuple[KeyValue, ...] = ()
     more: bool = False
     total: int = 0
     unread: UnreadRows | None = None
-    """Stands for `items` and `more` if the request's `ReadBudget` was too small."""
+    """The deferred read that replaces `items` and `more` if the range exceeded the request's `ReadBudget`."""
 
 
 class DeleteAnswer(NamedTuple):
-    """`previous` is in key order, and empty if the request did not ask for it."""
+    """The result of a delete request. `previous` lists the deleted records in key order, and is empty if they were not
+    requested.
+    """
 
     revision: Revision
     deleted: int = 0
     previous: tuple[KeyValue, ...] = ()
     unread: UnreadRows | None = None
-    """Stands for `previous` if the request's `ReadBudget` was too small."""
+    """The deferred read that replaces `previous` if the range exceeded the request's `ReadBudget`."""
 
 
 class TxnAnswer(NamedTuple):
-    """One answer for each operation of the branch that was taken; None for an empty operation."""
+    """The result of a transaction. `answers` has one result for each operation in the executed branch, with None for an
+    empty operation.
+    """
 
     succeeded: bool
     answers: tuple[PutAnswer | RangeAnswer | DeleteAnswer | TxnAnswer | None, ...] = ()
 
 
 class LeaseAnswer(NamedTuple):
-    """The lease as it was granted: its TTL may be longer than requested."""
+    """The result of a lease grant. The granted TTL may be longer than the requested TTL."""
 
     lease: Lease
 
 
 class AlarmAnswer(NamedTuple):
-    """The alarms that were listed, raised or lowered."""
+    """The alarms that a request listed, activated or deactivated."""
 
     alarms: tuple[Alarm, ...]
 
 
 class NamesAnswer(NamedTuple):
-    """Names in order: of all users, of all roles, or of one user's roles."""
+    """A sorted list of names: all users, all roles or the roles of one user."""
 
     names: tuple[str, ...]
 
 
 class PermissionsAnswer(NamedTuple):
-    """The permissions of one role."""
+    """The permissions granted to a role."""
 
     permissions: tuple[Permission, ...]
 
 
 class AuthStatusAnswer(NamedTuple):
-    """Whether access control is on, and the auth revision, which counts changes of users, roles and permissions."""
+    """Whether authentication is enabled, and the auth revision, which is incremented by changes to users, roles and
+    permissions.
+    """
 
     enabled: bool
     auth_revision: int

@@ -1,7 +1,8 @@
-"""A set of keys in order. The cost of a change does not depend on the number of keys.
+"""A sorted set of keys in which the cost of an update does not depend on the size of the set.
 
-The set consists of sorted lists of at most 2,000 keys. Adding or removing a key moves the keys of one list, and counting a range
-adds up the lengths of its lists. `KeyIndex` uses such a set for all keys of a store, and `KeyLives` for the deleted keys.
+The set is split into sorted chunks of at most 2,000 keys. Adding or removing a key only shifts the keys in one chunk,
+and a range is counted by summing chunk lengths. `KeyIndex` uses this set for all keys, and `KeyLives` uses it for
+deleted keys.
 """
 
 from bisect import bisect_left, bisect_right, insort
@@ -10,14 +11,15 @@ from itertools import chain
 
 _CHUNK = 1_000
 _MOST_UNSORTED = 1_000
-"""New keys are first collected in an unsorted list. This is its maximum length.
+"""The maximum number of new keys to buffer in an unsorted list.
 
-Then all its keys are moved into the sorted lists, which takes a millisecond. They are moved earlier if a method needs the order.
+When the buffer is full, its keys are merged into the sorted chunks, which takes about a millisecond. They are merged
+earlier if a method needs the keys in order.
 """
 
 
 class SortedKeys:
-    """Unique keys: add only keys that are not in the set."""
+    """A sorted set of keys. Callers must not add a key that is already in the set."""
 
     def __init__(self) -> None:
         self._chunks: list[list[bytes]] = []
@@ -26,17 +28,17 @@ class SortedKeys:
         self._unsorted: list[bytes] = []
 
     def add(self, key: bytes) -> None:
-        """Add a new key."""
+        """Add a key that is not yet in the set."""
         self._unsorted.append(key)
         if len(self._unsorted) >= _MOST_UNSORTED:
             self.settle()
 
     def add_all(self, keys: Iterable[bytes]) -> None:
-        """Add many new keys."""
+        """Add multiple keys that are not yet in the set."""
         self._unsorted += keys
 
     def remove(self, key: bytes) -> None:
-        """Remove a key of the set."""
+        """Remove a key, which must be in the set."""
         if self._unsorted:
             self.settle()
         index = bisect_right(self._firsts, key) - 1
@@ -50,14 +52,14 @@ class SortedKeys:
         del self._chunks[index], self._firsts[index]
 
     def count(self, start: bytes, end: bytes | None) -> int:
-        """How many keys are in [start, end); `end` None means all from `start` on."""
+        """Count the keys in [start, end). If `end` is None, there is no upper bound."""
         (first, low), (last, high) = self._bounds(start, end)
         if (last, high) <= (first, low):
             return 0
         return sum(map(len, self._chunks[first:last])) - low + high
 
     def between(self, start: bytes, end: bytes | None) -> Iterator[bytes]:
-        """The keys in [start, end), in order. The iterator is valid until the next change of the set."""
+        """Iterate in order over the keys in [start, end). The iterator is invalidated when the set is modified."""
         return chain.from_iterable(self._slices(*self._bounds(start, end)))
 
     def _slices(self, begin: tuple[int, int], end: tuple[int, int]) -> Iterator[list[bytes]]:
@@ -70,7 +72,7 @@ class SortedKeys:
             yield self._chunks[last][:high]
 
     def _bounds(self, start: bytes, end: bytes | None) -> tuple[tuple[int, int], tuple[int, int]]:
-        """Where the range begins and ends, each as the number of a chunk and a position in this chunk."""
+        """Return the start and end of the range, each as a chunk index and a position within that chunk."""
         if self._unsorted:
             self.settle()
         if not self._chunks:
@@ -85,7 +87,7 @@ class SortedKeys:
         return index, bisect_left(self._chunks[index], key)
 
     def settle(self) -> None:
-        """Move the keys that were added since the last call into the sorted lists."""
+        """Merge the buffered new keys into the sorted chunks."""
         added, self._unsorted = self._unsorted, []
         if len(added) > _MOST_UNSORTED or not self._chunks:
             keys = [key for chunk in self._chunks for key in chunk] + added

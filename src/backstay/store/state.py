@@ -1,7 +1,8 @@
-"""The state of a store: the records that are newer than its base, the index of all keys, leases, users, alarms and members.
+"""The in-memory MVCC state: records newer than the base database file, the key index, leases, users, alarms and
+members.
 
-`loader` makes a state from a bbolt file, and `store.apply` changes it entry by entry. Records in the base are read from the file
-and not kept in memory. This module also encodes the state as buckets of a database.
+`loader` builds the state from a bbolt file, and `store.apply` updates it for each WAL entry. Records in the base file
+are read on demand instead of being held in memory. This module also encodes the state as database buckets.
 """
 
 from bisect import bisect_left
@@ -27,34 +28,38 @@ from backstay.store.record_leaves import Row
 from backstay.text.values import NO_COMPACTION, MemberId, Revision
 
 DEFAULT_MINIMUM_LEASE_TTL = 2
-"""Seconds: one and a half election timeouts of the default 1 s, rounded up. A lease with a shorter TTL gets this TTL."""
+"""The minimum lease TTL in seconds, which is 1.5 times the default election timeout of 1 s, rounded up. Shorter TTLs
+are raised to this value.
+"""
 
 EMPTY_STORE = Revision(1)
 
 MANY_RECORDS = 1_000
-"""In a larger revision, the deletions are added together."""
+"""If a revision has more records than this, its deletions are added in bulk."""
 _RECORDS_PER_STEP = 1_000
-"""Compacted records to measure in one step, which takes a few milliseconds."""
+"""The number of compacted records whose size is computed per step. Each step takes a few milliseconds."""
 
 _new_item = tuple.__new__
-"""Creates a named tuple in half the time that a call of its class takes. Used only in methods that run for most requests."""
+"""Creates a named tuple in half the time of calling its class. This is only used on hot paths."""
 
 
 @dataclass(slots=True)
 class AccessRules:
-    """Users, roles, and whether access control is on."""
+    """The authentication state: users, roles and whether authentication is enabled."""
 
     enabled: bool = False
     revision: int = 1
     users: dict[str, User] = field(default_factory=dict)
     roles: dict[str, Role] = field(default_factory=dict)
     unhashed: list[str] = field(default_factory=list)
-    """Users whose password is in plain text in a log of etcd 3.4. Such passwords are not stored, so these users cannot log in."""
+    """Users whose password appears in plaintext in an etcd 3.4 WAL. Plaintext passwords are not stored, so these users
+    cannot log in.
+    """
 
 
 @dataclass(slots=True)
 class Membership:
-    """The members of the cluster, and the version that they have agreed on. `version` is empty until they agree."""
+    """The cluster's members and its agreed version. `version` is empty until the members have agreed on one."""
 
     members: dict[MemberId, Member] = field(default_factory=dict)
     removed: set[MemberId] = field(default_factory=set)
@@ -64,17 +69,17 @@ class Membership:
 
     @property
     def voters(self) -> frozenset[MemberId]:
-        """The voters in the raft configuration or, if none is stored, all members that are not learners."""
+        """The voters in the Raft configuration or, if no configuration is stored, all members that are not learners."""
         if self.conf_state is not None:
             return frozenset(self.conf_state.voters + self.conf_state.voters_outgoing)
         return frozenset(member.id for member in self.members.values() if not member.is_learner)
 
     @property
     def is_single(self) -> bool:
-        """Whether only one member has ever started, so that all entries in its log are committed.
+        """Whether only one member has ever started, in which case all entries in its WAL are committed.
 
-        The list of members decides, not the raft configuration, because `etcdutl snapshot restore` keeps the raft configuration of
-        the old cluster. A member without a name was added but has never started, so it has no log.
+        This is based on the member list instead of the Raft configuration, because `etcdutl snapshot restore` keeps the
+        old cluster's Raft configuration. A member without a name has been added but never started, so it has no WAL.
         """
         if not self.members:
             return len(self.voters) == 1
@@ -82,14 +87,15 @@ class Membership:
 
     @property
     def is_founded(self) -> bool:
-        """Whether the cluster has been created, so that at least one member is known."""
+        """Whether the cluster has been bootstrapped, meaning that at least one member is known."""
         return bool(self.members or self.conf_state)
 
 
 class StoreState:
-    """The state of one store. Read it freely; change it through `store.apply` only.
+    """The in-memory MVCC state. Any code can read it, but it must only be modified through `store.apply`.
 
-    With encryption at rest, all records have sealed values, as on disk. `opened` returns them as clients see them.
+    With encryption at rest, records hold encrypted values, as they do on disk. Use `opened` to decrypt them for
+    clients.
     """
 
     def __init__(self, base: Base) -> None:
@@ -107,36 +113,37 @@ class StoreState:
         self.base = base
         """The records in the database file."""
         self._recent: dict[int, KeyValue] = {}
-        """The newer records by packed revision, in order."""
+        """The records that are newer than the database file, indexed by packed revision and kept in revision order."""
         self._recent_revisions: list[int] = []
-        """The keys of `_recent`."""
+        """The packed revisions in `_recent`, as a sorted list."""
         self._base_revision = Revision(0)
-        """Records up to this revision were moved from `_recent` into the base."""
+        """The revision up to which records have been moved from `_recent` to the database file."""
         self.superseded = Superseded()
         self.sealing: Sealing | None = None
-        """Seals and opens values. None for a store without encryption, and while a log is replayed."""
+        """The keyring that encrypts and decrypts values. None if encryption is disabled, and during WAL replay."""
         self.sealing_note: SealingNote | None = None
-        """Identifies the encryption keys of the values in the base and in the log."""
+        """Metadata that identifies the keys with which the values in the database and the WAL are encrypted."""
 
     @property
     def compact_revision(self) -> Revision:
-        """The newest compaction, finished or not; `NO_COMPACTION` before the first."""
+        """The revision of the latest compaction, even if it is still in progress, or `NO_COMPACTION` if there has been none."""
         markers = (self.scheduled_compaction, self.finished_compaction)
         return max((marker for marker in markers if marker is not None), default=NO_COMPACTION)
 
     @property
     def record_count(self) -> int:
-        """How many records are newer than the base."""
+        """The number of records that are newer than the database file."""
         return len(self._recent)
 
     def records(self) -> Iterator[Record]:
-        """The records newer than the base, in order."""
+        """Iterate over the records that are newer than the database file, in revision order."""
         return (Record(unpack(packed), item) for packed, item in self._recent.items())
 
     def records_since(self, main: int) -> Iterator[tuple[int, bytes]]:
-        """The packed revision and the key of every record from revision `main` on, in order.
+        """Yield the packed revision and key of every record from revision `main` onwards, in revision order.
 
-        Older records are not read. The result is valid until the next write. Raises `FormatError` if the base is damaged.
+        Older records are skipped. The iterator is invalidated by the next write. Raises `FormatError` if the database
+        file is corrupt.
         """
         first = main << MAIN_SHIFT
         for heads in self.base.heads_since(main):
@@ -148,21 +155,24 @@ class StoreState:
             yield packed, self._recent[packed].key
 
     def opened(self, item: KeyValue) -> KeyValue:
-        """A record with its value as clients see it. Raises `FormatError`, and `Refused` if the key of the value is lost."""
+        """Return the record with its value decrypted. Raises `FormatError` if decryption fails, or `Refused` if the
+        encryption key has been lost.
+        """
         if self.sealing is None or not item[4]:
             return item
         key, create, mod, version, value, lease = item
         return _new_item(KeyValue, (key, create, mod, version, self.sealing.open(key, value), lease))
 
     def opened_all(self, items: list[KeyValue]) -> list[KeyValue]:
-        """The same as `opened` for many records."""
+        """Return the records with their values decrypted."""
         return items if self.sealing is None else list(map(self.opened, items))
 
     def changes_since(self, revision: Revision, within: KeyRange, most: int) -> dict[bytes, KeyValue | None] | None:
-        """Map each key of a range that was written after `revision` to its newest record, with the value as clients see it.
+        """Return a mapping from each key in the range that was written after `revision` to its latest decrypted record,
+        or to None if the key was deleted.
 
-        Deleted keys map to None. Returns None instead of a mapping if more than `most` records would have to be searched, or if
-        some of these records are no longer in memory.
+        Returns None instead of a mapping if more than `most` records would have to be scanned, or if some of them are
+        no longer in memory.
         """
         revisions = self._recent_revisions
         first = bisect_left(revisions, (revision + 1) << MAIN_SHIFT)
@@ -178,11 +188,14 @@ class StoreState:
         return changes
 
     def frozen_rows(self) -> Collection[Row]:
-        """A copy of `records`, which another thread can read while the state changes."""
-        return self._recent.copy().items()  # a list would need a new tuple for each record
+        """Return a copy of the in-memory records that another thread can read while the state is being modified."""
+        # Copy the dictionary, because building a list would allocate a tuple for each record.
+        return self._recent.copy().items()
 
     def read(self, key: bytes, at: Revision | None = None) -> KeyValue | None:
-        """The value and metadata of `key`, now or at revision `at`; None if the key does not exist at that revision."""
+        """Return the value and metadata of `key` at revision `at` (by default the latest), or None if the key does not
+        exist at that revision.
+        """
         packed = self.index.find(key, at)
         if packed is None or packed & 1:
             return None
@@ -190,21 +203,23 @@ class StoreState:
         return recent if recent is not None else self.base.record(packed >> MAIN_SHIFT, packed >> SUB_SHIFT & MOST_SUB)
 
     def prefetch(self, keys: list[bytes]) -> None:
-        """Make the next `read` of each of these keys faster. This changes nothing."""
+        """Prefetch the given keys into the CPU cache to speed up the next `read` of each. The state is not modified."""
         self.index.prefetch(keys, self._recent)
 
     def read_all(self, keys: Iterable[bytes], at: Revision | None = None) -> list[KeyValue]:
-        """The same as `read` for many keys, in order, without those that do not exist."""
+        """Return the records of the given keys in order, omitting keys that do not exist."""
         return self.puts([packed for packed in self.index.newest_of(keys, at) if not packed & 1])
 
     def puts(self, revisions: list[int]) -> list[KeyValue]:
-        """The puts at these packed revisions, which the store must have. Raises `FormatError` if the base is damaged."""
+        """Return the puts at the given packed revisions, all of which must exist. Raises `FormatError` if the database
+        file is corrupt.
+        """
         found = list(map(self._recent.get, revisions))
         older = iter(self.base.records([packed for packed, item in zip(revisions, found, strict=True) if item is None]))
         return [item if item is not None else next(older) for item in found]
 
     def encode_all(self, keys: Sequence[bytes], at: Revision | None = None, *, keys_only: bool = False) -> bytes:
-        """The same as `read_all`, encoded as rows of the answer to a range, with opened values. All `keys` must exist."""
+        """Read the given keys and encode them as rows of a range response, with decrypted values. All `keys` must exist."""
         if keys_only and (versions := self.base.versions) is not None:
             return versions.encode(keys, self.index.newest_of(keys, at), self._recent)
         ciphers = self.sealing.native_ciphers if self.sealing is not None and not keys_only else ()
@@ -216,15 +231,15 @@ class StoreState:
         return mvcc.encode_rows(map(without_value if keys_only else self.opened, self.read_all(keys, at)))
 
     def keys(self, within: KeyRange, at: Revision | None = None) -> Iterator[bytes]:
-        """The keys that exist inside a range now or at revision `at`, in order."""
+        """Iterate in order over the keys in a range that exist at revision `at` (by default the latest)."""
         return self.index.live_keys(*within, at)
 
     def count(self, within: KeyRange, at: Revision | None = None) -> int:
-        """The number of keys that `keys` would return."""
+        """Count the keys in a range that exist at revision `at` (by default the latest)."""
         return self.index.count(*within, at)
 
     def append(self, records: list[Record]) -> None:
-        """Add `records`, which all belong to the next revision."""
+        """Append `records`, which must all belong to the next revision."""
         if len(records) <= MANY_RECORDS:
             self._append_each(records)
             return
@@ -235,7 +250,7 @@ class StoreState:
                 self._append_each(run)
 
     def _append_tombstones(self, records: list[Record]) -> None:
-        """The same as `_append_each` for consecutive deletions of existing keys, several times faster."""
+        """Append consecutive deletions of existing keys in bulk, which is several times faster than `_append_each`."""
         revisions = list(range(pack(records[0].revision), pack(records[-1].revision) + 1, 1 << SUB_SHIFT))
         items = [record.item for record in records]
         keys = [item.key for item in items]
@@ -255,9 +270,10 @@ class StoreState:
             self.revision = Revision(revision.main)
 
     def adopt_base(self, base: Base, revision: Revision) -> dict[int, KeyValue]:
-        """Use a new base, which has every record up to `revision`.
+        """Switch to a new base database that contains every record up to `revision`.
 
-        Returns the table of records that were in memory so far. Freeing this table takes long, so a server empties it in steps.
+        Returns the previous table of in-memory records. Freeing this table is slow, so the server empties it
+        incrementally.
         """
         newer = list(takewhile(lambda row: row[0] >> MAIN_SHIFT > revision, reversed(self._recent.items())))
         held, self._recent = self._recent, dict(reversed(newer))
@@ -267,14 +283,17 @@ class StoreState:
         return held
 
     def put_plain(self, key: bytes, value: bytes) -> KeyValue:
-        """Put a key without lease and options, faster than `WriteBatch.put`. The key must not be attached to a lease."""
+        """Put a key with no lease or options. This is faster than `WriteBatch.put`. The key must not be attached to a lease."""
         return self.put_over(self.read(key), key, value)
 
     def put_over(self, before: KeyValue | None, key: bytes, value: bytes) -> KeyValue:
-        """The same as `put_plain`, for callers that have already read the key. `before` is its record; None if it did not exist."""
+        """Put a key like `put_plain`, for callers that have already read the key. `before` is its current record, or
+        None if it does not exist.
+        """
         main = self.revision + 1
         fields = (key, main, main, 1, value, 0)
-        if before is not None:  # before[0] equals `key`. All records of a key share one object, which saves memory
+        # Reuse `before[0]`, which equals `key`, so that all records of a key share one object and use less memory.
+        if before is not None:
             fields = (before[0], before[1], main, before[3] + 1, value, 0)
         item = _new_item(KeyValue, fields)
         packed = main << MAIN_SHIFT
@@ -285,10 +304,11 @@ class StoreState:
         return item
 
     def compact_in_steps(self, keys_per_step: int) -> Iterator[None]:
-        """Remove the compacted records from the index, some keys at a time.
+        """Incrementally remove compacted records from the index, yielding after each step.
 
-        The records themselves stay, in the base and in memory, until a checkpoint rewrites the base. The base may have older
-        records of the same key, so a file without the newer ones would have a version gap (`formats.record_scan`).
+        The records themselves remain in the database file and in memory until a checkpoint rewrites the file. The file
+        may contain older records of the same key, so dropping only the newer ones would create a version gap (see
+        `formats.record_scan`).
         """
         at = self.compact_revision
         for removed in self.index.compact_in_steps(at, keys_per_step):
@@ -297,25 +317,31 @@ class StoreState:
                 yield
 
     def _size_of(self, revisions: list[int]) -> int:
-        """About how many bytes the puts at these packed revisions take."""
+        """Return the approximate total size in bytes of the puts at the given packed revisions."""
         puts = {packed: self._recent.get(packed) for packed in revisions if not packed & 1}
         in_base = self.base.size_of([packed for packed, item in puts.items() if item is None])
         return in_base + sum(len(item.key) + len(item.value) for item in puts.values() if item is not None)
 
     def pages(self) -> Iterator[RecordPage]:
-        """All stored records for `hashkv`, including compacted ones; those of the base come first."""
+        """Iterate over all stored records, including compacted ones, as input for `hashkv`. Records from the database
+        file come first.
+        """
         return self.frozen_pages()()
 
     def frozen_pages(self) -> Callable[[], Iterator[RecordPage]]:
-        """A function that returns `pages` as they are now. Another thread can call it while the state changes."""
+        """Capture the current records and return a function that iterates over them like `pages`. Another thread can
+        call the function while the state is being modified.
+        """
         return partial(record_pages, self.base, self.frozen_rows())
 
     def has_alarm(self, kind: schema.AlarmType) -> bool:
-        """Whether any member raised an alarm of this kind."""
+        """Check whether any member has an active alarm of the given type."""
         return any(alarm.kind == kind for alarm in self.alarms)
 
     def bucket_items(self, bucket: bytes) -> list[tuple[bytes, bytes]]:
-        """The elements of a bucket other than `key`, in order. Elements that backstay does not use are copied from the base."""
+        """Return the sorted elements of a bucket other than `key`. Elements that backstay does not use are copied
+        unchanged from the database file.
+        """
         whole = self._whole_bucket(bucket)
         if whole is None:
             whole = dict(self.base.items(bucket)) | self._changed_items(bucket)
@@ -324,16 +350,18 @@ class StoreState:
         return sorted(whole.items())
 
     def frozen_buckets(self, names: Iterable[bytes]) -> Callable[[], dict[bytes, list[tuple[bytes, bytes]]]]:
-        """A function that returns `bucket_items` of all `names` as they are now, on any thread.
+        """Capture the current contents of the named buckets and return a function that provides them and can be called
+        from any thread.
 
-        Only the leases are encoded by that function, because a store may have many of them. This method encodes all other elements.
+        Encoding the leases is deferred to the returned function because there may be many of them. All other elements
+        are encoded immediately.
         """
         leases = list(self.leases.granted.values())
         others = {name: self.bucket_items(name) for name in names if name != schema.LEASE}
         return lambda: others | {schema.LEASE: sorted(map(schema.encode_lease, leases))}
 
     def _whole_bucket(self, bucket: bytes) -> dict[bytes, bytes] | None:
-        """The elements of a bucket that this state replaces completely; None for all other buckets."""
+        """Return the elements of a bucket whose contents are held entirely in memory, or None for any other bucket."""
         if bucket == schema.LEASE:
             return dict(map(schema.encode_lease, self.leases.granted.values()))
         if bucket == schema.ALARM:
@@ -349,7 +377,7 @@ class StoreState:
         return None
 
     def _changed_items(self, bucket: bytes) -> dict[bytes, bytes]:
-        """The elements that this state replaces in a bucket that may also contain other elements."""
+        """Return the elements that the in-memory state overrides in a bucket that may also contain other elements."""
         items: dict[bytes, bytes] = {}
         if bucket == schema.AUTH:
             items[schema.AUTH_ENABLED] = b"\1" if self.access.enabled else b"\0"
@@ -370,7 +398,7 @@ class StoreState:
 
 
 def record_pages(base: Base, newer: Iterable[Row]) -> Iterator[RecordPage]:
-    """All records of a base, and the newer ones, for `hashkv`."""
+    """Yield the records of `base` followed by the `newer` records, as input for `hashkv`."""
     yield from base.pages()
     for packed, item in newer:
         key, value = mvcc.encode_record(Record(unpack(packed), item))
@@ -378,7 +406,9 @@ def record_pages(base: Base, newer: Iterable[Row]) -> Iterator[RecordPage]:
 
 
 def without_value(item: KeyValue) -> KeyValue:
-    """A row for a range request with keys_only. etcd answers such requests from its index, which has no leases."""
+    """Strip the value and lease from a record for a `keys_only` response. etcd serves these requests from its index,
+    which does not contain leases.
+    """
     return item._replace(value=b"", lease=0)
 
 
@@ -388,23 +418,25 @@ def _marker(revision: Revision | None) -> bytes:
 
 # --- compacted bytes ---
 #
-# Counts the bytes that compacted history still takes on disk, to decide when to rewrite the base.
+# Tracks the disk space still occupied by compacted history, which determines when the database file is rewritten.
 
 
 class Superseded:
-    """The bytes of compacted records, by compaction. They are estimates, because a checkpoint may run during a compaction."""
+    """The total size of the records removed by each compaction. The sizes are estimates because a checkpoint may run
+    during a compaction.
+    """
 
     def __init__(self) -> None:
         self._sizes: Counter[Revision] = Counter()
         self.total = 0
-        """Bytes in the base and in the log."""
+        """The total size in bytes of the compacted records in the database file and the WAL."""
 
     def add(self, at: Revision, size: int) -> None:
-        """Add the size of records that the compaction at `at` has removed from the index."""
+        """Add the size of records that the compaction at revision `at` has removed from the index."""
         self._sizes[at] += size
         self.total += size
 
     def rewrote_base(self, compacted: Revision) -> None:
-        """Call this after a checkpoint has rewritten the base without the history below `compacted`."""
+        """Update the totals after a checkpoint has rewritten the database without the history before revision `compacted`."""
         self._sizes = Counter({at: size for at, size in self._sizes.items() if at > compacted})
         self.total = self._sizes.total()

@@ -1,8 +1,9 @@
-"""Finds the keys that some log entries can read or write, so that a few entries can be applied without an index of all keys.
+"""Determines which keys a set of WAL entries can read or write, so that a few entries can be applied without indexing
+every key.
 
-Most requests contain their keys and ranges. Only leases affect other keys: revoking a lease deletes every key that is attached
-to it, and with access control, using a lease needs permission for all these keys. The result may have too many keys, because both
-branches of every transaction are included.
+Most requests specify their keys and ranges explicitly. Only leases affect other keys: revoking a lease deletes all
+attached keys, and with authentication enabled, using a lease requires permission for all of them. The result is an
+overestimate because it includes both branches of every transaction.
 """
 
 from collections.abc import Iterable
@@ -13,12 +14,13 @@ from backstay.store.key_ranges import KeyRange, RangeSet, key_range
 
 
 class Interest:
-    """The keys and leases that `bodies` can read or write."""
+    """The set of keys and leases that the requests in `bodies` can read or write."""
 
     def __init__(self, bodies: Iterable[Message]) -> None:
         self.leases: set[int] = set()
         ranges: set[KeyRange] = set()
-        for message in bodies:  # one at a time: together they are as large as the log
+        # Process the requests one at a time, because together they would take as much memory as the whole WAL.
+        for message in bodies:
             pending = [message]
             while pending:
                 body = pending.pop()
@@ -36,7 +38,7 @@ class Interest:
         self._ranges = RangeSet(ranges)
 
     def holds(self, key: bytes) -> bool:
-        """Whether `key` is in a range that an entry contains."""
+        """Check whether `key` is in a range that one of the requests accesses."""
         return self._ranges.holds(key)
 
 

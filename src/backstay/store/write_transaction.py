@@ -1,10 +1,11 @@
-"""Collects the writes of one request, which become visible together as one revision.
+"""Collects the writes of a request so that they become visible atomically as one revision.
 
-Reads through a batch include its own writes, so an operation of a transaction reads what earlier operations have written. If the
-batch is dropped without `commit`, nothing changes: this is how a transaction is refused.
+Reads through a batch see its own writes, so each operation in a transaction sees the effects of earlier operations. A
+batch that is discarded without `commit` has no effect, which is how a rejected transaction is rolled back.
 
-In an encrypted store, a batch seals the values, and lists the operations that it has done. The log then contains this list instead
-of the request, because the request may contain other values in plain text: in conditions, and in the branch that was not taken.
+With encryption at rest, the batch encrypts the values and records the operations that it performed. These operations
+are written to the WAL instead of the original request, because the request may contain other plaintext values in its
+comparisons and in the branch that was not taken.
 """
 
 import heapq
@@ -24,7 +25,9 @@ from backstay.text.values import LeaseId, Revision
 
 
 class WriteBatch:
-    """Writes on top of `state`, all with the next main revision and sub revisions 0, 1, 2, ... in order."""
+    """A set of uncommitted writes on top of `state`. All writes share the next main revision and have sub-revisions 0,
+    1, 2 and so on.
+    """
 
     def __init__(self, state: StoreState, budget: ReadBudget | None = None) -> None:
         self._budget = budget
@@ -35,33 +38,35 @@ class WriteBatch:
         self._done: list[Operation] = []
 
     def sealed(self, body: Message) -> Message:
-        """The request for the log: like `body`, but with sealed values and without everything that had no effect."""
+        """Return the version of `body` to write to the WAL, with values encrypted and the parts that had no effect removed."""
         if isinstance(body, requests.Txn):
             return requests.Txn(success=tuple(self._done))
         return self._done[0].put or body if isinstance(body, requests.Put) else body
 
     @property
     def revision(self) -> Revision:
-        """The revision inside the transaction: the store's revision before the first write, and the new revision after it."""
+        """The revision as seen within the transaction: the current revision before the first write, and the new
+        revision afterwards.
+        """
         return Revision(self._main) if self.records else self._state.revision
 
     @property
     def compact_revision(self) -> Revision:
-        """The store's compact revision."""
+        """The compact revision of the underlying state."""
         return self._state.compact_revision
 
     def read(self, key: bytes, at: Revision | None = None) -> KeyValue | None:
-        """Read a key, including the writes of this batch."""
+        """Read a key, taking this batch's uncommitted writes into account."""
         if key in self._newest and (at is None or at >= self._main):
             return self._newest[key]
         return self._state.read(key, at)
 
     def read_all(self, keys: Iterable[bytes], at: Revision | None = None) -> list[KeyValue]:
-        """The same as `read` for many keys, without those that do not exist."""
+        """Return the records of the given keys, omitting keys that do not exist."""
         return [item for key in keys if (item := self.read(key, at)) is not None]
 
     def keys(self, within: KeyRange, at: Revision | None = None) -> Iterator[bytes]:
-        """The keys that exist inside a range, in order."""
+        """Iterate in order over the keys that exist in a range, taking uncommitted writes into account."""
         if not self._newest or (at is not None and at < self._main):
             return self._state.keys(within, at)
         start, end = within
@@ -70,7 +75,7 @@ class WriteBatch:
         return heapq.merge(older, (key for key in own if self._newest[key] is not None))
 
     def count(self, within: KeyRange, at: Revision | None = None) -> int:
-        """The number of keys that `keys` would return."""
+        """Count the keys that exist in a range, taking uncommitted writes into account."""
         if not self._newest or (at is not None and at < self._main):
             return self._state.count(within, at)
         count = self._state.count(within)
@@ -80,15 +85,17 @@ class WriteBatch:
         return count
 
     def opened_all(self, items: list[KeyValue]) -> list[KeyValue]:
-        """See `StoreState.opened`."""
+        """Return the records with their values decrypted."""
         return self._state.opened_all(items)
 
     def read_range(self, request: requests.Range) -> RangeAnswer:
-        """Answer a range. Its rows stay unread if they exceed the budget. Raises `Refused`."""
+        """Execute a range request. If the range exceeds the read budget, reading its rows is deferred. Raises `Refused`
+        if the request is rejected.
+        """
         view = self if self._newest else self._state
         if (unread := self._postpone(request)) is None:
             return range_request.read_range(view, request)
-        # Without its end, the range is only checked.
+        # If counting is also deferred, drop the range end so that the request is only validated.
         counted = replace(request, count_only=True, range_end=request.range_end if unread.is_counted else b"")
         return range_request.read_range(view, counted)._replace(unread=unread)
 
@@ -103,7 +110,7 @@ class WriteBatch:
         return UnreadRows(view, request, is_counted=not range_request.keys_to_count(self._state, request))
 
     def put(self, request: requests.Put) -> PutAnswer:
-        """Write one key. Raises `Refused`."""
+        """Execute a put. Raises `Refused` if the request is rejected, for example because its lease does not exist."""
         if request.lease and LeaseId(request.lease) not in self._state.leases.granted:
             raise Refused(request_errors.LEASE_NOT_FOUND)
         before = self.read(request.key)
@@ -130,7 +137,7 @@ class WriteBatch:
         return sealing.seal(request.key, request.value) if sealing is not None else request.value
 
     def delete_range(self, request: requests.DeleteRange) -> DeleteAnswer:
-        """Delete the keys of a range, in key order."""
+        """Delete the keys in a range, in key order."""
         keys = list(self.keys(key_range(request.key, request.range_end)))
         unread = self._postpone(requests.Range(request.key, request.range_end)) if request.prev_kv else None
         previous = self.opened_all(self.read_all(keys)) if request.prev_kv and unread is None else []
@@ -140,8 +147,8 @@ class WriteBatch:
         return DeleteAnswer(self.revision, len(keys), tuple(previous), unread)
 
     def delete(self, keys: list[bytes]) -> None:
-        """Delete `keys`, all of which exist."""
-        main, new = self._main, tuple.__new__  # three times as fast as calling the classes
+        """Delete `keys`, all of which must exist."""
+        main, new = self._main, tuple.__new__  # `tuple.__new__` is three times as fast as calling the classes.
         self.records += [
             new(Record, (new(RevisionKey, (main, sub, True)), new(KeyValue, (key, 0, 0, 0, b"", 0))))
             for sub, key in enumerate(keys, len(self.records))
@@ -149,5 +156,5 @@ class WriteBatch:
         self._newest |= dict.fromkeys(keys)
 
     def commit(self) -> None:
-        """Make the writes part of the store."""
+        """Apply the batch's writes to the state."""
         self._state.append(self.records)

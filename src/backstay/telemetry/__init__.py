@@ -1,4 +1,6 @@
-"""Feedback from long work: progress, notes, warnings and `details`; the diagnostic log (`log`, `log_handlers`, `redaction`)."""
+"""Progress reporting, user-facing notes, warnings and verbose output (`details`), and the diagnostic log (`log`,
+`log_handlers`, `redaction`).
+"""
 
 lazy from backstay.telemetry.progress import Progress, SilentProgress
 lazy from backstay.telemetry.reporter import Reporter, SilentReporter

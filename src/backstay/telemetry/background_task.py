@@ -1,4 +1,4 @@
-"""Long work that begins before anybody waits for it, for example while a person reads a plan."""
+"""Starts long-running work in the background before its result is needed, for example while the user is reviewing a plan."""
 
 import contextvars
 import threading
@@ -9,9 +9,10 @@ from backstay.telemetry.progress import Progress
 
 
 class BackgroundTask[T]:
-    """Runs `work` in a thread during a `with` block. Its progress stays hidden until `wait`.
+    """A context manager that runs `work` on a background thread. Progress is not displayed until `wait` is called.
 
-    If the block ends first, the work gets an exception at its next report of progress, and the block waits until it has ended.
+    If the `with` block exits first, the work is cancelled by an exception at its next progress report, and the block
+    waits for the thread to finish.
     """
 
     def __init__(self, work: Callable[[Progress], T]) -> None:
@@ -28,7 +29,9 @@ class BackgroundTask[T]:
         self._pool.shutdown()
 
     def wait(self, progress: Progress) -> T:
-        """Show the rest of the work in `progress`, and return its result. Raises the errors of the work."""
+        """Wait for the task and return its result, reporting the remaining work to `progress`. Exceptions from the task
+        are propagated.
+        """
         if not self._future.done():
             self._progress.show_in(progress)
         return self._future.result()
@@ -64,7 +67,7 @@ class _HiddenProgress:
                 self._shown.advance(done_bytes)
 
     def finish(self) -> None:
-        """Whoever waits finishes the progress."""
+        """Do nothing, because the caller of `wait` is responsible for finishing the progress display."""
 
     def _end_if_cancelled(self) -> None:
         if self.is_cancelled:

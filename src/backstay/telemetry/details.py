@@ -1,4 +1,4 @@
-"""What -v adds to a command: sentences for the user, without a timestamp. The diagnostic log gets them too."""
+"""Verbose output for `-v`: user-facing messages without timestamps. The messages are also written to the diagnostic log."""
 
 import logging
 
@@ -6,5 +6,5 @@ details_log = logging.getLogger("backstay.details")
 
 
 def log_detail(sentence: str) -> None:
-    """Show `sentence` on stderr if -v was given. It must not contain a value of etcd, or a secret."""
+    """Print `sentence` to stderr if `-v` was given. The message must not contain etcd values or secrets."""
     details_log.info("%s", sentence)

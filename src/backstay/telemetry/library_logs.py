@@ -1,7 +1,8 @@
-"""Keeps the log records of urllib3 and botocore about backstay's requests out of every log.
+"""Suppresses the log records that urllib3 and botocore emit for backstay's requests.
 
-These libraries log paths, headers and bodies, which contain webhook URLs, session tokens and the plaintext keys sent to AWS KMS.
-A program that embeds backstay may have a handler on the root logger, and still receives the records about its own requests.
+These libraries log paths, headers and bodies, which can contain webhook URLs, session tokens and plaintext keys sent to
+AWS KMS. An application that embeds backstay may have a handler on the root logger, and it still receives the records
+for its own requests.
 """
 
 import logging
@@ -21,7 +22,7 @@ _is_muted = ContextVar("is_muted", default=False)
 
 @contextmanager
 def libraries_muted() -> Iterator[None]:
-    """Drop the records that the libraries log in this thread during the block."""
+    """Suppress urllib3 and botocore log records from the current thread for the duration of the `with` block."""
     for name in _LOGGERS:
         logging.getLogger(name).addFilter(_is_allowed)
     with _is_muted.set(True):

@@ -1,11 +1,12 @@
-"""How code writes to the diagnostic log. Each module has its own `logging.getLogger(__name__)`, and the main program adds handlers.
+"""Helpers for writing to the diagnostic log. Each module uses its own `logging.getLogger(__name__)`, and the entry
+point installs the handlers.
 
-    info     a decision with its reason, or a request that was slow or has failed
-    debug    another request, a retry, or a command on the host
+    info     a decision and its reason, or a slow or failed request
+    debug    any other request, a retry or a command run on the host
 
--vv shows both levels. Only servers use the higher ones, which Python prints even without a handler. A warning for the user goes
-to a `Reporter`, and a sentence for -v to `details.py`.
-Never log a value of etcd, the body of a request, or a secret.
+`-vv` shows both levels. Higher levels are only used by servers, because Python prints them even without a handler. Send
+user-facing warnings to a `Reporter`, and `-v` messages to `details.py`. Never log etcd values, request bodies or
+secrets.
 """
 
 import logging
@@ -18,16 +19,16 @@ from backstay.errors import BackstayError, Unexpected
 SLOW_SECONDS = 2.0
 
 FIELDS = "fields"
-"""The attribute of a log record that holds its fields."""
+"""The name of the log record attribute that holds structured fields."""
 
 
 def fields(**values: object) -> Mapping[str, object]:
-    """The `extra` of a log call; an underscore in a name is written as a dash."""
+    """Build the `extra` argument for a logging call. Underscores in field names are converted to dashes."""
     return {FIELDS: {name.replace("_", "-"): value for name, value in values.items()}}
 
 
 class Stopwatch:
-    """Measures the time since its creation."""
+    """Measures the time elapsed since the stopwatch was created."""
 
     def __init__(self) -> None:
         self._start = time.monotonic()
@@ -38,7 +39,7 @@ class Stopwatch:
 
     @contextmanager
     def pause(self) -> Iterator[None]:
-        """Do not count the time of the block."""
+        """Exclude the time spent in the `with` block from the measurement."""
         counted = self.seconds
         try:
             yield
@@ -54,9 +55,10 @@ def log_request(
     routine: tuple[type[BaseException], ...] = (),
     quoted: tuple[type[Exception], ...] = (),
 ) -> Iterator[Stopwatch]:
-    """Log the request that the block makes, with its duration and its error.
+    """Log the request made in the `with` block, including its duration and any error.
 
-    `routine` exceptions are ordinary answers. The texts of `quoted` exceptions are safe to log, like those of declared errors.
+    Exceptions in `routine` are treated as normal responses. The messages of exceptions in `quoted` are safe to log, as
+    are the messages of backstay's own errors.
     """
     stopwatch = Stopwatch()
     try:
@@ -74,7 +76,7 @@ def log_request(
 def log_result(
     log: logging.Logger, request: str, seconds: float, result: str = "ok", *, is_failure: bool = False
 ) -> None:
-    """Log a request that has ended. If it was slow or has failed, it gets the level info."""
+    """Log a completed request, at info level if it was slow or failed and at debug level otherwise."""
     if is_failure:
         log.info("%s failed after %.3f s: %s", request, seconds, result)
     elif seconds >= SLOW_SECONDS:
@@ -84,7 +86,9 @@ def log_result(
 
 
 def describe_failure(problem: BaseException) -> str:
-    """An exception for the log. The text of an undeclared exception is left out, because it may quote a value."""
+    """Describe an exception for the log. The message of an unexpected exception is omitted because it may contain an
+    etcd value.
+    """
     if isinstance(problem, Unexpected):
         return f"unexpected {type(problem.__cause__ or problem).__name__}"
     if isinstance(problem, BackstayError):

@@ -1,4 +1,4 @@
-"""The format of the diagnostic log, and its file. docs/reference/log.md describes both."""
+"""The formatter and file handler for the diagnostic log. Both are documented in docs/reference/log.md."""
 
 import contextlib
 import ctypes
@@ -21,7 +21,9 @@ _ESCAPES = {code: repr(chr(code))[1:-1] for code in (*range(0x20), *range(0x7F, 
 
 
 class RedactingFormatter(logging.Formatter):
-    """Formats a record as one line without secrets, as text or as JSON. It omits exceptions, whose texts may quote values."""
+    """Formats a log record as a single line of text or JSON, with secrets redacted. Exception details are omitted
+    because they may contain etcd values.
+    """
 
     def __init__(self, *, as_json: bool = False) -> None:
         super().__init__()
@@ -39,16 +41,17 @@ class RedactingFormatter(logging.Formatter):
 
 
 class BoundedFileHandler(logging.Handler):
-    """Appends to a file that only its owner can read, and rotates it to `NAME.1`, `NAME.2` and so on.
+    """A log handler that appends to a file readable only by its owner and rotates it to `NAME.1`, `NAME.2` and so on.
 
-    Unlike with `RotatingFileHandler`, several processes may share the file, and a failure to write never disturbs the command.
+    Unlike `RotatingFileHandler`, it allows several processes to share the file, and write failures do not affect the
+    running command.
     """
 
     def __init__(self, path: Path, *, file_bytes: int = FILE_BYTES) -> None:
         super().__init__()
         self.path = path
         self.failure: OSError | None = None
-        """Why the newest line was not written."""
+        """The error from the most recent write, or None if it succeeded."""
         self._file_bytes = file_bytes
         self._fallocate = getattr(ctypes.CDLL(None), "fallocate64", None)
         self.setFormatter(RedactingFormatter())
@@ -76,16 +79,16 @@ class BoundedFileHandler(logging.Handler):
             os.close(descriptor)
 
     def _open(self) -> int:
-        """Open the file for each line, because another process may have rotated it."""
+        """Open the log file. It is reopened for every line because another process may have rotated it."""
         return os.open(self.path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_NOFOLLOW | os.O_NONBLOCK, 0o600)
 
     def _reserve_space(self, descriptor: int, size: int) -> None:
-        """Allocate blocks behind the end of the file, so that the log can still report that its own disk is full."""
+        """Preallocate blocks beyond the end of the file so that the log can still record that the disk is full."""
         if self._fallocate is not None:
             self._fallocate(descriptor, _FALLOC_FL_KEEP_SIZE, ctypes.c_int64(size), ctypes.c_int64(RESERVED_BYTES))
 
     def _rotate(self, descriptor: int) -> None:
-        with contextlib.suppress(BlockingIOError, FileNotFoundError):  # another process is rotating
+        with contextlib.suppress(BlockingIOError, FileNotFoundError):  # Another process is already rotating the file.
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
             if not os.path.samestat(os.fstat(descriptor), self.path.stat()):
                 return

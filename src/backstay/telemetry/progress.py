@@ -1,4 +1,4 @@
-"""The interface through which other code reports its progress; the command line draws it, tests record it."""
+"""Defines the interface for reporting progress. The CLI displays the progress, and tests record it."""
 
 import logging
 import time
@@ -23,7 +23,7 @@ _PLAIN_WORDS = {
     "receiving": "receiving the snapshot",
     "sealing": "encrypting",
 }
-"""Sentences for phases whose names are too short to explain them. The names themselves appear in JSON, and must stay."""
+"""Readable descriptions for terse phase names. The names themselves appear in JSON output and must not change."""
 
 
 def _in_plain_words(phase: str) -> str:
@@ -32,40 +32,40 @@ def _in_plain_words(phase: str) -> str:
 
 
 class Progress(Protocol):
-    """The progress of one long task, as named phases measured in bytes.
+    """Receives progress updates for a long-running task, which consists of named phases measured in bytes.
 
-    A phase begins, advances any number of times and ends when the next begins or `finish` is called. Implementations
-    must be cheap: `advance` is called once per chunk of about a megabyte, from one thread at a time.
+    A phase ends when the next one begins or when `finish` is called. Implementations must be fast, because `advance` is
+    called for each chunk of about 1 MB. It is called from one thread at a time.
     """
 
     def begin(self, phase: str, total_bytes: int | None) -> None:
-        """A phase starts; `total_bytes` is None if the total is unknown."""
+        """Start a new phase. `total_bytes` is None if the total is unknown."""
         ...
 
     def advance(self, done_bytes: int) -> None:
-        """`done_bytes` more of the current phase are done."""
+        """Report that another `done_bytes` bytes of the current phase have been processed."""
         ...
 
     def finish(self) -> None:
-        """The whole task has ended, successfully or not."""
+        """Report that the task has finished, whether or not it succeeded."""
         ...
 
 
 class SilentProgress:
-    """Ignores all progress."""
+    """A `Progress` implementation that discards all updates."""
 
     def begin(self, phase: str, total_bytes: int | None) -> None:
-        """Does nothing."""
+        """Ignore the start of a phase."""
 
     def advance(self, done_bytes: int) -> None:
-        """Does nothing."""
+        """Ignore the progress update."""
 
     def finish(self) -> None:
-        """Does nothing."""
+        """Ignore the end of the task."""
 
 
 class LoggedProgress:
-    """Passes progress on to `inner`, tells each phase as a detail, and logs how long it took."""
+    """A wrapper that forwards progress updates to `inner`, announces each phase in verbose output and logs its duration."""
 
     def __init__(self, inner: Progress) -> None:
         self._inner = inner

@@ -1,4 +1,4 @@
-"""The interface for messages to the user besides a result; the command line prints them."""
+"""Defines the interface for user-facing messages other than a command's result. The CLI prints these messages."""
 
 from typing import Protocol
 
@@ -6,30 +6,30 @@ from backstay.telemetry.progress import Progress, SilentProgress
 
 
 class Reporter(Protocol):
-    """Receives notes and warnings during the work."""
+    """Receives notes and warnings while an operation is running."""
 
     def note(self, message: str, **fields: object) -> None:
-        """Helpful information that is not part of the result; `fields` are for machines."""
+        """Report an informational message that is not part of the result. `fields` contains machine-readable data."""
         ...
 
     def warn(self, message: str, **fields: object) -> None:
-        """Report something that the user should act on."""
+        """Report a problem that the user should act on."""
         ...
 
     def watch(self) -> Progress:
-        """The progress object to pass to long work."""
+        """Return the progress object to pass to long-running operations."""
         ...
 
 
 class SilentReporter:
-    """Ignores all messages: for programs, which use results and exceptions."""
+    """A reporter that discards all messages, for library callers that rely on return values and exceptions."""
 
     def note(self, message: str, **fields: object) -> None:
-        """Does nothing."""
+        """Discard the note."""
 
     def warn(self, message: str, **fields: object) -> None:
-        """Does nothing."""
+        """Discard the warning."""
 
     def watch(self) -> Progress:
-        """Returns a progress object that does nothing."""
+        """Return a progress object that discards all updates."""
         return SilentProgress()

@@ -1,12 +1,13 @@
-"""For tests: an etcd inside a test, a clock, certificates, and a checker for blob stores. No test framework is needed.
+"""Test utilities: a disposable etcd server, a fake clock, TLS certificates and a conformance check for blob stores. No
+test framework is required.
 
     from backstay.testing import Etcd
 
     with Etcd() as etcd:
         ...
 
-`pytest_plugin` has the fixtures. `check_blob_store` tests your own blob store. Names are imported on first use, so that a test
-loads only what it needs.
+`pytest_plugin` provides pytest fixtures, and `check_blob_store` tests a custom blob store. Names are imported lazily so
+that a test loads only what it needs.
 """
 
 lazy from backstay.testing.blob_store import ContractBroken, check_blob_store

@@ -1,9 +1,11 @@
-"""Checks that a blob store keeps the promises of `backstay.blobs.interface`. Works for every driver, also your own.
+"""Checks that a blob store meets the requirements of `backstay.blobs.interface`. This works with any driver, including
+third-party ones.
 
     check_blob_store(lambda: MyStore(...))
 
-The function that you pass must return an empty store. It is called once for each promise. All promises are
-checked, even if one is broken. `ContractBroken` lists the broken promises with the observed behaviour. No test framework is needed.
+The factory function must return an empty blob store and is called once per requirement. All requirements are checked
+even if one fails. `ContractBroken` lists each failed requirement with the observed behaviour. No test framework is
+required.
 """
 
 import contextlib
@@ -22,7 +24,9 @@ Promise = Callable[[BlobStore], None]
 LARGE_BYTES = (3 << 20) + 17
 WRITERS = 4
 LOCK_SECONDS, POLL_SECONDS = 2, 0.05
-"""How long an object stays locked. Storages count whole seconds."""
+"""How long the test object stays locked and how often to poll for expiry, in seconds. Storage backends track locks in
+whole seconds.
+"""
 
 INVALID_NAMES = (
     "",
@@ -46,7 +50,7 @@ INVALID_NAMES = (
 
 
 class ContractBroken(AssertionError):
-    """The promises that a store does not keep. `broken` maps each to the observed behaviour."""
+    """Raised when a blob store fails one or more requirements. `broken` maps each failed requirement to the observed behaviour."""
 
     def __init__(self, location: str, broken: dict[str, str]) -> None:
         self.broken = broken
@@ -55,7 +59,7 @@ class ContractBroken(AssertionError):
 
 
 def check_blob_store(make: Callable[[], BlobStore]) -> None:
-    """Check every promise on a store from `make`. Raises `ContractBroken` with all broken promises."""
+    """Check every requirement against a new blob store created by `make`. Raises `ContractBroken`, which lists all failures."""
     broken: dict[str, str] = {}
     location = "the store"
     for promise in PROMISES:
@@ -183,7 +187,7 @@ def _a_failed_stream_leaves_no_object(store: BlobStore) -> None:
 
 
 def _content(store: BlobStore, name: str, offset: int = 0, length: int | None = None) -> bytes:
-    """The whole content. `get` raises its errors only when its answer is read."""
+    """Read an object's content completely. This is necessary because `get` only raises errors when its result is consumed."""
     return b"".join(store.get(name, offset=offset, length=length))
 
 
@@ -315,13 +319,13 @@ PROMISES: tuple[Promise, ...] = (
 
 
 def require(kept: bool, promise: str) -> None:
-    """Raise unless `kept`; plain `assert` would be silent under `python -O`."""
+    """Raise `AssertionError` unless `kept` is true. A plain `assert` would be skipped under `python -O`."""
     if not kept:
         raise AssertionError(promise)
 
 
 def refuses(expected: type[errors.BackstayError], call: Callable[[], object]) -> None:
-    """The call must raise `expected`."""
+    """Assert that `call` raises `expected`."""
     try:
         answer = call()
     except errors.BackstayError as error:
@@ -333,12 +337,12 @@ def refuses(expected: type[errors.BackstayError], call: Callable[[], object]) ->
 
 
 def large_content() -> bytes:
-    """A few megabytes that differ at every offset."""
+    """Return a few megabytes of non-repeating test data, so that a read at the wrong offset is detected."""
     return b"".join(number.to_bytes(4, "big") for number in range(LARGE_BYTES // 4 + 1))[:LARGE_BYTES]
 
 
 def stream_of(content: bytes) -> Iterator[bytes]:
-    """The content in pieces of different sizes. One piece is empty."""
+    """Yield `content` in chunks of varying sizes, including an empty chunk."""
     yield content[:10]
     yield b""
     for start in range(10, len(content), 300_007):

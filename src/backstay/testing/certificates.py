@@ -1,4 +1,4 @@
-"""Certificates for a test: an authority, a server certificate for this machine, a client certificate."""
+"""Generates TLS certificates for tests: a CA, a server certificate for the local host and a client certificate."""
 
 import os
 from dataclasses import dataclass
@@ -12,7 +12,7 @@ lazy from backstay.durable import LocalDisk
 
 @dataclass(frozen=True, slots=True)
 class Certificates:
-    """Paths of PEM files. `certificate` and `key` are for a client."""
+    """The paths of the generated PEM files. `certificate` and `key` belong to the client."""
 
     authority: Path
     certificate: Path
@@ -22,7 +22,7 @@ class Certificates:
 
     @classmethod
     def make(cls, directory: Path) -> Certificates:
-        """Create the certificates in `directory`, or use the existing certificates in this directory."""
+        """Create the certificates in `directory`, or reuse them if they already exist."""
         plan = make_plan(PkiOptions(directory), SystemClock().now())
         write_certificates(plan, LocalDisk(), os.urandom)
         return cls(
@@ -35,7 +35,7 @@ class Certificates:
 
     @property
     def flags(self) -> dict[str, str]:
-        """The flags that make a server use these certificates, and demand certificates from clients."""
+        """The server flags that enable TLS with these certificates and require client certificates."""
         return {
             "cert-file": str(self.server_certificate),
             "key-file": str(self.server_key),

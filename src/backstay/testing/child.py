@@ -1,8 +1,9 @@
-"""Runs `backstay` as the child of a test, and ends it when the test's process ends, even if the test's process was killed.
+"""Runs `backstay` as a child process of a test and terminates it when the test process exits, even if the test is
+killed.
 
     python -m backstay.testing.child serve --name=test ...
 
-The test's process has the other end of the child's standard input. The kernel closes it when the test's process ends.
+The test process holds the write end of the child's stdin pipe, which the kernel closes when the test process exits.
 """
 
 import os
@@ -14,7 +15,8 @@ import threading
 def _end_with_the_test() -> None:
     while os.read(0, 4096):
         pass
-    os.kill(os.getpid(), signal.SIGKILL)  # a killed store loses nothing, and this is the fastest way
+    # SIGKILL is the fastest way to exit, and the server does not lose acknowledged writes when it is killed.
+    os.kill(os.getpid(), signal.SIGKILL)
 
 
 if __name__ == "__main__":

@@ -1,10 +1,10 @@
-"""A clock for tests. Only `sleep` moves its time, so a test never waits and can check every pause."""
+"""A fake clock for tests. Time advances only through `sleep`, so tests do not wait and can check the duration of every sleep."""
 
 from datetime import UTC, datetime, timedelta
 
 
 class SteppingClock:
-    """A clock that starts on a Friday evening. `naps` lists the seconds of each `sleep`."""
+    """A fake clock that starts on a Friday evening by default. `naps` records the duration of each `sleep` call in seconds."""
 
     def __init__(self, start: datetime = datetime(2026, 11, 27, 18, 30, tzinfo=UTC)) -> None:
         self._start = start
@@ -12,14 +12,14 @@ class SteppingClock:
         self.naps: list[float] = []
 
     def now(self) -> datetime:
-        """The start time plus all naps."""
+        """Return the start time plus the total time slept."""
         return self._start + timedelta(seconds=self.elapsed)
 
     def monotonic(self) -> float:
-        """The seconds since the start."""
+        """Return the simulated seconds elapsed since the start."""
         return self.elapsed
 
     def sleep(self, seconds: float) -> None:
-        """Advance the time without waiting."""
+        """Advance the clock without actually sleeping."""
         self.naps.append(seconds)
         self.elapsed += seconds

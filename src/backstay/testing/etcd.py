@@ -1,14 +1,15 @@
-"""An etcd inside a test: `with Etcd() as etcd:`. Nothing to install, nothing to clean up.
+"""Runs a disposable etcd-compatible server for tests, with no installation or manual cleanup required.
 
-    with Etcd() as etcd:                            # a free port, a temporary directory
+    with Etcd() as etcd:                            # uses a free port and a temporary directory
         with etcd.client() as client:
             client.kv.put(b"a", b"1")
-        etcd.kill()                                 # like a crash; no acknowledged write is lost
+        etcd.kill()                                 # simulates a crash; acknowledged writes survive
         etcd.start()
 
-This etcd is `backstay serve`, in a child process or on a thread. Clients see etcd 3.7. Writes do not wait for the disk, so only a
-power cut could lose data, not a kill. If the test's process is killed, the child ends too, and the next store that any test
-starts removes the temporary directory.
+The server is `backstay serve`, running in a child process or on a thread, and appears to clients as etcd 3.7. By
+default writes are not fsynced, so data survives a killed process but not a power failure. If the test process is
+killed, the child process exits too, and the leftover temporary directory is removed the next time any test starts a
+server.
 """
 
 import socket
@@ -27,11 +28,12 @@ lazy from backstay.etcd import Client, ConnectionOptions, Credentials
 
 
 class Etcd:
-    """A store for a test.
+    """An etcd-compatible server for use in tests.
 
-    A given `data_dir` is kept; otherwise the store uses a temporary directory. `flags` are etcd's flags without `--`
-    (`{"quota-backend-bytes": "16777216"}`). With `certificates` it uses TLS and demands a client certificate.
-    `in_process` runs it on a thread. `waits_for_disk` makes every write wait for fsync, as in production.
+    If `data_dir` is given, it is preserved afterwards; otherwise a temporary directory is used. `flags` are etcd flags
+    without the leading `--`, such as `{"quota-backend-bytes": "16777216"}`. `certificates` enables TLS and requires
+    client certificates. `in_process` runs the server on a thread. `waits_for_disk` makes every write wait for fsync, as
+    in production.
     """
 
     def __init__(
@@ -51,38 +53,40 @@ class Etcd:
         self._kept = Path(data_dir) if data_dir is not None else None
         self._port = port
         self._own = ExitStack()
-        """Removes the temporary directory and releases the port, even if the store was never started."""
+        """Cleanup actions that remove the temporary directory and release the port, even if the server was never started."""
         weakref.finalize(self, self._own.close)
         self._place: Path | None = None
         self._serving: Serving | None = None
         self.certificates: Certificates | None = certificates if isinstance(certificates, Certificates) else None
-        """The certificates of the store; None without TLS, or before the first start creates them."""
+        """The server's TLS certificates. None if TLS is disabled or the certificates have not been generated yet, which
+        happens on the first start.
+        """
 
     # --- its address and data ---
 
     @property
     def data_dir(self) -> Path:
-        """The data directory. Real etcd can open it too, after this store has stopped."""
+        """The data directory. A real etcd can also open it once this server has stopped."""
         return self._kept or self._temporary() / "data"
 
     @property
     def port(self) -> int:
-        """The port for clients, on 127.0.0.1; 0 before the first start."""
+        """The client port on 127.0.0.1. If no port was specified, this is 0 until the first start."""
         return self._port
 
     @property
     def address(self) -> str:
-        """`127.0.0.1:PORT`."""
+        """The client address in the form `127.0.0.1:PORT`."""
         return f"127.0.0.1:{self._port}"
 
     @property
     def endpoint(self) -> str:
-        """The client URL, for etcdctl and all other clients."""
+        """The client URL, for use with etcdctl and other clients."""
         return f"{'https' if self.certificates is not None else 'http'}://{self.address}"
 
     @property
     def environment(self) -> dict[str, str]:
-        """The environment variables that point etcdctl and `backstay` to this store."""
+        """The environment variables that configure etcdctl and `backstay` to connect to this server."""
         variables = {"ETCDCTL_ENDPOINTS": self.endpoint}
         if self.certificates is not None:
             variables["ETCDCTL_CACERT"] = str(self.certificates.authority)
@@ -92,26 +96,29 @@ class Etcd:
 
     @property
     def log(self) -> str:
-        """The log of the child, in etcd's JSON lines. It is empty for a store on a thread, which uses `logging`."""
+        """The child process's log output, in etcd's JSON lines format. Empty for an in-process server, which logs
+        through `logging`.
+        """
         path = self._temporary() / "etcd.log"
         return path.read_text(errors="replace") if file_status.exists(path) else ""
 
     @property
     def pid(self) -> int | None:
-        """The child's process id while it runs."""
+        """The process ID of the child, or None if no child process is running."""
         return self._serving.pid if isinstance(self._serving, ChildServing) else None
 
     @property
     def running(self) -> bool:
-        """Whether the store runs."""
+        """Whether the server is running."""
         return self._serving is not None and self._serving.running
 
     # --- start and stop ---
 
     def start(self) -> Etcd:
-        """Start, and return when clients get answers. A store that ran before keeps its port and data.
+        """Start the server and wait until it accepts requests. A restarted server keeps its port and data.
 
-        Raises `StoreNotStarted` if the child does not start. On a thread, raises the error of the server itself.
+        Raises `StoreNotStarted` if the child process fails to start. For an in-process server, the server's own error
+        is raised.
         """
         if self.running:
             return self
@@ -133,30 +140,34 @@ class Etcd:
         return self
 
     def wait(self) -> int:
-        """Wait until the child has ended, and return its exit status: -9 after SIGKILL."""
+        """Wait for the child process to exit and return its exit status, which is -9 after SIGKILL."""
         if not isinstance(self._serving, ChildServing):
             raise ValueError("this etcd runs in a thread and does not have an exit status; omit in_process=True")
         return self._serving.wait()
 
     def stop(self) -> None:
-        """Let running calls finish, as after SIGTERM, and then stop. The data stays until the `with` block ends."""
+        """Stop the server gracefully, letting in-flight requests finish as on SIGTERM. The data is kept until the
+        `with` block exits.
+        """
         if self._serving is not None:
             self._serving.stop()
             self._serving = None
 
     def kill(self) -> None:
-        """Stop at once, with SIGKILL to the child. A store on a thread stops without waiting for running calls."""
+        """Stop the server immediately by sending SIGKILL to the child process. An in-process server stops without
+        waiting for in-flight requests.
+        """
         if self._serving is not None:
             self._serving.kill()
             self._serving = None
 
     def restart(self) -> Etcd:
-        """Stop and start again."""
+        """Stop the server and start it again."""
         self.stop()
         return self.start()
 
     def close(self) -> None:
-        """Stop, and remove the temporary directory."""
+        """Stop the server and remove its temporary directory."""
         try:
             self.stop()
         finally:
@@ -178,11 +189,11 @@ class Etcd:
     # --- clients ---
 
     def client(self, *, user: str = "", password: str = "") -> Client:
-        """A client of this store; close it, or use it in a `with` block."""
+        """Return a new client for this server. The caller must close it or use it as a context manager."""
         return Client(ConnectionOptions.of([self.endpoint], self._credentials(user, password)))
 
     def snapshot(self, path: Path | str) -> Path:
-        """Save a snapshot of the store, as `etcdctl snapshot save` does; returns its path. Nothing is overwritten."""
+        """Save a snapshot to `path`, like `etcdctl snapshot save`, and return the path. An existing file is not overwritten."""
         final = Path(path)
         with self.client() as client, client.maintenance.snapshot() as stream, durable_file(LocalDisk(), final) as file:
             for chunk in stream:
@@ -207,7 +218,9 @@ class Etcd:
         return self._place
 
     def _take_port(self) -> int:
-        """A free port. A socket reserves it while the store is stopped; SO_REUSEADDR lets the store bind the same port."""
+        """Reserve a free port and return it. A bound socket holds the port while the server is stopped, and
+        SO_REUSEADDR lets the server bind to it as well.
+        """
         taken = self._own.enter_context(socket.socket())
         taken.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         taken.bind(("127.0.0.1", 0))

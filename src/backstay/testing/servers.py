@@ -1,7 +1,8 @@
-"""The two ways to run a server for a test: in a child process, or on a thread.
+"""Runs a test server either in a child process or on a thread.
 
-A child runs as in production, can be killed, and keeps gRPC out of the test's process. A thread starts in a few milliseconds
-after gRPC is loaded. Both are ready when `start` returns. The child reports through systemd's protocol that it is ready.
+A child process behaves as in production, can be killed and keeps gRPC out of the test process. A thread starts within a
+few milliseconds once gRPC has been loaded. In both cases the server is ready when `start` returns. The child process
+signals readiness using systemd's notify protocol.
 """
 
 import os
@@ -26,7 +27,7 @@ lazy from backstay.server.settings import Given, resolve
 lazy from backstay.server.startup import OpenedServer, open_server
 
 START_SECONDS = 60.0
-"""The time for a start, and the additional time for each GiB of data, which may come from a slow disk."""
+"""The startup timeout in seconds. The same amount is added for each GiB of data, which may have to be read from a slow disk."""
 STOP_SECONDS = 30.0
 
 _POLL_SECONDS = 0.1
@@ -36,31 +37,31 @@ _ADDRESSES = "X_BACKSTAY_ADDRESSES="
 
 
 class Serving(Protocol):
-    """A server of a test."""
+    """The interface for starting and stopping a test server."""
 
     def start(self) -> str:
-        """Start the server, wait until it answers, and return the address of its first client URL.
+        """Start the server, wait until it is ready and return the address of its first client URL.
 
-        Raises an error with the reason if the server does not start.
+        If the server fails to start, raise an error that includes the reason.
         """
         ...
 
     def stop(self) -> None:
-        """Let running calls finish, then stop. Does nothing if the server has already ended."""
+        """Stop the server after in-flight requests have finished. This has no effect if the server has already exited."""
         ...
 
     def kill(self) -> None:
-        """Stop at once."""
+        """Stop the server immediately."""
         ...
 
     @property
     def running(self) -> bool:
-        """Whether the server runs."""
+        """Whether the server is running."""
         ...
 
 
 class ChildServing:
-    """`backstay serve` in a separate process, which writes its log to the file `log`."""
+    """Runs `backstay serve` in a child process, with its output written to the file `log`."""
 
     def __init__(self, flags: Mapping[str, str], log: Path) -> None:
         given = (f"--{name}={text}" for name, text in flags.items())
@@ -71,7 +72,7 @@ class ChildServing:
 
     @property
     def pid(self) -> int | None:
-        """The process id while it runs."""
+        """The process ID of the server, or None if it is not running."""
         return self._process.pid if self._process is not None and self.running else None
 
     @property
@@ -84,7 +85,9 @@ class ChildServing:
         directory = os.open(path.parent, os.O_PATH | os.O_DIRECTORY)
         try:
             with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC) as listener:
-                name = f"/proc/self/fd/{directory}/{path.name}"  # short, however long the directory's own path is
+                # Use a /proc path so that the socket path stays short regardless of the length of the directory's
+                # path.
+                name = f"/proc/self/fd/{directory}/{path.name}"
                 listener.bind(name)
                 with self._log.open("ab") as log:
                     self._process = subprocess.Popen(
@@ -124,7 +127,7 @@ class ChildServing:
         return "\n".join(self._log.read_text(errors="replace").splitlines()[-_LAST_LINES:])
 
     def wait(self) -> int:
-        """Wait until the process has ended, and return its exit status."""
+        """Wait for the process to exit and return its exit status."""
         if self._process is None:
             raise ValueError("the embedded server is not running")
         return self._process.wait(STOP_SECONDS)
@@ -152,13 +155,13 @@ class ChildServing:
 
 
 def _data_bytes(data_dir: Path) -> int:
-    """The size of the data that a server reads before it is ready."""
+    """Return the size of the database file that the server must read before it is ready."""
     database = data_dir / "member" / "snap" / "db"
     return database.stat().st_size if file_status.exists(database) else 0
 
 
 class ThreadServing:
-    """The store on a thread of this process. It writes its log with `logging`, to the loggers of backstay."""
+    """Runs the embedded server on a thread of the current process. It logs to backstay's loggers through `logging`."""
 
     def __init__(self, flags: Mapping[str, str]) -> None:
         self._flags = dict(flags)

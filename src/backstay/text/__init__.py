@@ -1,1 +1,1 @@
-"""Parses and formats the text that all layers share: times, durations, sizes, cron schedules, plurals and identifiers."""
+"""Text parsing and formatting helpers shared by all layers: times, durations, sizes, cron schedules, plurals and identifiers."""

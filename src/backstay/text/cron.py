@@ -1,4 +1,4 @@
-"""Reads schedules of cron: the five fields, or a word such as `@hourly`."""
+"""Parses cron schedules, given either as five fields or as a keyword such as `@hourly`."""
 
 import re
 from collections import Counter
@@ -12,7 +12,7 @@ _FIELDS = (("minute", 0, 59), ("hour", 0, 23), ("day", 1, 31), ("month", 1, 12),
 _PART = re.compile(r"(\*|\?|([0-9]+|[a-z]+)(-([0-9]+|[a-z]+))?)(/[1-9][0-9]{0,3})?", re.IGNORECASE)
 _EVERY = re.compile(r"@every (?=[0-9]*[1-9])(?:([0-9]{1,4})h)?(?:([0-9]{1,4})m)?")
 _CLOCK = re.compile(r"(\*-\*-\* )?[0-9]{1,2}:[0-9]{2}(:[0-9]{2})?")
-"""A time of each day, as systemd and many other programs write it."""
+"""Matches a daily time of day in the format used by systemd and many other programs."""
 _HOUR_AND_MINUTE = re.compile(r"([0-9]{1,2}):([0-9]{2})")
 _HALF_DAY = re.compile(r"[0-9]{1,2}(:[0-9]{2})? ?[ap]m", re.IGNORECASE)
 _SHOWN = 4
@@ -29,11 +29,13 @@ _NAMES = {
     "weekday": {name: at for at, name in enumerate(_DAYS)},
 }
 _MAX_SCANNED = 200
-"""So many starts show the usual interval of a schedule."""
+"""The number of scheduled runs to sample when determining a schedule's typical interval."""
 
 
 class Cron(NamedTuple):
-    """The numbers that the five fields stand for. Sunday is 0. `text` is the schedule as `read_schedule` returns it."""
+    """A parsed cron schedule, with the set of values for each of the five fields. Sunday is 0. `text` is the normalised
+    schedule returned by `read_schedule`.
+    """
 
     text: str
     minutes: frozenset[int]
@@ -42,21 +44,23 @@ class Cron(NamedTuple):
     months: frozenset[int]
     weekdays: frozenset[int]
     is_either: bool
-    """If both the day and the weekday are restricted, cron starts on days that match one of them."""
+    """Whether both the day of the month and the weekday are restricted, in which case cron runs on days that match
+    either field.
+    """
 
     @property
     def times(self) -> list[timedelta]:
-        """The starts of a day as times since midnight, in order."""
+        """The scheduled times of day, as sorted offsets from midnight."""
         return [timedelta(hours=hour, minutes=minute) for hour in sorted(self.hours) for minute in sorted(self.minutes)]
 
     def matches(self, day: date) -> bool:
-        """Whether the schedule starts on `day`."""
+        """Check whether the schedule runs on `day`."""
         by_day, by_weekday = day.day in self.days, day.isoweekday() % 7 in self.weekdays
         return day.month in self.months and ((by_day or by_weekday) if self.is_either else (by_day and by_weekday))
 
 
 def parse_cron(text: str) -> Cron:
-    """The schedule in `text`, which may also be a time of each day, such as `02:00`. Raises `ValueError` with the reason."""
+    """Parse a cron schedule or a daily time such as `02:00`. Raises `ValueError` with the reason if `text` is invalid."""
     if found := _HOUR_AND_MINUTE.fullmatch(text.strip()):
         text = f"{int(found[2])} {int(found[1])} * * *"
     plain = read_schedule(text)
@@ -71,7 +75,9 @@ def parse_cron(text: str) -> Cron:
 
 
 def read_schedule(text: str) -> str:
-    """`text` in the form that Kubernetes accepts. Raises `ValueError` with the reason if there is no such form."""
+    """Normalise a cron schedule to the form that Kubernetes accepts. Raises `ValueError` with the reason if that is not
+    possible.
+    """
     plain = text.strip().strip("\"'").strip()
     fields = plain.split()
     if _EVERY.fullmatch(plain):
@@ -96,7 +102,7 @@ def read_schedule(text: str) -> str:
         for part in field.split(","):
             if not _PART.fullmatch(part) or not _is_span(part, name, least, most):
                 raise ValueError(f"`{part}` is not a valid {name}; expected a number from {least} to {most}")
-    if "7" in fields[4]:  # cron has 0 and 7 for Sunday, Kubernetes only 0
+    if "7" in fields[4]:  # cron accepts both 0 and 7 for Sunday, but Kubernetes only accepts 0.
         return " ".join((*fields[:4], _with_sunday_as_zero(fields[4])))
     return plain
 
@@ -113,9 +119,10 @@ def _with_sunday_as_zero(field: str) -> str:
 
 
 def interval_of(text: str) -> str:
-    """The usual time between two starts of a schedule, such as `1d` for `0 2 * * *`; empty if `text` is not a schedule.
+    """Return the most common interval between scheduled runs, such as `1d` for `0 2 * * *`, or an empty string if
+    `text` is not a valid schedule.
 
-    `text` has the form of cron or of a systemd timer.
+    `text` can use cron or systemd timer syntax.
     """
     plain = text.strip()
     if is_time_of_day(plain):
@@ -135,9 +142,9 @@ def interval_of(text: str) -> str:
 
 
 def longest_pause(schedule: str, interval: timedelta = timedelta(0)) -> timedelta:
-    """The longest time between two backups. `schedule` is a result of `read_schedule`.
+    """Return the longest time between two consecutive backups. `schedule` must have been normalised by `read_schedule`.
 
-    A start makes a backup only if the last one is at least `interval` old.
+    A scheduled run takes a backup only if the previous backup is at least `interval` old.
     """
     if every := _EVERY.fullmatch(schedule):
         step = timedelta(hours=int(every[1] or 0), minutes=int(every[2] or 0))
@@ -150,7 +157,9 @@ def longest_pause(schedule: str, interval: timedelta = timedelta(0)) -> timedelt
 
 
 def first_times(schedule: str) -> str:
-    """The first starts of a day, such as `00:00, 00:35, 01:00, ...`; empty if the schedule has no fixed times."""
+    """Format the first few scheduled times of a day, such as `00:00, 00:35, 01:00, ...`. Return an empty string if the
+    schedule has no fixed times.
+    """
     if _EVERY.fullmatch(schedule):
         return ""
     cron = parse_cron(schedule)
@@ -159,12 +168,14 @@ def first_times(schedule: str) -> str:
 
 
 def is_time_of_day(text: str) -> bool:
-    """Whether `text` is a time of each day or a span of such times: `03:00`, `3am`, `03:00-05:00`."""
+    """Check whether `text` is a time of day or a range of times, such as `03:00`, `3am` or `03:00-05:00`."""
     return all(_CLOCK.fullmatch(part) or _HALF_DAY.fullmatch(part) for part in re.split(r"(?<=\w) ?- ?", text.strip()))
 
 
 def _starts(schedule: str) -> Iterator[timedelta]:
-    """The starts within thirteen months, so that they include the turn of a year. Each is a time since the first day."""
+    """Yield the scheduled run times over 13 months, so that a year boundary is included. Each time is an offset from
+    the start of the first day.
+    """
     cron = parse_cron(schedule)
     times = cron.times
     for number in range(397):
@@ -173,7 +184,7 @@ def _starts(schedule: str) -> Iterator[timedelta]:
 
 
 def _is_span(part: str, name: str, least: int, most: int) -> bool:
-    """Whether the numbers or names of `part` exist in this field, and the first one is not after the last one."""
+    """Check whether the numbers or names in `part` are valid for the field and, if they form a range, are in ascending order."""
     names = _NAMES.get(name, {})
     ends = [names.get(end, end) for end in part.lower().partition("/")[0].split("-") if end not in ("*", "?")]
     numbers = [int(end) for end in ends if str(end).isdecimal()]
@@ -183,7 +194,7 @@ def _is_span(part: str, name: str, least: int, most: int) -> bool:
 
 
 def _numbers(text: str, name: str, least: int, most: int) -> set[int]:
-    """The numbers that one field of cron stands for."""
+    """Expand a cron field into the set of numbers that it matches."""
     found, names = set[int](), _NAMES.get(name, {})
     for part in text.lower().split(","):
         span, _, step = part.partition("/")

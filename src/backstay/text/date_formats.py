@@ -1,13 +1,13 @@
-"""Translates dates and clock times that people and programs write into the form of ISO 8601, for `time_syntax.py`.
+"""Converts common date and time formats to ISO 8601 for `time_syntax.py`.
 
-    Thu Dec 24 21:27:52 UTC 2026       `date`; also in git's logs, and with AM or PM
+    Thu Dec 24 21:27:52 UTC 2026       `date` and git logs, optionally with AM or PM
     Thu 2026-12-24 21:27:52 UTC        systemd
-    24 Dec 2026, December 24, 2026     also with a clock time after them
+    24 Dec 2026, December 24, 2026     optionally followed by a time
     2026/12/24, 24.12.2026, 12/24/2026
     2026-12-24 at 9:05 pm
 
-A date such as 01/10/2026 is refused, because it is in January or in October. The name of a time zone is refused too, because most
-names stand for several zones.
+Ambiguous dates such as 01/10/2026, which could be in January or October, are rejected. Time zone abbreviations other
+than UTC and GMT are also rejected, because most of them refer to several zones.
 """
 
 import re
@@ -33,9 +33,9 @@ _ZONE = re.compile(r"(\d{4}-\d\d-\d\d[T ][\d:.]+ )([A-Z]{3,5})")
 
 
 def with_iso_date(text: str) -> str:
-    """`text` with its date and clock time as in ISO 8601. Any other text is returned unchanged.
+    """Convert the date and time in `text` to ISO 8601. Unrecognised text is returned unchanged.
 
-    Raises `ValueError` for an ambiguous date, an unknown time zone, and an hour such as 13 pm.
+    Raises `ValueError` for an ambiguous date, an unsupported time zone or an invalid hour such as 13 pm.
     """
     plain = _WEEKDAY.sub("", " ".join(text.split()), count=1)
     for pattern in _WITH_MONTH:
@@ -54,7 +54,9 @@ def with_iso_date(text: str) -> str:
 
 
 def with_24_hours(text: str) -> str:
-    """`text` with `9 pm` and `9:05 pm` as 21:00 and 21:05. Raises `ValueError` for an hour above 12."""
+    """Convert 12-hour times in `text` to the 24-hour format, for example `9:05 pm` to `21:05`. Raises `ValueError` if
+    the hour is not between 1 and 12.
+    """
 
     def converted(found: re.Match[str]) -> str:
         hour = int(found[1])
@@ -73,7 +75,9 @@ def _of_parts(parts: dict[str, str]) -> str:
 
 
 def _of_slashes(found: re.Match[str]) -> str:
-    """An American date. Its first number is the month, but in other countries it is the day."""
+    """Convert a US-style month/day/year date to ISO 8601. Raises `ValueError` if it could also be read as a different
+    day/month/year date.
+    """
     month, day, year = int(found[1]), int(found[2]), found[3]
     if day <= 12 and month != day:
         raise ValueError(f"{found[0]} is ambiguous; use {year}-{month:02}-{day:02} or {year}-{day:02}-{month:02}")

@@ -1,11 +1,12 @@
-"""Parses a length of time. All options and backstay.toml use it.
+"""Parses the durations used in command-line options and backstay.toml.
 
     15m  15min  900s      15 minutes
     1h30m  1.5h           90 minutes
     30d  4w               30 days, 4 weeks
     1mo  1y               a calendar month, a calendar year
 
-A lowercase `m` means minutes, as in Go and Prometheus. An uppercase `M` is refused, because other programs use it for months.
+A lowercase `m` means minutes, as in Go and Prometheus. An uppercase `M` is rejected because other programs use it for
+months.
 """
 
 import re
@@ -14,21 +15,21 @@ from typing import NamedTuple
 
 _UNITS = {"s": "s", "m": "m", "min": "m", "h": "h", "d": "d", "w": "w", "mo": "mo", "y": "y"}
 _SECONDS = {"w": 7 * 86400, "d": 86400, "h": 3600, "m": 60, "s": 1}
-"""The seconds of each unit with a fixed length, longest unit first."""
+"""The number of seconds in each fixed-length unit, longest unit first."""
 _PART = re.compile(r"\s*(\d{1,9})(?:[.,](\d{1,3}))?\s*([a-z]+)", re.ASCII)
 _MOST = 99999
 _EXAMPLES = "use a duration such as 15m, 6h, 30d, 4w, 1mo or 1y"
 
 
 class Length(NamedTuple):
-    """A number and its unit: `s`, `m`, `h`, `d`, `w`, `mo` or `y`."""
+    """A duration, expressed as a number and a unit: `s`, `m`, `h`, `d`, `w`, `mo` or `y`."""
 
     number: int
     unit: str
 
     @property
     def seconds(self) -> int | None:
-        """The length in seconds; None for months and years, whose length varies."""
+        """The duration in seconds, or None for months and years, which vary in length."""
         return self.number * _SECONDS[self.unit] if self.unit in _SECONDS else None
 
     def __str__(self) -> str:
@@ -36,7 +37,7 @@ class Length(NamedTuple):
 
 
 class InvalidLength(ValueError):
-    """A text that is not a length of time. `hint` has examples of the right form."""
+    """Raised when a string is not a valid duration. `hint` gives examples of the correct format."""
 
     def __init__(self, reason: str, hint: str) -> None:
         super().__init__(reason, hint)
@@ -47,7 +48,7 @@ class InvalidLength(ValueError):
 
 
 def read_length(text: str) -> Length:
-    """Parse `text`. Raises `InvalidLength`."""
+    """Parse a duration. Raises `InvalidLength` if `text` is invalid."""
     plain = text.strip()
     parts = _parts(plain.lower())
     if parts and re.search(r"\d\s*M$", plain, re.ASCII):
@@ -63,7 +64,7 @@ def read_length(text: str) -> Length:
 
 
 def _parts(text: str) -> list[tuple[Fraction, str]] | None:
-    """The parts of a text such as `1h30m`; None for anything else."""
+    """Split a duration such as `1h30m` into (number, unit) pairs. Return None if the text is malformed."""
     parts, position = [], 0
     while found := _PART.match(text, position):
         unit = _UNITS.get(found[3])
@@ -75,9 +76,10 @@ def _parts(text: str) -> list[tuple[Fraction, str]] | None:
 
 
 def _in_one_unit(parts: list[tuple[Fraction, str]]) -> Length | None:
-    """The sum of the parts, in the largest unit that gives a whole number; None if there is no such unit.
+    """Sum the parts and express the total in the largest unit that gives an integer. Return None if there is no such
+    unit.
 
-    A single part that is a whole number keeps its unit.
+    A single integer part keeps its original unit.
     """
     if len(parts) == 1 and parts[0][0].denominator == 1:
         return Length(int(parts[0][0]), parts[0][1])

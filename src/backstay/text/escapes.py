@@ -1,8 +1,8 @@
-"""Escapes for the control characters in names that other people have chosen, which a terminal would obey."""
+"""Escapes control characters in untrusted names so that the terminal does not interpret them."""
 
 
 def escaped(text: str) -> str:
-    """`text` as one line, with control characters escaped."""
+    """Return `text` as a single line, with control characters escaped."""
     if text.isprintable():
         return text
     return "".join(character if character.isprintable() else _escape(character) for character in text)

@@ -1,10 +1,10 @@
-"""The notation `file:PATH`, with which a setting refers to a secret in another file."""
+"""Handles the `file:PATH` notation, which lets a setting refer to a secret stored in another file."""
 
 from pathlib import Path
 
 _PREFIX = "file:"
 POD_SECRETS = Path("/run/secrets")
-"""Files below this directory come from Kubernetes Secrets, so they exist only in the pods."""
+"""The directory in which Kubernetes Secrets are mounted. Files under it exist only inside pods."""
 
 
 def reference_to(file: Path) -> str:

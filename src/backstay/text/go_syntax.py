@@ -1,6 +1,6 @@
-"""Parses the text of a flag as Go does: booleans, numbers, durations, and URLs.
+"""Parses flag values the way Go does: booleans, numbers, durations and URLs.
 
-Every function returns the value, or raises `ValueError` with a reason for an error message.
+Each parser returns the value or raises `ValueError` with a reason suitable for an error message.
 """
 
 import ipaddress
@@ -17,7 +17,7 @@ _BASES = {"0x": 16, "0b": 2, "0o": 8}
 
 
 class Url(NamedTuple):
-    """An address to listen on or to connect to: a host and a port, or the path of a unix socket."""
+    """An address to listen on or connect to: either a host and port, or the path of a Unix socket."""
 
     scheme: str
     host: str = ""
@@ -26,19 +26,19 @@ class Url(NamedTuple):
 
     @property
     def secure(self) -> bool:
-        """Whether it uses TLS."""
+        """Whether the URL's scheme uses TLS."""
         return self.scheme in ("https", "unixs")
 
     @property
     def text(self) -> str:
-        """The URL as it is written."""
+        """The URL as a string."""
         if self.path:
             return f"{self.scheme}://{self.path}"
         return f"{self.scheme}://{f'[{self.host}]' if ':' in self.host else self.host}:{self.port}"
 
 
 def switch(text: str) -> bool:
-    """A boolean."""
+    """Parse a boolean."""
     if text in TRUE_WORDS:
         return True
     if text in FALSE_WORDS:
@@ -47,7 +47,7 @@ def switch(text: str) -> bool:
 
 
 def signed(text: str) -> int:
-    """A whole number of 64 bits."""
+    """Parse a 64-bit integer."""
     body = text.lower().lstrip("+-")
     try:
         value = int(text, _BASES.get(body[:2], 10))
@@ -59,7 +59,7 @@ def signed(text: str) -> int:
 
 
 def number(text: str) -> int:
-    """A whole number of 64 bits that is not negative."""
+    """Parse a non-negative 64-bit integer."""
     value = signed(text)
     if value < 0:
         raise ValueError(f"{text!r} must not be negative")
@@ -67,23 +67,23 @@ def number(text: str) -> int:
 
 
 def duration(text: str) -> float:
-    """The seconds in a duration such as `1h30m`."""
+    """Parse a duration such as `1h30m` and return it in seconds."""
     return duration_seconds(text)
 
 
 def words(text: str) -> tuple[str, ...]:
-    """The words in a list with commas, in their order and without duplicates."""
+    """Parse a comma-separated list, preserving the order and removing duplicates."""
     return tuple(dict.fromkeys(part for element in text.split(",") if (part := element.strip())))
 
 
 def urls(text: str) -> tuple[Url, ...]:
-    """The URLs in a list with commas, without duplicates, and sorted as in etcd."""
+    """Parse a comma-separated list of URLs. Duplicates are removed and the result is sorted, as in etcd."""
     found = {url(element.strip()) for element in text.split(",")}
     return tuple(sorted(found, key=lambda parsed: parsed.text))
 
 
 def url(text: str) -> Url:
-    """One address."""
+    """Parse a single HTTP, HTTPS or Unix socket URL."""
     scheme, mark, rest = text.partition("://")
     if not mark or scheme not in ("http", "https", "unix", "unixs"):
         raise ValueError(f"{text!r} does not begin with http://, https://, unix:// or unixs://")
@@ -104,7 +104,9 @@ def url(text: str) -> Url:
 
 
 def binding(address: Url) -> Url:
-    """Check that a URL can be listened on. As in etcd, it must have an IP address or localhost, and no other host name."""
+    """Check that a URL is a valid listen address. As in etcd, the host must be an IP address or `localhost`, not
+    another host name.
+    """
     if address.path or address.host in ("localhost", ""):
         return address
     try:

@@ -1,7 +1,8 @@
-"""The two kinds of notices in a plan. A warning could change the answer to "Recover?", so it is always shown.
+"""Defines the two kinds of notices in a recovery plan. Warnings are always shown because they could affect the user's
+decision to proceed.
 
-Every notice is a warning, unless its author marks it as `Routine`. JSON loses that type, so a plan lists such notices twice:
-in `notices`, and in `routine_notices`.
+A notice is a warning unless it is marked as `Routine`. That type information is lost in JSON, so a plan lists routine
+notices in both `notices` and `routine_notices`.
 """
 
 from collections.abc import Iterable
@@ -9,41 +10,41 @@ from typing import Protocol, TypedDict
 
 
 class Routine(str):
-    """A notice that cannot change the answer. Only -v and --plan show it."""
+    """An informational notice that does not affect the user's decision. It is shown only with `-v` or `--plan`."""
 
     __slots__ = ()
 
 
 class NoticeFields(TypedDict):
-    """The two fields of a plan."""
+    """The two fields in which a plan stores its notices."""
 
     notices: tuple[str, ...]
     routine_notices: tuple[str, ...]
 
 
 class WithNotices(Protocol):
-    """A plan."""
+    """The interface of a plan that contains notices."""
 
     @property
     def notices(self) -> tuple[str, ...]:
-        """Of both kinds."""
+        """All notices, including both warnings and routine notices."""
 
     @property
     def routine_notices(self) -> tuple[str, ...]:
-        """A subset of `notices`."""
+        """The subset of `notices` that are informational and not warnings."""
 
 
 def notice_fields(notices: Iterable[str]) -> NoticeFields:
-    """The fields for a plan with these notices."""
+    """Build a plan's `notices` and `routine_notices` fields from the given notices."""
     listed = tuple(notices)
     return {"notices": listed, "routine_notices": tuple(one for one in listed if isinstance(one, Routine))}
 
 
 def notices_of(plan: WithNotices, prefix: str = "") -> list[str]:
-    """The reverse of `notice_fields`. Each notice gets the `prefix`, and keeps its kind."""
+    """Return a plan's notices with `prefix` prepended and the `Routine` type restored. This is the inverse of `notice_fields`."""
     return [Routine(prefix + one) if one in plan.routine_notices else prefix + one for one in plan.notices]
 
 
 def warnings_of(plan: WithNotices) -> list[str]:
-    """The notices that must never be hidden."""
+    """Return the plan's warnings, which must always be shown."""
     return [notice for notice in plan.notices if notice not in plan.routine_notices]

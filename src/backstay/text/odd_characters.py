@@ -1,4 +1,4 @@
-"""Explains why a text file cannot be parsed: an invisible or unsuitable character, or another encoding than UTF-8."""
+"""Diagnoses why a text file cannot be parsed, such as an invisible or invalid character or an encoding other than UTF-8."""
 
 SAVE_AS_UTF_8 = "save the file as UTF-8"
 _ODD = (
@@ -14,17 +14,19 @@ _ODD = (
 
 
 def odd_character(line: str) -> tuple[str, str]:
-    """An invisible or unsuitable character in a line, and what to do about it; both empty if there is none."""
+    """Look for an invisible or invalid character in `line`. Return a description and a suggested fix, or two empty
+    strings if none is found.
+    """
     return next(((what, next_step) for marker, what, next_step in _ODD if marker in line), ("", ""))
 
 
 def odd_line(text: str, line: int) -> tuple[int, str, str]:
-    """Find a tab or an odd character near `line`, where a YAML parser stopped.
+    """Look for a tab or an invalid character near `line`, where a YAML parser reported an error.
 
-    Returns the number of the line with this character, from 1 (0 if there is none), and the results of `odd_character`.
+    Returns the 1-based line number (0 if nothing is found), a description and a suggested fix.
     """
     lines = text.splitlines()
-    for number in (line, line - 1):  # a parser often reports the line after the wrong one
+    for number in (line, line - 1):  # Parsers often report the line after the one that contains the error.
         written = lines[number - 1] if 0 < number <= len(lines) else ""
         what, next_step = ("a tab", "indent with spaces") if "\t" in written else odd_character(written)
         if what:
@@ -33,5 +35,5 @@ def odd_line(text: str, line: int) -> tuple[int, str, str]:
 
 
 def undecodable_line(problem: UnicodeDecodeError) -> int:
-    """Return the number of the line that has the invalid byte, from 1."""
+    """Return the 1-based number of the line that contains the invalid byte."""
     return problem.object.count(b"\n", 0, problem.start) + 1

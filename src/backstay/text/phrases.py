@@ -1,4 +1,4 @@
-"""Finds phrases in the messages of other programs, whatever their case and quotation. ` ... ` in a phrase stands for any text."""
+"""Matches phrases in messages from other programs, ignoring case and quotation marks. ` ... ` in a phrase matches any text."""
 
 import re
 from functools import cache
@@ -7,12 +7,12 @@ _QUOTES = re.compile(r"""\\[nt]|[\\"'`´“”‘’«»]""")
 
 
 def contains_phrase(phrases: tuple[str, ...], text: str) -> bool:
-    """Whether a normalized `text` has one of the `phrases`."""
+    """Check whether `text`, which must already be normalised, contains any of `phrases`."""
     return _pattern(phrases).search(text) is not None
 
 
 def normalized(text: str) -> str:
-    """`text` in lower case, without quotes and escapes."""
+    """Convert `text` to lower case, remove quotation marks and escapes, and collapse whitespace."""
     return " ".join(_QUOTES.sub(lambda found: " " if found[0][1:] else "", text).lower().split())
 
 

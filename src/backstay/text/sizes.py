@@ -1,4 +1,4 @@
-"""Parses a size in bytes in the forms that people type: `1048576`, `512MiB`, `512Mi`, `16 GB`. All options use it."""
+"""Parses the byte sizes used in command-line options, such as `1048576`, `512MiB`, `512Mi` or `16 GB`."""
 
 import re
 from fractions import Fraction
@@ -8,8 +8,10 @@ _POWERS = ("", "K", "M", "G", "T", "P")
 
 
 def read_size(text: str) -> int:
-    """The number of bytes. `K`, `M` and `G` are powers of 1000, `Ki`, `Mi` and `Gi` powers of 1024. Raises `ValueError`."""
-    if re.fullmatch(r"\d+m", text.strip(), re.ASCII):  # Kubernetes' suffix for thousandths
+    """Parse a size and return it in bytes. `K`, `M` and `G` are powers of 1000, and `Ki`, `Mi` and `Gi` are powers of
+    1024. Raises `ValueError` if `text` is invalid.
+    """
+    if re.fullmatch(r"\d+m", text.strip(), re.ASCII):  # In Kubernetes, the suffix `m` means thousandths.
         raise ValueError(f"{text!r} means thousandths of a byte; use {text.strip()[:-1]}Mi")
     found = _SIZE.fullmatch(text.strip().upper())
     if found is None or (found[4] and not found[3]):
@@ -22,7 +24,7 @@ def read_size(text: str) -> int:
 
 
 def kubernetes_quantity(text: str) -> str:
-    """The size as Kubernetes writes it: `1GiB` becomes `1Gi`. Raises `ValueError`."""
+    """Convert a size to a Kubernetes quantity, for example `1GiB` to `1Gi`. Raises `ValueError` if `text` is invalid."""
     size = read_size(text)
     units = [
         (1, ""),

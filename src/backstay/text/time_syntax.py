@@ -1,25 +1,26 @@
-"""Parses a time as people and programs write it, and keeps its precision: a whole day, minute or second.
+"""Parses timestamps in common formats and preserves their precision, such as a whole day, minute or second.
 
     2026-10-01                            the whole day
-    2026/10/01, 1 Oct 2026                the same, and all forms that `date_formats.py` lists
+    2026/10/01, 1 Oct 2026                the whole day; see `date_formats.py` for more formats
     2026-10-01T17                         the whole hour
     2026-10-01T17:00, 2026-10-01 17:00    the whole minute
-    2026-10-01T19:00:00+02:00             `date -Is`; also +0200 and +02, as PostgreSQL writes them
+    2026-10-01T19:00:00+02:00             `date -Is`; also +0200, and +02 as in PostgreSQL
     2026-10-01T17:00:00.123456789Z        Alertmanager, Kubernetes and Go
-    2026-10-01 19:00:00 +0200 CEST        Go's logs: the offset counts, not the name
-    Thu, 01 Oct 2026 19:00:00 +0200       `date -R`, mail and HTTP
+    2026-10-01 19:00:00 +0200 CEST        Go logs; the offset is used and the zone name is ignored
+    Thu, 01 Oct 2026 19:00:00 +0200       `date -R`, email and HTTP
 
-A time without an offset is in UTC. `resolve/time_zones.py` rejects such a time on a host in another zone.
+A time without an offset is interpreted as UTC. `resolve/time_zones.py` rejects such times if the host uses a different
+zone.
 
 `read_relative` parses relative times:
 
     now, 2h, 3d ago
-    yesterday, friday                     the whole day; `last friday` if today is a Friday
-    yesterday 07:05, friday at 6 pm       that moment, or the backup of that minute
-    18:00, 18:00:06 UTC                   that moment of today, which must have passed
-    18:00+02:00, yesterday 6 pm -0500     the same in another zone, which also determines the day
-    29 Dec, 29 Dec 02:00 UTC              as the commands print it: that day or minute, in the last year that had it
-    before 2026-10-01, before friday      the moment before this day
+    yesterday, friday                     the whole day; use `last friday` if today is a Friday
+    yesterday 07:05, friday at 6 pm       that instant, or the backup taken during that minute
+    18:00, 18:00:06 UTC                   that time today, which must be in the past
+    18:00+02:00, yesterday 6 pm -0500     a time in another zone, which also determines the day
+    29 Dec, 29 Dec 02:00 UTC              backstay's output format: the most recent such day or minute
+    before 2026-10-01, before friday      the instant just before that day
 """
 
 import re
@@ -36,7 +37,7 @@ _WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday",
 _CLOCK = re.compile(r"(?:at )?(\d{1,2}):(\d\d)(?::(\d\d))?")
 _WITHOUT_YEAR = re.compile(r"(\d\d? [a-z]{3,9})((?: \d\d?:\d\d(?::\d\d)?)?)")
 _SAME = re.compile(r"(?:as of|at|on|from) ")
-"""Words before a time that do not change its meaning."""
+"""Matches optional leading words that do not change the meaning of a time."""
 _BEFORE_CLOCK = re.compile(r"^\D*")
 _INSTANT = timedelta(microseconds=1)
 _ISO = re.compile(
@@ -51,7 +52,9 @@ _ENDS_WITH_ZONE = re.compile(r"(.+?) ?(?:z|utc|gmt|([+-])(\d\d):?(\d\d)?)", re.I
 
 
 class NotYetToday(ValueError):
-    """A time of day without a date that is still in the future. `clock` is that time as it was typed, with its zone."""
+    """Raised when a time of day without a date is still in the future. `clock` is the time as the user entered it,
+    including any zone.
+    """
 
     def __init__(self, clock: str) -> None:
         super().__init__(
@@ -61,29 +64,35 @@ class NotYetToday(ValueError):
 
 
 class Span(NamedTuple):
-    """The parsed time in UTC, and its length: `17:00` stands for the whole minute. A single moment has the length 0."""
+    """A parsed time interval in UTC. For example, `17:00` can denote the whole minute. An instant has a length of 0."""
 
     begin: datetime
     length: timedelta
     precision: timedelta = timedelta(0)
-    """For a moment on the clock: the minute or second that is printed as this time."""
+    """For an instant given as a time of day, the precision with which it was specified: one minute or one second."""
 
     @property
     def is_day(self) -> bool:
-        """Whether it is a whole day, such as `yesterday`."""
+        """Whether the interval is a whole day, such as `yesterday`."""
         return self.length >= timedelta(days=1)
 
     def names(self, time: datetime) -> bool:
-        """Whether `time` is printed like this. `02:00` names the backup of 02:00:06, and not the one of the night before."""
+        """Check whether `time` falls within the interval at the specified precision. For example, `02:00` matches a
+        backup taken at 02:00:06 and not the previous night's backup.
+        """
         return timedelta(0) <= time - self.begin < (self.length or self.precision)
 
     def admits(self, time: datetime) -> bool:
-        """Whether a backup of `time` may be meant: it is named, or it was made before this moment."""
+        """Check whether a backup taken at `time` is a candidate, because it either falls within the interval or
+        precedes the specified instant.
+        """
         return self.names(time) or (not self.length and time <= self.begin)
 
 
 def read_time(text: str) -> Span | None:
-    """The time in `text`; None if it is not a time. Raises `ValueError` for a date or time that does not exist."""
+    """Parse an absolute time. Return None if `text` is not in a recognised format. Raises `ValueError` if the date or
+    time does not exist.
+    """
     if _MAIL.fullmatch(text):
         has_seconds = text.count(":") == 2
         return Span(parsedate_to_datetime(text).astimezone(UTC), timedelta(seconds=1 if has_seconds else 60))
@@ -108,7 +117,7 @@ def read_time(text: str) -> Span | None:
 
 
 def lacks_zone(text: str) -> bool:
-    """Check whether `text` has a time of day but no time zone. It need not be a valid time."""
+    """Check whether `text` contains a time of day without a time zone. `text` does not have to be a valid time."""
     with suppress(ValueError):
         text = with_iso_date(text)
     clock = _TIME_OF_DAY.search(text)
@@ -116,7 +125,9 @@ def lacks_zone(text: str) -> bool:
 
 
 def _without_zone(text: str) -> tuple[str, timedelta]:
-    """Split the zone from the end of a time of day. Any other text is returned unchanged, with no offset."""
+    """Split a trailing time zone from a time of day and return the remaining text and the UTC offset. Other text is
+    returned unchanged with a zero offset.
+    """
     found = _ENDS_WITH_ZONE.fullmatch(text.strip())
     if found is None or not lacks_zone(found[1]):
         return text, timedelta()
@@ -124,7 +135,9 @@ def _without_zone(text: str) -> tuple[str, timedelta]:
 
 
 def read_relative(text: str, now: datetime) -> Span | None:
-    """The day or the moment that `text` means at the time `now`; None for other text. Raises `ValueError`."""
+    """Parse a day or time relative to `now`. Return None if `text` is not a relative time. Raises `ValueError` if it is
+    invalid or ambiguous.
+    """
     plain, offset = _without_zone(text)
     try:
         span = _read_relative(plain, now + offset)
@@ -174,7 +187,9 @@ def _at_clock(midnight: datetime, clock: re.Match[str]) -> Span:
 
 
 def _days_ago(word: str, now: datetime, *, is_last: bool) -> int | None:
-    """How many days ago the day `word` was; None for another word. Raises `ValueError` for the weekday of today."""
+    """Return how many days ago the day named by `word` was, or None if `word` does not name a day. Raises `ValueError`
+    if it is today's weekday and `is_last` is false.
+    """
     if word in _DAYS:
         return _DAYS[word]
     number = next((at for at, name in enumerate(_WEEKDAYS) if word in (name, name[:3])), None)

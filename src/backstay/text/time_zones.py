@@ -1,4 +1,4 @@
-"""Time zones by their names, such as Europe/Berlin."""
+"""Looks up time zones by name, such as Europe/Berlin."""
 
 import contextlib
 from collections.abc import Mapping
@@ -8,7 +8,7 @@ lazy from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 
 def read_zone(name: str) -> tzinfo:
-    """The time zone called `name`. Raises `ValueError`."""
+    """Return the time zone called `name`. Raises `ValueError` if it is not found."""
     if name.upper() in ("UTC", "Z"):
         return UTC
     try:
@@ -20,7 +20,7 @@ def read_zone(name: str) -> tzinfo:
 
 
 def local_zone_name(environment: Mapping[str, str], root: Path) -> str:
-    """The name of the time zone of the host whose files are below `root`; UTC if it has no name."""
+    """Return the name of the time zone of the host whose file system is mounted at `root`, or UTC if it cannot be determined."""
     names = [environment.get("TZ", "").removeprefix(":")]
     with contextlib.suppress(OSError):
         names.append(str((root / "etc/localtime").readlink()).rpartition("zoneinfo/")[2])

@@ -1,4 +1,4 @@
-"""Times and ages as people say them. All times are in UTC; `--at` accepts the form of `moment_text`."""
+"""Formats times and ages for display. All times are in UTC, and the output of `moment_text` is valid input for `--at`."""
 
 from collections.abc import Iterable
 from datetime import datetime, timedelta
@@ -9,22 +9,24 @@ MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", 
 
 
 def day_text(time: datetime, now: datetime) -> str:
-    """A date such as `29 Dec`, with the year if `now` is in another year."""
+    """Format a date such as `29 Dec`, adding the year if it differs from the year of `now`."""
     year = "" if time.year == now.year else f" {time.year}"
     return f"{time.day} {MONTHS[time.month - 1]}{year}"
 
 
 def moment_text(time: datetime, now: datetime, *, seconds: bool = False) -> str:
-    """A time such as `29 Dec 02:00`."""
+    """Format a date and time such as `29 Dec 02:00`."""
     return f"{day_text(time, now)} {time:{'%H:%M:%S' if seconds else '%H:%M'}}"
 
 
 def need_seconds(times: Iterable[datetime]) -> bool:
-    """Whether two of `times` share a minute. Without seconds, `--at` would take both for the later one."""
+    """Check whether any two of `times` fall within the same minute. If so, seconds must be displayed, because `--at`
+    would otherwise resolve both to the later time.
+    """
     distinct = set(times)
     return len({time.replace(second=0, microsecond=0) for time in distinct}) < len(distinct)
 
 
 def age_text(age: timedelta) -> str:
-    """A duration in its largest unit, rounded down: `40 s`, `12 min`, `14 h`, `9 days`."""
+    """Format a duration in its largest unit, rounded down, such as `40 s`, `12 min`, `14 h` or `9 days`."""
     return span_text(age, units=1)

@@ -1,11 +1,11 @@
-"""Converts dataclasses to JSON values and back with msgspec, for journals, host state and remote calls.
+"""Converts dataclasses to and from JSON values using msgspec, for journals, host state and remote calls.
 
-A field that a later release adds needs a default, so that older journals stay readable. An unknown field is rejected because it
-comes from a later release, whose plan this release might carry out wrongly. Host state is read with `ignores_unknown`, so that a
-later release can add facts to it.
+New fields must have defaults so that older journals remain readable. Unknown fields are rejected, because they indicate
+a plan from a later release that this release might execute incorrectly. Host state is read with `ignores_unknown` so
+that later releases can add fields to it.
 
-Callers encode the text with the standard `json` module. `msgspec.json` rejects the lone surrogates that represent a file name or
-file content that is not UTF-8.
+Callers serialise the values with the standard `json` module, because `msgspec.json` rejects the lone surrogates that
+represent non-UTF-8 file names and file contents.
 """
 
 import base64
@@ -44,7 +44,8 @@ def _encode_other(value: object) -> object:
 def _decode_other(kind: Any, value: Any) -> object:
     if kind is Path:
         return Path(value)
-    if get_origin(kind) is array:  # of 64-bit numbers; all supported machines are little-endian
+    # Arrays contain 64-bit integers in native byte order, which is little-endian on all supported platforms.
+    if get_origin(kind) is array:
         return array("Q", base64.b64decode(value))
     raise NotImplementedError(f"{kind} cannot be read from JSON")
 

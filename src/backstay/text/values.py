@@ -1,6 +1,7 @@
-"""Small values that all layers share: identifiers, sizes, and etcd's notation for them.
+"""Basic value types and formatting helpers shared by all layers, including identifiers, sizes and etcd's notation for
+them.
 
-All other modules may import this module, which imports nothing from backstay. Its functions depend only on their arguments.
+This module does not import anything from backstay, so any other module can import it. Its functions are pure.
 """
 
 import re
@@ -8,19 +9,19 @@ from datetime import timedelta
 from typing import NewType
 
 Revision = NewType("Revision", int)
-"""An MVCC main revision. The empty store has revision 1; the first write gets 2."""
+"""An MVCC main revision. An empty etcd is at revision 1, and the first write creates revision 2."""
 
 LeaseId = NewType("LeaseId", int)
-"""A lease id, signed 64 bits; etcdctl prints it in lower-case hex."""
+"""A signed 64-bit lease ID. etcdctl prints it in lower-case hex."""
 
 MemberId = NewType("MemberId", int)
-"""A raft member id, unsigned 64 bits; printed in lower-case hex without leading zeros."""
+"""An unsigned 64-bit Raft member ID, printed in lower-case hex without leading zeros."""
 
 ClusterId = NewType("ClusterId", int)
-"""A cluster id, unsigned 64 bits; printed in lower-case hex without leading zeros."""
+"""An unsigned 64-bit cluster ID, printed in lower-case hex without leading zeros."""
 
 NO_COMPACTION = Revision(-1)
-"""The compact revision that etcd reports for a store that was never compacted."""
+"""The compact revision that etcd reports if it has never been compacted."""
 
 _UNIT_SECONDS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "μs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
 _DURATION_PART = re.compile(r"(\d+\.?\d*|\.\d+)(ns|us|µs|μs|ms|s|m|h)")
@@ -28,30 +29,32 @@ _SI_UNITS = ("B", "kB", "MB", "GB", "TB", "PB", "EB")
 
 
 def hex_id(identifier: int) -> str:
-    """A member or cluster id as etcd prints it."""
+    """Format a member ID or cluster ID in hex, as etcd does."""
     return f"{identifier & 0xFFFFFFFFFFFFFFFF:x}"
 
 
 def compaction_text(compact_revision: Revision) -> str:
-    """A compact revision as text for people."""
+    """Format a compact revision for display."""
     return "never compacted" if compact_revision == NO_COMPACTION else f"compacted at {compact_revision}"
 
 
 def size_text(size_bytes: int) -> str:
-    """`size_bytes` in the format of etcd's tools: powers of 1000, one decimal below ten (`3.2 MB`, `20 kB`)."""
+    """Format a size as etcd's tools do, using powers of 1000 and one decimal place for values below 10 (`3.2 MB`, `20 kB`)."""
     if size_bytes < 10:
         return f"{size_bytes} B"
     exponent, scaled = 0, float(size_bytes)
     while scaled >= 1000 and exponent < len(_SI_UNITS) - 1:
         scaled /= 1000
         exponent += 1
-    # etcd's humanize library rounds half up at the shown precision before it chooses the number of decimals.
+    # The humanize library that etcd uses rounds half up to one decimal place before choosing how many decimals to show.
     rounded = int(scaled * 10 + 0.5) / 10
     return f"{rounded:.1f} {_SI_UNITS[exponent]}" if rounded < 10 else f"{rounded:.0f} {_SI_UNITS[exponent]}"
 
 
 def duration_seconds(text: str) -> float:
-    """The seconds of a duration in Go's notation (`5s`, `1m30s`, `500ms`, `0`). Raises ValueError with the reason."""
+    """Parse a Go duration (`5s`, `1m30s`, `500ms`, `0`) and return it in seconds. Raises `ValueError` with the reason
+    if it is invalid.
+    """
     if text.startswith("-"):
         raise ValueError(f"{text!r} must not be negative")
     body = text.removeprefix("+")
@@ -73,9 +76,10 @@ def took_text(length: timedelta) -> str:
 
 
 def span_text(length: timedelta, *, units: int = 2) -> str:
-    """A duration for people, rounded down to its largest `units`: `0.4 s`, `12 min 30 s`, `24 h`, `9 days 14 h`.
+    """Format a duration for display, truncated to at most `units` units, such as `0.4 s`, `12 min 30 s`, `24 h` or
+    `9 days 14 h`.
 
-    Days begin at 48 hours.
+    Days are only used for durations of 48 hours or more.
     """
     seconds = length.total_seconds()
     if abs(seconds) < 1:
@@ -90,6 +94,6 @@ def span_text(length: timedelta, *, units: int = 2) -> str:
 
 
 def after_prefix(prefix: bytes) -> bytes:
-    """The first key after all keys with `prefix`; empty if no key can follow them."""
+    """Return the first key that sorts after all keys with `prefix`, or an empty key if there is none."""
     end = prefix.rstrip(b"\xff")
     return end[:-1] + bytes([end[-1] + 1]) if end else b""

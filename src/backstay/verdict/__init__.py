@@ -1,18 +1,20 @@
-"""What is wrong with a cluster, and what helps. `doctor` prints the verdict, and `recover` carries it out (docs/decisions/0096).
+"""Diagnoses what is wrong with a cluster and decides how to fix it. `doctor` prints the diagnosis and `recover` acts on
+it (see docs/decisions/0096).
 
     observe  ->  ClusterState  ->  decide(state, request)  ->  Verdict
 
-Pure: this package opens no file, asks no member, and reads no clock. One host, `--seen`, `--hosts` and `--statefulset` are
-observers. They know more or less, and all have the same rules.
+This package is pure: it does not open files, contact members or read the clock. The cluster state is collected by an
+observer, which is a single host, `--seen`, `--hosts` or `--statefulset`. Observers differ in how much they can see, but
+the same rules apply to all of them.
 
-state           what an observer has found: members and sources
-table           `decide`
-verdicts        its results; `description` has a sentence for each
-member_recovery the next step for one member, if the observer has not compared the backups
-membership      which members serve together, and which hosts belong to the cluster
-network         which members only lack a connection to the others
-writes          who has acknowledged writes that others lack, and whether a break is open
-sources         the sources that no other one contains
-guard           when a person must type a member's name, and which members stop first; it does not trust the verdict
-source_options  the options that choose a source
+    state            the members and data sources that an observer has found
+    table            the decision table, `decide`
+    verdicts         the possible diagnoses; `description` has a message for each
+    member_recovery  the next step for one member if the observer has not compared the backups
+    membership       which members form a cluster, and which hosts belong to it
+    network          which members are healthy but cannot reach the others
+    writes           which members have acknowledged writes that others are missing, and unresolved history breaks
+    sources          the data sources that are not contained in another source
+    guard            when the operator must confirm, and the order in which members stop; independent of the diagnosis
+    source_options   the options that select a data source
 """

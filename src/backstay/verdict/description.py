@@ -1,4 +1,4 @@
-"""A verdict in one sentence for people, without advice: that depends on the way in."""
+"""Describes a cluster diagnosis in one sentence. Advice is not included because it depends on how the command was invoked."""
 
 from typing import assert_never
 
@@ -7,7 +7,7 @@ from backstay.verdict.verdicts import Members, Verdict
 
 
 def describe(verdict: Verdict) -> str:
-    """What is wrong with the cluster, as a part of a sentence: it begins with a small letter, and has no full stop."""
+    """Describe the cluster's condition as a clause that starts in lower case and has no full stop."""
     match verdict:
         case verdicts.Finish(members):
             return f"a recovery has not finished on {names_of(members)}"
@@ -36,7 +36,7 @@ def describe(verdict: Verdict) -> str:
 
 
 def describe_links(members: Members) -> str:
-    """The first blocked link of each member, for people; empty if no connection has failed."""
+    """Describe the first failed peer connection of each member. Return an empty string if no connection has failed."""
     return "; ".join(
         f"{member.name} cannot connect to {link.url}: {link.why}"
         for member in members
@@ -45,5 +45,5 @@ def describe_links(members: Members) -> str:
 
 
 def names_of(members: Members) -> str:
-    """The names of `members` for people: `cp1, cp2`."""
+    """Format the names of `members` as a comma-separated list, such as `cp1, cp2`."""
     return ", ".join(member.name for member in members)

@@ -1,6 +1,8 @@
-"""When a person must type a member's name, and in which order members stop. Every command that replaces data asks here first.
+"""Safety checks that determine when the operator must confirm by typing a member's name, and the order in which members
+are stopped. Every command that replaces data runs them first.
 
-The guard does not trust the verdict: it gets the members that a plan replaces, however that plan came about.
+The checks are independent of the diagnosis. They operate on the members that a plan replaces, regardless of how the
+plan was produced.
 """
 
 from collections.abc import Iterable
@@ -11,9 +13,10 @@ from backstay.verdict.writes import has_open_break, lacks_writes
 
 
 def members_to_confirm(state: ClusterState, replaced: Iterable[MemberState], kept: Members = ()) -> Members:
-    """The members whose data must not be replaced unless a person types a name.
+    """Return the members whose data must not be replaced unless the operator confirms by typing a member's name.
 
-    These are the `replaced` members that serve, or that have acknowledged writes which the `kept` members lack.
+    These are the `replaced` members that are serving requests or that have acknowledged writes which the `kept` members
+    are missing.
     """
     return tuple(
         member
@@ -23,10 +26,11 @@ def members_to_confirm(state: ClusterState, replaced: Iterable[MemberState], kep
 
 
 def stop_order(members: Iterable[MemberState]) -> list[Members]:
-    """The members in the groups in which they may be stopped: first those without data, then the others.
+    """Group the members in the order in which they can be stopped: members without data first, then the rest.
 
-    An emptied member fails at each start only as long as a member with data answers it ("already been bootstrapped"). If that one
-    stopped first, two emptied members would create an empty cluster under the old id, and serve it.
+    A wiped member fails to start ("already been bootstrapped") only while a member with data is reachable. If the
+    member with data were stopped first, two wiped members would bootstrap and serve an empty cluster under the old
+    cluster ID.
     """
     groups: dict[bool, Members] = {True: (), False: ()}
     for member in members:
@@ -35,14 +39,16 @@ def stop_order(members: Iterable[MemberState]) -> list[Members]:
 
 
 def lacks_data(member: MemberState) -> bool:
-    """Whether an examined member has no log, or a new one without any write."""
+    """Check whether an examined member has no WAL, or only a new WAL without any writes."""
     return member.log.last == NO_ENTRY or member.is_unwritten
 
 
 def _has_lost_everything(state: ClusterState, member: MemberState) -> bool:
-    """Whether a serving member has no keys of users, and a backup or another member proves that it had some.
+    """Check whether a serving member has no user keys, although a backup or another member shows that it used to have
+    some.
 
-    This is the guard's one exception: replacing such a member gives up nothing. Being empty is not enough: a queue may be so.
+    This is the only case in which a serving member can be replaced without confirmation, because no data is lost. An
+    empty keyspace alone is not sufficient, because a cluster used as a queue can legitimately be empty.
     """
     alone = (member,)
     is_proven = has_open_break(state, alone) or any(lacks_writes(state, alone, other) for other in state.members)

@@ -1,4 +1,4 @@
-"""How the observer's own member gets data again, if it cannot simply join, and the observer has not compared the backups."""
+"""Determines how to recover the local member when it cannot simply rejoin the cluster and the backups have not been compared."""
 
 from collections.abc import Collection
 from enum import Enum, auto
@@ -9,7 +9,7 @@ from backstay.verdict.writes import have_data, serving_rival
 
 
 class MemberRecovery(Enum):
-    """The next step. With the last four, no other member serves."""
+    """The next step in recovering a member. The last four values apply when no other member is serving requests."""
 
     CHOOSE_SIDE = auto()
     REVERT_CLUSTER = auto()
@@ -21,7 +21,9 @@ class MemberRecovery(Enum):
 
 
 def choose_member_recovery(state: ClusterState, peers: Collection[str]) -> tuple[MemberRecovery, MemberState]:
-    """The way for the first member of `state`, and the member that it concerns. `peers` name the others that it knows."""
+    """Return the recovery step for the first (local) member of `state`, and the member to which the step refers.
+    `peers` contains the names of the other members that the local member knows about.
+    """
     own = state.members[0]
     if (rival := serving_rival(state, own)) is not None:
         return MemberRecovery.CHOOSE_SIDE, rival

@@ -1,7 +1,7 @@
-"""Which members serve together, and which hosts belong to the cluster.
+"""Determines which members are serving as one cluster, and which hosts belong to that cluster.
 
-Names, ids and URLs that etcd computes or sets by default prove nothing: each restore without flags gets the same ones, and an
-emptied member computes its old id again.
+Names, IDs and URLs that etcd derives or sets by default are not evidence of membership. Every restore without flags
+produces the same values, and a wiped member derives its old ID again.
 """
 
 from collections.abc import Callable, Iterable
@@ -15,17 +15,19 @@ from backstay.verdict.verdicts import Members
 
 
 def name_of(member: Member) -> str:
-    """The name of a member, or its id if it has not started yet."""
+    """Return a member's name, or its ID if the member has not started yet."""
     return member.name or hex_id(member.id)
 
 
 def serving_clusters(members: Iterable[MemberState]) -> list[Members]:
-    """The members that serve, by cluster. The largest cluster comes first."""
+    """Group the members that are serving requests by cluster, largest cluster first."""
     return _grouped((member for member in members if member.serves), serve_together)
 
 
 def serve_together(one: MemberState, other: MemberState) -> bool:
-    """Whether the two are different members of one list. A list or an id that is unknown contradicts nothing."""
+    """Check whether two members are distinct members of the same cluster. An unknown member list or ID is not treated
+    as a mismatch.
+    """
     if not (one.lists and other.lists):
         return True
     if one.cluster_id != other.cluster_id or (one.id and one.id == other.id):
@@ -37,23 +39,25 @@ def serve_together(one: MemberState, other: MemberState) -> bool:
 
 
 def serving_without(member: MemberState, members: Iterable[MemberState]) -> Members:
-    """Those of `members` that serve without `member`."""
+    """Return the members that are serving requests in a cluster in which `member` is not serving."""
     others = (other for other in members if other is not member and other.serves)
     return tuple(other for other in others if not (member.serves and serve_together(member, other)))
 
 
 def is_listed_by(member: MemberState, other: MemberState) -> bool:
-    """Whether raft takes `member` for a member of the cluster of `other`."""
+    """Check whether Raft considers `member` to be part of the same cluster as `other`."""
     return member.cluster_id == other.cluster_id and any(listed.id == member.id for listed in other.lists)
 
 
 def with_equal_data(state: ClusterState, cluster: Members) -> list[Members]:
-    """The members of one serving cluster, by their data. The largest group comes first."""
+    """Group the members of a running cluster by the data that they contain, largest group first."""
     return _grouped(cluster, lambda one, other: not _have_other_data(state, one, other))
 
 
 def members_with(state: ClusterState, source: Source) -> Members:
-    """The members that have the data of `source`: those that serve it together, and those whose files have the same."""
+    """Return the members that have the same data as `source`, either because they serve it in the same cluster or
+    because their files match it.
+    """
     groups = (group for cluster in serving_clusters(state.members) for group in with_equal_data(state, cluster))
     together = next((group for group in groups if source.is_own and state.member_on(source.host) in group), ())
 
@@ -69,10 +73,11 @@ def members_with(state: ClusterState, source: Source) -> Members:
 
 
 def have_equal_hashes(one: MemberState, other: MemberState) -> bool | None:
-    """Whether two members have the same data, by their HashKV; None if the hashes cannot be compared.
+    """Check whether two members have the same data by comparing their HashKV values. Return None if the hashes are not
+    comparable.
 
-    All members are asked for one revision. So a member that answers with another one lacks writes. HashKV also covers old values,
-    so it differs between members that have not made the same compaction yet.
+    All members are queried at the same revision, so a member that reports a different revision is missing writes.
+    HashKV also covers old values, so hashes are not comparable between members at different compact revisions.
     """
     if one.hash is None or other.hash is None:
         return None
@@ -82,22 +87,24 @@ def have_equal_hashes(one: MemberState, other: MemberState) -> bool | None:
 
 
 def is_majority(group: Members) -> bool:
-    """Whether these members are enough to keep their cluster running."""
+    """Check whether the members in `group` form a quorum of their cluster."""
     voters = sum(not listed.is_learner for listed in group[0].lists)
     return 2 * sum(not member.is_learner for member in group) > voters
 
 
 def can_be_joined(group: Members) -> bool:
-    """Whether the cluster lists these members at the addresses at which they listen.
+    """Check whether the cluster's member list has the peer URLs on which these members actually listen.
 
-    A restore without flags lists its member at localhost. A joining member could never connect to it.
+    A restore without flags registers its member at localhost, where a joining member could never reach it.
     """
     listed = ((member, entry) for member in group for entry in member.lists if entry.id == member.id)
     return all(not member.peer_urls or set(member.peer_urls) & set(entry.peer_urls) for member, entry in listed)
 
 
 def find_stranger(state: ClusterState, first: MemberState, source: Source | None) -> MemberState | None:
-    """A member with data that does not belong to the cluster of `first` and `source`. A mistyped host must not lose its data."""
+    """Return a member that has data but does not belong to the cluster of `first` and `source`, or None. This protects
+    the data on a host that was specified by mistake.
+    """
     addresses = {member.host: _addresses(member.lists, member.peer_urls) for member in state.members}
     ours = addresses[first.host] | _addresses(source.members if source else ())
     for _ in addresses:
@@ -110,9 +117,10 @@ def find_stranger(state: ClusterState, first: MemberState, source: Source | None
 
 
 def _have_other_data(state: ClusterState, one: MemberState, other: MemberState) -> bool:
-    """Whether two serving members are proven to differ.
+    """Check whether two serving members are known to have different data.
 
-    A member may give no hash, for example because that takes too long. Then the records in its files decide.
+    If a member does not provide a hash, for example because of a timeout, the records in its data files are compared
+    instead.
     """
     if (are_equal := have_equal_hashes(one, other)) is not None:
         return not are_equal
@@ -122,14 +130,17 @@ def _have_other_data(state: ClusterState, one: MemberState, other: MemberState) 
 
 
 def _addresses(members: Iterable[Member], own: Iterable[str] = ()) -> set[str]:
-    """The peer URLs that can identify a cluster. etcd's default cannot, because every restore without flags has it."""
+    """Return the peer URLs that can identify a cluster. etcd's default URL is excluded because every restore without
+    flags uses it.
+    """
     return {*own, *(url for member in members for url in member.peer_urls)} - {DEFAULT_PEER_URLS}
 
 
 def _was_restored_from(state: ClusterState, member: MemberState, first: MemberState) -> bool:
-    """Whether `member` is a restored copy of the data of `first`.
+    """Check whether `member` was restored from the data of `first`.
 
-    A restore without flags lists only the default address. Then only its data shows where it belongs.
+    A restore without flags lists only the default peer URL, so the data itself is the only indication of which cluster
+    the member came from.
     """
     theirs, ours = state.data_of(member), state.data_of(first)
     if _addresses(member.lists) or theirs is None or theirs.state is None or ours is None or ours.state is None:
@@ -138,7 +149,7 @@ def _was_restored_from(state: ClusterState, member: MemberState, first: MemberSt
 
 
 def _grouped(members: Iterable[MemberState], fit: Callable[[MemberState, MemberState], bool]) -> list[Members]:
-    """`members` in groups within which all `fit` each other, the largest group first."""
+    """Partition `members` into groups in which every pair satisfies `fit`, largest group first."""
     groups: list[list[MemberState]] = []
     for member in members:
         group = next((group for group in groups if all(fit(member, other) for other in group)), None)

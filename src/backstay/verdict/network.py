@@ -1,6 +1,7 @@
-"""Which members only lack a connection to the others.
+"""Identifies members whose only problem is that they cannot reach the other members.
 
-New data never cures a running member whose data is sound. A recovery would stop it, and then meet the same firewall.
+Replacing the data does not help a running member whose data is intact. A recovery would stop the member and then be
+blocked by the same firewall.
 """
 
 from dataclasses import replace
@@ -12,17 +13,19 @@ from backstay.verdict.writes import lacks_writes
 
 
 def cut_off_members(state: ClusterState, groups: list[Members]) -> Members:
-    """The members that would serve with the others, if they could reach them. `groups` are the members that serve.
+    """Return the members that would serve requests if they could reach the others. `groups` contains the members that
+    are currently serving.
 
-    A member counts only if the result would be one cluster: a majority serves and lists it, or it makes a majority with other
-    such members. Without a majority, a connection is not enough.
+    A member is included only if restoring connectivity would produce a single working cluster: either a serving
+    majority lists it, or it forms a majority with other disconnected members.
     """
     waiting = [member for member in state.members if not member.serves and _runs_with_valid_data(state, member)]
     if not groups:
         waiting = [_with_list(member, state.members[0]) for member in waiting]
         clusters = (tuple(other for other in waiting if _list_each_other(member, other)) for member in waiting)
         return next((cluster for cluster in clusters if _would_serve_its_data(state, cluster)), ())
-    # If a member with other writes got through, raft would mix both histories. So that is a conflict (row 3).
+    # If a member with divergent writes reconnected, Raft would mix the two histories. That case is treated as a
+    # conflict instead (row 3 of the decision table).
     listed = [member for member in waiting if _list_each_other(member, groups[0][0])]
     listed += (member for member in state.members if _is_cut_off_learner(state, member, groups[0][0]))
     cut_off = tuple(member for member in listed if not any(lacks_writes(state, group, member) for group in groups))
@@ -30,29 +33,33 @@ def cut_off_members(state: ClusterState, groups: list[Members]) -> Members:
 
 
 def _with_list(member: MemberState, observer: MemberState) -> MemberState:
-    """A member that answers, but withholds its list, is taken for the one that `observer` lists at its address.
+    """If a member responds but does not return its member list, assume that it is the member that `observer` lists at
+    the same address.
 
-    With passwords on, etcd shows its list only after a login, which needs a quorum. An unknown list must not lead to a recovery.
+    With authentication enabled, etcd returns the member list only after a login, which requires quorum. An unknown
+    member list must not trigger a recovery.
     """
     is_withheld = member.keeps_running and not (member.is_examined or member.lists or member.cluster_id)
     return replace(member, cluster_id=observer.cluster_id, lists=observer.lists) if is_withheld else member
 
 
 def _runs_with_valid_data(state: ClusterState, member: MemberState) -> bool:
-    """Whether `member` runs as a voter, and nothing in its data explains why it does not serve."""
+    """Check whether `member` is running as a voter and has no data problem that would explain why it is not serving requests."""
     if member.is_learner or not _runs_on_its_data(member):
         return False
     if _has_blocked_link(state, member):
         return True
-    # No connection has failed, but a network can also lose large packets, or block pods and not their hosts.
+    # Even if no connection attempt has failed, the network may be dropping large packets, or blocking pods but not
+    # their hosts.
     data = state.data_of(member)
     return member.keeps_running and (not state.has_all_sources or (data is not None and data.is_complete))
 
 
 def _is_cut_off_learner(state: ClusterState, member: MemberState, serving: MemberState) -> bool:
-    """Whether `member` is a learner of the cluster of `serving`, and a connection has failed.
+    """Check whether `member` is a learner in the cluster of `serving` and has a failed peer connection.
 
-    Only that shows the network: a learner does not serve even if it reaches all members.
+    A failed connection is the only sign of a network problem here, because a learner does not serve requests even when
+    it can reach all members.
     """
     is_learner = is_listed_by(member, serving) and any(one.id == member.id and one.is_learner for one in serving.lists)
     return is_learner and _runs_on_its_data(member) and _has_blocked_link(state, member)
@@ -63,13 +70,15 @@ def _runs_on_its_data(member: MemberState) -> bool:
 
 
 def _has_blocked_link(state: ClusterState, member: MemberState) -> bool:
-    """Whether a connection from `member`, or to it, has failed."""
+    """Check whether any peer connection to or from `member` has failed."""
     links = (link for other in state.members for link in other.blocked_links)
     return bool(member.blocked_links) or any(link.host == member.host for link in links)
 
 
 def _would_serve_its_data(state: ClusterState, cluster: Members) -> bool:
-    """Whether these members can elect a leader, and emptied ones cannot do that alone while another member has data."""
+    """Check whether these members can elect a leader. Return False if wiped members could form a majority on their own
+    while another member still has data.
+    """
     if len(cluster) < 2 or not is_majority(cluster):
         return False
     emptied = tuple(member for member in cluster if member.is_unwritten)
@@ -77,13 +86,17 @@ def _would_serve_its_data(state: ClusterState, cluster: Members) -> bool:
 
 
 def _list_each_other(member: MemberState, other: MemberState) -> bool:
-    """Whether raft takes both for voters of one cluster, and looks for them where they listen."""
+    """Check whether the two members belong to the same Raft cluster, with `member` as a voter, and are listed at the
+    peer URLs on which they listen.
+    """
     voters = {listed.id for listed in other.lists if not listed.is_learner}
     return member.id in voters and is_listed_by(other, member) and can_be_joined((member, other))
 
 
 def _with_blocked_links(groups: list[Members]) -> Members:
-    """The members that serve the same data, but cannot reach each other. They both reach the leader, until that fails."""
+    """Return the members that serve the same data but cannot reach each other. They keep working through the leader,
+    but only until the leader fails.
+    """
     serving = groups[0] if len(groups) == 1 else ()
     hosts = {member.host for member in serving}
     return tuple(member for member in serving if any(link.host in hosts for link in member.blocked_links))

@@ -1,4 +1,6 @@
-"""The options of `recover` that choose one source. Journals of --hosts store them, so a new field needs a default."""
+"""The `recover` options that select a data source. They are stored in the journal of a `--hosts` recovery, so any new
+field needs a default.
+"""
 
 from dataclasses import dataclass, replace
 
@@ -8,7 +10,7 @@ from backstay.errors.suggest import Command, fragment, options
 
 @dataclass(frozen=True, slots=True)
 class SourceOptions:
-    """The values of --from, --at and --roll-forward."""
+    """The values of the `--from`, `--at` and `--roll-forward` options."""
 
     text: str = ""
     at: str = ""
@@ -16,13 +18,15 @@ class SourceOptions:
 
     @property
     def typed(self) -> Command:
-        """As a person types them; empty if no source is named."""
+        """The options as command-line arguments, or empty if no source is specified."""
         if not self.text:
             return Command("")
         at = options("--at", [self.at] if self.at else [])
         return fragment("--from {}{}{}", self.text, at, Command(" --roll-forward" if self.rolls_forward else ""))
 
     def on(self, host: str) -> Command:
-        """As a person types them together with --hosts. A pod's copy of the administrator's file has the name of that file."""
+        """Format the options as command-line arguments for use with `--hosts`. A file that was uploaded to a pod is
+        shown under its original name.
+        """
         _, is_uploaded, original = self.text.partition(POD_UPLOADS)
         return replace(self, text=original if is_uploaded else f"{host}:{self.text}").typed

@@ -1,4 +1,6 @@
-"""The sources that no other one contains, on all hosts. `history.heads` has the rule; this module adds what raft knows."""
+"""Selects the recovery sources, across all hosts, whose data is not contained in another source. The basic rule is in
+`history.heads`, and this module adds information from Raft.
+"""
 
 from bisect import bisect_right
 from collections.abc import Sequence
@@ -12,9 +14,10 @@ from backstay.verdict.state import FIRST_REVISION, ClusterState, Data, EntryId, 
 
 
 def usable_sources(state: ClusterState) -> list[Source]:
-    """The readable sources that somebody might want.
+    """Return the readable sources that are candidates for a recovery.
 
-    Of equal ones, served data comes first, then the longest log, then a member whose files are not damaged.
+    Among sources with the same data, data that is being served is preferred, then the longest WAL, then a member whose
+    files are not corrupt.
     """
     served = {member.host for member in state.members if member.serves}
     usable = [source for source in state.sources if source.state is not None and not _is_given_up(source, state)]
@@ -25,13 +28,15 @@ def usable_sources(state: ClusterState) -> list[Source]:
 
 
 def best_sources(state: ClusterState) -> list[Source]:
-    """The sources that no other one replaces, the highest revision first."""
+    """Return the sources that are not superseded by another source, highest revision first."""
     usable = {source.state: source for source in usable_sources(state) if source.state is not None}
     return [usable[head] for head in dict.fromkeys(find_heads(list(usable), state.max_key_loss))]
 
 
 def unread_sources(state: ClusterState, best: Sequence[Source]) -> list[Source]:
-    """The sources that may be better than `best`, but need a key. Those on the host of the first of `best` come first."""
+    """Return the sources that may be better than `best` but cannot be read without a private key. Sources on the same
+    host as the first entry of `best` are listed first.
+    """
     first = next(iter(best), None)
     unread = [source for source in state.sources if source.state is None and source.is_locked]
     unread.sort(key=lambda source: first is None or source.host != first.host)
@@ -39,10 +44,11 @@ def unread_sources(state: ClusterState, best: Sequence[Source]) -> list[Source]:
 
 
 def has_overruled(later: Source, cut_off: Source) -> bool:
-    """Whether raft has discarded the only entries by which `cut_off` differs from `later`.
+    """Check whether `cut_off` differs from `later` only by uncommitted entries that Raft has discarded.
 
-    A leader that is cut off goes on writing entries, which no majority accepts and no client gets acknowledged. The others elect a
-    leader of a later term, whose entries replace them. After a recovery or an emptied disk, terms begin again, and prove nothing.
+    A partitioned leader keeps appending entries that are never committed or acknowledged to clients. The other members
+    elect a leader in a later term, whose entries replace them. Terms restart after a recovery or a wiped disk, so they
+    cannot be compared in those cases.
     """
     if later.log is None or cut_off.log is None or later.state is None or cut_off.state is None:
         return False
@@ -52,16 +58,18 @@ def has_overruled(later: Source, cut_off: Source) -> bool:
         return False
     if later.state.relation_to(cut_off.state) not in (Relation.DIVERGED, Relation.BEHIND):
         return False
-    # An entry makes at most one revision.
+    # Each WAL entry creates at most one revision.
     committed = _up_to(cut_off.fingerprint, cut_off.fingerprint.revision - cut_off.log.uncommitted)
     return compare(later.fingerprint, committed).contains
 
 
 def replaces_salvage(state: ClusterState, whole: Source, salvage: Source) -> bool:
-    """Whether `whole` has all writes of a member's salvage. Revisions cannot show that, because a salvage estimates some of them.
+    """Check whether `whole` contains every write in a member's salvaged data. Revisions cannot be used for this because
+    a salvage estimates some of them.
 
-    The entries of one term come from one leader, so the longer log has all of the shorter one. An emptied cluster may reach the
-    same term, so the keys must agree too. A directory that backstay has set aside has no place in the present log.
+    All entries of a term come from the same leader, so the longer WAL contains the shorter one. The keys must also
+    match, because a wiped cluster can reach the same term. A data directory that backstay has moved aside is not part
+    of the current WAL, so its revision is compared instead.
     """
     if whole.state is None or salvage.state is None or whole.log is None:
         return False
@@ -76,7 +84,9 @@ def replaces_salvage(state: ClusterState, whole: Source, salvage: Source) -> boo
 
 
 def _is_given_up(source: Source, state: ClusterState) -> bool:
-    """Whether nobody can want `source`: other data contains it, it is empty by accident, or a person has decided against it."""
+    """Check whether `source` can be ruled out because other data contains it, it is unintentionally empty or the
+    operator has rejected it.
+    """
     assert source.state is not None
     members = [other for other in state.sources if other.is_own and other.state is not None]
     if source.is_replaced or (source.fingerprint.is_empty and not source.is_accepted):
@@ -87,7 +97,8 @@ def _is_given_up(source: Source, state: ClusterState) -> bool:
         return True
     if source.is_own:
         return any(has_overruled(other, source) for other in members)
-    if source.is_set_aside:  # it may have what a salvage of the recovered data lacks
+    # A data directory that was moved aside may contain data that is missing from a salvage of the recovered member.
+    if source.is_set_aside:
         whole = (other for other in members if other.state and not (other.is_replaced or other.state.is_partial))
         recoveries = (one for other in whole for one in other.fingerprint.recoveries)
         return any(source.fingerprint.revision < recovery.raised_to for recovery in recoveries)
@@ -96,20 +107,22 @@ def _is_given_up(source: Source, state: ClusterState) -> bool:
 
 
 def _may_add_to(unread: Source, best: Source, state: ClusterState) -> bool:
-    """Whether `unread`, which needs a key, may have writes that `best` lacks."""
-    if unread.log is not None:  # a backup that is needed to use this log
+    """Check whether `unread`, which cannot be read without a private key, may contain writes that are missing from `best`."""
+    # The source is a backup onto which a member's WAL would be replayed, so compare the WAL positions.
+    if unread.log is not None:
         return unread.log.last > state.member_on(best.host).log.last
-    return not (unread.is_archive and best.is_complete)  # a whole log has all that an archive has
+    # A complete WAL contains everything that is in the change archive.
+    return not (unread.is_archive and best.is_complete)
 
 
 def _preference(source: Source) -> tuple[bool, bool, EntryId]:
-    """The rank of a source among those with equal data. A member's own log comes before any backup."""
+    """Return the sort key that ranks sources with identical data. A member's own WAL ranks above any backup."""
     last = source.log.last if source.is_own and source.log else EntryId(-1, -1)
     return not source.problem, source.is_complete, last
 
 
 def _up_to(state: Fingerprint, revision: int) -> Fingerprint:
-    """`state` as it was at `revision`, as far as its records show."""
+    """Return the fingerprint `state` as of `revision`, as far as it can be reconstructed from its records."""
     old = state.records
     assert old is not None
     end = bisect_right(old.mains, revision)

@@ -1,4 +1,6 @@
-"""What an observer has found out about a cluster. Each fact can be unknown, and unknown never means "no"."""
+"""The data model for the observed state of a cluster. Any field can be unknown, and an unknown value must not be
+treated as false.
+"""
 
 from array import array
 from dataclasses import dataclass
@@ -12,24 +14,24 @@ from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.verdict.source_options import SourceOptions
 
 FIRST_REVISION = 1
-"""The revision of a store without any write."""
+"""The revision of an etcd that has never been written to."""
 HERE = ""
-"""The `host` of the member on which an observer of one host runs."""
+"""The `host` value of the local member when the cluster is observed from a single host."""
 
 
 class Status(Enum):
-    """What the etcd of a member does."""
+    """The status of a member's etcd process."""
 
     SERVES = "serves"
-    """It answers linearizable reads, which need a majority."""
+    """The member serves linearizable reads, which require quorum."""
     RUNS = "does not serve"
     STOPPED = "down"
     SILENT = "does not answer"
-    """Neither its ports nor its host answer."""
+    """Neither the member's ports nor its host are reachable."""
 
 
 class Data(Enum):
-    """The condition of a member's files."""
+    """The condition of a member's data files."""
 
     UNKNOWN = "unknown"
     WHOLE = "whole"
@@ -38,39 +40,47 @@ class Data(Enum):
 
 
 class Unfinished(Enum):
-    """Work that somebody has begun on a host."""
+    """An operation that was started on a host but has not finished."""
 
     RECOVERY = "recovery"
     ROLLBACK = "rollback"
     JOIN = "join"
-    """It can only be finished while its cluster serves."""
+    """An unfinished join, which can only be completed while the cluster is serving requests."""
 
 
 class EntryId(NamedTuple):
-    """Identifies an entry of raft's log. Ids sort as raft compares two logs: the later term wins, and then the higher index."""
+    """Identifies an entry in the Raft log. IDs are ordered the way Raft compares logs: by term first, then by index."""
 
     term: int = 0
     index: int = 0  # type: ignore[assignment]  # raft's word; it hides `tuple.index`
 
 
 NO_ENTRY = EntryId()
-"""The end of a log that is missing, or was not read."""
+"""The placeholder for the last entry of a WAL that is missing or has not been read."""
 
 
 class RaftLog(NamedTuple):
-    """The end of a member's write-ahead log."""
+    """Information about the end of a member's WAL."""
 
     last: EntryId = NO_ENTRY
     uncommitted: int = 0
-    """How many entries at the end are neither marked as committed nor applied. Both come late, so they may be acknowledged."""
+    """The number of trailing entries that are not marked as committed or applied. Both markers are written late, so
+    these entries may already have been acknowledged.
+    """
     has_its_end: bool = False
-    """Whether `last` is proven to be the last entry that etcd wrote. People delete and truncate log files to free space."""
+    """Whether `last` is known to be the last entry that etcd wrote. It may not be, because operators sometimes delete
+    or truncate WAL files to free disk space.
+    """
     lacks_preallocation: bool = False
-    """Whether the file ends with its last record. etcd preallocates each file, except the first one after a restore."""
+    """Whether the WAL file ends immediately after its last record. etcd preallocates every WAL file except the first
+    one after a restore.
+    """
 
 
 class BlockedLink(NamedTuple):
-    """A connection to the member on `host` that fails, although that member is there. `why` has the words of the system."""
+    """A failed connection to the member on `host`, even though that member is present. `why` contains the operating
+    system's error message.
+    """
 
     host: str
     url: str
@@ -78,7 +88,9 @@ class BlockedLink(NamedTuple):
 
 
 class DataHash(NamedTuple):
-    """A member's HashKV. An observer asks all members for one revision; a member that lacks it gives its newest one."""
+    """A member's HashKV. All members are queried at the same revision, and a member that does not have that revision
+    reports its latest one.
+    """
 
     revision: int
     compact_revision: int
@@ -87,21 +99,21 @@ class DataHash(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MemberState:
-    """One member of a cluster. Ids and numbers are 0 if they are unknown."""
+    """The observed state of a cluster member. IDs and numbers are 0 if unknown."""
 
     host: str
-    """Identifies the member within a `ClusterState`."""
+    """The member's host, which identifies the member within a `ClusterState`."""
     name: str
     status: Status
     is_examined: bool = False
-    """Whether the observer has looked at it on its host. Otherwise only the answers of its ports are known."""
+    """Whether the member was inspected on its own host. If not, only the responses from its network ports are known."""
     url: str = ""
-    """Its address for clients; empty if it serves only its own host."""
+    """The member's client URL, or empty if it only accepts local connections."""
     peer_urls: tuple[str, ...] = ()
     id: int = 0
     cluster_id: int = 0
     lists: tuple[Member, ...] = ()
-    """The members of its cluster, by its answer or its files."""
+    """The cluster's member list, as reported by this member or read from its data files."""
     is_learner: bool = False
     data: Data = Data.UNKNOWN
     revision: int = 0
@@ -109,144 +121,155 @@ class MemberState:
     log: RaftLog = RaftLog()  # noqa: RUF009 - immutable
     hash: DataHash | None = None
     open_break: str = ""
-    """The evidence that what it serves does not continue its host's backups, if nobody has accepted that."""
+    """Evidence of an unacknowledged history break: the data that the member serves does not follow on from its host's
+    backups. Empty if there is none.
+    """
     obstacle: str = ""
-    """Why it cannot start or connect, if its data is not the reason."""
+    """The reason why the member cannot start or connect, if the cause is not its data."""
     keeps_running: bool = False
-    """Whether its etcd does not serve, but does not crash either."""
+    """Whether the member's etcd is staying up without crashing, although it is not serving requests."""
     blocked_links: tuple[BlockedLink, ...] = ()
-    """The other members whose peer port its host cannot reach."""
+    """The other members whose peer port is unreachable from this member's host."""
     refusal: str = ""
-    """Why clients cannot use it although it serves: an alarm, or an API server that is not ready."""
+    """The reason why clients cannot use this member even though it is serving, such as an alarm or an API server that
+    is not ready.
+    """
     unfinished: Unfinished | None = None
     has_voted: bool = False
-    """Whether a person has given up its data for a recovered cluster."""
+    """Whether the operator has agreed to discard this member's data in favour of a recovered cluster."""
 
     @property
     def serves(self) -> bool:
-        """Whether it answers linearizable reads."""
+        """Whether the member serves linearizable reads."""
         return self.status is Status.SERVES
 
     @property
     def serves_with_others(self) -> bool:
-        """Whether it serves a cluster of several members, whose data may differ from its own."""
+        """Whether the member is serving as part of a multi-member cluster, in which the other members' data may differ
+        from its own.
+        """
         return self.serves and len(self.lists) > 1
 
     @property
     def is_running(self) -> bool:
-        """Whether its etcd runs, serving or not."""
+        """Whether the member's etcd process is running, even if it is not serving requests."""
         return self.status in (Status.SERVES, Status.RUNS)
 
     @property
     def is_unwritten(self) -> bool:
-        """Whether it is known never to have had a write, as after an emptied disk."""
+        """Whether the member is known to have never received a write, for example after its disk was wiped."""
         return self.revision == FIRST_REVISION and not self.log.uncommitted
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
 class Source:
-    """Data from which `host` could recover the cluster: a member's directory, a backup, an archive or a file."""
+    """Data from which `host` could recover the cluster: a member's data directory, a backup, a change archive or a
+    snapshot file.
+    """
 
     host: str
     name: str
     options: SourceOptions = SourceOptions()  # noqa: RUF009 - immutable
     time: str = ""
-    """Its time for people, in ISO 8601. It decides nothing."""
+    """The source's timestamp in ISO 8601. It is for display only and does not affect any decision."""
     shared_name: str = ""
-    """The name under which other hosts know it."""
+    """The name by which other hosts refer to this source."""
     title: str = ""
-    """The name for a screen, if `name` has an id."""
+    """The display name to use if `name` contains an ID."""
 
-    # What it contains
+    # Contents
     state: KnownState | None = None
-    """None if it cannot be read."""
+    """A summary of the source's data, or None if the source cannot be read."""
     problem: str = ""
-    """Why it cannot be read."""
+    """The reason why the source cannot be read."""
     is_locked: bool = False
-    """Whether it is encrypted, and the key is missing."""
+    """Whether the source is encrypted and the private key is unavailable."""
     members: tuple[Member, ...] = ()
-    """The members that its data lists."""
+    """The member list stored in the source's data."""
     log: RaftLog | None = None
-    """The end of the member's log that is a part of it; None for a plain backup."""
+    """The end of the member's WAL if the source includes one, or None for a plain backup."""
     is_fresh: bool = False
-    """Whether it contains only what `kubeadm init` creates."""
+    """Whether the source contains only the objects that `kubeadm init` creates."""
     is_complete: bool = False
-    """Whether it has every write that this member has acknowledged."""
+    """Whether the source contains every write that the host's member has acknowledged."""
     values: array[int] | None = None
-    """A hash of each key together with its value. They are read only for a person who has to choose."""
+    """A hash of each key and its value. These hashes are only computed when the operator has to choose between sources."""
 
-    # Where it comes from; a backup or a file is none of these
+    # Origin (none of these flags is set for a plain backup or a file)
     is_own: bool = False
-    """Whether it is the present data of the host's member."""
+    """Whether the source is the current data directory of the host's member."""
     is_set_aside: bool = False
-    """Whether it is a directory that an earlier recovery has replaced."""
+    """Whether the source is a data directory that was moved aside by an earlier recovery."""
     is_archive: bool = False
-    """Whether it is a backup with the archived changes since."""
+    """Whether the source is a backup combined with the changes archived since that backup."""
     is_last_resort: bool = False
-    """Whether it counts only if there is no other source."""
+    """Whether the source is only considered if no other source exists."""
 
-    # What people have decided about it
+    # Holds and operator decisions
     is_held: bool = False
-    """Whether this backup is held, because the cluster lost data after it."""
+    """Whether this backup is under a retention hold because the cluster lost data after it was taken."""
     is_released: bool = False
-    """Whether a person has accepted a break after this backup."""
+    """Whether the operator has acknowledged a history break that occurred after this backup."""
     is_accepted: bool = False
-    """Whether it has no keys of users, and a person has accepted that."""
+    """Whether the source contains no user keys and the operator has confirmed that this is expected."""
 
-    # How it compares
+    # Comparison with other sources
     is_replaced: bool = False
-    """Whether another source of the same host contains it."""
+    """Whether this source's data is contained in another source on the same host."""
     agreeing: tuple[str, ...] = ()
-    """The hosts whose members are proven to have the same history, by a hash or a fingerprint."""
+    """The hosts whose members are confirmed by a hash or fingerprint to share this source's history."""
     disagreeing: tuple[str, ...] = ()
-    """The hosts whose members are proven to have another history."""
+    """The hosts whose members are confirmed to have a different history from this source."""
 
     @classmethod
     def of_member(cls, host: str, fingerprint: Fingerprint) -> Source:
-        """The data of a member, for an observer that cannot recover from it."""
+        """Create a source that represents a member's data, for comparison only, when the observer cannot recover from
+        that data.
+        """
         return cls(host=host, name=f"the data on {host}", state=KnownState(fingerprint=fingerprint), is_own=True)
 
     @property
     def fingerprint(self) -> Fingerprint:
-        """The fingerprint of a source that could be read."""
+        """The fingerprint of the source's data. The source must be readable."""
         assert self.state is not None
         return self.state.fingerprint
 
     @property
     def last_entry(self) -> EntryId:
-        """The last entry that it has from a member's log."""
+        """The last WAL entry that the source includes, or `NO_ENTRY` if it does not include a WAL."""
         return self.log.last if self.log is not None else NO_ENTRY
 
 
 def at_revision(revision: int) -> Fingerprint:
-    """The fingerprint of a state of which only the revision is known."""
+    """Return a fingerprint for data of which only the revision is known."""
     return Fingerprint(revision=revision, keys=KeyTable() if revision == FIRST_REVISION else None)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClusterState:
-    """Everything that an observer has found out about one cluster: its members, and the data from which it could be recovered.
+    """The observed state of a cluster: its members and the data sources from which it could be recovered.
 
-    The data of a serving member grows, so an observer must read it last. Otherwise a stopped member could seem to be ahead of it.
+    A serving member's data keeps changing, so it must be read last. Otherwise a stopped member could appear to be ahead
+    of it.
     """
 
     members: tuple[MemberState, ...]
     sources: tuple[Source, ...] = ()
     has_all_sources: bool = False
-    """Whether the observer has looked for backups on each examined host. `doctor` does not."""
+    """Whether every examined host has been searched for backups. `doctor` does not perform this search."""
     max_key_loss: float = MAX_KEY_LOSS
 
     def member_on(self, host: str) -> MemberState:
-        """The member of `host`. Raises `StopIteration` for an unknown host."""
+        """Return the member on `host`. Raises `StopIteration` if the host is unknown."""
         return next(member for member in self.members if member.host == host)
 
     def data_of(self, *members: MemberState) -> Source | None:
-        """The data of the first of these members whose data is known."""
+        """Return the source that holds the current data of the first of `members` whose data is readable, or None."""
         found = (source for member in members for source in self.sources if source.host == member.host)
         return next((source for source in found if source.is_own and source.state is not None), None)
 
     def is_empty(self, member: MemberState) -> bool:
-        """Whether `member` is known to have no keys of users."""
+        """Check whether `member` is known to contain no user keys."""
         data = self.data_of(member)
         if member.data is Data.NONE:
             return True

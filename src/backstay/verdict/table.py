@@ -1,14 +1,18 @@
-"""The verdict on a cluster is the first row that applies.
+"""The decision table for diagnosing a cluster. The first matching row determines the result.
 
-1  work is unfinished                                            Finish
-2  a member cannot start or connect, and not because of its data Repair; Reconnect if only the network is in the way
-3  members serve, but they differ, or a break is open, or        Choose; if only one source has data of users, it is taken
-   another member has writes that they lack
-4  a majority serves one history, and a member is outside        Join; if its host is silent, Start
-5  no majority, and a member is unaccounted for                  Start
-6  no majority                                                   Bootstrap from the best source
-7  all serve equal data, but clients cannot use them             Refusing
-8  otherwise                                                     Healthy
+1  an earlier operation is unfinished                      Finish
+2  a member cannot start or connect, for a reason other    Repair, or Reconnect if the network is the only problem
+   than its data
+3  members are serving, but their data differs, there is   Choose, unless only one source contains user data, in
+   an unacknowledged history break, or another member      which case that source is used
+   has writes that they are missing
+4  a majority serves the same history, but another         Join, or Start if the member's host is unreachable
+   member does not
+5  there is no quorum and a member is unaccounted for      Start
+6  there is no quorum                                      Bootstrap from the best source
+7  all members serve the same data, but clients cannot     Refusing
+   use them
+8  otherwise                                               Healthy
 """
 
 from dataclasses import dataclass
@@ -41,31 +45,35 @@ from backstay.verdict.writes import has_open_break, lacks_writes, newer_member, 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Request:
-    """What a person has asked for. It narrows the choice, and switches no check off."""
+    """The operator's recovery request. It narrows the available choices but does not disable any checks."""
 
     source: Source | None = None
-    """The data that all members shall have."""
+    """The data that all members should have after the recovery."""
     is_named: bool = True
-    """False if nobody has named `source`: it is the best one that its host has."""
+    """False if `source` was selected automatically as the best source on its host, and not specified by the operator."""
     gone: tuple[str, ...] = ()
-    """The names of the members that are lost for good."""
+    """The names of the members that are permanently lost."""
 
 
 NO_REQUEST = Request()
 
 
 def decide(state: ClusterState, request: Request = NO_REQUEST) -> Verdict:
-    """The verdict on the cluster in `state`: what is wrong, and which members must change. It is the first row above that applies.
+    """Diagnose the cluster in `state` and determine which members must change, using the first matching row of the
+    decision table.
 
-    If `request` names a source, the verdict after `Finish` and `Repair` is the smallest change that gives all members that data.
-    Otherwise it gives up no acknowledged write that `state` shows: where that cannot be avoided, a person must `Choose`.
+    If `request` specifies a source and neither `Finish` nor `Repair` applies, the result is the smallest change that
+    gives all members that data. Otherwise, the result does not discard any acknowledged write that is visible in
+    `state`. If data loss is unavoidable, the result is `Choose` and the operator decides.
     """
     groups = _serving_groups(state)
     if begun := tuple(one for one in state.members if one.unfinished in (Unfinished.RECOVERY, Unfinished.ROLLBACK)):
         return Finish(begun)
     if blocked := tuple(member for member in state.members if _may_be_repaired(state, member, groups)):
         return Repair(blocked)
-    if request.source is not None:  # a person wants other data; the second guard checks the network for that
+    # The operator has requested specific data, so skip the network check here. A later safety check covers
+    # connectivity.
+    if request.source is not None:
         return _take(state, request, request.source)
     if cut_off := cut_off_members(state, groups):
         return Reconnect(cut_off)
@@ -80,9 +88,10 @@ def decide(state: ClusterState, request: Request = NO_REQUEST) -> Verdict:
 
 
 def _has_better_source(state: ClusterState) -> bool:
-    """Whether a source has, or may have, data that the working cluster lacks.
+    """Check whether any source has, or may have, data that the running cluster is missing.
 
-    Whoever asks for the recovery of such a cluster may want what it has deleted, or a file with more data.
+    An operator who requests a recovery of a working cluster may want deleted data back, or the contents of a file with
+    more data.
     """
     if not state.has_all_sources:
         return False
@@ -91,26 +100,29 @@ def _has_better_source(state: ClusterState) -> bool:
 
 
 def _serving_groups(state: ClusterState) -> list[Members]:
-    """The serving members, grouped by cluster and by data. The first group is the largest of the largest cluster."""
+    """Group the serving members by cluster and then by data. The first group is the largest group in the largest cluster."""
     return [group for cluster in serving_clusters(state.members) for group in with_equal_data(state, cluster)]
 
 
 def _group_serving(state: ClusterState, source: Source) -> Members | None:
-    """The members that serve the data of `source` now; None if nobody does."""
+    """Return the members that are currently serving the data of `source`, or None if there are none."""
     groups = _serving_groups(state) if source.is_own else ()
     return next((group for group in groups if any(member.host == source.host for member in group)), None)
 
 
 def _may_be_repaired(state: ClusterState, member: MemberState, groups: list[Members]) -> bool:
-    """Whether `member` has an obstacle that may be removed (row 2).
+    """Check whether `member` is blocked by a problem that is safe to fix (row 2 of the decision table).
 
-    Not if it has writes that the serving members lack: once it started, raft would mix both histories.
+    A fix is not safe if the member has writes that the serving members are missing, because Raft would mix the two
+    histories once it started.
     """
     return bool(member.obstacle) and (member.serves or not any(lacks_writes(state, group, member) for group in groups))
 
 
 def _find_conflict(state: ClusterState, groups: list[Members]) -> tuple[Conflict, Members] | None:
-    """Why the served data cannot simply be kept, and the members concerned (row 3); None if it can."""
+    """Return the conflict that prevents keeping the currently served data, and the members involved (row 3 of the
+    decision table). Return None if there is no conflict.
+    """
     if len(groups) > 1 and not (state.has_all_sources and _is_beside_emptied_members(groups)):
         conflict = Conflict.CLUSTERS if len(serving_clusters(state.members)) > 1 else Conflict.MEMBERS_DIFFER
         return conflict, tuple(member for group in groups for member in group)
@@ -118,9 +130,10 @@ def _find_conflict(state: ClusterState, groups: list[Members]) -> tuple[Conflict
 
 
 def _is_beside_emptied_members(groups: list[Members]) -> bool:
-    """Whether the first group is a majority of several members, and the other groups have never had a write.
+    """Check whether the first group is a multi-member majority and the other groups have never received a write.
 
-    That is no conflict, even if the majority has no keys either: the others can join it, and lose nothing.
+    This is not a conflict even if the majority has no keys either, because the other members can join it without losing
+    data.
     """
     first, *others = groups
     are_unwritten = all(member.revision == FIRST_REVISION for group in others for member in group)
@@ -128,19 +141,21 @@ def _is_beside_emptied_members(groups: list[Members]) -> bool:
 
 
 def _find_objection(state: ClusterState, group: Members) -> tuple[Conflict, Members] | None:
-    """The evidence that `group` has lost writes: another member has them, or a backup. None without such evidence."""
+    """Return evidence from another member or a backup that `group` has lost writes, or None if there is no such evidence."""
     if ahead := tuple(member for member in state.members if lacks_writes(state, group, member)):
         return Conflict.MEMBER_AHEAD, ahead
     return (Conflict.BREAK, group) if has_open_break(state, group) else None
 
 
 def _take_best_source(state: ClusterState, request: Request, conflict: Conflict, members: Members = ()) -> Verdict:
-    """The verdict if the right data is in question (rows 3 and 6).
+    """Decide what to do when it is unclear which data is correct (rows 3 and 6 of the decision table).
 
-    A source is taken only if it contains all others. Any other choice loses writes, so a person makes it.
+    A source is selected automatically only if it contains all other sources. Any other choice loses writes and is left
+    to the operator.
     """
     best = _with_differing_members(state, best_sources(state))
-    if best and _group_serving(state, best[0]) is None:  # in an outage, a suspicion is no reason to ask
+    # During an outage, do not prompt the operator if the data loss is only suspected.
+    if best and _group_serving(state, best[0]) is None:
         best = best[: len(without_suspicions([source.state for source in best if source.state is not None]))]
     served = _group_serving(state, best[0]) if len(best) == 1 else None
     if served is not None and _find_objection(state, served) is None:
@@ -156,9 +171,11 @@ def _take_best_source(state: ClusterState, request: Request, conflict: Conflict,
 
 
 def _with_differing_members(state: ClusterState, best: list[Source]) -> list[Source]:
-    """The sources to choose from: `best`, and the data of each other group within a serving cluster.
+    """Return the sources to choose from: `best`, plus the data of each other group of members that diverges within a
+    running cluster.
 
-    Members can serve different bytes at the same revision, for example after a fault of memory. No revision says which is right.
+    Members can serve different data at the same revision, for example after a memory fault, and the revision does not
+    indicate which is correct.
     """
     clusters = (with_equal_data(state, cluster) for cluster in serving_clusters(state.members))
     split = (groups for groups in clusters if len(groups) > 1)
@@ -168,9 +185,10 @@ def _with_differing_members(state: ClusterState, best: list[Source]) -> list[Sou
 
 
 def _without_backups(state: ClusterState, conflict: Conflict, members: Members, best: list[Source]) -> Verdict:
-    """The verdict if the right data is in question, for an observer that has not read the backups, such as `doctor`.
+    """Decide what to do when it is unclear which data is correct and the backups have not been read, as in `doctor`.
 
-    It can only name the member with the best log. `recover` compares the sources on that host.
+    This can only identify the member with the most up-to-date WAL. `recover` then compares the sources on that member's
+    host.
     """
     if any(member.serves and not state.is_empty(member) for member in state.members):
         return Choose(conflict, tuple(best), members)
@@ -180,14 +198,16 @@ def _without_backups(state: ClusterState, conflict: Conflict, members: Members, 
         newest_log(whole) or newest_log(one for one in examined if not state.is_empty(one)) or newest_log(examined)
     )
     if founder is None or any(member.revision > founder.revision for member in whole):
-        return Choose(conflict, tuple(best), tuple(whole))  # the longest log lacks revisions: there are two histories
+        # The member with the longest WAL is missing revisions that another member has, so the histories have diverged.
+        return Choose(conflict, tuple(best), tuple(whole))
     return Bootstrap(founder)
 
 
 def _take(state: ClusterState, request: Request, source: Source) -> Verdict:
-    """The smallest change that makes `source` the data of all members.
+    """Return the smallest change that gives all members the data in `source`.
 
-    If a cluster serves that data already, the others join it. Otherwise a new cluster is created from it.
+    If a cluster is already serving that data, the other members join it. Otherwise a new cluster is bootstrapped from
+    the source.
     """
     group, founder = _group_serving(state, source), state.member_on(source.host)
     if group is not None:
@@ -202,7 +222,9 @@ def _take(state: ClusterState, request: Request, source: Source) -> Verdict:
 
 
 def _keep(state: ClusterState, request: Request, group: Members) -> Verdict:
-    """The verdict if `group` goes on serving (rows 4, 7 and 8). A join needs no backup and no key."""
+    """Return the diagnosis for the case in which `group` keeps serving (rows 4, 7 and 8 of the decision table).
+    Rejoining a member does not require a backup or a private key.
+    """
     outside = [member for member in state.members if member not in group]
     joining = tuple(member for member in outside if member.is_examined)
     if joining and not can_be_joined(group) and (served := state.data_of(*group)) is not None:
@@ -213,7 +235,8 @@ def _keep(state: ClusterState, request: Request, group: Members) -> Verdict:
         return Stranger(stranger)
     unexamined = [member for member in outside if not member.is_examined]
     gone = tuple(member for member in unexamined if member.status is Status.SILENT and member.name in request.gone)
-    # A learner has no vote, so the cluster is healthy without it. But etcd admits no second learner, which a join needs.
+    # A learner does not vote, so the cluster is healthy without it. However, a join adds a learner, and etcd does not
+    # allow a second one.
     missing = tuple(member for member in unexamined if member not in gone and (joining or not member.is_learner))
     verdict: SettledVerdict = Healthy(tuple(unread_sources(state, best_sources(state))))
     if joining or gone:
@@ -224,10 +247,12 @@ def _keep(state: ClusterState, request: Request, group: Members) -> Verdict:
 
 
 def _account_for_members(state: ClusterState, request: Request, verdict: Verdict) -> Verdict:
-    """The verdict `Start` if members must be found before a new cluster is created (row 5); otherwise `verdict`.
+    """Return `Start` if some members must be located before a new cluster is bootstrapped (row 5 of the decision
+    table). Otherwise return `verdict`.
 
-    A member that runs could continue the old cluster, so it must be found. Silent members count only if no majority was examined:
-    then they may have acknowledged writes that nobody else has, and could elect a leader among themselves.
+    A running member must be located because it could continue the old cluster. Unreachable members matter only if no
+    majority has been examined, because they could then have acknowledged writes that no other member has, and could
+    elect their own leader.
     """
     if isinstance(verdict, Start):
         return verdict

@@ -1,4 +1,6 @@
-"""The results of `decide`. Each names the members that must change, which need not be those that complain."""
+"""The diagnoses that `decide` can return. Each identifies the members that must change, which are not necessarily the
+members that report errors.
+"""
 
 from dataclasses import dataclass
 from enum import Enum
@@ -10,27 +12,29 @@ type Members = tuple[MemberState, ...]
 
 @dataclass(frozen=True, slots=True)
 class Finish:
-    """Resume or roll back the work that was begun on these `members`."""
+    """An interrupted operation on `members` must be resumed or rolled back."""
 
     members: Members
 
 
 @dataclass(frozen=True, slots=True)
 class Repair:
-    """Remove the obstacles of these `members`. Their data stays."""
+    """The problems that prevent `members` from starting or connecting must be fixed. Their data is kept."""
 
     members: Members
 
 
 @dataclass(frozen=True, slots=True)
 class Reconnect:
-    """Let these `members` reach the others again. They run with sound data, so new data would not help them."""
+    """Network connectivity must be restored for `members`. They are running with intact data, so replacing their data
+    would not help.
+    """
 
     members: Members
 
 
 class Conflict(Enum):
-    """Why no data is right without a decision. The values are for people."""
+    """The reason why the correct data cannot be chosen automatically. The values are user-facing messages."""
 
     CLUSTERS = "the hosts belong to different clusters"
     MEMBERS_DIFFER = "the members have inconsistent data"
@@ -41,7 +45,9 @@ class Conflict(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Choose:
-    """A person chooses among `sources`; those without a state need a key. `members` are those that the conflict concerns."""
+    """The operator must choose one of `sources`. Sources whose `state` is None require a private key. `members` lists
+    the members involved in the conflict.
+    """
 
     conflict: Conflict
     sources: tuple[Source, ...]
@@ -50,7 +56,9 @@ class Choose:
 
 @dataclass(frozen=True, slots=True)
 class Join:
-    """The `kept` members go on serving. The `joining` ones copy their data, and the `gone` ones leave the cluster."""
+    """The `kept` members continue serving, the `joining` members rejoin and replicate their data, and the `gone`
+    members are removed from the cluster.
+    """
 
     kept: Members
     joining: Members
@@ -59,9 +67,10 @@ class Join:
 
 @dataclass(frozen=True, slots=True)
 class Bootstrap:
-    """All members stop, the `founder` creates a new cluster from `source`, and the others join it.
+    """All members are stopped, `founder` bootstraps a new cluster from `source`, and the other members join it.
 
-    `source` is None if the observer has not compared the sources. A person must confirm that the data of `newer` is given up.
+    `source` is None if the sources have not been compared. If `newer` is set, the operator must confirm that this
+    member's more recent data will be discarded.
     """
 
     founder: MemberState
@@ -71,7 +80,9 @@ class Bootstrap:
 
 @dataclass(frozen=True, slots=True)
 class Start:
-    """Start the `missing` members, or say that they are gone. If they are gone, the verdict is `otherwise`."""
+    """The `missing` members must be started or declared permanently lost. If they are lost, the diagnosis in
+    `otherwise` applies.
+    """
 
     missing: Members
     otherwise: SettledVerdict
@@ -79,7 +90,9 @@ class Start:
 
 @dataclass(frozen=True, slots=True)
 class NeedsKey:
-    """The `locked` source may be the best. Without the key, a person may take one of the `others`."""
+    """The `locked` source may be the best one, but it requires a private key. Without the key, the operator can choose
+    one of `others`.
+    """
 
     locked: Source
     others: tuple[Source, ...]
@@ -87,26 +100,28 @@ class NeedsKey:
 
 @dataclass(frozen=True, slots=True)
 class NoSource:
-    """No host has usable data."""
+    """None of the hosts has usable data to recover from."""
 
 
 @dataclass(frozen=True, slots=True)
 class Stranger:
-    """Somebody has named the host of a `member` of another cluster."""
+    """One of the specified hosts runs a `member` that belongs to a different cluster."""
 
     member: MemberState
 
 
 @dataclass(frozen=True, slots=True)
 class Refusing:
-    """All members serve the same data, but clients cannot use these `members`."""
+    """All members serve the same data, but the listed `members` are not usable by clients."""
 
     members: Members
 
 
 @dataclass(frozen=True, slots=True)
 class Healthy:
-    """All members serve the same data. The `unread` sources need a key, and were not compared with it."""
+    """All members serve the same data. The `unread` sources were not compared with that data because they require a
+    private key.
+    """
 
     unread: tuple[Source, ...] = ()
 
@@ -114,11 +129,15 @@ class Healthy:
 type SettledVerdict = (
     Finish | Repair | Reconnect | Choose | Join | Bootstrap | NeedsKey | NoSource | Stranger | Refusing | Healthy
 )
-"""A verdict that does not wait for missing members."""
+"""A diagnosis that does not depend on locating missing members."""
 type Verdict = SettledVerdict | Start
-"""Handle it with a `match` that ends in `assert_never`, so that a new verdict cannot be overlooked."""
+"""Any result of `decide`. Handle it with a `match` statement that ends in `assert_never`, so that the type checker
+reports unhandled cases.
+"""
 
 
 def if_missing_are_gone(verdict: Verdict) -> SettledVerdict:
-    """The verdict for a caller that accounts for the missing members in another way, such as by votes."""
+    """Return the diagnosis that applies if the missing members are permanently lost. This is for callers that account
+    for those members in another way, such as confirmation on each host.
+    """
     return verdict.otherwise if isinstance(verdict, Start) else verdict

@@ -1,7 +1,8 @@
-"""Who has acknowledged writes that others lack: a member beside a serving cluster, a backup, or a member beside a source.
+"""Detects acknowledged writes that are missing elsewhere, by comparing a serving cluster with other members and
+backups, and a recovery source with other members.
 
-raft compares the ends of logs, and that is right within one history. But an emptied member begins a new log under its old id. So
-a log counts only if nothing shows that it belongs to another history.
+Raft compares logs by their last entry, which is valid within a single history. However, a wiped member starts a new log
+under its old ID, so logs are only compared if there is no evidence that they belong to different histories.
 """
 
 from collections.abc import Iterable
@@ -14,13 +15,15 @@ from backstay.verdict.sources import has_overruled, usable_sources
 from backstay.verdict.state import FIRST_REVISION, ClusterState, Data, EntryId, MemberState, Source
 from backstay.verdict.verdicts import Members
 
-# Beside a serving cluster
+# Comparisons with a serving cluster
 
 
 def lacks_writes(state: ClusterState, serving: Members, other: MemberState) -> bool:
-    """Whether the `serving` members lack writes of users that `other` has acknowledged. False if nothing shows that.
+    """Check whether `other` has acknowledged user writes that the `serving` members are missing. Return False if there
+    is no evidence of this.
 
-    The best evidence decides: hashes at one revision, else the records and keys of both sides, else the ends of their logs.
+    The strongest available evidence is used: hashes at the same revision, then the records and keys on both sides, and
+    finally the last WAL entries.
     """
     if other in serving or has_voted_for(other, serving[0]) or state.is_empty(other):
         return False
@@ -32,14 +35,16 @@ def lacks_writes(state: ClusterState, serving: Members, other: MemberState) -> b
     if ours is None or theirs is None:
         return _is_log_ahead(other, serving)
     if theirs.state is not None and theirs.state.is_partial:
-        # A salvage estimates some revisions, so its records prove nothing. Its log and its keys do.
+        # Salvaged data has estimated revisions, so its records are not reliable evidence. Use its WAL and its keys
+        # instead.
         is_later = theirs.fingerprint.revision > ours.fingerprint.revision
         return _is_log_ahead(other, serving) or (is_later and bool(missing_keys(ours.fingerprint, theirs.fingerprint)))
     relation = compare(ours.fingerprint, theirs.fingerprint)
     if relation.contains or has_overruled(ours, theirs):
         return False
-    # After a compaction, records may no longer prove a common past. A higher revision then speaks for the serving members,
-    # unless `other` has a later term: an emptied cluster soon counts its revisions up, but not its terms.
+    # After a compaction, the records may no longer show a common history. In that case, trust the serving members if
+    # their revision is at least as high, unless `other` has a later term. A wiped cluster quickly reaches a high
+    # revision, but not a high term.
     is_unproven = relation is Relation.UNKNOWN and ours.fingerprint.revision >= theirs.fingerprint.revision
     if is_unproven and not _has_later_term(other, serving):
         return False
@@ -47,9 +52,10 @@ def lacks_writes(state: ClusterState, serving: Members, other: MemberState) -> b
 
 
 def serving_rival(state: ClusterState, member: MemberState) -> MemberState | None:
-    """The member whose data a person may prefer to that of `member`: one of the largest cluster that serves without it.
+    """Return a member of the largest cluster that is serving without `member`, because the operator may prefer that
+    cluster's data.
 
-    None if there are only hosts that have lost their data, and have each begun a cluster alone.
+    Return None if the only candidates are hosts that have lost their data and started single-member clusters.
     """
     others = serving_without(member, state.members)
     if all(other.open_break and len(other.lists) == 1 for other in others):
@@ -58,23 +64,29 @@ def serving_rival(state: ClusterState, member: MemberState) -> MemberState | Non
 
 
 def have_data(members: Members) -> bool:
-    """Whether each of these members has reported a write. One that has not may be emptied, so nobody may be sent to join it."""
+    """Check whether every one of `members` has reported at least one write. A member without writes may have been
+    wiped, so it must not be recommended as a member to join.
+    """
     return all(member.revision > FIRST_REVISION for member in members)
 
 
 def has_voted_for(member: MemberState, serving: MemberState) -> bool:
-    """Whether a person has given up the data of `member` for the cluster of `serving`.
+    """Check whether the operator has agreed to discard the data of `member` in favour of the cluster that `serving`
+    belongs to.
 
-    A recovered cluster may keep the old cluster's id, to shut its members out. But all its own members have new ids.
+    A recovered cluster may keep the old cluster ID in order to lock out the old members, but its own members all have
+    new member IDs.
     """
     old = {member.id, *(listed.id for listed in member.lists)}
     return member.has_voted and old.isdisjoint(listed.id for listed in serving.lists)
 
 
 def has_open_break(state: ClusterState, serving: Members) -> bool:
-    """Whether a backup has data that these serving members have lost, and nobody has accepted that.
+    """Check whether a backup contains data that the `serving` members have lost, and the loss has not been
+    acknowledged.
 
-    That many keys are gone is only a suspicion, because a finished queue looks the same. It is no break while any key is left.
+    The disappearance of many keys only suggests data loss, because a drained queue looks the same. It is not treated as
+    a history break as long as any keys remain.
     """
     if any(member.open_break for member in serving):
         return True
@@ -88,9 +100,10 @@ def has_open_break(state: ClusterState, serving: Members) -> bool:
 
 
 def _proves_break(backup: Source, served: Source, max_key_loss: float) -> bool:
-    """Whether `served` does not continue `backup`, or has lost all of its keys.
+    """Check whether `served` does not follow on from `backup` or has lost all of its keys.
 
-    A file that merely lies on a host may be of any cluster, so it counts only against a cluster without keys.
+    An arbitrary file found on a host could belong to any cluster, so it is only treated as evidence if the running
+    cluster has no keys.
     """
     assert backup.state is not None
     if not may_continue(served.fingerprint, backup.fingerprint):
@@ -104,9 +117,9 @@ def _proves_break(backup: Source, served: Source, max_key_loss: float) -> bool:
 
 
 def _is_log_ahead(other: MemberState, serving: Members) -> bool:
-    """Whether the log of `other` goes beyond that of the `serving` members.
+    """Check whether the WAL of `other` is ahead of the WALs of the `serving` members.
 
-    That cannot happen within one history: a cluster that serves has every committed entry, and the latest term.
+    This cannot happen within a single history, because a serving cluster has every committed entry and the latest term.
     """
     if (end := _end_of_log(other, serving)) is None:
         return False
@@ -115,32 +128,35 @@ def _is_log_ahead(other: MemberState, serving: Members) -> bool:
 
 
 def is_tail_overruled(other: MemberState, serving: Members) -> bool:
-    """Whether raft has decided about the entries of `other` that are not marked as committed.
+    """Check whether a later Raft leader has superseded the entries of `other` that are not marked as committed.
 
-    etcd answers a client before it writes that mark. So the last write of a crashed member may have been acknowledged, and counts
-    like any other. Only a leader of a later term proves otherwise: raft elects no leader that lacks an acknowledged entry.
+    etcd responds to a client before it persists the commit marker, so the last write on a crashed member may have been
+    acknowledged and must be treated like any other write. Only a leader in a later term resolves this, because Raft
+    never elects a leader that is missing an acknowledged entry.
     """
     end = _end_of_log(other, serving)
     return end is not None and end.term > other.log.last.term
 
 
 def _has_later_term(other: MemberState, serving: Members) -> bool:
-    """Whether the log of `other` ends in a later term than that of the `serving` members."""
+    """Check whether the last WAL entry of `other` has a later term than the last entry of the `serving` members."""
     end = _end_of_log(other, serving)
     return end is not None and other.log.last.term > end.term
 
 
 def _end_of_log(other: MemberState, serving: Members) -> EntryId | None:
-    """The last entry of the `serving` members; None if it is unknown, or if they have another cluster id than `other`.
+    """Return the last WAL entry of the `serving` members, or None if it is unknown or their cluster ID differs from the
+    cluster ID of `other`.
 
-    The id counts here, and not the list of members: an emptied first member computes the old id again, but lists only itself.
+    The cluster ID is compared instead of the member list, because a wiped first member derives the old cluster ID again
+    but lists only itself.
     """
     ends = (one.log.last for one in serving if one.cluster_id == other.cluster_id != 0 and one.log.last.index)
     return max(ends, default=None)
 
 
 def _has_keys_of(ours: Fingerprint, theirs: Fingerprint) -> bool:
-    """Whether each lasting key of the users in `theirs` is in `ours`, as it is."""
+    """Check whether every persistent user key in `theirs` is present and unchanged in `ours`."""
     if ours.keys is None or theirs.keys is None or differing_values(ours, theirs):
         return False
     present = dict(
@@ -152,19 +168,23 @@ def _has_keys_of(ours: Fingerprint, theirs: Fingerprint) -> bool:
     return all(present.get(key) == (created, modified) for key, created, modified, kind in rows if kind == KeyKind.USER)
 
 
-# Beside a source
+# Comparisons with a recovery source
 
 
 def newest_log(members: Iterable[MemberState]) -> MemberState | None:
-    """The member that raft would elect: by the highest term, then the highest index. The lowest id breaks a tie."""
+    """Return the member with the most up-to-date Raft log, comparing the term first and then the index. Ties go to the
+    lowest member ID.
+    """
     return max(members, key=lambda member: (member.log.last, -member.id), default=None)
 
 
 def newer_member(state: ClusterState, source: Source, *, is_named: bool) -> MemberState | None:
-    """A member that has later writes than `source`; None if there is none, or if the person wants older data.
+    """Return a member that has later writes than `source`, or None if there is no such member or the operator has
+    deliberately requested older data.
 
-    A snapshot or a time asks for older data, and an observer that has read all sources shows in its plan what that loses. A
-    member's directory does not: whoever names it expects the newest data, so it is always compared with the other logs.
+    Specifying a snapshot or a time is a request for older data, and if all sources have been read, the plan already
+    shows what would be lost. An operator who specifies a member's data directory expects the latest data, so a
+    directory is always compared with the other members' WALs.
     """
     if state.has_all_sources and not (is_named and source.log is not None):
         return None
@@ -177,18 +197,22 @@ def newer_member(state: ClusterState, source: Source, *, is_named: bool) -> Memb
     founder = state.member_on(source.host)
     newest = newest_log(member for member in others if member.data is Data.WHOLE)
     if newest is not None and newest.revision > source.fingerprint.revision:
-        # If the founder has that data too, the other host would make the same choice, and send the person back.
+        # If the founding member already has the same data, the other host would make the same choice and redirect the
+        # operator back here.
         return newest if is_named or not has_log_of(founder, newest) else None
-    # A member whose database is damaged has no revision, but its log may continue the backup further than the founder's.
+    # A member with a corrupt database has no known revision, but its WAL may extend the backup further than the
+    # founding member's WAL does.
     ids = {member.id for member in source.members}
     longer = (one for one in others if one.log.has_its_end and one.id in ids and one.log.last > founder.log.last)
     return None if is_named else _newest_usable_log(longer)
 
 
 def _newest_usable_log(members: Iterable[MemberState]) -> MemberState | None:
-    """Like `newest_log`, but of equal logs it takes the one that is most likely to give the data.
+    """Return the member with the most up-to-date WAL, breaking ties in favour of the member whose data is most likely
+    to be recoverable.
 
-    A log that a restore or a join has begun lacks the earlier entries. Without a database, its host may send the person back.
+    A WAL that was started by a restore or a join does not contain the earlier entries. If that member has no database
+    either, its host may redirect the operator back here.
     """
 
     def rank(member: MemberState) -> tuple[EntryId, bool, bool, int]:
@@ -198,27 +222,29 @@ def _newest_usable_log(members: Iterable[MemberState]) -> MemberState | None:
 
 
 def has_log_of(member: MemberState, other: MemberState) -> bool:
-    """Whether `member` has undamaged data with every entry of `other`."""
+    """Check whether `member` is not known to be corrupt and has every WAL entry that `other` has."""
     is_intact = member.data in (Data.WHOLE, Data.UNKNOWN) and member.cluster_id == other.cluster_id
     return is_intact and member.log.last >= other.log.last
 
 
 def is_best_source(founder: MemberState, members: Members) -> bool:
-    """Whether the directory of `founder` has all that `members` have. A damaged one may have more in its log."""
+    """Check whether the data directory of `founder` is intact and no corrupt member in `members` has a more up-to-date WAL."""
     damaged = (member for member in members if member.data is Data.DAMAGED)
     return founder.data is Data.WHOLE and all(member.log.last <= founder.log.last for member in damaged)
 
 
 def with_other_history(state: ClusterState, source: Source) -> Members:
-    """The members whose data contradicts the log in `source`."""
+    """Return the members whose data contradicts the WAL in `source`."""
     return tuple(member for member in _compared_with(state, source) if _has_other_history(member, source))
 
 
 def why_loss_unknown(state: ClusterState, source: Source) -> str:
-    """The reason why a recovery from `source` may lose acknowledged writes; "" if it is proven that nothing is lost.
+    """Return the reason why recovering from `source` may lose acknowledged writes, or an empty string if it is certain
+    that none are lost.
 
-    etcd acknowledges a write only when it is in the logs of a majority. So nothing is lost if the logs that were compared overlap
-    every majority, none of them goes further than the source, and no other member can still accept writes.
+    etcd acknowledges a write only after a majority of members has it in their WALs. No writes are lost if the compared
+    WALs intersect every possible majority, none of them is ahead of the source, and no other member can still accept
+    writes.
     """
     others = [member for member in state.members if member.host != source.host]
     if ahead := [member for member in others if member.is_examined and member.log.last > source.last_entry]:
@@ -230,16 +256,19 @@ def why_loss_unknown(state: ClusterState, source: Source) -> str:
 
 
 def count_compared_logs(state: ClusterState, source: Source) -> tuple[int, int]:
-    """How many voters have a log that was compared with `source`, and how many voters there are. Its own host counts in both."""
+    """Return the number of voters whose WAL was compared with `source`, and the total number of voters. Both numbers
+    include the source's own host.
+    """
     others = [member for member in state.members if member.host != source.host and not member.is_learner]
     return 1 + sum(_is_log_comparable(member, source) for member in others), 1 + len(others)
 
 
 def overlaps_every_majority(compared: int, voters: int, source: Source) -> bool:
-    """Whether every majority of the `voters` includes one of the `compared` ones.
+    """Check whether every possible majority of the `voters` includes at least one of the `compared` voters.
 
-    Exactly half is enough: of two voters, each has every acknowledged write. But only if the source still lists all of them.
-    Otherwise its log ends with the removal of a member, and the other half may have gone on alone.
+    Exactly half is sufficient: with two voters, for example, each has every acknowledged write. However, this only
+    holds if the source still lists all voters. Otherwise its WAL ends with a member removal, and the other half may
+    have continued on its own.
     """
     if 2 * compared == voters:
         return sum(not listed.is_learner for listed in source.members) == voters
@@ -247,9 +276,11 @@ def overlaps_every_majority(compared: int, voters: int, source: Source) -> bool:
 
 
 def _is_log_comparable(member: MemberState, source: Source) -> bool:
-    """Whether the end of the log of `member` shows everything that it has acknowledged in the history of `source`.
+    """Check whether the last WAL entry of `member` reliably covers every write that it acknowledged in the history of
+    `source`.
 
-    The log of an emptied member does not: it is short, because it has begun again. Neither does a log that was cut off.
+    This is not the case for a wiped member, whose WAL has restarted from the beginning, or for a WAL that has been
+    truncated.
     """
     is_listed = any(listed.id == member.id for listed in source.members)
     if not member.is_examined or not is_listed or _has_other_history(member, source):
@@ -258,18 +289,20 @@ def _is_log_comparable(member: MemberState, source: Source) -> bool:
     if member.data is Data.WHOLE:
         has_same_history = member.host in source.agreeing or (member.log.last, member.revision) == (last, revision)
         return member.revision > FIRST_REVISION and (has_same_history or source.log is None)
-    # Without a database, only the term ties the log to the source: all entries of one term come from one leader.
+    # Without a database, the term is the only link between the WAL and the source, because all entries of a term come
+    # from the same leader.
     if not member.log.has_its_end or member.log.last.term != last.term:
         return False
-    # A file without preallocated space was truncated, unless a restore has written it. Each revision takes an entry, so only a
-    # restored cluster has more revisions than entries.
+    # A WAL file without preallocated space has been truncated, unless it was written by a restore. Each revision
+    # requires an entry, so only a restored cluster can have more revisions than entries.
     return not member.log.lacks_preallocation or last.index < revision
 
 
 def _compared_with(state: ClusterState, source: Source) -> list[MemberState]:
-    """The other examined members, without those that are emptied, or are from before the recovery that made the source.
+    """Return the other examined members, excluding wiped members and members that predate the recovery that produced
+    the source.
 
-    The log of a recovered cluster begins again, so it is shorter than the old logs. But its revision is far higher.
+    A recovered cluster starts a new WAL, which is shorter than the old WALs, but its revision is much higher.
     """
     ids, revision = {member.id for member in source.members}, source.fingerprint.revision
     others = (member for member in state.members if member.is_examined and member.host != source.host)
@@ -281,7 +314,7 @@ def _compared_with(state: ClusterState, source: Source) -> list[MemberState]:
 
 
 def _may_continue(member: MemberState, source: Source, state: ClusterState) -> bool:
-    """Whether the data of `member` is a later state of the history of `source`, or may be one."""
+    """Check whether the data of `member` is, or may be, a later version of the history in `source`."""
     data = state.data_of(member)
     if data is not None and data.is_complete and data.state and source.state and source.fingerprint.records:
         relation = data.state.relation_to(source.state)
@@ -291,10 +324,10 @@ def _may_continue(member: MemberState, source: Source, state: ClusterState) -> b
 
 
 def _has_other_history(member: MemberState, source: Source) -> bool:
-    """Whether the data of `member` contradicts `source`.
+    """Check whether the data of `member` contradicts `source`.
 
-    Within one history, a longer log has each revision and each compaction of a shorter one. So a longer log with an earlier
-    compaction is of another history, and so is a shorter log with a higher revision.
+    Within a single history, a longer WAL includes every revision and compaction of a shorter one. A longer WAL with an
+    older compact revision, or a shorter WAL with a higher revision, must therefore belong to a different history.
     """
     if member.host in source.disagreeing:
         return True

@@ -1,1 +1,1 @@
-"""Repositories, archives and the agent, with their histories."""
+"""Test helpers for repositories, change archives and the backup agent, including simulated backup histories."""

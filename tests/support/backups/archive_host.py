@@ -1,4 +1,4 @@
-"""A host with an archive and a model cluster: the cutter, the spool and the sender without an etcd."""
+"""A test host that runs the change archive's batch writer, spool and uploader against a model cluster instead of a real etcd."""
 
 import time
 from collections.abc import Callable
@@ -18,7 +18,7 @@ from tests.support.backups.sample_repository import Cluster, SampleRepository, s
 
 
 class Host(Closing):
-    """Its follower reads the changes of `cluster`. A batch is full with about ten changes."""
+    """A host that archives the changes of the model `cluster`. An archive batch fills up after about ten changes."""
 
     def __init__(self, directory: Path) -> None:
         self.place, self.cluster = SampleRepository(spill=directory), small_history()
@@ -29,7 +29,7 @@ class Host(Closing):
         self.start()
 
     def start(self) -> None:
-        """Do what a new process does."""
+        """Initialise the spool, uploader and batch writer as a newly started process would."""
         repository = self.place.repository()
         self.spool = Spool(self.directory, repository)
         self.sender = Sender(repository, self.spool, retry_seconds=0.02, check_seconds=0.02)
@@ -42,34 +42,34 @@ class Host(Closing):
         self.tail: Tail = tail
 
     def close(self) -> None:
-        """End the sender. Later batches stay in the spool until `start`."""
+        """Stop the uploader. Subsequent batches stay in the spool until `start` is called."""
         self.sender.close()
 
     def back_up(self, cluster: Cluster, *keys: str) -> None:
-        """Make a backup, from which the archive goes on. `keys` are the names of the keys that encrypt the store."""
+        """Take a backup from which archiving continues. `keys` lists the names of the database's encryption keys."""
         made, revision = self.place.back_up(cluster).manifest, cluster.revision
         put_root(LocalDisk(), self.directory, made.lineage, made.sequence, revision, above(cluster, revision - 1), keys)
         self.backed_up = revision
 
     def read(self, changes: int) -> None:
-        """Change etcd, and read the changes."""
+        """Apply `changes` writes to the model cluster and add them to the pending archive batch."""
         for _ in range(changes):
             self.cluster.put(b"key", b"%d" % self.cluster.revision)
         note = (int(self.place.now.timestamp()), self.cluster.revision)
         self.tail.add(above(self.cluster, self.tail.end.revision), [note], lambda _: {})
 
     def follow(self, changes: int) -> None:
-        """Change etcd, read the changes, and go on from the newest backup."""
+        """Apply and read `changes` writes, then rebase the archive on the latest backup."""
         self.read(changes)
         self.tail = self.cutter.rebased(self.tail)
 
     def cut(self) -> None:
-        """Write a batch, and wait until the repository has all batches."""
+        """Write an archive batch and wait until all batches have been uploaded to the repository."""
         self.cutter.cut(self.tail)
         self.until(lambda: not self.sender.waiting())
 
     def until(self, is_reached: Callable[[], bool]) -> None:
-        """Wait for the sender."""
+        """Wait for the uploader until `is_reached` returns true, and fail on timeout."""
         deadline = time.monotonic() + REACH_SECONDS
         while not is_reached():
             assert time.monotonic() < deadline, self.sender.problem
@@ -77,7 +77,7 @@ class Host(Closing):
             time.sleep(0.005)
 
     def lost(self) -> list[int]:
-        """The revisions after the last backup that a restore of the newest revision lacks."""
+        """Return the revisions since the last backup that are missing from a restore to the latest revision."""
         repository, newest = self.place.repository(), self.cluster.revision
         chosen = choose(repository, self.place.catalogue().points, str(newest))
         there = {record.main for record in open_chosen(repository, chosen).everything()}
@@ -85,5 +85,5 @@ class Host(Closing):
 
 
 def above(cluster: Cluster, revision: int) -> list[StoredRecord]:
-    """The records after `revision`."""
+    """Return the cluster's key-value records that are newer than `revision`."""
     return [record for record in (record_of(*element) for element in cluster.elements()) if record.main > revision]

@@ -1,4 +1,4 @@
-"""A control plane that encrypts its Secrets, with nightly backups to a repository and to plain files."""
+"""A test control plane that encrypts its Secrets and is backed up nightly to both a repository and plain snapshot files."""
 
 import json
 from pathlib import Path
@@ -44,5 +44,5 @@ class AssessedHost(ProtectedHost):
         return {found["code"]: found for found in self.status(*words)["findings"] if found["severity"] != "note"}
 
     def answers(self, check: str) -> list[str]:
-        """What the last backup in each copy says."""
+        """Return the result of the assessment `check` for the latest backup in each repository."""
         return [copy["assessment"][check] for copy in self.status()["copies"]]

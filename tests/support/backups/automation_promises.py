@@ -1,4 +1,4 @@
-"""What must hold over simulated days of automation (tests/support/backups/days.py), and days with every kind of outage in them."""
+"""Invariant checks and outage schedules for the multi-day backup simulation in `tests/support/backups/days.py`."""
 
 import itertools
 import random
@@ -27,7 +27,9 @@ KINDS = (
 
 
 def outages_of(tier: Tier, end: float, *, seed: int) -> list[Outage]:
-    """Every kind in turn, with time to recover in between; lengths from minutes to several RPOs."""
+    """Generate outages of each type in turn, with recovery time in between. Durations range from minutes to several
+    times the RPO.
+    """
     chance = random.Random(seed)
     rpo = tier.rpo.length.total_seconds()
     found: list[Outage] = []
@@ -45,7 +47,7 @@ def outages_of(tier: Tier, end: float, *, seed: int) -> list[Outage]:
 
 
 def check_life(world: SimulatedClock, tier: Tier, end: float) -> Simulation:
-    """Live until `end` and check every promise."""
+    """Run the simulation until `end` and check all backup guarantees."""
     simulation = Simulation(world, tier)
     simulation.watch = _Watch(simulation)
     simulation.until(end)
@@ -53,12 +55,13 @@ def check_life(world: SimulatedClock, tier: Tier, end: float) -> Simulation:
     reads_while_well(simulation)
     for copy in simulation.copies.values():
         assert copy.points, "a copy lost everything"
-        assert copy.longest_unverified < simulation.promise.verified_within  # P23
+        # Guarantee P23: backups are re-verified within the configured interval.
+        assert copy.longest_unverified < simulation.promise.verified_within
     return simulation
 
 
 class _Watch:
-    """After every run: the metrics say what is so."""
+    """A callback that checks after each scheduled run that the metrics match the simulated state."""
 
     def __init__(self, simulation: Simulation) -> None:
         self._life = simulation
@@ -74,8 +77,9 @@ class _Watch:
             if reached or report.source_failure is not None:
                 assert life.metric("source_up") == float(report.source_failure is None)
         if report.due and report.source_failure is None and not failed and len(report.outcomes) == len(life.copies):
-            assert life.metric("copies_missing") == 0  # 3-2-1 holds as soon as all have been served again
-        for name in ("far", "files"):  # without near the rule still holds
+            # The 3-2-1 rule is satisfied again once every repository has received the backup.
+            assert life.metric("copies_missing") == 0
+        for name in ("far", "files"):  # The 3-2-1 rule is still satisfied without `near`, so it is not checked.
             behind = self._behind(name)
             if behind is not None and not _stepped(life):
                 assert (life.metric("copies_missing") > 0) or not behind
@@ -83,13 +87,16 @@ class _Watch:
             assert life.metric("copies_missing") == 0
 
     def _behind(self, name: str) -> bool | None:
-        """Whether a copy lacks a whole run that another has, by what really lies there."""
+        """Check whether a repository's actual contents are at least one backup interval behind another repository.
+        Return `None` if the result is ambiguous.
+        """
         newest = {each: copy.points[-1].true for each, copy in self._life.copies.items() if copy.points}
         if name not in newest:
             return None
         lag = max(newest.values()) - newest[name]
         interval = self._life.promise.interval.total_seconds()
-        # Around one interval the time that a run takes decides, and a late copy has a point that nobody counts.
+        # A lag close to one interval is ambiguous because it depends on the run's duration, and a repository that
+        # responded late may hold a backup that was not counted.
         return None if 0.9 * interval < lag < interval + 120 else lag >= interval
 
 
@@ -98,7 +105,7 @@ def _stepped(simulation: Simulation) -> bool:
 
 
 def check_rpo(simulation: Simulation, end: float) -> None:
-    """Between two good points no more was at stake than promised, except while something that is needed was away."""
+    """Assert that the RPO was met between consecutive successful backups, except during an outage of etcd or the backup host."""
     rpo = simulation.promise.rpo.total_seconds()
     retry = max(30.0, rpo / 15)
     goods, outages = simulation.goods, _blocking(simulation.world.outages)
@@ -108,7 +115,7 @@ def check_rpo(simulation: Simulation, end: float) -> None:
         exposed = after.ended - before.taken
         blocking = [each for each in outages if each.start < after.ended and each.end > before.taken]
         if not blocking:
-            # A wall clock that goes back by an hour makes what is due an hour late, and no more than that.
+            # Setting the wall clock back by an hour may delay a scheduled backup by at most an hour.
             stepped = sum(abs(each.step) for each in steps if _edges(each, before.taken, after.ended))
             assert exposed <= rpo + stepped, f"{exposed:.0f} s were at stake at {after.ended:.0f} s, without an outage"
         else:
@@ -120,7 +127,7 @@ def check_rpo(simulation: Simulation, end: float) -> None:
 
 
 def _blocking(outages: Sequence[Outage]) -> list[Outage]:
-    """What keeps every copy from getting a point: one dead copy never does."""
+    """Return the outages that prevent backups to all repositories. The failure of a single repository does not qualify."""
     return [each for each in outages if each.what in (SOURCE, RUNNER)]
 
 
@@ -129,7 +136,7 @@ def _edges(outage: Outage, start: float, end: float) -> bool:
 
 
 def reads_while_well(simulation: Simulation) -> None:
-    """The cluster is not read more often for a copy that is ill (P17)."""
+    """Assert that a failing repository does not cause the cluster to be read more often (guarantee P17)."""
     normal = simulation.world.time / simulation.promise.interval.total_seconds()
     failures = sum(each.end - each.start for each in simulation.world.outages) / max(
         30.0, simulation.promise.rpo.total_seconds() / 15

@@ -1,4 +1,4 @@
-"""A random history on a real server, with backups that must restore every state of it."""
+"""Runs a random workload against a real server and checks that each backup restores the server's data exactly."""
 
 import json
 import random
@@ -27,19 +27,23 @@ BUCKETS = (schema.KEY, schema.LEASE, schema.AUTH_USERS, schema.AUTH_ROLES, schem
 
 @dataclass(frozen=True, slots=True)
 class Answers:
-    """What a server says: all keys at each revision it holds, HashKV at the newest, its leases and who may do what."""
+    """The observable state of a server: its keys at each retained revision, HashKV at the latest revision, leases,
+    users and roles.
+    """
 
     ranges: Mapping[int, tuple[KeyValue, ...]]
     hash_kv: int | None
-    """None where the newest revision is the compacted one: 3.4 does not answer, later releases give the hash that the compaction
-    computed, which is of the compact revision before."""
+    """The HashKV at the latest revision, or `None` if that is the compact revision. In that case, etcd 3.4 does not
+    return a hash, and later releases return the hash computed during compaction, which is based on the previous compact
+    revision.
+    """
     leases: Mapping[int, int]
     users: Mapping[str, tuple[str, ...]]
     roles: Mapping[str, tuple[object, ...]]
 
 
 def ask(client: Client, oldest: int, newest: int) -> Answers:
-    """The answers of one server for the revisions from `oldest` to `newest`."""
+    """Query a server's observable state for the revisions from `oldest` to `newest`."""
     return Answers(
         {
             revision: tuple(client.kv.range(b"\0", range_end=b"\0", revision=Revision(revision)).items)
@@ -53,7 +57,7 @@ def ask(client: Client, oldest: int, newest: int) -> Answers:
 
 
 class Workload:
-    """What happens to the cluster between two backups."""
+    """A generator of random cluster activity between two backups."""
 
     def __init__(self, server: EtcdProcess, source: random.Random) -> None:
         self.server, self.source = server, source
@@ -113,7 +117,7 @@ class Workload:
 def play(
     release: str, start: StartEtcd, peer: Peer, seed: int, place: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """One history on one server; `place` is a directory for everything."""
+    """Run one random workload against a server and verify each backup. `place` is the working directory."""
     environment = {"BACKSTAY_STATE_DIR": str(place / "state"), "TMPDIR": str(place)}
     repository, identity = place / "repository", str(place / "operator.key")
     repository.mkdir()
@@ -121,7 +125,7 @@ def play(
     assert run(init, environment) == 0
     source = random.Random(f"{release} {seed}")
     simulation = Workload(start(peer), source)
-    with simulation.client() as client:  # so that no deletion takes most of the keys
+    with simulation.client() as client:  # Add permanent keys so that no single deletion removes most of the keyspace.
         client.kv.txn((), tuple(Operation.put(b"stays/%d" % number, b"") for number in range(len(KEYS))))
     alarmed = source.randrange(POINTS)
     points: list[tuple[str, Path, Answers]] = []
@@ -151,7 +155,8 @@ def play(
         for bucket in BUCKETS:
             found, held = elements(file, bucket), elements(saved, bucket)
             if release == EMBEDDED and bucket == schema.KEY:
-                # Its file may still hold what a compaction has taken; a backup has only what the compaction left.
+                # The embedded server's file may still contain compacted records, whereas a backup contains only the
+                # records that survive compaction.
                 left = set(found)
                 held = [each for each in held if each in left or decode_revision(each[0]).main > min(answers.ranges)]
             assert found == held, f"{bucket!r} of {identifier}, seed {seed}"
@@ -167,7 +172,7 @@ def play(
 
 
 def elements(path: Path, bucket: bytes) -> list[tuple[bytes, bytes]]:
-    """All of one bucket; nothing where it is not there."""
+    """Return all key-value pairs in a bucket, or an empty list if the bucket does not exist."""
     with open_file(path) as store:
         found = store.database.bucket(bucket)
         return [] if found is None else list(found.items())

@@ -1,6 +1,8 @@
-"""One etcd that is saved every night to both kinds of place: the repository `near`, and the plain `files`.
+"""A test setup in which one etcd is backed up nightly to two destinations: the repository `near` and the plain snapshot
+directory `files`.
 
-A backup is called by the number of its night, from 1, so that the two places can be compared.
+Backups are identified by the number of the night on which they were taken, starting at 1, so that the two destinations
+can be compared.
 """
 
 import json
@@ -28,14 +30,16 @@ BREAK, NOT_BACK, UNCOMPARED = "history-break", "keys-not-back", "backup-uncompar
 
 
 class Seen(NamedTuple):
-    """The codes of the findings about losses in one place, and the nights whose backups are held there."""
+    """The data loss finding codes reported for one destination, and the night numbers of the backups that have a
+    retention hold there.
+    """
 
     findings: set[str]
     held: set[int]
 
 
 class BothPlaces:
-    """`run_now` makes the backups of a night on the host that it gets."""
+    """An etcd with two backup destinations. The `run_now` callback takes one night's backups on the given host."""
 
     def __init__(self, hosts: TimerHosts, etcd: Etcd) -> None:
         self.hosts, self.etcd, self.root = hosts, etcd, hosts.root
@@ -45,7 +49,9 @@ class BothPlaces:
         self._night = 0
 
     def set_up(self) -> None:
-        """Without the archive, which plain files do not have, and whose setting 0.8.0 refuses."""
+        """Create the configuration. The change archive is disabled because plain files do not support it and backstay
+        0.8.0 rejects its setting.
+        """
         self.hosts.must(
             "config", "init", "--endpoints", self.etcd.endpoint, "--to", self.root / "near", "--schedule", "02:00",
             "--keep-daily", 30, "--no-archive",
@@ -80,7 +86,7 @@ class BothPlaces:
         self.etcd.start()
 
     def start_on(self, disk: str | None) -> None:
-        """Start etcd on an earlier copy of its disk, or on an empty one."""
+        """Restart etcd from an earlier copy of its data directory, or from an empty directory if `disk` is `None`."""
         self.etcd.stop()
         shutil.rmtree(self.etcd.data_dir)
         if disk is not None:
@@ -88,7 +94,9 @@ class BothPlaces:
         self.etcd.start()
 
     def recover(self, disk: str) -> None:
-        """Start on `disk`, with the record of a recovery that has seen all backups and has given them up."""
+        """Restart etcd from `disk` and add a recovery record stating that all existing backups were considered and
+        deliberately not used.
+        """
         self.start_on(disk)
         files = examine(Destination(LocalStore(self.root / "files"))).backups
         seen = (*self._backups("near"), *(digest_of(file.record) for file in files))
@@ -106,7 +114,7 @@ class BothPlaces:
         assert self.count_night() == set(PLACES), said
 
     def count_night(self) -> set[str]:
-        """Give the new backups the next number. Returns the places that have one."""
+        """Assign the next night number to any new backups, and return the destinations that received one."""
         self._night += 1
         new = {place: self._backups(place) - self._nights.keys() for place in PLACES}
         self._nights |= {name: self._night for names in new.values() for name in names}
@@ -119,7 +127,7 @@ class BothPlaces:
 
     @contextmanager
     def trial(self) -> Iterator[None]:
-        """The hosts and the places go back to the beginning of the block."""
+        """Restore the hosts and backup destinations to their initial state when the block exits."""
         nights = self._night, dict(self._nights)
         with self.reverted("."):
             yield
@@ -128,7 +136,7 @@ class BothPlaces:
 
     @contextmanager
     def reverted(self, directory: str = "cp1") -> Iterator[None]:
-        """A host's state, or another directory, goes back to the beginning of the block."""
+        """Restore a host's state directory, or another directory, to its initial contents when the block exits."""
         saved = shutil.copytree(self.root / directory, self.root.with_name("saved"))
         yield
         shutil.rmtree(self.root / directory)
@@ -140,7 +148,7 @@ class BothPlaces:
     # --- the result ---
 
     def expect(self, *findings: str, held: Iterable[int] = ()) -> None:
-        """Both places have just these findings and holds."""
+        """Assert that both destinations have exactly these findings and retention holds."""
         seen = self.seen()
         assert seen == dict.fromkeys(PLACES, Seen(set(findings), set(held))), f"night {self._night}: {seen}"
 
@@ -166,7 +174,7 @@ class BothPlaces:
 
 @contextmanager
 def both_places(directory: Path) -> Iterator[BothPlaces]:
-    """The set-up before its first night. etcd has the keys 0 to 19."""
+    """Yield a configured `BothPlaces` with no backups yet. etcd contains the keys 0 to 19."""
     with (
         Etcd(directory / "disk", in_process=True) as etcd,
         timer_hosts(directory / "hosts") as hosts,

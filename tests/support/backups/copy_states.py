@@ -1,4 +1,4 @@
-"""States of copies for the tests of those who judge and show them."""
+"""Sample `CopyState` objects for testing the code that assesses and displays repository status."""
 
 from dataclasses import replace
 from datetime import datetime
@@ -17,6 +17,6 @@ def sample_state(
     failed: Verified | None = None,
     **fields: Any,
 ) -> CopyState:
-    """A copy about which nothing else is known."""
+    """Return a minimal repository status that contains only the given information."""
     latest = Latest(point, newest, "", NOT_ASSESSED, (), verified, rebuilt, failed, None)
     return replace(build_state(latest, losses=None, contents=None, upkeep=None, recent=()), **fields)

@@ -1,10 +1,11 @@
-"""Days of automation in seconds: a clock that jumps, a cluster that can be read or not, copies that are down, full or slow.
+"""Simulates days of scheduled backups in seconds, with clock jumps, cluster outages and repositories that are down,
+full or slow.
 
-    world = World(outages); life = Life(world, tier); life.until(days=90)
+    Simulation(SimulatedClock(outages), tier).until(90 * DAY)
 
-Real are the agent, the schedule, the journal's bytes, the metrics, and every decision of retention and verification; simulated
-are the clock, etcd, and what lies at the copies. A cron looks once a minute. `Simulation` compares what the code says with what
-really happened, by the true time, which no clock step changes.
+The agent, scheduler, run journal encoding, metrics, and retention and verification decisions are real code. The clock,
+etcd and repository contents are simulated, and a simulated cron job fires once a minute. `Simulation` compares what the
+code reports with what actually happened, measured in true time, which is unaffected by clock jumps.
 """
 
 import random
@@ -31,7 +32,7 @@ from backstay.repository.notes.verification_results import rank
 from tests.support.backups.copy_states import sample_state
 
 BEGIN = datetime(2026, 9, 1, tzinfo=UTC)
-"""Ninety days from here hold the night in which Europe's clocks go back."""
+"""The start of the simulation, chosen so that the following 90 days include the end of European daylight saving time."""
 MINUTE = 60.0
 DAY = 86400.0
 ZONE = ZoneInfo("Europe/Berlin")
@@ -41,7 +42,9 @@ DOWN, FULL, SLOW, HANGING = "down", "full", "slow", "hanging"
 
 @dataclass(frozen=True, slots=True)
 class Outage:
-    """From `start` to `end`, in seconds of true time. `what` is a copy's name, SOURCE, RUNNER or CLOCK; `step` in seconds."""
+    """An outage from `start` to `end`, in seconds of true time. `what` is a repository name, `SOURCE`, `RUNNER` or
+    `CLOCK`, and `step` is the size of a clock jump in seconds.
+    """
 
     what: str
     start: float
@@ -51,7 +54,7 @@ class Outage:
 
 
 class SimulatedClock:
-    """The true time, and what is wrong in it. It is a `Clock`, whose wall time can have been stepped."""
+    """A simulated `Clock` that tracks true time and the scheduled outages. Its wall time can jump relative to true time."""
 
     def __init__(self, outages: Sequence[Outage] = (), seed: int = 1) -> None:
         self.time = 0.0
@@ -61,9 +64,9 @@ class SimulatedClock:
             self._by_kind.setdefault((each.what, each.how), []).append(each)
         self.chance = random.Random(seed)
         self.reads = 0
-        """How often the cluster was read."""
+        """The number of times the cluster has been read."""
         self.waited_until = 0.0
-        """When the process ends: a point that is not whole by then never comes to be."""
+        """The time at which the backup process exits. A backup that is incomplete by then is never stored."""
 
     def now(self) -> datetime:
         return BEGIN + timedelta(seconds=self.time + self._step())
@@ -75,11 +78,11 @@ class SimulatedClock:
         self.time += seconds
 
     def is_so(self, what: str, how: str = DOWN, at: float | None = None) -> bool:
-        """Whether something is wrong now, or was at a time."""
+        """Check whether the given outage is in effect at time `at`, which defaults to now."""
         return self._current(what, how, self.time if at is None else at) is not None
 
     def true(self, time: float) -> datetime:
-        """The true time as a date."""
+        """Convert seconds of true time to a `datetime`."""
         return BEGIN + timedelta(seconds=time)
 
     def _step(self) -> float:
@@ -93,7 +96,7 @@ class SimulatedClock:
 
     @contextmanager
     def read(self) -> Iterator[None]:
-        """The cluster, as a source."""
+        """Simulate reading the cluster for a backup, raising an error during a cluster outage."""
         self.reads += 1
         if self.is_so(SOURCE):
             self.sleep(10)
@@ -102,7 +105,7 @@ class SimulatedClock:
         yield
 
     def work(self, jobs: Mapping[str, Callable[[], object]], seconds: float) -> Mapping[str, object]:
-        """A `Workers` in virtual time: all begin at once, and nobody waits longer than `seconds`."""
+        """Run `jobs` like `Workers`, but in simulated time. All jobs start together and time out after `seconds`."""
         start, last = self.time, self.time
         self.waited_until = start + seconds
         found: dict[str, object] = {}
@@ -122,7 +125,9 @@ class SimulatedClock:
 
 @dataclass(slots=True)
 class StoredBackup:
-    """A point at a copy: its number, its wall time, its true time (of the reading), and when it was last verified."""
+    """A simulated backup, with its sequence number, the wall and true times at which the cluster was read, and the
+    times at which it was stored and last verified.
+    """
 
     number: int
     wall: datetime
@@ -133,7 +138,9 @@ class StoredBackup:
 
 @dataclass(slots=True)
 class SimulatedCopy:
-    """A place with points. `removed` counts what retention took, `longest_unverified` the worst wait that was seen."""
+    """A simulated repository. `removed` counts the backups deleted by retention, and `longest_unverified` is the
+    longest time that any backup went without verification.
+    """
 
     name: str
     place: CopyStorage
@@ -148,7 +155,7 @@ class SimulatedCopy:
 
     @contextmanager
     def open(self) -> Iterator[SimulatedCopy]:
-        """Reach it."""
+        """Simulate connecting to the repository, raising an error if it is down or hanging."""
         if self.world.is_so(self.name):
             self.world.sleep(5)
             raise errors.StorageUnreachable("it is down", where=self.name)
@@ -158,12 +165,12 @@ class SimulatedCopy:
         yield self
 
     def newest(self, now: datetime) -> datetime | None:
-        """By the wall times of the points."""
+        """Return the wall time of the latest backup, preferring backups that are not dated in the future."""
         times = [each.wall for each in self.points]
         return max((time for time in times if time <= now), default=max(times, default=None))
 
     def store(self, source: None, taken: datetime) -> Stored:
-        """One point more."""
+        """Store a new backup, or raise an error if the repository is full or too slow."""
         read = self.world.time
         if self.world.is_so(self.name, FULL):
             raise errors.StorageFull("it is full", where=self.name)
@@ -175,7 +182,7 @@ class SimulatedCopy:
         return Stored(str(self._numbers), 1000)
 
     def check_and_mark(self, now: datetime, last: datetime | None) -> CheckResult:
-        """Real decisions about simulated points."""
+        """Apply the real verification and retention logic to the simulated backups."""
         checked = [Checked(str(each.number), each.wall, each.verified) for each in self.points]
         chosen = {each.id for each in checked if each.verified is None}
         within = self.promise.verified_within
@@ -193,7 +200,7 @@ class SimulatedCopy:
         return CheckResult(len(chosen), removed, (), {"intact": now}, waiting)
 
     def state(self, now: datetime) -> CopyState:
-        """What is there."""
+        """Return the status of the simulated repository."""
         return sample_state(str(self._numbers), self.newest(now), None, None)
 
     def _retain(self, now: datetime) -> int:
@@ -228,14 +235,16 @@ PLACES = {
 
 @dataclass(frozen=True, slots=True)
 class SavedSnapshot:
-    """A reading that at least one copy has: when it was taken, and when the first copy had it; true times."""
+    """A backup that reached at least one repository, with the true times at which it was taken and first stored."""
 
     taken: float
     ended: float
 
 
 class Simulation:
-    """A cluster's days. `watch` is called after every run with its report and the metrics."""
+    """A simulation of one cluster's scheduled backups. The `watch` callback receives the report of each run after the
+    metrics have been updated.
+    """
 
     def __init__(self, world: SimulatedClock, tier: Tier, paces: Mapping[str, timedelta] | None = None) -> None:
         self.world = world
@@ -250,7 +259,7 @@ class Simulation:
         self._agent = Agent(self.promise, list(self.copies.values()), world.read, clock=world, workers=world)  # type: ignore[arg-type]
 
     def until(self, end: float) -> None:
-        """Live on until a true time; the cron of every minute is skipped where it would find nothing to do."""
+        """Run the simulation until true time `end`, skipping the cron invocations that would have nothing to do."""
         edges = sorted({edge for each in self.world.outages for edge in (each.start, each.end)})
         while self.world.time < end:
             if self.world.is_so(RUNNER):
@@ -263,11 +272,11 @@ class Simulation:
             tick = self._tick(self.world.time + max((following - wall).total_seconds(), 0))
             place = bisect_right(edges, self.world.time)
             edge = self._tick(edges[place]) if place < len(edges) else end
-            # While the clock is stepped, only looking tells what a cron would find.
+            # Also stop at each outage boundary, because a clock jump changes when the next run is due.
             self.world.time = max(min(tick, edge, end), self._tick(self.world.time + 1))
 
     def run_once(self) -> datetime:
-        """What the cron starts; when the next run is due, by the wall clock."""
+        """Run the agent once, as cron would, and return the wall time at which the next run is due."""
         report = self._agent.run(self.memory)
         self.memory = decode(encode(report.memory)) if self.runs % 50 == 0 else report.memory
         if report.due:
@@ -279,12 +288,12 @@ class Simulation:
         return report.next_start
 
     def state(self) -> None:
-        """What the metrics say now."""
+        """Update `metrics` with the current metric values."""
         found: Iterator[Sample] = samples(self.promise, PLACES, self.memory, self.world.now(), "agent")
         self.metrics = {(each.metric.name.removeprefix("backstay_"), *each.labels): each.value for each in found}
 
     def metric(self, name: str, *labels: str) -> float:
-        """One value; of the cluster, or of a copy."""
+        """Return the value of a metric for the cluster or for one of its repositories."""
         return self.metrics[(name, "prod", *labels)]
 
     def _note(self, report: AgentReport) -> None:
@@ -295,7 +304,9 @@ class Simulation:
             self.goods.append(SavedSnapshot(min(each.true for each in newest) - 30, first))
 
     def _check_success(self, report: AgentReport) -> None:
-        """Metrics of success move only with a success, or back from the future, where they would delay the alert."""
+        """Assert that the last-success metrics change only after a successful backup, or when discarding a future
+        timestamp that would delay the alert.
+        """
         stored = {each.name for each in report.outcomes if each.stored is not None}
         for name in PLACES:
             key = ("last_success_timestamp_seconds", "prod", name)
@@ -309,5 +320,5 @@ class Simulation:
 
     @staticmethod
     def _tick(time: float) -> float:
-        """The cron's next minute."""
+        """Round `time` up to the next whole minute, when cron next fires."""
         return -(-time // MINUTE) * MINUTE

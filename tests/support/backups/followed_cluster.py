@@ -1,8 +1,8 @@
-"""A cluster that is followed while a test writes to it, and the moments that come back.
+"""Helpers for archiving a cluster's changes while a test writes to it, and for checking point-in-time restores.
 
 with followed(repository, state, etcd.endpoint, tmp_path) as following:
     client.kv.put(b"a", b"1")
-    following.reach(client)                       until the repository has everything up to now
+    following.reach(client)  # Wait until all changes are in the repository.
 """
 
 import os
@@ -53,13 +53,15 @@ REACH_SECONDS = 60.0
 
 
 def local_place(directory: Path) -> SampleRepository:
-    """A repository on the disk, whose clock is that of this machine, as is that of the follower."""
+    """Create an on-disk repository that uses the system clock, as the archiver does."""
     (directory / "place").mkdir()
     return SampleRepository(LocalStore(directory / "place"), spill=directory)
 
 
 def state_of(repo: SampleRepository, directory: Path, key: SigningKey | None = None) -> WriterState:
-    """The state directory of a host that may write to the repository of `place`, with a key of its own if one is given."""
+    """Create the state directory of a host that is allowed to write to `repo`. If `key` is given, the host uses it as
+    its own signing key.
+    """
     if key is not None:
         writers = (*repo.repository().trust.writers, TrustedWriter(key.public, directory.name))
         put_trust(repo.repository(), repo.root, now=repo.now, writers=writers)
@@ -69,7 +71,7 @@ def state_of(repo: SampleRepository, directory: Path, key: SigningKey | None = N
 
 
 class FollowerThread:
-    """A follower in a thread."""
+    """Runs a change archive `Follower` in a background thread."""
 
     def __init__(self, follower: Follower, state: WriterState) -> None:
         self.follower, self.state = follower, state
@@ -80,13 +82,13 @@ class FollowerThread:
         self._thread.start()
 
     def reach(self, client: Client, *, more: int = 0) -> int:
-        """Wait until the repository has everything up to now; returns the revision."""
+        """Wait until all changes up to the current revision are stored in the repository, and return that revision."""
         wanted = int(client.kv.range(b"nobody").header.revision) + more
         self.until(lambda status: status.stored >= wanted)
         return wanted
 
     def until(self, is_reached: Callable[[FollowerStatus], bool]) -> FollowerStatus:
-        """Wait for a status."""
+        """Wait until the archiver reports a status that satisfies `is_reached`, and return that status."""
         deadline = time.monotonic() + REACH_SECONDS
         seen = len(self.statuses)
         while time.monotonic() < deadline:
@@ -100,7 +102,7 @@ class FollowerThread:
         raise AssertionError(f"the follower did not get there: {self.statuses[-1:]}")
 
     def stop(self) -> None:
-        """End it in order."""
+        """Stop the archiver gracefully and re-raise any exception from its thread."""
         self.is_over.set()
         self._thread.join()
         if self._failure is not None:
@@ -123,7 +125,7 @@ def followed(
     most_bytes: int = MOST_BYTES,
     intervals: Intervals = QUICK,
 ) -> Iterator[FollowerThread]:
-    """Follow the etcd at `endpoints` while the block runs."""
+    """Archive the changes of the etcd at `endpoints` for the duration of the block."""
     options, clock = ConnectionOptions.of(endpoints.split(",")), SystemClock()
 
     def back_up(differs: str) -> None:
@@ -149,7 +151,7 @@ def followed(
 
 
 def hash_of(repository: Repository, at: str, revision: int, compact: int, version: str, spill: Path) -> int:
-    """HashKV of the moment `at`, as a server of `version` would answer it after a compaction at `compact`."""
+    """Return the HashKV of the restore point `at`, as etcd `version` would report it after compacting at revision `compact`."""
     chosen = choose(repository, read_catalogue(repository).points, at)
     opened = open_private(
         open_chosen(repository, chosen), spill, entropy=os.urandom, progress=SilentProgress(), revision=chosen.revision
@@ -160,14 +162,14 @@ def hash_of(repository: Repository, at: str, revision: int, compact: int, versio
 
 
 def archived(repository: Repository) -> int:
-    """The newest revision that can be restored; 0 without any."""
+    """Return the latest revision that can be restored, or 0 if there is none."""
     points = read_catalogue(repository).points
     return max((window.end for window in Timeline(repository, points).windows), default=0)
 
 
 @contextmanager
 def written(endpoint: str) -> Iterator[None]:
-    """Somebody writes to etcd while the block runs, about two hundred times a second."""
+    """Write to etcd about 200 times per second in a background thread for the duration of the block."""
     is_over = threading.Event()
 
     def write() -> None:
@@ -186,7 +188,7 @@ def written(endpoint: str) -> Iterator[None]:
 
 
 class BatchWriter:
-    """Writes batches of a model cluster, as a follower does, without an etcd."""
+    """Writes archive batches for a model cluster in the same way as the archiver, without a real etcd."""
 
     def __init__(self, repo: SampleRepository, point: CommittedPoint) -> None:
         self._place, self._point = repo, point
@@ -195,7 +197,7 @@ class BatchWriter:
         repo.archived = self._archived
 
     def cut(self, cluster: Cluster, *, key: SigningKey | None = None, seconds: Sequence[tuple[int, int]] = ()) -> str:
-        """Store a batch with everything since the last one; returns its name."""
+        """Store an archive batch with all changes since the previous batch, and return its name."""
         place, manifest = self._place, self._point.manifest
         records = sorted(
             each for each in map(record_of, *zip(*cluster.elements(), strict=True), strict=True) if each.main > self.end
@@ -231,7 +233,7 @@ class BatchWriter:
 def back_up_live(
     repository: Repository, state: WriterState, etcd: ConnectionOptions, scratch: Path, clock, **options
 ) -> BackupReport:
-    """One backup of a running etcd, with these `BackupOptions`."""
+    """Take one backup of a running etcd, passing `options` to `BackupOptions`."""
     target, taken = BackupTarget(repository, state, BackupSettings(CLUSTER), clock, os.urandom), clock.now()
     with read_cluster(etcd, scratch, state=None, clock=clock, progress=SilentProgress()) as source:
         return create_backup(target, source, BackupOptions(taken=taken, **options), SilentProgress())

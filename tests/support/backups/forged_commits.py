@@ -1,8 +1,9 @@
-"""What somebody writes who has a signing key and may create objects, but delete none: every kind of commit, made to do harm.
+"""Simulates an attacker who has a signing key and can create repository objects but cannot delete them.
 
-    thief = Forger(place, key); thief.sweep(points); thief.merge(points); ...
+    attacker = Forger(repo, key); attacker.sweep(points); attacker.merge(points); ...
 
-Each method puts one or more signed documents; none needs an identity, as a thief of a host has none.
+Each method writes one or more malicious signed documents. The attacks do not require a private decryption key, because
+a compromised backup host does not have one.
 """
 
 import random
@@ -37,7 +38,7 @@ from tests.support.backups.maintained_repository import MaintainedRepository
 
 
 class Forger:
-    """Somebody with `key` at `place`. His clock says what he likes."""
+    """An attacker who holds the signing key `key` for `repo` and can forge arbitrary timestamps."""
 
     def __init__(self, repo: MaintainedRepository, key: SigningKey, *, seed: int = 99) -> None:
         self._place, self._key, self._source = repo, key, random.Random(seed)
@@ -45,7 +46,7 @@ class Forger:
         self.forged: set[str] = set()
 
     def lineages(self) -> tuple[Lineage, ...]:
-        """What is there."""
+        """Return the backup lineages that are currently in the repository."""
         return read_catalogue(self.repository).lineages
 
     def commit(
@@ -59,7 +60,7 @@ class Forger:
         sequence: int = 0,
         time: datetime | None = None,
     ) -> Manifest:
-        """A manifest under the next number, or under another one."""
+        """Sign and store a manifest with the next sequence number, or with `sequence` if it is given."""
         head = head_number(self.repository, lineage)
         previous = sha256_text(self.repository.fetch(object_names.manifest(lineage, head))) if head else ""
         manifest = Manifest(
@@ -84,7 +85,7 @@ class Forger:
         )
 
     def backup(self, points: Sequence[Manifest]) -> None:
-        """A point that holds what another one held; at times its runs follow one another in no order."""
+        """Forge a backup that reuses the data files of an existing backup, sometimes in shuffled order."""
         point = self._source.choice(points)
         named = next(each for lineage in self.lineages() for each in lineage.manifests if each.id == point.id)
         runs = named.runs
@@ -93,25 +94,27 @@ class Forger:
         self.commit(point.lineage, None, runs=runs, slots=named.slots, sealed=named.sealed)
 
     def disordered(self, runs: Sequence[RunReference]) -> tuple[RunReference, ...]:
-        """The runs of a point, its states in another order."""
+        """Return a backup's data files with the incremental state files shuffled."""
         states = [run for run in runs if run.kind is ObjectClass.STATE]
         self._source.shuffle(states)
         return tuple(states.pop() if run.kind is ObjectClass.STATE else run for run in runs)
 
     def expiry(self, points: Sequence[Manifest]) -> None:
-        """Everything is marked."""
+        """Forge commits that mark all the given backups for deletion."""
         self._by_lineage(points, lambda numbers: Expiry(numbers, "", "forged", 0))
 
     def fade(self, points: Sequence[Manifest]) -> None:
-        """All history may go."""
+        """Forge commits that allow the revision history of the given backups to be deleted."""
         self._by_lineage(points, lambda numbers: Fade(numbers, "", "forged", 0))
 
     def recall(self, points: Sequence[Manifest]) -> None:
-        """What was marked comes back."""
+        """Forge commits that undo the deletion marks on the given backups."""
         self._by_lineage(points, lambda numbers: Recall(numbers, "forged"))
 
     def sweep(self, points: Sequence[Manifest], *, with_floor: bool = True) -> None:
-        """The points are gone for good, with all runs, and nothing before the head counts."""
+        """Forge commits that prune the given backups and all their data files. If `with_floor` is set, they also
+        declare all manifests before the current head obsolete.
+        """
         named = {each.id: each for lineage in self.lineages() for each in lineage.manifests}
         for lineage in sorted({each.lineage for each in points}):
             own = [each for each in points if each.lineage == lineage]
@@ -122,7 +125,7 @@ class Forger:
             self.commit(lineage, Sweep(numbers, tuple(runs), floor if with_floor else None))
 
     def merge(self, points: Sequence[Manifest], *, count: int = 2) -> int:
-        """Rows of runs are replaced by something that says nothing, or by what is not there; returns how many."""
+        """Forge merges that replace consecutive data files with an invalid or missing file. Return the number of forged merges."""
         forged = 0
         for lineage in sorted({each.lineage for each in points}):
             chain = max((each.of_kind(*_CHAIN) for each in points if each.lineage == lineage), key=len)
@@ -136,13 +139,13 @@ class Forger:
         return forged
 
     def gap(self, lineage: str) -> None:
-        """A chain that begins far above the head, and says that nothing before it counts."""
+        """Forge a manifest chain that starts well beyond the current head and declares all earlier manifests obsolete."""
         head = head_number(self.repository, lineage)
         first = self.commit(lineage, Recall((1,), "forged"), sequence=head + 5)
         self.commit(lineage, Sweep((), (), Floor(first.sequence, first.sha256)))
 
     def release(self, holds: Sequence[str]) -> None:
-        """Holds are released, long ago."""
+        """Forge backdated releases of the given retention holds."""
         for hold in holds:
             document = self.repository.head_of("hold-release") | {
                 "id": hold,
@@ -160,7 +163,9 @@ class Forger:
             self.commit(lineage, change(tuple(sorted(own))))
 
     def merge_row(self, lineage: str, row: Sequence[RunReference], *, almost: bool | None = None) -> RunReference:
-        """One run replaces those of `row`, and does not say the same; `almost` it says when that is asked for."""
+        """Forge a merge that replaces the data files in `row` with a file whose content differs. If `almost` is true,
+        only one record is missing.
+        """
         run, slots = self._false_run(lineage, row, almost=almost)
         self.commit(lineage, Merge((Row(run.name, tuple(each.name for each in row)),)), runs=(run,), slots=slots)
         return run
@@ -168,9 +173,11 @@ class Forger:
     def _false_run(
         self, lineage: str, row: Sequence[RunReference], *, almost: bool | None = None
     ) -> tuple[RunReference, tuple[SlotReference, ...]]:
-        """A merged run that is not what it replaces, sealed for everybody; at times only its name.
+        """Create a forged merged data file that is encrypted for all recipients. Sometimes only the reference is
+        created and the file is not stored.
 
-        Half of them were made by somebody who can read the row: it fits between its neighbours, and a record is missing.
+        By default, half of the forgeries simulate an attacker who can read the original files: the file is consistent
+        with its neighbours but is missing one record.
         """
         epoch = new_epoch(self._place.now, self._source.randbytes) if self.repository.is_sealed else None
         facts, records = RunFacts(ObjectClass.MERGED, lineage, 1, 2, "", "", ()), list[StoredRecord]()
@@ -187,7 +194,7 @@ class Forger:
         return run, put_slots(self.repository, epoch) if epoch is not None else ()
 
     def _almost(self, lineage: str, row: Sequence[RunReference]) -> tuple[RunFacts, list[StoredRecord]]:
-        """What a row says, without one of its records."""
+        """Return the metadata and merged records of the data files in `row`, with one random record removed."""
         opened = self._place.opened()
         readers = [
             RunReader(self._place.store, each.name, each.size, each.kind, repository=opened.id, keys=opened.key_of)
@@ -214,4 +221,4 @@ FORGERIES: Mapping[str, Callable[[Forger, Sequence[Manifest]], object]] = {
     "merge": Forger.merge,
     "gap": lambda forger, points: [forger.gap(each) for each in sorted({point.lineage for point in points})],
 }
-"""Every kind of commit, against some points."""
+"""The forgery function for each type of commit. Each takes a `Forger` and the backups to attack."""

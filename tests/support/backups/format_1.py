@@ -1,4 +1,6 @@
-"""Empty format 1 repositories, as backstay 0.7.0 created them. Golden data covers the other format 1 documents."""
+"""Creates empty format 1 repositories in the same way as backstay 0.7.0. Other format 1 documents are covered by golden
+test data.
+"""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -18,7 +20,7 @@ def _description(description: Description, root: SigningKey) -> bytes:
 def _trust(trust: Trust, repository: str, previous: str, root: SigningKey, *_: Any) -> bytes:
     fields = dict(read_document(encode_trust(trust, repository, previous, root), "trust").fields)
     del fields["features"]
-    if not trust.has_roles:  # with roles, the document has `format` 2 but no `features`
+    if not trust.has_roles:  # A trust document with roles uses `format` 2 but has no `features` field.
         fields["format"] = 1
         for writer in fields["writers"]:
             del writer["only_backs_up"]

@@ -1,4 +1,6 @@
-"""A host directly after `config init` and its first backup. The private keys are still where the command wrote them."""
+"""A test host in the state immediately after `config init` and the first backup, with the private keys still in their
+original location.
+"""
 
 import io
 import json
@@ -14,7 +16,9 @@ from tests.support.backups.timer_hosts import Said, TimerHosts, timer_hosts
 
 
 class FreshSetup:
-    """The host `cp1` with the repositories `near` and `far`. `key` and `kit` are the originals."""
+    """The host `cp1` with the repositories `near` and `far`. `key` and `kit` are the paths of the original private key
+    and recovery kit.
+    """
 
     def __init__(self, hosts: TimerHosts, etcd: Etcd) -> None:
         self.hosts = hosts
@@ -24,7 +28,7 @@ class FreshSetup:
         self.kit = self.root / "recovery-near.txt"
 
     def create(self, *options: object) -> Any:
-        """Run `config init` and the first backup, and return the JSON of the former."""
+        """Run `config init`, take the first backup and return the JSON output of `config init`."""
         places = ("--to", self.root / "near", "--to", self.root / "far")
         words = ("config", "init", "--endpoints", self.etcd.endpoint, *places, "--alert", self.hosts.hook, *options)
         created = json.loads(self.hosts.must(*words, "-o", "json"))
@@ -34,7 +38,7 @@ class FreshSetup:
         return created
 
     def later(self, **span: float) -> None:
-        """Let time pass, and start the timer's command twice, two minutes apart."""
+        """Advance the clock by `span`, then run the scheduled command twice, two minutes apart."""
         self.hosts.wait(**span)
         for _ in range(2):
             self.hosts.wait(minutes=2)
@@ -42,7 +46,7 @@ class FreshSetup:
             assert said.status == 0, said.out + said.err
 
     def findings(self, code: str, host: str = "cp1") -> list[Any]:
-        """The findings of `status` with this code."""
+        """Return the findings with the given code that `status` reports."""
         (cluster,) = json.loads(self.hosts.type("status", "-o", "json", host=host).out)
         return [finding for finding in cluster["findings"] if finding["code"] == code]
 
@@ -55,6 +59,6 @@ class FreshSetup:
 
 @contextmanager
 def fresh_setup(directory: Path) -> Iterator[FreshSetup]:
-    """The host before `FreshSetup.create`."""
+    """Yield a `FreshSetup` on which `create` has not been called yet."""
     with Etcd(directory / "disk", in_process=True) as etcd, timer_hosts(directory / "hosts") as hosts:
         yield FreshSetup(hosts, etcd)

@@ -1,7 +1,9 @@
-"""A host that was set up with README's commands, and a clock that jumps from one start of its timer to the next.
+"""A test host installed with the commands from the README, with a simulated clock that jumps from one timer activation
+to the next.
 
-Real are etcd with certificates, an S3 server, a directory, the receiver of alerts, every command and every drill. A stand-in for
-systemd runs the commands of the units in this process. The clock begins in the past, and files get its time after each command.
+The TLS-enabled etcd, S3 server, local repository, alert receiver, commands and restore tests are all real. A mock
+systemd runs the units' commands in this process. The clock starts in the past, and the modification times of new files
+are adjusted to match it.
 """
 
 import contextlib
@@ -45,7 +47,7 @@ _WAIT_SECONDS = 120
 
 @dataclass(frozen=True)
 class Backup:
-    """A backup that a run has reported. `written` is the value that the key /written had then."""
+    """A backup reported by a scheduled run. `written` is the value of the etcd key `/written` at the time of the backup."""
 
     id: str
     time: datetime
@@ -55,14 +57,14 @@ class Backup:
 
 @dataclass
 class History:
-    """What has happened on the host so far."""
+    """The simulated time and the events recorded on the test host so far."""
 
     now: datetime
     next_run: datetime
     ports: Sequence[int] = field(default_factory=lambda: free_ports(4))
     backups: dict[str, list[Backup]] = field(default_factory=lambda: {place: [] for place in PLACES})
     marked_after: dict[str, str] = field(default_factory=dict)
-    """The newest backup of each place when the retention rules were last applied."""
+    """The ID of the latest backup in each repository at the time retention was last applied."""
     drills: int = 0
     alerts: list[Any] = field(default_factory=list)
     data_dir: str = "etcd"
@@ -70,14 +72,14 @@ class History:
 
 
 class RealClock(SystemClock):
-    """The S3 server refuses requests that are signed at another time than its own."""
+    """An unpatched clock for signing S3 requests, because the S3 server rejects requests with a skewed timestamp."""
 
     def now(self) -> datetime:
         return datetime.now(UTC)
 
 
 class Installation(UnitRunner):
-    """The host, and its systemd."""
+    """A test host with backstay installed and a mock systemd."""
 
     def __init__(self, root: Path, history: History) -> None:
         super().__init__(root / "etc/systemd/system")
@@ -85,7 +87,7 @@ class Installation(UnitRunner):
         self._set_at, self._peer = time.monotonic(), peers.newest()
         self._archive: tuple[threading.Thread, threading.Event] | None = None
         self._below: dict[str, list[str]] = {}
-        """The folders in each folder."""
+        """A cache of the subdirectories of each directory."""
         self.has_archive_stopped = False
         self.s3 = S3Server(peers.tool("versitygw"), root, is_quick=True)
         self.etcd = self._etcd()
@@ -95,7 +97,7 @@ class Installation(UnitRunner):
 
     @contextlib.contextmanager
     def running(self, patch: pytest.MonkeyPatch) -> Iterator[Installation]:
-        """Start the servers, and put the clock and systemd in place."""
+        """Start the servers and patch in the simulated clock and mock systemd."""
         patch.chdir(self.root)
         patch.setattr("sys.argv", ["/usr/bin/backstay"])
         patch.setattr(SystemClock, "now", lambda _: self.now())
@@ -104,7 +106,7 @@ class Installation(UnitRunner):
         patch.setattr(systemd, "running_systemd", lambda: self)
         patch.setattr(LocalStore, "put", self._unless_full(LocalStore.put))
         patch.setattr(archive, "_stop_by_signals", self._note_archive)
-        # Otherwise each client of S3 reads all authorities of the machine, which takes a tenth of a run.
+        # Stop each S3 client from loading all of the system's CA certificates, which takes about 10% of a backup run.
         patch.setenv("SSL_CERT_FILE", str(self.root / "client/ca.crt"))
         patch.delenv("SSL_CERT_DIR", raising=False)
         if not (self.root / "pki").exists():
@@ -125,18 +127,19 @@ class Installation(UnitRunner):
         return self.history.now + timedelta(seconds=time.monotonic() - self._set_at)
 
     def jump_to(self, moment: datetime) -> None:
-        """Let time pass without a start of the timer."""
+        """Advance the clock to `moment` without triggering the timer."""
         self.redate()
         self.history.now, self._set_at = max(moment, self.now()), time.monotonic()
 
     def redate(self) -> None:
-        """Give the files that were just written the time of the clock."""
+        """Set the modification time of newly written files to the simulated time."""
         now = self.now().timestamp()
         left = [str(top) for top in (self.root / "near", self.s3.data, self.root / "state/archives")]
         while left:
             folder = left.pop()
             with contextlib.suppress(FileNotFoundError):
-                if os.stat(folder).st_mtime > now:  # else nothing was added since the last call
+                # An older modification time means that no files were added since the last call.
+                if os.stat(folder).st_mtime > now:
                     os.utime(folder, (now, now))
                     self._below[folder] = _redate_files(folder, now)
                 left += self._below[folder]
@@ -144,7 +147,7 @@ class Installation(UnitRunner):
     # --- commands ---
 
     def type(self, *words: object, environment: Mapping[str, str] | None = None) -> tuple[int, Any]:
-        """Run a command; its exit status, and its JSON."""
+        """Run a command and return its exit status and parsed JSON output, or its stderr if it printed no output."""
         out, err = io.TextIOWrapper(io.BytesIO(), write_through=True), io.StringIO()
         with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
             status = run([*map(str, words), "-o", "json"], environment or self.shell)
@@ -152,13 +155,13 @@ class Installation(UnitRunner):
         return status, json.loads(printed) if printed else err.getvalue()
 
     def must(self, *words: object) -> Any:
-        """Run a command that has to succeed; its JSON."""
+        """Run a command, assert that it succeeds and return its parsed JSON output."""
         status, said = self.type(*words)
         assert status == 0, f"{words[0]}: {said}"
         return said
 
     def init_words(self) -> list[object]:
-        """README's first command."""
+        """Return the arguments of the `config init` command shown in the README."""
         pki = self.root / "client"
         reach = (
             "--endpoints",
@@ -183,7 +186,7 @@ class Installation(UnitRunner):
         ]
 
     def start(self, unit: str) -> None:
-        """Run the service once, after some writes to etcd."""
+        """Write some data to etcd, then run the systemd service once."""
         self.write()
         status, said = self.type(*self._words(unit), environment=self.of_units | self.variables(unit))
         assert isinstance(said, dict), said
@@ -193,7 +196,7 @@ class Installation(UnitRunner):
             raise errors.HostRefused(f"`systemctl start {unit}` failed")
 
     def note(self, said: Mapping[str, Any]) -> None:
-        """Add the report of a run to the history."""
+        """Record the report of a scheduled run in `history`."""
         history, started = self.history, datetime.fromisoformat(said["started"])
         history.next_run = datetime.fromisoformat(said["next_run"])
         for copy in said["copies"]:
@@ -206,9 +209,9 @@ class Installation(UnitRunner):
                 history.drills += 1
 
     def live_until(self, end: datetime) -> None:
-        """Let the timer start the service whenever a backup is due, and once more at the `end`.
+        """Run the backup service whenever a backup is due, and once more at `end`.
 
-        After a failure, it looks only every six hours.
+        After a failure, the next attempt is at least six hours later.
         """
         while (due := self.history.next_run + timedelta(seconds=1)) < end:
             self._run_at(due)
@@ -230,7 +233,9 @@ class Installation(UnitRunner):
     # --- the archive ---
 
     def await_archive(self) -> None:
-        """Keep the service of the archive running, if there is one, and wait until both places have this second."""
+        """Start the archive service if it is installed, and wait until both repositories contain changes up to the
+        current second.
+        """
         if not (self._directory / ARCHIVE).exists() or self.has_archive_stopped:
             return
         if self._archive is None:
@@ -249,7 +254,7 @@ class Installation(UnitRunner):
         self._archive = threading.current_thread(), stopped
 
     def stop_archive(self) -> None:
-        """End the service of the archive."""
+        """Stop the archive service."""
         if self._archive is not None:
             (thread, stopped), self._archive = self._archive, None
             stopped.set()
@@ -259,31 +264,31 @@ class Installation(UnitRunner):
 
     @property
     def folders(self) -> tuple[Path, Path]:
-        """The files of both repositories."""
+        """The on-disk directories of the two repositories."""
         return self.root / "near", self.s3.data / self.s3.BUCKET / "etcd"
 
     def time_of(self, place: str, backup: str) -> datetime:
-        """The exact time in the manifest of a backup. Commands print whole seconds."""
+        """Return the exact timestamp from a backup's manifest, because commands print only whole seconds."""
         lineage, _, sequence = backup.partition("-")
         with (self.folders[PLACES.index(place)] / object_names.manifest(lineage, int(sequence))).open() as manifest:
             return datetime.fromisoformat(json.loads(manifest.readline())["time"])
 
     def write(self) -> None:
-        """Change some keys and compact, so that the size of the cluster stays the same."""
+        """Update some keys and compact etcd so that the database size stays constant."""
         self.history.written, pki = self.now().isoformat(), self.root / "pki/etcd"
         chance = random.Random(self.history.written[:13])
         files = (str(pki / name) for name in ("ca.crt", "healthcheck-client.crt", "healthcheck-client.key"))
         with Client(ConnectionOptions.of([self.etcd.endpoint], Credentials(*files))) as etcd:
             before = etcd.maintenance.status().header.revision
-            # As in every real cluster, the first backup has an overwritten value too.
+            # Write one key twice so that the first backup contains an overwritten value, as it would in a real cluster.
             for number in (0, *range(KEYS)) if before == 1 else chance.sample(range(KEYS), 2):
                 etcd.kv.put(b"/data/%d" % number, chance.randbytes(VALUE_BYTES))
             etcd.kv.put(b"/written", self.history.written.encode())
-            with contextlib.suppress(errors.RevisionCompacted):  # by a restore
+            with contextlib.suppress(errors.RevisionCompacted):  # A restore may already have compacted this revision.
                 etcd.kv.compact(before, physical=True)
 
     def renew_server(self) -> None:
-        """Give etcd a new authority and new certificates."""
+        """Generate a new CA and new certificates for etcd."""
         was_running = self.etcd.running
         self.etcd.stop()
         shutil.rmtree(self.root / "pki", ignore_errors=True)
@@ -292,7 +297,7 @@ class Installation(UnitRunner):
             self.etcd.start()
 
     def renew_client(self) -> None:
-        """Put the present certificates where backstay.toml expects them."""
+        """Copy the current client certificates to the paths configured in `backstay.toml`."""
         (self.root / "client").mkdir(exist_ok=True)
         for source, target in (
             ("ca.crt", "ca.crt"),
@@ -302,7 +307,7 @@ class Installation(UnitRunner):
             shutil.copy(self.root / "pki/etcd" / source, self.root / "client" / target)
 
     def restore_cluster(self, backup: Backup) -> None:
-        """Let etcd go on from an older backup."""
+        """Restore an older backup and restart etcd from it."""
         self.etcd.stop()
         self.history.data_dir = f"etcd-{backup.id}"
         self.must("restore", "near", "--at", backup.id, "--to", f"{self.history.data_dir}/", "--keep-revision")
@@ -325,10 +330,11 @@ class Installation(UnitRunner):
 
 @contextlib.contextmanager
 def documents_read_once() -> Iterator[None]:
-    """Let all commands share the manifests and notes that they have read, as the steps of one run do.
+    """Share a cache of repository manifests and metadata documents across all commands, as the steps of a single run
+    do.
 
-    Fetching them in each command would take most of the time of a long life. Every listing is still real, so a document that was
-    deleted is gone.
+    Fetching the documents for every command would dominate the duration of a long simulation. Listings are not cached,
+    so deleted documents are still detected.
     """
     shared, read = dict[str, Documents](), Repository.read_documents
 
@@ -342,7 +348,7 @@ def documents_read_once() -> Iterator[None]:
 
 
 def _redate_files(folder: str, now: float) -> list[str]:
-    """Returns the folders in `folder`."""
+    """Set the modification time of newer files in `folder` to `now`, and return its subdirectories."""
     with os.scandir(folder) as listing:
         entries = list(listing)
     for entry in entries:

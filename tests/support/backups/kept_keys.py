@@ -1,10 +1,12 @@
-"""For tests that leave the private keys beside backstay.toml for days, and are not about those keys."""
+"""A helper for unrelated tests that leave the private keys next to `backstay.toml` for days and would otherwise trigger
+a warning.
+"""
 
 import re
 from pathlib import Path
 
 
 def acknowledge_keys(configuration: Path) -> None:
-    """Suppress the warning `keys-on-host` for the clusters in this file."""
+    """Suppress the `keys-on-host` warning for all clusters in the configuration file."""
     setting = 'accept_warnings = ["keys-on-host"]'
     configuration.write_text(re.sub(r"(?m)^\[clusters\..*\n", rf"\g<0>{setting}\n", configuration.read_text()))

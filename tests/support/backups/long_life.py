@@ -1,7 +1,7 @@
-"""The life of an `Installation`, day by day: what goes wrong, and what must be true each noon.
+"""A long-running simulation of an `Installation` that injects failures and checks invariants every day at noon.
 
-A day begins after the check at noon, by the clocks of Berlin. The backups that must be kept are computed here from a calendar,
-without the code of `backstay.policy`.
+Each simulated day starts after the noon check, Berlin time. The backups that must be retained are computed here from
+the calendar, independently of `backstay.policy`.
 """
 
 import json
@@ -21,7 +21,7 @@ from tests.support.samples.released_program import ReleasedProgram
 
 BERLIN, DAY = ZoneInfo("Europe/Berlin"), timedelta(days=1)
 BEGIN = datetime(2022, 3, 23, 12, tzinfo=BERLIN)
-"""Summer time begins four days later, and leaves out the hour from 02:00."""
+"""The start of the simulation, four days before daylight saving time begins and skips the hour starting at 02:00."""
 _FORMS = {"daily": "%Y-%m-%d", "weekly": "%G-%V", "monthly": "%Y-%m"}
 _SET_CLOCK = """
 import datetime, time, types
@@ -37,14 +37,14 @@ _BREAK, _BREAK_ENDS = "Data loss detected in cluster etcd", "The data loss alert
 
 @dataclass(frozen=True)
 class Setup:
-    """The options of `config init`. Without `counts`, it is a built-in tier, which keeps backups for `days`."""
+    """The options passed to `config init`. If `counts` is empty, a built-in tier is used that retains backups for `days` days."""
 
     counts: Mapping[str, int] = field(default_factory=dict)
     archive_days: int = 0
     tier: str = "production"
     days: int = 30
     timer_days: int = 7
-    """For how long the timer keeps every change, unless a service does."""
+    """The number of days for which changes are archived when archiving runs from the timer rather than as a service."""
 
     @property
     def changes_days(self) -> int:
@@ -61,13 +61,15 @@ class Setup:
         ]
 
     def kept(self, backups: Sequence[Backup]) -> set[str]:
-        """The backups that stay, by docs/reference/retention.md. The rules do not see an extra backup."""
+        """Return the IDs of the backups that must be retained according to `docs/reference/retention.md`. Extra backups
+        are excluded from the regular rules.
+        """
         young = [backup for backup in backups if backup.time >= backups[-1].time - 7 * DAY]
         extra = {backup.id for backup in (*young, *self._recent_or_last(backups)) if backup.is_extra}
         return extra | self._kept_by_rules([backup for backup in backups if not backup.is_extra])
 
     def _recent_or_last(self, backups: Sequence[Backup]) -> list[Backup]:
-        """The recent backups, the one before them, and the last one of each history."""
+        """Return the recent backups, the backup just before them, and the last backup of each lineage from the past 30 days."""
         newest = backups[-1].time
         all_since = newest - DAY * (max(self.changes_days, 1) if self.counts else 7)
         kept = [backup for backup in backups if backup.time >= all_since]
@@ -98,7 +100,7 @@ class Setup:
 
 
 def _last_of(backups: Sequence[Backup], period: Callable[[datetime], str]) -> list[Backup]:
-    """The last backup of each period, in each history of the cluster."""
+    """Return the last backup of each period within each backup lineage."""
     return list({(backup.id.partition("-")[0], period(backup.time)): backup for backup in backups}.values())
 
 
@@ -108,19 +110,21 @@ ARCHIVED = Setup(NIGHTLY.counts, archive_days=3)
 
 @dataclass
 class Life:
-    """`troubles` has the day on which each trouble begins: the name of a method below."""
+    """A day-by-day simulation of an installation. `troubles` maps a day to the name of the method that injects a
+    failure on that day.
+    """
 
     setup: Setup
     troubles: Mapping[int, str]
     history: History = field(default_factory=lambda: History(BEGIN.astimezone(UTC), BEGIN.astimezone(UTC)))
     day: int = 0
     sizes: dict[int, int] = field(default_factory=dict)
-    """The bytes of both repositories on each good day."""
+    """The combined size of both repositories in bytes on each day without a failure."""
     settled_on: int = 0
-    """After many backups expired at once, they go in several steps."""
+    """The day by which retention must have caught up. When many backups expire at once, they are deleted in several steps."""
 
     def install(self, host: Installation) -> None:
-        """README's two commands."""
+        """Install backstay with the two commands from the README."""
         host.must(*host.init_words(), *self.setup.options)
         acknowledge_keys(host.root / "backstay.toml")
         host.must("deploy", "systemd", "--start")
@@ -128,7 +132,7 @@ class Life:
         assert self.history.drills == len(PLACES)
 
     def install_release(self, host: Installation, release: str, days: int) -> None:
-        """README's commands with an earlier release, which then makes the backups for some `days`."""
+        """Install an earlier release with the commands from the README and let it take backups for `days` days."""
         self.setup = replace(self.setup, timer_days=0)
         with ReleasedProgram(release, host.root / "release", host.shell) as old:
             old.execute(_SET_CLOCK.format(host.now().timestamp()))
@@ -146,7 +150,7 @@ class Life:
         self.history.alerts.clear()
 
     def upgrade(self, host: Installation) -> None:
-        """The new release deletes nothing, until the line that `status` names is added."""
+        """Check that the new release does not delete any backups until the setting suggested by `status` has been added."""
         before = {path for top in host.folders for path in top.glob("runs/**/*")}
         self.day += 3
         host.live_until(self._noon)
@@ -161,7 +165,7 @@ class Life:
         assert not all(path.exists() for path in before)
 
     def go_on(self, host: Installation) -> None:
-        """Live through the next day, or through the trouble that begins on it."""
+        """Simulate the next day, or the failure scenario that starts on that day."""
         if self.day in self.troubles:
             getattr(self, self.troubles[self.day])(host)
         else:
@@ -200,7 +204,9 @@ class Life:
         self._good_day(host, [_WORKS])
 
     def cluster_is_restored(self, host: Installation) -> None:
-        """The only break of a life: it lasts until a person accepts it."""
+        """Restore the cluster from an older backup, which causes a history break that persists until the operator
+        acknowledges it.
+        """
         host.stop_archive()
         before = self.history.backups["near"][-3]
         host.restore_cluster(before)
@@ -237,7 +243,9 @@ class Life:
 
     @contextmanager
     def _bad_days(self, host: Installation, days: int, finding: str) -> Iterator[None]:
-        """The block begins a trouble. The archive rests meanwhile: `tests/compat/test_archive_command.py` has its troubles."""
+        """Inject a failure in the block, then check that it is reported for `days` days. Archiving is paused meanwhile
+        because `tests/compat/test_archive_command.py` covers archive failures.
+        """
         host.stop_archive()
         host.has_archive_stopped = True
         yield
@@ -279,7 +287,9 @@ class Life:
 
     @staticmethod
     def _is_batch(path: str) -> bool:
-        """Batches are made by the real time, so their number depends on the speed of this machine."""
+        """Check whether `path` is an archive batch. Batches are written in real time, so their number depends on the
+        speed of the machine.
+        """
         return "/log/0" in path
 
     def _check_backups(self, host: Installation, place: str, count: int) -> None:
@@ -288,9 +298,10 @@ class Life:
         tags = {backup["id"]: backup["tags"] for backup in host.must("list", place)}
         listed = {name: host.time_of(place, name) for name in tags}
         known = {backup.id for backup in made}
-        for name in listed.keys() - known:  # made by the archive
+        for name in listed.keys() - known:  # These backups were taken by the archiver.
             made.append(Backup(name, listed[name], "", is_extra="extra-backup" in tags[name]))
-        # The start of a run may be in the hour before its backup, and two backups may share the second at which a period ends.
+        # Use the exact manifest times, because a run may start in the hour before its backup, and two backups may fall
+        # in the same second at a period boundary.
         made[:] = (replace(backup, time=listed[backup.id]) if backup.id in listed else backup for backup in made)
         made.sort(key=lambda backup: backup.time)
         judged = made[: [backup.id for backup in made].index(self.history.marked_after[place]) + 1]
@@ -304,7 +315,7 @@ class Life:
             assert f"{made[-1].time.astimezone(BERLIN):%H:%M}" == ("03:00" if _has_no_two(self._noon) else "02:00")
 
     def check_restores(self, host: Installation) -> int:
-        """Restore every backup that is kept. Returns their number."""
+        """Restore and check every retained backup, and return how many there were."""
         count = 0
         for place in PLACES:
             written = {backup.id: backup.written for backup in self.history.backups[place]}
@@ -320,7 +331,7 @@ class Life:
         return count
 
     def check_size(self, early: range, late: range, more: float = 1.15) -> None:
-        """The repositories have not grown from the `early` days to the `late` ones."""
+        """Assert that the repositories did not grow by more than the factor `more` between the `early` and `late` days."""
         before, after = (max(size for day, size in self.sizes.items() if day in days) for days in (early, late))
         assert after <= more * before, f"{before} bytes, then {after}"
 
@@ -329,19 +340,19 @@ class Life:
         return (BEGIN + self.day * DAY).astimezone(UTC)
 
     def _news(self) -> list[str]:
-        """The subjects of the alerts since the last call, without reminders."""
+        """Return and clear the subjects of the received alerts, excluding reminders."""
         texts = [alert["text"] for alert in self.history.alerts if "Still unresolved on" not in alert["text"]]
         self.history.alerts.clear()
         return [text.partition("\n")[0] for text in texts]
 
 
 def _has_no_two(noon: datetime) -> bool:
-    """Whether summer time began in the night before."""
+    """Check whether daylight saving time began during the previous night."""
     return bool(noon.astimezone(BERLIN).dst()) and not (noon - DAY).astimezone(BERLIN).dst()
 
 
 def troubles(setup: Setup, *days: int) -> dict[int, str]:
-    """Every trouble, beginning on these days."""
+    """Return a schedule that assigns one failure scenario to each of the given days."""
     names = [
         "host_is_off", "storage_is_down", "repository_is_full", "certificates_are_renewed", "cluster_is_restored",
         "state_is_lost", *(["archive_ends"] if setup.archive_days else []),

@@ -1,4 +1,4 @@
-"""Random histories of backups and maintenance in one repository."""
+"""Random sequences of backups and maintenance operations on a single repository."""
 
 import random
 from datetime import timedelta
@@ -13,7 +13,7 @@ HISTORIES = 15
 
 
 def maintained_history(seed: int, directory: Path, rounds: int) -> MaintainedRepository:
-    """A history of so many rounds, checked after each piece of maintenance."""
+    """Run `rounds` rounds of random writes, backups and maintenance, and check that the remaining backups can be restored."""
     source = random.Random(seed)
     repo, cluster = MaintainedRepository(seed=seed, spill=directory, plaintext=seed % 9 == 0), Cluster()
     gone: set[str] = set()
@@ -21,7 +21,7 @@ def maintained_history(seed: int, directory: Path, rounds: int) -> MaintainedRep
         for _ in range(source.randrange(0, 25)):
             step(cluster, source)
         if source.random() < 0.05:
-            repo.memory = None  # the state directory is lost
+            repo.memory = None  # Simulate losing the state directory.
         repo.back_up(cluster, rule=BaseRule(timedelta(hours=source.choice((20, 400))), source.choice((2.0, 99.0))))
         gone |= maintain(repo, source)
         repo.pass_time(hours=source.choice((0, 1, 9, 25, 200)))
@@ -33,7 +33,7 @@ def maintained_history(seed: int, directory: Path, rounds: int) -> MaintainedRep
 
 
 def maintain(repo: MaintainedRepository, source: random.Random) -> set[str]:
-    """Something that maintenance does; returns the points that are gone by it."""
+    """Perform one random maintenance operation and return the IDs of the backups that it deleted."""
     what, catalogue = source.random(), repo.catalogue()
     if what < 0.3:
         going = [each for each in catalogue.points[:-1] if source.random() < 0.5]

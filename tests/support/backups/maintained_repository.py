@@ -1,10 +1,10 @@
-"""A repository that is maintained, with a clock that is set: for tests of marks, merges and sweeps.
+"""A repository with a controllable clock, for testing how backups are marked for deletion, merged and pruned.
 
     kept = MaintainedRepository()
     kept.back_up(cluster); kept.expire(points); kept.fade(points); kept.pass_time(hours=25); kept.merge()
     kept.sweep()
 
-Every point is remembered with what the cluster held; `assert_all_restore` compares each that is listed.
+The cluster's contents are recorded at each backup, and `assert_all_restore` compares every listed backup with them.
 """
 
 import os
@@ -37,7 +37,9 @@ assert TTL < GRACE
 
 
 class MaintainedRepository(SampleRepository):
-    """A place whose points are remembered; its time goes only when it is told to, a quarter of an hour with each backup."""
+    """A test repository that records the expected contents of each backup. Its clock advances only on request and by 15
+    minutes per backup.
+    """
 
     def __init__(
         self, *, seed: int = 1, plaintext: bool = False, spill: Path | None = None, store: BlobStore | None = None
@@ -56,23 +58,25 @@ class MaintainedRepository(SampleRepository):
         return point
 
     def pass_time(self, **parts: float) -> None:
-        """So much time goes by."""
+        """Advance the clock by the given `timedelta` arguments."""
         self.now += timedelta(**parts)
 
     def opened(self, store: BlobStore | None = None, *, readable: bool = True) -> Repository:
-        """The repository, through another store if one is given."""
+        """Open the repository, using `store` instead of the default blob store if it is given."""
         return open_repository(store if store is not None else self.store, (self.operator,) if readable else ())
 
     def expire(self, points: Sequence[Manifest], store: BlobStore | None = None) -> list[Manifest]:
-        """Mark points, whatever a policy says. Those without a proof are released."""
+        """Mark backups for deletion regardless of the retention policy, first releasing any that have not been compared
+        with a later backup.
+        """
         return self._change(Expiry, points, store)
 
     def fade(self, points: Sequence[Manifest], store: BlobStore | None = None) -> list[Manifest]:
-        """Let the history of points go, whatever a policy says."""
+        """Mark the revision history of the given backups for deletion, regardless of the retention policy."""
         return self._change(Fade, points, store)
 
     def release(self, points: Sequence[Manifest], store: BlobStore | None = None) -> None:
-        """Release those of `points` with which no later one was compared, as a person would."""
+        """Release the backups in `points` that have not been compared with a later backup, as an operator would."""
         repository = self.opened(store, readable=False)
         waiting = uncompared_points(repository, read_catalogue(repository))
         if names := tuple(point.id for point in points if point.id in waiting):
@@ -99,19 +103,19 @@ class MaintainedRepository(SampleRepository):
         return done
 
     def recallable(self) -> tuple[Manifest, ...]:
-        """The points that can be brought back, whole or with their history."""
+        """Return the backups whose data or revision history can still be undeleted."""
         repository = self.opened(readable=False)
         return recallable(read_catalogue(repository), stored_runs(repository))
 
     def recall(self, points: Sequence[Manifest]) -> MarkResult:
-        """Take marks back."""
+        """Remove the deletion marks from the given backups."""
         repository = self.opened(readable=False)
         return undelete(
             repository, read_catalogue(repository), points, "test", self.writer, now=self.now, clock=self.clock
         )
 
     def merge(self, store: BlobStore | None = None) -> MergeResult:
-        """Merge what can be merged, and remember what was proven."""
+        """Merge all eligible data files and record which merges have been verified."""
         merged = merge(
             self.opened(store),
             self.writer,
@@ -127,14 +131,16 @@ class MaintainedRepository(SampleRepository):
     def sweep(
         self, store: BlobStore | None = None, *, only_declared: bool = False, grace: timedelta = GRACE
     ) -> SweepResult:
-        """Sweep, as whoever has no identity."""
+        """Prune marked backups as a host without a private key would."""
         return sweep(
             self.opened(store, readable=False), None if only_declared else self.writer,
             clock=self.clock, grace=grace, allow_many=True, proven=self.proven,
         )  # fmt: skip
 
     def assert_all_restore(self, store: BlobStore | None = None) -> int:
-        """Every point that is listed gives back what the cluster held; returns how many there are."""
+        """Assert that every listed backup matches the cluster's contents at the time it was taken, and return the
+        number of backups.
+        """
         repository = self.opened(store)
         points = read_catalogue(repository).require_intact().points
         for point in points:
@@ -148,12 +154,12 @@ class MaintainedRepository(SampleRepository):
         return len(points)
 
     def run_names(self) -> set[str]:
-        """The runs that are there."""
+        """Return the names of the data files in the repository."""
         return {blob.name for blob in self.store.list("runs/")}
 
 
 def copied(store: BlobStore, clock: SetClock) -> MemoryStore:
-    """A copy with the times of the original."""
+    """Return an in-memory copy of `store` that preserves modification times."""
     copy, now = MemoryStore(clock), clock.time
     for blob in store.list():
         clock.time = blob.modified

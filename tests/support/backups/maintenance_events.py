@@ -1,4 +1,6 @@
-"""A repository that is due for maintenance, in a store that runs a callback at a chosen call."""
+"""Helpers for testing maintenance: a repository with pending maintenance work, and a blob store that runs a callback on
+a chosen call.
+"""
 
 from collections.abc import Callable
 from datetime import timedelta
@@ -11,11 +13,11 @@ from tests.support.backups.sample_repository import Cluster, small_history
 
 LONG = BaseRule(timedelta(days=9000), 1e9)
 WORDS = ("expire", "fade")
-"""Steps that are one commit each and delete nothing."""
+"""The maintenance steps that consist of a single commit and do not delete anything."""
 
 
 class StoreWithEvents:
-    """`inner`; at call number `at` something happens, before or after its effect."""
+    """A wrapper around the blob store `inner` that invokes `event` immediately before or after call number `at`."""
 
     def __init__(self, inner: BlobStore, at: int, event: Callable[[], None], *, after: bool = False) -> None:
         self._inner, self._at, self._event, self._after = inner, at, event, after
@@ -46,17 +48,18 @@ class StoreWithEvents:
 
 
 def nothing() -> None:
-    """What happens where nothing does."""
+    """Do nothing. Used as a no-op event callback."""
 
 
 def ready(step: str, *, plaintext: bool = False) -> tuple[MaintainedRepository, Cluster]:
-    """A repository in which `step` has something to do."""
+    """Return a repository in which the maintenance step `step` has work to do, along with its cluster."""
     repo, cluster = MaintainedRepository(plaintext=plaintext), small_history()
     for number in range(5):
         cluster.put(b"number", b"%d" % number)
         cluster.put(b"number", b"%d again" % number)
         cluster.put(b"other-%d" % (number % 2), b"x")
-        cluster.compact(cluster.revision - 3)  # so that each point has a history that no other needs
+        # Compact so that each backup has revision history that no other backup needs.
+        cluster.compact(cluster.revision - 3)
         repo.back_up(cluster, rule=LONG)
     if step in WORDS:
         return repo, cluster

@@ -1,8 +1,11 @@
-"""A repository of as many points as wanted, made of manifests alone: its runs are names with a byte behind them.
+"""Helpers for scalability tests: a repository with many backups, and a way to measure work in interpreter steps.
 
-    LargeRepository(lineages=4).repository()       12 points in each lineage, some merged, held, verified, tagged
+The backups have real manifests but one-byte placeholder data files. Each lineage has 12 backups, with merge, retention
+hold and verification records:
 
-And the work of a call, counted in steps of the interpreter: the same on every machine, however busy.
+    LargeRepository(lineages=4).repository()
+
+Step counts do not depend on the speed or load of the machine.
 """
 
 import hashlib
@@ -35,11 +38,13 @@ from backstay.repository.retention.holds import put_hold, release_hold
 from tests.support.backups.sample_repository import BEGIN, SampleRepository
 
 POINTS = 12
-"""Of each lineage."""
+"""The number of backups per lineage."""
 
 
 class LargeRepository(SampleRepository):
-    """Every lineage is of a cluster of its own, with a key of its own. Its points are a quarter of an hour apart."""
+    """A repository with many backups. Each lineage has its own cluster and encryption key, and its backups are 15
+    minutes apart.
+    """
 
     def __init__(self, *, lineages: int) -> None:
         super().__init__()
@@ -99,21 +104,22 @@ _FACTS = PointFacts(
 _COUNTED = re.compile(
     r"<string>|backstay/(?:jobs|policy)/|repository/(?:retention|notes)/|lineage/(?:catalogue|point_states)\.py"
 )
-"""`<string>` is where the methods of data classes come from: comparisons above all."""
+"""The source files whose bytecode is counted. `<string>` matches generated dataclass methods, mainly comparisons."""
 
 
 @dataclass(slots=True)
 class StepCounts:
-    """How many steps were done."""
+    """The number of bytecode instructions executed."""
 
     steps: int = 0
 
 
 @contextmanager
 def counted() -> Iterator[StepCounts]:
-    """Count what the block does in the product's own loops; each document is read once, and that is left out.
+    """Count the bytecode instructions that the block executes in the modules matched by `_COUNTED`. The one-time
+    reading of each document is excluded.
 
-    Whoever traces already, a debugger or a coverage tool, waits meanwhile.
+    Any active tracer, such as a debugger or coverage tool, is suspended during the block.
     """
     work, before = StepCounts(), sys.gettrace()
 
@@ -124,7 +130,8 @@ def counted() -> Iterator[StepCounts]:
         work.steps += event == "opcode"
         return trace
 
-    sys._getframe().f_trace_opcodes = True  # Python counts them only if a frame wanted it before the tracing began
+    # Python emits opcode events only if a frame requested them before tracing started.
+    sys._getframe().f_trace_opcodes = True
     sys.settrace(trace)
     try:
         yield work
@@ -133,10 +140,10 @@ def counted() -> Iterator[StepCounts]:
 
 
 def growth(act: Callable[[LargeRepository, Repository], object]) -> float:
-    """How many times the work of `act` grows when there are four times as many points."""
+    """Return the factor by which the work done by `act` grows when the number of backups is quadrupled."""
     few, many = _crowds()
     steps = []
-    for crowd in (few, few, many):  # the first time, Python leaves steps out
+    for crowd in (few, few, many):  # Include a warm-up run because Python skips some opcode events the first time.
         repository = crowd.repository()
         with counted() as work:
             act(crowd, repository)

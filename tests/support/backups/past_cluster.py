@@ -1,6 +1,7 @@
-"""A repository with the last two weeks of a Kubernetes cluster whose namespace `production` was deleted yesterday.
+"""Builds a repository with two weeks of backups of a Kubernetes cluster whose `production` namespace was deleted
+yesterday.
 
-The records are those of the golden store `k1.37.2-disaster`; its minutes were stretched to two weeks.
+The data comes from the golden snapshot `k1.37.2-disaster`, whose few minutes of history are spread over two weeks.
 """
 
 import lzma
@@ -21,20 +22,20 @@ LEVELS = ("intact", "coherent", "rebuilt", "intact", "drilled")
 
 
 def snapshot(path: Path) -> Path:
-    """The store as a snapshot file."""
+    """Decompress the golden snapshot to `path` and return the path."""
     path.write_bytes(lzma.decompress(SNAPSHOT.read_bytes()))
     return path
 
 
 class Replay(Cluster):
-    """The cluster of a store, one revision after the other."""
+    """A model cluster that replays recorded key-value records one revision at a time."""
 
     def __init__(self, records: Sequence[Record]) -> None:
         super().__init__()
         self._left = list(reversed(records))
 
     def go_to(self, revision: int) -> None:
-        """Repeat every write up to `revision`."""
+        """Replay all writes up to `revision`."""
         while self._left and self._left[-1].revision.main <= revision:
             (main, sub, tombstone), item = self._left.pop()
             self._records[main, sub] = (tombstone, KeyValue(item.key) if tombstone else item)
@@ -48,7 +49,7 @@ class Replay(Cluster):
 def past_cluster(
     directory: Path, *, backups: int, now: datetime | None = None, hole: bool = True, cluster: str = "prod"
 ) -> SampleRepository:
-    """Make the repository in `directory`, without encryption. The last backup is two hours old at `now`."""
+    """Create an unencrypted repository in `directory` whose latest backup is two hours old at `now`."""
     now = (now or datetime.now(UTC)).replace(microsecond=0)
     store = snapshot(directory / "all.db")
     with open_file(store) as opened:

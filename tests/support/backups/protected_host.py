@@ -1,4 +1,6 @@
-"""A control plane with the backups of README's set-up: a backstay.toml, a repository `near`, its key and its recovery kit."""
+"""A test control plane with backups configured as in the README, including `backstay.toml`, the repository `near`, a
+private key and a recovery kit.
+"""
 
 import json
 from pathlib import Path
@@ -31,7 +33,7 @@ repositories = ["near"]
 
 
 class ProtectedHost:
-    """Types commands on `plane`. The repository, the keys and the state are in the directory `place`."""
+    """Runs backstay commands on the control plane `plane`. The repository, keys and state directory are located in `place`."""
 
     def __init__(self, plane: ControlPlane, place: Path, capture: pytest.CaptureFixture[str] | None = None) -> None:
         self.plane, self.place, self._capture = plane, place, capture
@@ -41,7 +43,7 @@ class ProtectedHost:
         self.out = self.err = ""
 
     def configure(self, *, archives: bool = True) -> None:
-        """Write backstay.toml, and create the repository unless it exists."""
+        """Write `backstay.toml` and create the repository if it does not exist."""
         self.place.mkdir(exist_ok=True)
         archive = 'archive = "7d"' if archives else ""
         self.config.write_text(
@@ -53,7 +55,9 @@ class ProtectedHost:
             assert self.run("init", "near", "--new-identity", self.key, "--recovery-kit", self.kit) == 0, self.err
 
     def run(self, *words: str | Path | int) -> int:
-        """The exit status of a command; `out` and `err` have its output, `err` in one line."""
+        """Run a command and return its exit status. Its stdout is stored in `out`, and its stderr is stored in `err` as
+        a single line.
+        """
         status = run([str(word) for word in words], self.environment)
         if self._capture is not None:
             said = self._capture.readouterr()
@@ -61,10 +65,10 @@ class ProtectedHost:
         return int(status)
 
     def json(self, *words: str | Path | int) -> Any:
-        """The result of a command that must succeed."""
+        """Run a command, assert that it succeeds and return its parsed JSON output."""
         assert self.run(*words, "-o", "json") == 0, self.err
         return json.loads(self.out)
 
     def plan(self, *words: str | Path | int) -> Any:
-        """The plan of `recover`."""
+        """Run `recover --plan` and return the parsed plan."""
         return self.json("recover", "--plan", *words)

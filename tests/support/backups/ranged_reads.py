@@ -1,4 +1,4 @@
-"""Compares what a repository returns for some ranges of keys with a pass over all its records in Python."""
+"""Compares key range reads from a repository with the results of a full scan of its records in Python."""
 
 import random
 
@@ -12,7 +12,9 @@ from backstay.text.values import Revision
 
 
 def assert_ranges_equal_the_whole(source: RepositorySource, chance: random.Random) -> None:
-    """At the newest revision and at two others, for all keys and for random ranges."""
+    """Assert that range reads match a full scan, for all keys and for random ranges, at the latest revision and two
+    random revisions.
+    """
     stored = [each for each in source.point.everything() if each.key and 1 <= each.main <= source.revision]
     keys = sorted({each.key for each in stored})
     oldest = min(source.revision, max(1, source.compact_revision))
@@ -37,7 +39,7 @@ def _entry(record: StoredRecord) -> Entry:
 
 
 def _ranges(keys: list[bytes], chance: random.Random) -> Seek:
-    """Up to three ranges. Their bounds are keys, or lie just before or after one."""
+    """Return a seek function for up to three random key ranges whose bounds are at or next to existing keys."""
     near = [each for key in keys for each in (key, key[:-1], key + b"\0")]
     bounds = sorted(chance.sample(near, min(6, len(near))))
     ranges = list(zip(bounds[::2], bounds[1::2], strict=False))

@@ -1,4 +1,4 @@
-"""The record of a year of hourly backups, with a drill and a sweep each day."""
+"""Generates the backup activity log for a year of hourly backups, with daily restore tests and pruning."""
 
 from collections.abc import Iterator
 from datetime import datetime, timedelta
@@ -13,7 +13,9 @@ _PROMISE = Promise(rpo=_HOUR, rto=_HOUR / 4, retention="30d", repositories=(Repo
 
 
 def record_year(place: SampleRepository, end: datetime, *, hours_at_once: int = 1) -> None:
-    """Append the year before `end`. A test saves time with more `hours_at_once`, which removes the lowest levels of segments."""
+    """Append log entries for the year before `end`. A larger `hours_at_once` speeds up the test but omits the lowest
+    levels of log segments.
+    """
     repository = place.repository(readable=False)
     for first in range(0, HOURS, hours_at_once):
         times = (end - (HOURS - 1 - hour) * _HOUR for hour in range(first, min(first + hours_at_once, HOURS)))

@@ -1,4 +1,4 @@
-"""Random histories of a cluster, whose backups must restore every state."""
+"""Generates random cluster workloads and checks that every backup restores the cluster's data exactly."""
 
 import random
 from datetime import timedelta
@@ -21,7 +21,7 @@ KEYS = [
 
 
 def check_history(seed: int, tmp_path: Path) -> None:
-    """Back up one random history at random moments, and compare every backup with the cluster."""
+    """Take backups at random points during a random workload, and compare each backup with the cluster's data at that time."""
     source = random.Random(seed)
     repo, cluster = SampleRepository(seed=seed, spill=tmp_path, plaintext=seed % 9 == 0), Cluster()
     kept: list[tuple[str, list[Element], dict[bytes, bytes], list[tuple[bytes, bytes, bytes]], int]] = []
@@ -29,7 +29,7 @@ def check_history(seed: int, tmp_path: Path) -> None:
         for _ in range(source.randrange(0, 40)):
             step(cluster, source)
         if source.random() < 0.1:
-            repo.memory = None  # the state directory is lost
+            repo.memory = None  # Simulate losing the state directory.
         rule = BaseRule(timedelta(hours=source.choice((1, 24))), source.choice((0.5, 8.0)))
         point = repo.back_up(cluster, rule=rule)
         kept.append(
@@ -46,7 +46,7 @@ def check_history(seed: int, tmp_path: Path) -> None:
 
 
 def step(cluster: Cluster, source: random.Random) -> None:
-    """Something that happens to a cluster."""
+    """Apply one random put, deletion, transaction, compaction or lease change to the cluster."""
     what = source.random()
     if what < 0.5:
         cluster.put(source.choice(KEYS), source.randbytes(source.choice((0, 1, 30, 2000))), source.choice((0, 0, 7)))

@@ -1,4 +1,6 @@
-"""A real etcd with README's set-up that is reverted to a snapshot of its virtual machine, after its changes were archived."""
+"""Simulates reverting a real etcd to a VM snapshot after its later changes have been archived. Backups are configured
+as in the README.
+"""
 
 import json
 import re
@@ -17,12 +19,12 @@ from tests.support.etcd.etcd_process import EtcdProcess
 from tests.support.harness import peers
 
 ORDERS = 10
-"""The number of keys that only the archive contains after the revert."""
+"""The number of keys that exist only in the change archive after the revert."""
 LOST = "Data loss detected in cluster etcd"
 
 
 class RevertedEtcd:
-    """The steps of a revert. The last one of `names` keeps the archive."""
+    """The steps and assertions of a VM revert scenario. The last host in `names` runs the change archive."""
 
     def __init__(self, hosts: TimerHosts, etcd: EtcdProcess) -> None:
         self.hosts = hosts
@@ -58,7 +60,7 @@ class RevertedEtcd:
         self.etcd.start()
 
     def save_orders(self, *, hours_later: int = 0) -> None:
-        """Take the snapshot, and then archive the orders."""
+        """Take the VM snapshot, then write and archive the `/orders/` keys."""
         for _ in range(2):
             self.write("/morning/")
             self.run_timers()
@@ -90,7 +92,7 @@ class RevertedEtcd:
         return {path.name for path in (self.hosts.root / "near/manifests").iterdir()}
 
     def restored_keys(self, *options: object) -> str:
-        """Restore a state on a machine that has only the private key, and return its keys."""
+        """Restore from the repository on a machine that has only the private key, and return the listing of restored keys."""
         file = self.hosts.root / "restored.db"
         said = self.hosts.type("restore", "near", *options, "--to", file, "-i", self.hosts.key, host="laptop")
         assert file.exists(), said.err
@@ -105,7 +107,9 @@ class RevertedEtcd:
         assert len(positions) == len(set(positions))
 
     def require_reported_loss(self) -> None:
-        """The loss is held, `status` leads to the orders, and a new lineage has begun."""
+        """Assert that the data loss created a retention hold and a new backup lineage, and that `status` suggests a
+        restore point that contains the lost keys.
+        """
         status = self.hosts.type("status")
         assert status.status == 3, status.out
         (time,) = re.findall(r"recover --at ([0-9T:Z-]+)", " ".join(status.out.split()))
@@ -122,7 +126,7 @@ class RevertedEtcd:
         self.require_one_chain_per_backup()
 
     def play(self, *, with_state: bool, writes: int, compacts: bool, hours_later: int = 0) -> None:
-        """Revert one host, write `writes` other keys before its next run, and require exactly one alert."""
+        """Revert one host, write `writes` new keys before its next scheduled run, and assert that exactly one alert is sent."""
         self.set_up()
         self.save_orders(hours_later=hours_later)
         self.revert(with_state=with_state)

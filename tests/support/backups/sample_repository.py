@@ -1,9 +1,9 @@
-"""A cluster that is a list of records, and a repository beside it: for tests of what backups hold and give back.
+"""An in-memory model of an etcd cluster and a sample repository, for testing what backups store and restore.
 
     cluster = Cluster(); cluster.put(b"a", b"1"); cluster.compact(2)
     repo = SampleRepository(); point = repo.back_up(cluster); repo.elements(point) == cluster.elements()
 
-`Cluster` is written from etcd's rules alone and knows nothing of runs. It is a `RecordSource` by itself.
+`Cluster` is based only on etcd's semantics and is independent of the repository format. It implements `RecordSource`.
 """
 
 import copy
@@ -47,35 +47,35 @@ PAGE_SIZE = 4096
 
 
 def entropy_of(seed: int) -> Callable[[int], bytes]:
-    """So many bytes that look random, the same ones every time."""
+    """Return a deterministic random byte generator for `seed`."""
     return random.Random(seed).randbytes
 
 
 class Cluster:
-    """etcd's keys. `compact_revision` is -1 until the first compaction."""
+    """An in-memory model of etcd's keyspace. `compact_revision` is -1 until the first compaction."""
 
     def __init__(self) -> None:
         self.revision = 1
         self.compact_revision = -1
         self.leases: dict[int, int] = {}
-        """TTL in seconds of each."""
+        """The TTL in seconds of each lease, by lease ID."""
         self._records: dict[tuple[int, int], tuple[bool, KeyValue]] = {}
         self._newest: dict[bytes, KeyValue] = {}
 
     def copy(self) -> Cluster:
-        """What a restored snapshot of it would go on as."""
+        """Return an independent copy of the cluster, as if restored from a snapshot."""
         return copy.deepcopy(self)
 
     def put(self, key: bytes, value: bytes, lease: int = 0) -> None:
-        """One write."""
+        """Write one key in a new revision."""
         self.write([(key, value)], lease)
 
     def delete(self, *keys: bytes) -> None:
-        """One deletion of several keys; nothing happens when none is there."""
+        """Delete the given keys in one revision. The revision does not change if none of them exists."""
         self.write([(key, None) for key in keys if key in self._newest])
 
     def write(self, changes: Sequence[tuple[bytes, bytes | None]], lease: int = 0) -> None:
-        """One transaction: (key, value), or (key, None) for a deletion."""
+        """Apply `changes` in one transaction. Each change is a (key, value) pair, where a value of `None` deletes the key."""
         if not changes:
             return
         self.revision += 1
@@ -92,7 +92,9 @@ class Cluster:
             self._records[self.revision, sub] = (False, item)
 
     def compact(self, revision: int, *, keeps_tombstones: bool = True, share: float = 1.0) -> None:
-        """Compact at `revision`; with a `share` below 1 only so much of what should go is gone yet, oldest first."""
+        """Compact at `revision`. A `share` below 1 simulates an unfinished compaction by removing only that fraction of
+        the obsolete records, oldest first.
+        """
         self.compact_revision = revision
         newest: dict[bytes, tuple[int, int]] = {}
         for at, (_, item) in self._records.items():
@@ -108,20 +110,20 @@ class Cluster:
             del self._records[at]
 
     def require_unchanged(self) -> None:
-        """It is in memory, and only the test changes it."""
+        """Do nothing, because the in-memory cluster is changed only by the test."""
 
     def elements(self, start: int = 0) -> Iterator[Element]:
-        """Bucket `key` from revision `start` on."""
+        """Yield the contents of the `key` bucket, starting at revision `start`."""
         for (main, sub), (tombstone, item) in self._records.items():
             if main >= start:
                 yield mvcc.encode_revision(RevisionKey(main, sub, tombstone)), mvcc.encode_key_value(item)
 
     def live(self) -> dict[bytes, bytes]:
-        """Every key that exists, and its value."""
+        """Return the current value of every existing key."""
         return {key: item.value for key, item in self._newest.items()}
 
     def entries(self) -> Iterator[tuple[bytes, bytes, bytes]]:
-        """All other buckets."""
+        """Yield (bucket, key, value) tuples for all buckets other than `key`."""
         contents: dict[bytes, list[Element]] = {name: [] for name in schema.BUCKETS if name != schema.KEY}
         contents[schema.META].append((schema.CONSISTENT_INDEX, schema.encode_u64(self.revision + 10)))
         if self.compact_revision >= 0:
@@ -135,7 +137,7 @@ class Cluster:
                 yield name, key, value
 
     def hash_kv(self) -> int:
-        """HashKV at the newest revision."""
+        """Return the HashKV at the latest revision."""
 
         def pages() -> Iterator[RecordPage]:
             for key, value in self.elements():
@@ -144,7 +146,7 @@ class Cluster:
         return hash_kv(pages, Revision(self.revision), Revision(self.compact_revision)).hash
 
     def file(self, path: Path) -> Path:
-        """A database file of it."""
+        """Write the cluster to a bbolt database file at `path` and return the path."""
         groups: dict[bytes, list[Element]] = {schema.KEY: list(self.elements())}
         for name, key, value in self.entries():
             group = groups.setdefault(name, [])
@@ -157,7 +159,7 @@ class Cluster:
 
 
 class SetClock(SystemClock):
-    """A clock whose time is set."""
+    """A clock whose time is set manually."""
 
     time = BEGIN
 
@@ -166,7 +168,9 @@ class SetClock(SystemClock):
 
 
 class SampleRepository:
-    """A repository in a store, with the keys of everybody. Its clock, which the store has too, goes on by itself."""
+    """A test repository with its operator, recovery, signing and root keys. It has a simulated clock, shared with the
+    default blob store, that advances with each backup.
+    """
 
     def __init__(
         self,
@@ -204,11 +208,11 @@ class SampleRepository:
         self.public = NO_FACTS
         self.tags: tuple[str, ...] = ()
         self.archived: Callable[[WriterMemory, int], Archived | None] = lambda memory, revision: None
-        """Returns the batches since the last backup of the host."""
+        """A callback that returns the archive batches written since the host's last backup."""
 
     @property
     def now(self) -> datetime:
-        """What its clock says."""
+        """The current simulated time."""
         return self.clock.time
 
     @now.setter
@@ -216,28 +220,28 @@ class SampleRepository:
         self.clock.time = time
 
     def repository(self, *, readable: bool = True) -> Repository:
-        """The repository, opened anew."""
+        """Open a new handle to the repository."""
         return open_repository(self.store, (self.operator,) if readable else ())
 
     def begin_day(self) -> None:
-        """The host takes a new daily key, and forgets the old one."""
+        """Replace the host's daily key with a new one."""
         self.epoch = new_epoch(self.now, self.entropy)
 
     def of_host(self) -> Repository:
-        """The repository, opened with only the daily key."""
+        """Open the repository with only the daily key, as the backup host would."""
         assert self.epoch is not None
         repository = self.repository(readable=False)
         repository.add_key(self.epoch)
         return repository
 
     def catalogue(self) -> Catalogue:
-        """All points."""
+        """Read and validate the catalogue of backups."""
         return read_catalogue(self.repository()).require_intact()
 
     def commit(
         self, cluster: Cluster, *, rule: BaseRule | None = None, store: BlobStore | None = None, seed: int | None = None
     ) -> CommittedPoint:
-        """Make a point as a sealed writer does: without an identity. What is remembered stays as it was."""
+        """Take a backup without a private key, as a backup host would. The writer's local state is not updated."""
         repository = open_repository(store if store is not None else self.store, ())
         classification = classify(cluster)
         built = build_canonical(
@@ -269,25 +273,27 @@ class SampleRepository:
         )
 
     def back_up(self, cluster: Cluster, *, rule: BaseRule | None = None) -> CommittedPoint:
-        """Make a point and remember it, through the bytes of the memory; a quarter of an hour passes."""
+        """Take a backup, update the writer's local state through an encode and decode round trip, and advance the clock
+        by 15 minutes.
+        """
         committed = self.commit(cluster, rule=rule)
         self.memory = decode_memory(b"".join(encode_memory(committed.memory)), "memory")
         self.now += timedelta(minutes=15)
         return committed
 
     def reader(self, manifest: Manifest) -> PointReader:
-        """The point, opened by the operator."""
+        """Open a backup for reading with the operator's private key."""
         return PointReader(self.repository(), manifest)
 
     def elements(self, manifest: Manifest) -> list[Element]:
-        """Bucket `key` of a point."""
+        """Return the contents of a backup's `key` bucket in revision order."""
         with RecordSorter(by_revision, self.spill, self.entropy, part_bytes=20_000) as records:
             for record in self.reader(manifest).everything():
                 records.add(record)
             return [record.element for record in records]
 
     def live(self, manifest: Manifest) -> dict[bytes, bytes]:
-        """The keys that exist in a point's state."""
+        """Return the keys that exist in a backup, with their values."""
         return {
             record.key: mvcc.decode_key_value(record.value).value
             for record in self.reader(manifest).state()
@@ -296,7 +302,7 @@ class SampleRepository:
 
 
 def normalised(cluster: Cluster) -> list[Element]:
-    """What the cluster's bucket holds once the compaction that is at work has finished."""
+    """Return the contents that the cluster's `key` bucket will have once any compaction in progress has finished."""
     finished = cluster.copy()
     if finished.compact_revision >= 0:
         keeps = any(
@@ -308,7 +314,9 @@ def normalised(cluster: Cluster) -> list[Element]:
 
 
 def small_history(seed: int = 5) -> Cluster:
-    """Some dozen revisions with everything in them: subs, tombstones, leases, binary and empty keys' values."""
+    """Return a cluster with about two dozen revisions that cover sub-revisions, tombstones, leases, binary keys and
+    empty values.
+    """
     source, cluster = random.Random(seed), Cluster()
     cluster.put(b"/registry/secrets/default/one", CANARY)
     cluster.leases[0x1234] = 60

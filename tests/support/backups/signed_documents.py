@@ -1,4 +1,4 @@
-"""Signs changed manifests and trust documents again."""
+"""Helpers for modifying and re-signing manifests and trust documents."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -14,7 +14,7 @@ from tests.support.services.memory_store import MemoryStore
 def resigned(
     repo: SampleRepository, name: str, key: SigningKey, change: Callable[[dict[str, Any]], None]
 ) -> MemoryStore:
-    """The repository with one document changed and signed again."""
+    """Return a copy of the repository in which the document `name` has been modified and re-signed."""
     store = MemoryStore()
     for blob in repo.store.list():
         data = b"".join(repo.store.get(blob.name))
@@ -27,7 +27,7 @@ def resigned(
 
 
 def with_trust(repo: SampleRepository, change: Callable[[Trust], Trust]) -> None:
-    """Put the next trust document."""
+    """Store a new trust document, created by applying `change` to the current one."""
     before = repo.repository().trust
     after = change(replace(before, number=before.number + 1))
     repo.store.put(

@@ -1,4 +1,4 @@
-"""A simulated cluster whose agent saves to two repositories and a directory of plain files."""
+"""A simulated cluster whose agent backs up to two repositories and a directory of plain snapshot files."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -38,7 +38,7 @@ TIER = BUILT_IN["production"]
 
 
 class OutageStore(MemoryStore):
-    """A store of the world: down or full when the world says so."""
+    """An in-memory blob store that is unreachable or full during the simulated outages."""
 
     def __init__(self, name: str, world: SimulatedClock) -> None:
         super().__init__(world)
@@ -64,7 +64,7 @@ class OutageStore(MemoryStore):
 
 
 class SimulatedDeployment:
-    """A cluster, two repositories and a place of plain files."""
+    """A simulated cluster with two repositories and a destination for plain snapshot files."""
 
     def __init__(self, directory: Path, tier: Tier = TIER, outages: Sequence[Outage] = OUTAGES) -> None:
         self.world = SimulatedClock(outages)
@@ -79,7 +79,9 @@ class SimulatedDeployment:
         self.tools = Tools(self.world, entropy_of(7), directory, SilentProgress())
 
     def copies(self, *, readable: bool) -> list[RepositoryCopy | PlainCopy]:
-        """For an agent, or with the identities for a maintainer."""
+        """Return the backup destinations. If `readable` is set, they are opened with the private keys, as on a
+        maintenance host.
+        """
         found: list[RepositoryCopy | PlainCopy] = [
             self._repository_copy(name, place, readable=readable) for name, place in self.repositories.items()
         ]
@@ -125,7 +127,7 @@ class SimulatedDeployment:
 
     @contextmanager
     def read(self) -> Iterator[ReadCluster]:
-        """What etcd would have streamed."""
+        """Write some keys, then simulate saving a snapshot streamed from etcd."""
         if self.world.is_so("source"):
             raise errors.EndpointUnreachable("it is down", where="source")
         for number in range(5):

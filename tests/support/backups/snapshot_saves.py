@@ -1,6 +1,6 @@
-"""Saves without a server, for the tests of faults: a stream of given chunks, and members that answer what is wanted.
+"""Mock snapshot streams and etcd members for fault injection tests that save snapshots without a server.
 
-Loads no gRPC, so programs that fork may use it.
+This module does not import gRPC, so it is safe to use in processes that fork.
 """
 
 import contextlib
@@ -28,7 +28,7 @@ OWN_ID, OTHER_ID = MemberId(0xA1), MemberId(0xB2)
 
 
 class Chunk(NamedTuple):
-    """The shape of `etcd.snapshot_stream.SnapshotChunk`."""
+    """A replacement for `etcd.snapshot_stream.SnapshotChunk` with the same fields."""
 
     remaining_bytes: int
     blob: bytes
@@ -37,7 +37,7 @@ class Chunk(NamedTuple):
 
 @dataclass
 class SteppingClock:
-    """Time that passes only while somebody sleeps."""
+    """A fake clock whose monotonic time advances only when `sleep` is called."""
 
     seconds: float = 0.0
 
@@ -52,12 +52,12 @@ class SteppingClock:
 
 
 def content_of(version: str = "3.5.35") -> bytes:
-    """The database of a golden snapshot, without its SHA-256."""
+    """Return the database content of a golden snapshot, without the trailing SHA-256."""
     return golden.snapshot(version)[:-32]
 
 
 def chunks_of(content: bytes, *, size: int = CHUNK_BYTES, version: str = "") -> list[Chunk]:
-    """What an honest member streams."""
+    """Return the chunks that a healthy member would stream for a snapshot of `content`."""
     chunks = []
     for start in range(0, len(content), size):
         blob = content[start : start + size]
@@ -68,7 +68,9 @@ def chunks_of(content: bytes, *, size: int = CHUNK_BYTES, version: str = "") -> 
 def answering(
     content: bytes, *, member_id: MemberId = OWN_ID, compact_revision: Revision | None = None, offset: int = 0
 ) -> HashSource:
-    """A member that holds `content`, is compacted at `compact_revision`, and is off by `offset`."""
+    """Return a mock member that reports the HashKV of `content` compacted at `compact_revision`. `offset` is added to
+    the hash to simulate a mismatch.
+    """
     inspection = inspect_database(open_database(content))
     compact = inspection.compact_revision if compact_revision is None else compact_revision
 
@@ -94,7 +96,7 @@ def source_of(
     others: tuple[HashSource, ...] = (),
     etcd_version: str = "3.5.35",
 ) -> SnapshotSource:
-    """A member to save from."""
+    """Return a mock member from which a snapshot can be saved."""
 
     @contextlib.contextmanager
     def stream() -> Iterator[Iterator[Chunk]]:
@@ -104,5 +106,5 @@ def source_of(
 
 
 def save_content(path: Path, content: bytes, *, disk: Disk | None = None) -> SaveReport:
-    """Save `content` from an honest member."""
+    """Save a snapshot of `content` from a healthy mock member."""
     return save(path, source_of(content), disk=disk, clock=SteppingClock())

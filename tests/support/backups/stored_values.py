@@ -1,4 +1,4 @@
-"""Searches the files of a repository for a value, as a person with the key and with access to the storage could."""
+"""Searches a repository's files for a value, as anyone with the private key and access to the storage could."""
 
 from pathlib import Path
 
@@ -12,7 +12,7 @@ WITH_RECORDS = (ObjectClass.BASE, ObjectClass.STATE, ObjectClass.HISTORY, Object
 
 
 def files_with(value: bytes, store: BlobStore, key: Path) -> set[str]:
-    """The names of the data files with `value`, whether or not a backup needs them."""
+    """Return the names of the data files that contain `value`, including files that no backup references."""
     repository = open_repository(store, read_identities(key.read_text(), str(key)))
     kinds = {kind.label: kind for kind in WITH_RECORDS}
     found = set()

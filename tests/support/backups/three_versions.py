@@ -1,4 +1,6 @@
-"""A cluster with three versions of its data: `night` in the backup, `noon` in the change archive, and `evening` after that."""
+"""A test cluster with three versions of its data: `night` in the backup, `noon` in the change archive and `evening`
+written afterwards.
+"""
 
 import re
 
@@ -25,7 +27,9 @@ def write(story: Story, version: str) -> None:
 
 @pytest.fixture
 def day(story: Story) -> Story:
-    """Two hosts with the repositories `near` and `far`. cp1 has made the latest backup, and has archived the changes of noon."""
+    """Set up two hosts with the repositories `near` and `far`. `cp1` has taken the latest backup and archived the
+    `noon` changes.
+    """
     story.cluster.client.kv.delete_range(b"/menu")
     story.hosts.must("snapshot", "save", "empty.db", "--endpoints", story.server.etcd)
     write(story, "night")
@@ -36,7 +40,7 @@ def day(story: Story) -> Story:
 
 
 def forget(story: Story) -> None:
-    """Delete the versions from etcd, because some readers also read its history."""
+    """Delete the test data from etcd and compact it, because some commands also read etcd's revision history."""
     for prefix in ("configmaps/shop/menu", "configmaps/shop/of-"):
         story.cluster.remove(prefix)
     story.cluster.client.kv.delete_range(b"/menu")

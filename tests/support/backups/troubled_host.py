@@ -1,4 +1,6 @@
-"""A host with nightly backups, the ways to start its runs, and faults that each break one promise of backstay.toml."""
+"""A test host with nightly backups, drivers for the different ways of scheduling them, and faults that each violate one
+requirement in `backstay.toml`.
+"""
 
 import json
 import os
@@ -25,11 +27,13 @@ from tests.support.services.key_service_stand_ins import VaultStandIn
 from tests.support.services.s3_stand_in import S3StandIn
 
 Starts = Iterator[None]
-"""A story that yields whenever a run has to start."""
+"""A test scenario, written as a generator that yields whenever a backup run should start."""
 
 
 class Bucket(S3StandIn):
-    """A bucket with object locks and lifecycle rules. It refuses each request with a method or parameter in `denied`."""
+    """A mock S3 bucket with object locks and lifecycle rules. It rejects any request whose method or query parameter is
+    in `denied`.
+    """
 
     def __init__(self) -> None:
         super().__init__()
@@ -57,7 +61,9 @@ class Bucket(S3StandIn):
 
 
 class Host:
-    """Nightly backups to a directory and to a bucket with locks, with Vault as one recipient."""
+    """A test host that backs up nightly to a directory and to an S3 bucket with object locks, with Vault as one of the
+    encryption recipients.
+    """
 
     def __init__(self, root: Path, etcd: Etcd, capsys: pytest.CaptureFixture[str]) -> None:
         self.root = root
@@ -92,7 +98,7 @@ class Host:
         file.write_text(file.read_text().replace(old, new, 1))
 
     def night(self) -> Starts:
-        """The run at which a backup is due, and two later ones."""
+        """Advance to the next night and yield for the run at which a backup is due, then for two later runs."""
         self.shift = timedelta(days=self.shift.days + 1)
         yield
         for _ in range(2):
@@ -119,7 +125,7 @@ class Host:
 def troubled_host(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], etcd: Etcd
 ) -> Iterator[Host]:
-    """The host after `config init`."""
+    """Yield a test host on which `config init` has been run."""
     host = Host(tmp_path, etcd, capsys)
     (tmp_path / "metrics").mkdir()
     monkeypatch.chdir(tmp_path)
@@ -155,12 +161,12 @@ def cronjob(host: Host, story: Starts) -> None:
 
 
 def service(host: Host, story: Starts) -> None:
-    """One `backstay run` lives through the story, and is started again only if it was killed."""
+    """Drive the scenario with a single long-running `backstay run`, which is restarted only if it is killed."""
     failures: list[BaseException] = []
 
     def sleep(_: SystemClock, seconds: float) -> None:
         try:
-            if seconds > 25:  # a minute, less the time of the watch
+            if seconds > 25:  # This is the one-minute sleep between runs, minus the time spent monitoring etcd.
                 next(story)
         except (StopIteration, AssertionError) as end:
             failures.append(end)
@@ -175,7 +181,9 @@ def service(host: Host, story: Starts) -> None:
 
 @contextmanager
 def unmounted_disk(host: Host) -> Iterator[str]:
-    """Like the others below, it yields the copies that must still get their backup."""
+    """Simulate an unmounted disk for `near`. Like the other faults, this yields the names of the repositories that must
+    still receive a backup.
+    """
     away = (host.root / "near").rename(host.root / "near-unmounted")
     (host.root / "near").mkdir()
     yield "far"

@@ -1,4 +1,4 @@
-"""A set-up with the repositories `near` and `far`, whose keys are in a safe, and what somebody with an old kit can do to it."""
+"""A test setup with the repositories `near` and `far` and offline keys, including attacks that use an old recovery kit."""
 
 import os
 import re
@@ -20,7 +20,9 @@ COPIES = ("near", "far")
 
 
 class TwoCopies:
-    """`kit` and `key` are the old ones. `new_kit` and `new_key` exist after `replace`."""
+    """A setup with two repositories. `kit` and `key` are the original recovery kit and private key, and `new_kit` and
+    `new_key` are created by `replace`.
+    """
 
     def __init__(self, hosts: TimerHosts, etcd: Etcd) -> None:
         self.hosts = hosts
@@ -46,7 +48,7 @@ class TwoCopies:
         self.hosts.alerts.clear()
 
     def night(self, host: str = "cp1") -> None:
-        """A change, and a backup with a new daily key."""
+        """Advance the clock by a day, write a key and take a backup, which uses a new daily key."""
         self.hosts.wait(days=1)
         with self.etcd.client() as client:
             client.kv.put(b"/shop/%d" % self.hosts.now().toordinal(), b"value")
@@ -56,7 +58,7 @@ class TwoCopies:
         return self.hosts.type("recipient", "replace", "--root-key", self.kit, "--yes", *words, host=host)
 
     def readable(self, key: Path, name: str) -> list[bool]:
-        """For each backup in the repository `name`: whether a machine with only `key` restores it."""
+        """Return whether each backup in the repository `name` can be restored on a machine that has only `key`."""
         ids = re.findall(r"(?m)^[0-9a-f]{16}-\d+", self.hosts.must("list", self.root / name, host="bare"))
         target = self.root / "restored.db"
         found = []
@@ -71,7 +73,9 @@ class TwoCopies:
         return open_repository(LocalStore(self.root / name), ())
 
     def put_old_trust_back(self, name: str, *, further: int) -> None:
-        """Delete the replacement of the kit, and let the old kit sign `further` documents that add a reader."""
+        """Delete the trust documents that replaced the recovery kit, then use the old kit to sign `further` new
+        documents that each add a recipient.
+        """
         first = next(trust.number for trust in self.opened(name).trust_history if trust.root)
         for file in sorted((self.root / name).glob("trust/*"))[first - 1 :]:
             file.unlink()
@@ -90,7 +94,7 @@ class TwoCopies:
 
 @contextmanager
 def two_copies(directory: Path) -> Iterator[TwoCopies]:
-    """The set-up after two nights."""
+    """Yield a `TwoCopies` setup that has taken two nightly backups."""
     with Etcd(directory / "disk", in_process=True) as etcd, timer_hosts(directory / "hosts") as hosts:
         copies = TwoCopies(hosts, etcd)
         copies.set_up()

@@ -1,4 +1,6 @@
-"""Hosts that back up a small Kubernetes cluster to two repositories under a timer. The private key has left the hosts."""
+"""Test hosts that take scheduled backups of a small Kubernetes cluster to two repositories. The private key has been
+moved off the hosts.
+"""
 
 import itertools
 import json
@@ -32,7 +34,9 @@ COPIES = ("near", "far")
 
 
 class Story:
-    """README's set-up with two copies. cp1 has made the last backup, and so keeps the archive."""
+    """A test scenario with the README's configuration and two repositories. `cp1` took the latest backup and therefore
+    runs the change archive.
+    """
 
     def __init__(self, hosts: TimerHosts, cluster: Namespaces, server: SmallApiServer) -> None:
         self.hosts, self.cluster, self.server = hosts, cluster, server
@@ -69,7 +73,7 @@ class Story:
         return found and found["data"]["v"]
 
     def tick(self) -> None:
-        """Each host's timer runs, and then the API server compacts."""
+        """Advance the clock by two minutes, run each host's scheduled command and then compact etcd as the API server would."""
         self.hosts.wait(minutes=2)
         for name in self.names:
             self.hosts.type("run", "--once", host=name)
@@ -98,7 +102,7 @@ class Story:
             return follow(console, address)
 
     def recovery_plan(self, etcd: EtcdProcess, *options: str) -> Said:
-        """On a machine with the address of `etcd`, and without its data."""
+        """Run `recover --plan` on a machine that has the peer URL of `etcd` but none of its data."""
         root = self.hosts.root / "node"
         plane = ControlPlane(root, peers.newest())
         manifest = root / "etc/kubernetes/manifests/etcd.yaml"

@@ -1,4 +1,4 @@
-"""Work at several places for a simulation, whose clock is its own."""
+"""A sequential replacement for concurrent workers, for simulations that use their own clock."""
 
 from collections.abc import Callable, Mapping
 
@@ -7,7 +7,7 @@ from backstay.runtime.workers import outcome
 
 
 class SequentialWorkers:
-    """One after the other, however long that takes."""
+    """Runs jobs sequentially and ignores the timeout."""
 
     def work[Result](
         self, jobs: Mapping[str, Callable[[], Result]], seconds: float

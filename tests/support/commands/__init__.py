@@ -1,1 +1,1 @@
-"""Runs the command line as people do, and checks the commands that it suggests."""
+"""Helpers that run the CLI as a user would and check the commands that it suggests."""

@@ -1,7 +1,8 @@
-"""Decides from its programs which kind a printed command is of. Anything that these tables do not list has no kind.
+"""Classifies a printed shell command by the executables that it runs. Commands that are not listed in these tables are
+classified as `None`.
 
-kinds_of("sudo backstay doctor && sudo du -sh /var") == {OWN, READ_ONLY}
-kinds_of("sudo rm -r /var/lib/etcd") == {None}
+    kinds_of("sudo backstay doctor && sudo du -sh /var") == {OWN, READ_ONLY}
+    kinds_of("sudo rm -r /var/lib/etcd") == {None}
 """
 
 import re
@@ -25,15 +26,16 @@ _READING = (
 )
 _SERVICES = (
     r"systemctl (--\S+ )*(start|stop|restart|reload|daemon-reload|enable|disable|reset-failed|\{\})",
-    r"timedatectl set-ntp true",  # it starts the service that synchronizes the clock
+    r"timedatectl set-ntp true",  # This starts the time synchronisation service.
     r"(rc-service|service) \S+ (start|stop|restart|\{\})",
     r"(docker|podman|nerdctl) (start|restart|unpause)",
-    r"kubectl -n \S+ scale statefulset \S+ --current-replicas",  # only ever upwards
+    r"kubectl -n \S+ scale statefulset \S+ --current-replicas",  # This is only suggested for scaling up.
     r"etcd --name \S+ --data-dir \S+$",
-    r"kill (\{\}|[\d ]+)$",  # SIGTERM stops an etcd that was started by hand, as `systemctl stop` does for a unit
-    r"mount [^-\s]\S*$",  # as /etc/fstab says
+    # SIGTERM stops a manually started etcd in the same way that `systemctl stop` stops a unit.
+    r"kill (\{\}|[\d ]+)$",
+    r"mount [^-\s]\S*$",  # This mounts a file system as configured in /etc/fstab.
 )
-_INSTALLATIONS = (  # each adds something, and leaves alone what exists
+_INSTALLATIONS = (  # These commands only add things and do not modify what already exists.
     r"(\S+ -m |uv )?pip install|pipx inject",
     r"mkdir -p",
     r"(docker|crictl --runtime-endpoint \S+|ctr --address \S+ -n k8s.io images|kubeadm config images) pull",
@@ -42,19 +44,20 @@ _INSTALLATIONS = (  # each adds something, and leaves alone what exists
     r"kubectl create (secret|job)",
 )
 _DOCUMENTED = (
-    # Kubernetes: installing manifests, removing a node, encrypting the Secrets that exist, and admitting a privileged pod
+    # Kubernetes: applying manifests, removing a node, re-encrypting existing Secrets and allowing a privileged pod.
     r"kubectl (apply|delete node|replace -f -|label namespace .* pod-security.kubernetes.io/enforce=)",
-    # Helm: returning to a revision, which it records as a new one
+    # Helm: rolling back a release, which Helm records as a new revision.
     r"helm rollback",
-    # kubeadm: managing certificates, the phases of `init` and `join`, and pulling its images
+    # kubeadm: managing certificates, running phases of `init` and `join`, and pulling images.
     r"kubeadm (certs renew|init phase|join phase|config images pull)",
-    # kubeadm: the binding that `kubeadm init` creates for admin.conf
+    # kubeadm: recreating the ClusterRoleBinding that `kubeadm init` creates for admin.conf.
     r"kubectl create clusterrolebinding kubeadm:cluster-admins --clusterrole cluster-admin --group kubeadm:cluster-admins",
-    # k3s and RKE2, restoring a snapshot: without the line `server:`, and without the old `db` on the other servers
+    # k3s and RKE2: restoring a snapshot, which involves removing the `server:` line and moving the old `db` aside on
+    # the other servers.
     r"(k3s|rke2|\{\}) (server --cluster-reset|certificate rotate)|rke2-killall.sh",
     r"sed (-E )?-i .*# before the reset: ",
     r"mv \S+ \S+\.before-recover-",
-    # k0s: restoring a backup, and removing and adding a controller
+    # k0s: restoring a backup, and removing or adding a controller.
     r"k0s (stop|start|restore|install controller|token create|etcd leave)",
     # OpenShift and Talos: disaster recovery
     r"/usr/local/bin/(disable-etcd|cluster-restore).sh|oc patch etcd/cluster",
@@ -70,7 +73,9 @@ _REDIRECTION = re.compile(r"(?<!>)>(?![>&])|>>")
 
 
 def kinds_of(line: str) -> set[CommandKind | None]:
-    """The kinds of the simple commands in a line or a template. A `{}` that stands alone is a command that was judged elsewhere."""
+    """Return the categories of the simple commands in a shell line or template. A standalone `{}` is skipped because it
+    represents a command that is checked elsewhere.
+    """
     parts = (_unwrapped(part) for part in _SEPARATOR.split(without_note(line)))
     return {_kind_of(part) for part in parts if part.replace("{}", "").strip()}
 

@@ -1,4 +1,4 @@
-"""Finds command lines of backstay in a text, and parses them without running them."""
+"""Extracts backstay command lines from text and parses them without running them."""
 
 import re
 import shlex
@@ -14,7 +14,7 @@ from backstay.cli.invocation import Invocation
 
 
 def backstay_lines(line: str) -> Iterator[list[str]]:
-    """The arguments of each call of backstay in a shell line."""
+    """Yield the arguments of each backstay invocation in a shell line."""
     for call in re.split(r"\||&&| &(?= |$)|;|<\(|\$\(", line):
         before, found, arguments = call.partition("backstay ")
         if found and not before.strip(" $").replace("sudo", "").strip():
@@ -22,7 +22,7 @@ def backstay_lines(line: str) -> Iterator[list[str]]:
 
 
 def parse(root: LazyGroup, words: list[str], **environment: str) -> click.Context:
-    """Go through the groups as click does, without running the command. Returns the context with its values."""
+    """Resolve the subcommands as click does, without running the command, and return the context with the parsed values."""
     command, ctx, rest = root, root.make_context("backstay", list(words), obj=Invocation(environment)), list(words)
     while isinstance(command, click.Group):
         rest = [*ctx._protected_args, *ctx.args]
@@ -36,12 +36,12 @@ def parse(root: LazyGroup, words: list[str], **environment: str) -> click.Contex
 
 
 def parse_example(words: list[str]) -> click.Context:
-    """Parse a line of the help or the manual, as on a host with a backstay.toml."""
+    """Parse an example command from the help or the manual as if on a host that has a `backstay.toml`."""
     return parse(build_root(), words, BACKSTAY_CONFIG=str(Path(__file__).parents[2] / "data/one_repository.toml"))
 
 
 def commands_with_at(command: click.Command, path: str = "") -> Iterator[str]:
-    """Yield the name of every command that has the option --at."""
+    """Yield the name of every command that has an `--at` option."""
     if isinstance(command, click.Group):
         context = click.Context(command)
         for name in command.list_commands(context):

@@ -1,4 +1,4 @@
-"""Runs one script with etcdctl and with `backstay ctl`."""
+"""Runs the same script with etcdctl and `backstay ctl` and compares the results."""
 
 import contextlib
 import io
@@ -23,7 +23,7 @@ SAME_IDS = (
 
 @dataclass(frozen=True)
 class InProcess:
-    """Runs `backstay ctl` here where a step allows it, else as a program."""
+    """Runs `backstay ctl` in the test process if the step allows it, and in a subprocess otherwise."""
 
     flags: Sequence[str]
     environment: Mapping[str, str] = field(default_factory=dict)
@@ -41,7 +41,7 @@ class InProcess:
 
 @contextlib.contextmanager
 def streams(text: str) -> Iterator[tuple[io.BytesIO, io.BytesIO]]:
-    """The three standard streams as bytes in memory."""
+    """Redirect the standard streams to memory, using `text` as stdin, and yield the stdout and stderr buffers."""
     stdout, stderr = io.BytesIO(), io.BytesIO()
     before = sys.stdin, sys.stdout, sys.stderr
     sys.stdin = io.TextIOWrapper(io.BytesIO(text.encode()))
@@ -65,7 +65,9 @@ def outcomes(steps: Sequence[Step], run: Run, etcd: EtcdProcess, directory: Path
 
 
 def differences(theirs: list[tuple[Step, Outcome]], ours: list[tuple[Step, Outcome]]) -> list[str]:
-    """What is not the same, one text for each step; our name stands where etcdctl's stands."""
+    """Describe each step whose outcome differs between the tools. `backstay ctl` in stderr is normalised to `etcdctl`
+    before comparing.
+    """
     found = []
     for (step, wanted), (_, got) in zip(theirs, ours, strict=True):
         got = replace(got, stderr=got.stderr.replace("backstay ctl", "etcdctl"))
@@ -75,7 +77,9 @@ def differences(theirs: list[tuple[Step, Outcome]], ours: list[tuple[Step, Outco
 
 
 def both_tools(steps: Sequence[Step], place: Path, version: str) -> None:
-    """Replay the steps with etcdctl 3.7.3 and with ours, each on an empty server of the version."""
+    """Replay the steps with etcdctl 3.7.3 and with `backstay ctl`, each against a fresh etcd of the given version, and
+    assert that the results match.
+    """
     with server(place / "theirs", version=version) as etcd:
         flags = (f"--endpoints={etcd.address}",)
         theirs = outcomes(steps, Program([str(peers.peer(VERSION).etcdctl)], flags), etcd, etcd.data_dir)

@@ -1,10 +1,10 @@
-"""A standard input that passes for a terminal, for a command in the test's own process."""
+"""A mock stdin that appears to be a terminal, for commands run in the test process."""
 
 import io
 
 
 class Keyboard(io.StringIO):
-    """It has what a person types."""
+    """A mock terminal stdin that contains the user's input."""
 
     def isatty(self) -> bool:
         return True

@@ -1,11 +1,11 @@
-"""Run a program as an ordinary user, also where the tests run as root: what labs ask for.
+"""Runs commands as a non-root user, as the labs require, even if the tests run as root.
 
     with ordinary_user() as user:
-        user.run("-m", "backstay", "lab")             this Python, or one that he can read; his home is empty
-        user.peer(peers.newest())                     an etcd that he can start
+        user.run("-m", "backstay", "lab")  # Run Python with an empty home directory.
+        user.peer(peers.newest())  # Get an etcd binary that the user can run.
 
-Who is no root already stays who he is. What root alone can read (an interpreter below his home, the cache of peers) is linked or
-copied to where everybody can.
+If the tests are not running as root, the current user is used. Files that only root can read, such as an interpreter in
+root's home directory or the cached etcd binaries, are linked or copied to a world-readable location.
 """
 
 import os
@@ -31,7 +31,7 @@ _ASKED = "import backstay, click, cryptography, grpc, yaml"
 
 @dataclass(slots=True)
 class OrdinaryUser:
-    """Somebody who is not root. `home` is his, and goes with the test."""
+    """A non-root user with a temporary home directory that is removed after the test."""
 
     home: Path
     python: str = sys.executable
@@ -39,7 +39,7 @@ class OrdinaryUser:
     become: dict[str, Any] = field(default_factory=dict)
 
     def run(self, *arguments: str, seconds: float = 240, **more: Any) -> subprocess.CompletedProcess[str]:
-        """Run Python with arguments, and wait."""
+        """Run Python with `arguments` as this user and wait for it to exit."""
         options = {
             "capture_output": True,
             "text": True,
@@ -50,13 +50,13 @@ class OrdinaryUser:
         return subprocess.run([self.python, *arguments], env=self.environment, **{**options, **self.become, **more})
 
     def start(self, *arguments: str, **more: Any) -> subprocess.Popen[str]:
-        """The same, without waiting."""
+        """Start Python with `arguments` as this user without waiting for it to exit."""
         return subprocess.Popen(
             [self.python, *arguments], env=self.environment, text=True, cwd=self.home, **{**self.become, **more}
         )
 
     def peer(self, peer: Peer) -> Path:
-        """The etcd of a release, with its tools beside it."""
+        """Make an etcd release and its tools accessible to this user, and return the path of the etcd binary."""
         place = self.home.parent / f"etcd-{peer.version}"
         if not place.exists():
             place.mkdir(mode=0o755)
@@ -67,7 +67,7 @@ class OrdinaryUser:
 
 @contextmanager
 def ordinary_user() -> Iterator[OrdinaryUser]:
-    """Somebody, for as long as the block lasts."""
+    """Provide a non-root user with a temporary home directory for the duration of the block."""
     with tempfile.TemporaryDirectory(prefix="user-", ignore_cleanup_errors=True) as directory:
         place = Path(directory)
         place.chmod(0o755)
@@ -86,7 +86,7 @@ def ordinary_user() -> Iterator[OrdinaryUser]:
 
 
 def _readable_python(user: OrdinaryUser, place: Path) -> tuple[str, Mapping[str, str]]:
-    """An interpreter that this user can start, and what it needs to find the packages."""
+    """Return a Python interpreter that the user can run, and the environment variables that it needs to find the packages."""
     packages = next(each for each in sys.path if each.endswith("site-packages"))
     system = os.path.realpath(sys.executable)
     path = {"PYTHONPATH": os.pathsep.join((str(SOURCES), packages))}

@@ -1,11 +1,11 @@
-"""Another user of the host, who looks at everything that the system lets him see while a command runs.
+"""Simulates another local user who searches everything readable for secrets while a command runs.
 
     with onlooker([canary, ...], places=[directory]) as look:
         ...run commands...
     assert not look.seen
 
-He reads command lines and environments of all processes and every file below `places`, again and again. Only root can
-start somebody else; `CAN_BE_STARTED` says whether he is there.
+The observer repeatedly scans the command lines and environments of all processes and every file under `places`.
+Switching to another user requires root, and `CAN_BE_STARTED` indicates whether that is possible.
 """
 
 import json
@@ -29,7 +29,7 @@ _LISTENING = "0A"
 
 @dataclass(slots=True)
 class Observations:
-    """What he has seen: the place, and which canary; and how often he has looked at everything."""
+    """The canaries that the observer found, with their locations, and the number of scans completed."""
 
     seen: list[str] = field(default_factory=list)
     rounds: int = 0
@@ -37,7 +37,7 @@ class Observations:
 
 @contextmanager
 def onlooker(canaries: Iterable[bytes], places: Sequence[Path] = ()) -> Iterator[Observations]:
-    """Look until the block ends; then `Observations` is filled in."""
+    """Scan for `canaries` until the block exits, then populate the yielded `Observations`."""
     wanted = json.dumps({"canaries": [each.hex() for each in canaries], "places": [str(each) for each in places]})
     command = [sys.executable, __file__, wanted]
     look = Observations()
@@ -50,7 +50,7 @@ def onlooker(canaries: Iterable[bytes], places: Sequence[Path] = ()) -> Iterator
 
 
 def listening_ports(process: int) -> set[int]:
-    """The TCP ports on which a process listens."""
+    """Return the TCP ports on which a process is listening."""
     sockets = set()
     for each in Path(f"/proc/{process}/fd").iterdir():
         try:
@@ -109,7 +109,7 @@ def _main() -> None:
     rounds, is_over = 0, False
     while (
         not is_over
-    ):  # the last look begins after the last command has ended, or it would miss what is there for a moment
+    ):  # Start the final scan after the last command has exited so that files created at the very end are not missed.
         is_over = bool(select.select([sys.stdin], [], [], 0.1)[0])
         seen.update(dict.fromkeys(_check(canaries, wanted["places"])))
         rounds += 1

@@ -1,4 +1,4 @@
-"""A directory with a repository, its keys and the state of a host, and the commands that use them."""
+"""Helpers for running CLI commands against a temporary repository with its keys and a host state directory."""
 
 import json
 from pathlib import Path
@@ -11,18 +11,20 @@ from tests.support.backups.sample_repository import Cluster
 
 
 def forget_daily_keys(state: Path) -> None:
-    """Make the host with this state directory as blind as it is for the backups of earlier days."""
+    """Delete the daily keys from a state directory so that the host cannot decrypt any backups, as is normally the case
+    for earlier days.
+    """
     for key in state.glob("*/epoch-*"):
         key.unlink()
 
 
 def files_in(place: Path) -> dict[str, bytes]:
-    """The content of each file of a repository, by its name."""
+    """Return the contents of each file in a repository, indexed by relative path."""
     return {str(path.relative_to(place)): path.read_bytes() for path in place.rglob("*") if path.is_file()}
 
 
 class RepositoryCli:
-    """A directory with a repository's place, keys and state, and the commands with it."""
+    """Runs CLI commands against a repository, keys and state directory located in `directory`."""
 
     def __init__(self, directory: Path, capsys: pytest.CaptureFixture[str]) -> None:
         self.directory = directory

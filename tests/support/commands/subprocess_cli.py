@@ -1,4 +1,4 @@
-"""Runs `python -m backstay` as a process of its own."""
+"""Runs `python -m backstay` in a subprocess."""
 
 import os
 import subprocess

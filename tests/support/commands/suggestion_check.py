@@ -1,9 +1,10 @@
-"""Checks every command of backstay that a test gets to see: in errors and findings, and in all that a command prints.
+"""Validates every backstay command that is suggested during a test, whether in errors, findings or command output.
 
-A command must parse, must have no placeholder for a value that was known, and must repeat the --config and --state-dir that were
-typed. What was known is read from the command line of the running command, and not from the code under test.
+A suggested command must parse, must not contain a placeholder for a known value, and must repeat any `--config` and
+`--state-dir` options that the user passed. Known values are taken from the running command's arguments, not from the
+code under test.
 
-The output of a child process counts if `subprocess.run` or `Popen.communicate` has read it.
+The output of a subprocess is checked if it was read through `subprocess.run` or `Popen.communicate`.
 """
 
 import contextlib
@@ -42,10 +43,10 @@ ONLY_THE_PERSON_KNOWS = {
     "a confirmation, which must be typed": "--cluster-name MEMBER-NAME",
     "what another command prints first": "--plan HASH, --seen LINE, --before ID",
 }
-"""The placeholders that may always stay, by their reason."""
+"""The placeholders that are always allowed in suggested commands, grouped by the reason that only the user knows the value."""
 _JUSTIFIED = {each for listed in ONLY_THE_PERSON_KNOWS.values() for each in listed.split(", ")}
 _SUBJECTS = {"REPO", "SOURCE", "FILE", "DIR", "--cluster NAME", "--from DIR", "--roll-forward DIR", "--directory DIR"}
-"""These may stay only while the running command does not know them."""
+"""Placeholders that are allowed only if the running command does not know their value."""
 MENTIONS = {
     "help COMMAND",
     "recover --from",
@@ -56,9 +57,9 @@ MENTIONS = {
     "serve --from",
     "serve --encryption-config",
 }
-"""Sentences speak of these without suggesting them, as they do of a command's bare name."""
+"""Command fragments that messages mention without suggesting that they be run, like bare command names."""
 _GENERAL = {"explain", "help", "lab", "quiz", "completion", "--help", "-h", "--help-all"}
-"""With these words, backstay speaks of no particular case."""
+"""Commands and options that print general help, in which placeholders are expected."""
 
 _IN_SENTENCE = re.compile(r"`((?:ssh \S+ '?)?(?:sudo )?backstay [a-z][^`]*)`")
 _ON_A_LINE = re.compile(
@@ -71,7 +72,9 @@ _PLACEHOLDER = re.compile(r"(AGE1|[A-Z][A-Z_-]+(?:/[A-Z]+)?)(?:/.*)?")
 
 @dataclass(eq=False)
 class Origin:
-    """The command line that has printed a text. `parsed` is recorded in this process; for a child, it is parsed again."""
+    """The command line that printed a piece of text. `parsed` is recorded for in-process commands, whereas the
+    arguments of a subprocess are parsed again when needed.
+    """
 
     arguments: tuple[str, ...]
     is_child: bool = False
@@ -80,7 +83,7 @@ class Origin:
 
 
 class Parsed(NamedTuple):
-    """A command, such as `kube get`, with the values of its parameters, and the names of those that are arguments."""
+    """A parsed command: its name (such as `kube get`), its parameter values and the names of its positional arguments."""
 
     name: str
     values: Mapping[str, Any]
@@ -97,7 +100,7 @@ _running = threading.local()
 
 
 def install() -> None:
-    """Begin to collect texts. Only those with the word `backstay` are kept."""
+    """Install hooks that collect output, errors and findings that contain the word `backstay`."""
     echo, run, communicate = click.echo, app._run, subprocess.Popen.communicate
     create_error, create_finding, invoke = BackstayError.__init__, FindingKind.at, Command.invoke
 
@@ -140,18 +143,18 @@ def install() -> None:
 
 
 def take_faults() -> list[str]:
-    """What is wrong with the commands that were collected since the last call."""
+    """Return the problems in the suggested commands collected since the last call, and reset the collection."""
     seen = list(_seen)
     faults = {fault for text, origin in seen for fault in faults_in(text, origin)}
-    _seen.clear()  # also of the errors that the parser has just made
+    _seen.clear()  # Clear afterwards to also discard the errors that the parser has just created.
     return sorted(faults)
 
 
 def faults_in(text: str, origin: Origin | None = None) -> Iterator[str]:
-    """What is wrong with the commands in `text`, and how to mend it."""
+    """Yield a description of each problem in the commands suggested in `text`, including how to fix it."""
     is_general = origin is not None and not (origin.arguments and _GENERAL.isdisjoint(origin.arguments))
     if origin is not None and any(word.endswith("yaml") and "." not in word for word in origin.arguments):
-        return  # YAML folds and quotes the texts that JSON has too
+        return  # Skip YAML output, which folds and quotes strings. The same text is checked in the JSON output.
     for line in _commands_in(text, in_sentences_only=is_general or origin is None):
         for fault in _faults_of(line, None if is_general else origin, is_general):
             yield f"`{line}`{f', printed by `backstay {shlex.join(origin.arguments)}`' if origin else ''}: {fault}"
@@ -174,7 +177,7 @@ def _commands_in(text: str, *, in_sentences_only: bool) -> Iterator[str]:
 
 
 def _strings_in(text: str) -> Iterator[str]:
-    """The strings of a text in JSON, or in lines of JSON; any other text as it is."""
+    """Yield the string values in a JSON or JSON Lines document, or the text itself if it is not JSON."""
     try:
         values = [json.loads(text)]
     except ValueError:
@@ -193,7 +196,7 @@ def _strings_in(text: str) -> Iterator[str]:
 
 
 def _calls_in(line: str, *, is_remote: bool = False) -> Iterator[tuple[tuple[str, ...], bool]]:
-    """The arguments of each call of backstay, and whether it runs on another host."""
+    """Yield the arguments of each backstay invocation in a shell line, and whether it runs on another host."""
     lexer = shlex.shlex(line, posix=True, punctuation_chars=True)
     lexer.whitespace_split = True
     calls: list[list[str]] = [[]]
@@ -210,7 +213,7 @@ def _calls_in(line: str, *, is_remote: bool = False) -> Iterator[tuple[tuple[str
 
 
 def _is_backstay(words: list[str], at: int) -> bool:
-    """Whether this word of a command line is our program. For helm, `backstay` is the name of a release."""
+    """Check whether `words[at]` invokes backstay. The word can also appear in other roles, such as a Helm release name."""
     return words[at].endswith("/backstay") or (words[at] == "backstay" and (not at or words[at - 1] in ("-m", "sudo")))
 
 
@@ -228,7 +231,7 @@ def _faults_of(line: str, origin: Origin | None, is_general: bool) -> Iterator[s
         parsed = _parse(words)
         if name in ("tag", "revoke") and isinstance(
             parsed, click.MissingParameter
-        ):  # only backstay.toml lets them omit REPO
+        ):  # These commands can omit REPO only when a `backstay.toml` is present.
             parsed = _parse((name, _NOWHERE, *words[1:]))
         is_of_placeholder = placeholders and type(parsed) is click.BadParameter
         has_default = isinstance(parsed, click.MissingParameter) and isinstance(parsed.param, CompletedArgument)
@@ -252,13 +255,13 @@ def _faults_of(line: str, origin: Origin | None, is_general: bool) -> Iterator[s
 
 
 def _name_of(words: Sequence[str]) -> str:
-    """The command or the group with which `words` begin."""
+    """Return the name of the command or command group with which `words` starts."""
     names = (" ".join(words[:count]) for count in (4, 3, 2, 1))
     return next((name for name in names if any(f"{row.path} ".startswith(f"{name} ") for row in TABLE)), "")
 
 
 def _placeholders(words: Sequence[str]) -> Iterator[str]:
-    """Each with the option before it, if there is one."""
+    """Yield each placeholder in `words`, prefixed with the preceding option if there is one."""
     for before, word in zip(("", *words), words, strict=False):
         if found := _PLACEHOLDER.fullmatch(word):
             yield f"{before} {found[1]}" if before.startswith("-") else found[1]
@@ -266,7 +269,9 @@ def _placeholders(words: Sequence[str]) -> Iterator[str]:
 
 @cache
 def _parse(words: tuple[str, ...]) -> Parsed | Exception | None:
-    """No configuration is read, because the parser would look for a backup in its repositories."""
+    """Parse a command line without reading any configuration, because the parser would otherwise look up backups in the
+    configured repositories.
+    """
     typed = [_NOWHERE if before == "--config" else word for before, word in zip(("", *words), words, strict=False)]
     typed = [f"--config={_NOWHERE}" if word.startswith("--config=") else word for word in typed]
     try:
@@ -279,18 +284,20 @@ def _parse(words: tuple[str, ...]) -> Parsed | Exception | None:
 
 
 def _known(placeholder: str, suggested: str, running: Parsed, origin: Origin) -> str:
-    """What the `running` command knows about a placeholder of the `suggested` command; empty if nothing."""
+    """Return the value that the `running` command knows for a placeholder in the `suggested` command, or an empty
+    string if it is unknown.
+    """
     name, typed, arguments = running
-    directory = _NOWHERE if origin.is_child else ""  # a child may have had another working directory
+    directory = _NOWHERE if origin.is_child else ""  # A subprocess may have used a different working directory.
     read_by = next((each for each in ("source", "file", "damaged") if each in typed), "")
     read = str(typed[read_by] or "") if read_by in arguments else ""
     of_configuration = "backstay.toml names it" if name in ("status", "run") else ""
     if placeholder == "--cluster NAME":
         return str(typed.get("cluster") or of_configuration)
-    if placeholder == "REPO" and "target" not in arguments:  # `copy` has two
+    if placeholder == "REPO" and "target" not in arguments:  # Exclude `copy`, which takes two repositories.
         return str(
             typed.get("repository") or (of_configuration if suggested != "revoke" else "")
-        )  # from each repository
+        )  # `revoke` must be run for each repository, so its REPO placeholder is allowed.
     if placeholder == "--directory DIR" or suggested == "pki show":
         return str(typed.get("directory") or "")
     if placeholder == "SOURCE":

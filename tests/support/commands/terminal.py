@@ -1,4 +1,4 @@
-"""`backstay` on a terminal of 80 columns, with what a person types."""
+"""Helpers for running `backstay` on an 80-column terminal with simulated user input."""
 
 import io
 import os
@@ -20,7 +20,7 @@ _END = b"\0the end\0"
 
 
 class Terminal(io.StringIO):
-    """A stream that a person looks at."""
+    """An in-memory output stream that appears to be a terminal."""
 
     def isatty(self) -> bool:
         return True
@@ -28,7 +28,7 @@ class Terminal(io.StringIO):
 
 @contextmanager
 def terminal_here(*, with_stderr: bool = True) -> Iterator[Terminal]:
-    """In this block, commands that run in the test's own process print to a terminal."""
+    """Redirect the output of in-process commands to a mock terminal for the duration of the block."""
     terminal = Terminal()
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("COLUMNS", str(COLUMNS))
@@ -41,7 +41,9 @@ def terminal_here(*, with_stderr: bool = True) -> Iterator[Terminal]:
 
 @contextmanager
 def pseudo_terminal(screen: TextIO) -> Iterator[TextIO]:
-    """A real terminal, also for a child process. After the block, `screen` has all that was written to it."""
+    """Yield a real pseudo-terminal that subprocesses can also use. When the block exits, everything written to it is
+    copied to `screen`.
+    """
     ours, theirs = pty.openpty()
     tty.setraw(theirs)
     seen = bytearray()
@@ -57,14 +59,17 @@ def pseudo_terminal(screen: TextIO) -> Iterator[TextIO]:
             yield stream
         finally:
             stream.flush()
-            os.write(theirs, _END)  # a server that the command has started may keep the terminal open
+            # Write an end marker, because a server started by the command may keep the terminal open.
+            os.write(theirs, _END)
             reader.join()
             screen.write(seen.partition(_END)[0].decode(errors="replace"))
 
 
 @contextmanager
 def pseudo_terminals_here(columns: int = COLUMNS) -> Iterator[None]:
-    """In this block, stdout and stderr of the test's own process are real terminals. `capsys` then has their text."""
+    """Connect this process's stdout and stderr to pseudo-terminals during the block. The output is available from
+    `capsys` afterwards.
+    """
     with pseudo_terminal(sys.stdout) as out, pseudo_terminal(sys.stderr) as err, pytest.MonkeyPatch.context() as patch:
         for name, value in {"COLUMNS": str(columns), "LINES": str(ROWS), "TERM": "xterm"}.items():
             patch.setenv(name, value)
@@ -76,7 +81,9 @@ def pseudo_terminals_here(columns: int = COLUMNS) -> Iterator[None]:
 def on_a_terminal(
     *arguments: str, environment: Mapping[str, str], typed: str = "", directory: Path | None = None, until: str = ""
 ) -> tuple[int, str]:
-    """The exit status, and all that the person saw. After the text `until`, the command is ended."""
+    """Run backstay on a pseudo-terminal and return its exit status and output. If `until` is given, the command is
+    terminated once that text appears.
+    """
     ours, theirs = pty.openpty()
     command = [sys.executable, "-m", "backstay", *arguments, "--progress", "never"]
     variables = {"PATH": os.environ["PATH"], "TERM": "xterm", "COLUMNS": str(COLUMNS), **environment}
@@ -90,7 +97,7 @@ def on_a_terminal(
                 if until and until.encode() in said:
                     process.terminate()
                     break
-        except OSError:  # Linux says so when the last one has closed the terminal
+        except OSError:  # Linux raises EIO once the last process has closed the terminal.
             pass
         status = process.wait()
     os.close(ours)

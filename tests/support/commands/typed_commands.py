@@ -1,7 +1,7 @@
-"""Types a suggested command into a shell as it is printed. Every program is a stand-in that only notes its arguments, and so is
-`kill`, which the shell would run itself.
+"""Runs a suggested command in a shell exactly as printed. All executables, and the shell builtin `kill`, are replaced
+with stubs that only record their arguments.
 
-arguments_of("sudo mv 'a b' c && ssh cp2 sudo reboot", tmp_path) == [["mv", "a b", "c"], ["reboot"]]
+    arguments_of("sudo mv 'a b' c && ssh cp2 sudo reboot", tmp_path) == [["mv", "a b", "c"], ["reboot"]]
 """
 
 import os
@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 AWKWARD = "-b c;touch x;#'ü`touch x`$(touch x) \\n"
-"""As a member or a file may be called. Where it is not quoted it runs `touch`."""
+"""A member or file name containing shell metacharacters, which runs `touch` if it is not quoted correctly."""
 
 _STAND_INS = r"""
 exec 3>&1 1>/dev/null
@@ -28,7 +28,9 @@ _IN_TEXT = re.compile(r"`((?:sudo |ssh )?(?:backstay|kubectl|mkdir|chmod|mv|fuse
 
 
 def arguments_of(command: str, empty: Path) -> list[list[str]]:
-    """Program and arguments of everything that `command` runs. It must be whole, run no `touch` and leave no file."""
+    """Return the argument list of each command that `command` runs. Assert that it parses, does not run `touch` and
+    does not create files.
+    """
     script = os.fsencode(f"{_STAND_INS}{command}\n")
     done = subprocess.run(["bash", "-c", script], cwd=empty, capture_output=True, check=False, timeout=60)
     assert done.stderr == b"", (command, done.stderr)
@@ -40,11 +42,11 @@ def arguments_of(command: str, empty: Path) -> list[list[str]]:
 
 
 def without_note(line: str) -> str:
-    """A printed command without the comment after it."""
+    """Strip the trailing comment from a printed command."""
     found = _BEFORE_NOTE.match(line)
     return found[1] if found else line
 
 
 def commands_in(text: str) -> Iterator[str]:
-    """The commands that a message names between backticks."""
+    """Yield the commands that appear between backticks in a message."""
     yield from _IN_TEXT.findall(text)

@@ -1,1 +1,1 @@
-"""The console in a test: its server, its pages and a browser."""
+"""Test helpers for the web console, including its server, its pages and a browser."""

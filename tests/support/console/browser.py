@@ -1,8 +1,9 @@
-"""Drives Debian's `chromium` over two pipes, with its DevTools protocol: no driver and no library in between.
+"""Controls Debian's `chromium` directly through the DevTools protocol over two pipes, without a WebDriver or client
+library.
 
-with Browser() as browser:
-    page = browser.open("http://127.0.0.1:23790/...")
-    page.click("text of a link"); page.evaluate("document.title"); page.picture(Path("page.png"))
+    with Browser() as browser:
+        page = browser.open("http://127.0.0.1:23790/...")
+        page.click("text of a link"); page.evaluate("document.title"); page.picture(Path("page.png"))
 """
 
 import base64
@@ -23,7 +24,7 @@ SECONDS = 120.0
 
 
 class Browser:
-    """A headless browser with a profile of its own. Use it in a `with` block."""
+    """A headless browser with a temporary profile. Use it as a context manager."""
 
     def __init__(self) -> None:
         self._profile = tempfile.mkdtemp(prefix="backstay-browser-")
@@ -32,7 +33,7 @@ class Browser:
         options = ["--headless=new", "--no-sandbox", "--disable-gpu", "--remote-debugging-pipe", "--no-first-run",
                    "--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-quic",
                    "--hide-scrollbars", f"--user-data-dir={self._profile}", "about:blank"]  # fmt: skip
-        # The browser reads commands from descriptor 3 and writes answers to 4.
+        # Chromium reads commands from file descriptor 3 and writes responses to descriptor 4.
         line = f'exec {PROGRAM} "$@" 3<&{to_browser} 4>&{from_browser}'
         self._process = subprocess.Popen(
             ["bash", "-c", line, "browser", *options], pass_fds=(to_browser, from_browser),
@@ -45,7 +46,7 @@ class Browser:
         self.events: list[dict[str, Any]] = []
 
     def open(self, address: str = "about:blank", *, width: int = 1440, height: int = 900, dark: bool = False) -> Page:
-        """A new window with no cookies."""
+        """Open `address` in a new window that has no cookies."""
         context = self.call("Target.createBrowserContext")["browserContextId"]
         target = self.call("Target.createTarget", url="about:blank", browserContextId=context)["targetId"]
         session = self.call("Target.attachToTarget", targetId=target, flatten=True)["sessionId"]
@@ -58,7 +59,7 @@ class Browser:
         return page
 
     def call(self, method: str, session: str = "", **parameters: Any) -> dict[str, Any]:
-        """One command and its answer. Events that arrive meanwhile are kept in `events`."""
+        """Send a DevTools command and return its result. Events received in the meantime are appended to `events`."""
         number = next(self._numbers)
         message = {"id": number, "method": method, "params": parameters, **({"sessionId": session} if session else {})}
         os.write(self._write, json.dumps(message).encode() + b"\0")
@@ -71,7 +72,7 @@ class Browser:
             self.events.append(found)
 
     def wait_for(self, event: str, session: str) -> dict[str, Any]:
-        """The next event of this name."""
+        """Wait for the next DevTools event with the given name and return it."""
         until = time.monotonic() + SECONDS
         while time.monotonic() < until:
             for found in self.events:
@@ -107,33 +108,34 @@ class Browser:
 
 
 class Page:
-    """One window."""
+    """A browser window."""
 
     def __init__(self, browser: Browser, session: str) -> None:
         self._browser, self._session = browser, session
 
     def call(self, method: str, **parameters: Any) -> dict[str, Any]:
-        """One command to this window."""
+        """Send a DevTools command to this window and return its result."""
         return self._browser.call(method, self._session, **parameters)
 
     def look(self, width: int, height: int = 900, *, dark: bool = False, scripts: bool = True) -> None:
-        """Change the size, the colours, and whether scripts run."""
+        """Set the viewport size, the colour scheme and whether JavaScript is enabled."""
         self.call(
             "Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1, mobile=width < 500
         )
-        still = {"name": "prefers-reduced-motion", "value": "reduce"}  # colours must not be read while they fade
+        # Disable animations so that colours are not sampled during a transition.
+        still = {"name": "prefers-reduced-motion", "value": "reduce"}
         value = "dark" if dark else "light"
         self.call("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": value}, still])
         self.call("Emulation.setScriptExecutionDisabled", value=not scripts)
 
     def go(self, address: str) -> None:
-        """Open an address and wait for the page; pages that renew themselves are waited for."""
+        """Navigate to `address` and wait for the page to load, including any automatic refreshes."""
         self._browser.events.clear()
         self.call("Page.navigate", url=address)
         self._loaded()
 
     def evaluate(self, expression: str) -> Any:
-        """The value of an expression in the page."""
+        """Evaluate a JavaScript expression in the page and return its value."""
         found = self.call("Runtime.evaluate", expression=expression, returnByValue=True, awaitPromise=True)
         assert "exceptionDetails" not in found, found["exceptionDetails"]
         return found["result"].get("value")
@@ -156,13 +158,13 @@ class Page:
             self.call("Input.dispatchMouseEvent", type=kind, x=place[0], y=place[1], button="left", clickCount=1)
 
     def enter(self) -> None:
-        """Press Enter, and wait for the next page."""
+        """Press Enter and wait for the next page to load."""
         self._browser.events.clear()
         self.press("Enter")
         self._loaded()
 
     def press(self, key: str, *, loads: bool = False) -> None:
-        """Press Tab, Enter or an arrow key. With `loads`, wait for the next page."""
+        """Press Tab, Enter or an arrow key. If `loads` is set, wait for the next page to load."""
         codes = {"Tab": 9, "Enter": 13, "ArrowLeft": 37, "ArrowRight": 39}
         text = {"text": "\r"} if key == "Enter" else {}
         if loads:
@@ -173,10 +175,12 @@ class Page:
             self._loaded()
 
     def drag(self, selector: str, begin: float, end: float) -> None:
-        """Drag something in an element from one position to another, both from 0 to 1, and wait for the next page."""
+        """Drag horizontally within an element from `begin` to `end`, given as fractions of its width, and wait for the
+        next page to load.
+        """
         box = f"(({{x, y, width, height}}) => [x, y, width, height])(document.querySelector('{selector}').getBoundingClientRect())"
         x, y, width, height = self.evaluate(box)
-        room = 14  # half of the handle of a slider, which never leaves its element
+        room = 14  # Half the width of a slider's handle, which always stays inside the element.
         places = [x + room + (width - 2 * room) * share for share in (begin, end)]
         self._browser.events.clear()
         for kind, place in zip(
@@ -188,7 +192,7 @@ class Page:
         self._loaded()
 
     def download(self, text: str, directory: Path) -> str:
-        """Click the link with this text, and return the file that the browser saves in `directory`."""
+        """Click the link with this text and return the contents of the file that the browser downloads to `directory`."""
         context = self.call("Target.getTargetInfo")["targetInfo"]["browserContextId"]
         self._browser.call(
             "Browser.setDownloadBehavior", behavior="allowAndName", downloadPath=str(directory), browserContextId=context,
@@ -202,23 +206,23 @@ class Page:
 
     @property
     def text(self) -> str:
-        """Everything that a visitor can read on the page."""
+        """The visible text of the page."""
         return str(self.evaluate("document.body.innerText"))
 
     def picture(self, path: Path, *, whole: bool = False) -> None:
-        """Save what the window shows."""
+        """Save a screenshot of the viewport, or of the entire page if `whole` is set."""
         found = self.call("Page.captureScreenshot", captureBeyondViewport=whole)
         path.write_bytes(base64.b64decode(found["data"]))
 
     def complaints(self) -> list[str]:
-        """Errors and violations of the policy that the browser has logged since the last address was opened."""
+        """Return the errors and Content Security Policy violations logged since the last navigation."""
         self.evaluate("1")
         return [
             each["params"]["entry"]["text"] for each in self._browser.events if each.get("method") == "Log.entryAdded"
         ]
 
     def requests(self) -> list[str]:
-        """The addresses that were requested since the last address was opened."""
+        """Return the URLs requested since the last navigation."""
         return [
             each["params"]["request"]["url"]
             for each in self._browser.events
@@ -226,14 +230,16 @@ class Page:
         ]
 
     def _loaded(self) -> None:
-        """Wait until the page is complete. A page that renews itself does so at once, so the next page may already be loading."""
+        """Wait until the final page has loaded. Pages with an automatic refresh reload immediately, so the next page
+        may already be loading.
+        """
         while True:
             kept = list(self._browser.events)
             self._browser.wait_for("Page.loadEventFired", self._session)
             self._browser.events[:0] = [each for each in kept if each not in self._browser.events]
             try:
                 found = self.evaluate("[!!document.querySelector('meta[http-equiv=refresh]'), document.readyState]")
-            except AssertionError:  # the page was replaced while it was asked
+            except AssertionError:  # The page was replaced while the expression was being evaluated.
                 continue
             if found == [False, "complete"]:
                 return

@@ -1,4 +1,4 @@
-"""Reads pages of the console, and follows their links."""
+"""Helpers for reading web console pages and following their links."""
 
 import base64
 import html
@@ -8,12 +8,12 @@ from tests.support.console.console_server import ConsoleClient
 
 
 def text_of(body: str) -> str:
-    """What a reader sees."""
+    """Return the text of an HTML page with the tags removed and whitespace normalised."""
     return " ".join(html.unescape(re.sub(r"<[^>]*>", " ", body)).split())
 
 
 def values_of_secrets(console: ConsoleClient) -> list[str]:
-    """The values of the Secret `opaque`, read past the pages."""
+    """Return the values of the Secret `opaque`, read directly from the data source rather than from the console's pages."""
     site = console.console._site
     (dataset,) = site.datasets.values()
     with site.objects(dataset, "latest", 0) as objects:
@@ -24,7 +24,7 @@ def values_of_secrets(console: ConsoleClient) -> list[str]:
 
 
 def follow(console: ConsoleClient, target: str) -> str:
-    """The text of the page to which `target` leads."""
+    """Request `target`, follow any redirects and return the text of the resulting page."""
     answer = console.get(target)
     while answer.status == 303:
         answer = console.get(answer.headers["Location"])

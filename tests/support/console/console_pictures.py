@@ -1,6 +1,8 @@
-"""Takes the pictures of the console in the README, from the demo, and in the guide, from the store of a real cluster.
+"""Takes the web console screenshots for the README (from the demo) and for the guide (from a real cluster's snapshot).
 
-python -m tests.support.console.console_pictures          writes docs/console*.png
+This command writes `docs/console*.png`:
+
+    python -m tests.support.console.console_pictures
 """
 
 import contextlib
@@ -22,16 +24,16 @@ PICTURES = {
     "console.png": "/shop",
     "console-object.png": "/shop/object/deployments.apps/production/catalog",
 }
-"""File, and the page that it shows."""
+"""The page shown in each screenshot, indexed by file name."""
 NOW = datetime(2026, 11, 23, 18, tzinfo=UTC)
-"""The store has the time of its deletion, which must lie between the right two backups."""
+"""The simulated current time, chosen so that the deletion time recorded in the snapshot falls between the correct two backups."""
 WITHOUT_TEMPORARY_PATHS = r"""document.querySelectorAll(".command code").forEach(
     code => { code.textContent = code.textContent.replace(/\s--(kube)?config\s\S+/g, "") })"""
-"""Only the demo needs these options."""
+"""A script that removes the `--config` and `--kubeconfig` options, which only the demo needs, from the displayed commands."""
 
 
 def picture_of_demo() -> None:
-    """Play the demo, print its lines for the README, and save the page that it opens."""
+    """Run the demo, print its transcript for the README and take a screenshot of the page that it opens."""
     with sample_cluster() as cluster:
         for chapter in STORY:
             for line in cluster.play(chapter):
@@ -59,7 +61,7 @@ def picture_of_demo() -> None:
 
 
 def pictures_of_store() -> None:
-    """Make the repository, open each page, and save its picture."""
+    """Create the sample repository and take a screenshot of each page in `PICTURES`."""
     with tempfile.TemporaryDirectory() as place, contextlib.chdir(place):
         (near := Path(place) / "near").mkdir()
         past_cluster(near, backups=53, now=NOW, cluster="shop")

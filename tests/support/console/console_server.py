@@ -1,4 +1,4 @@
-"""The console's server in a thread of the test, and a visitor without a browser.
+"""Runs the web console in a background thread and provides an HTTP client for testing it without a browser.
 
 with served(site) as console:
     console.get("/shop").status == 200; console.get("/shop", cookie=False).status == 403
@@ -27,7 +27,7 @@ SECONDS = 60.0
 
 
 class Answer(NamedTuple):
-    """An answer of the server."""
+    """An HTTP response from the console."""
 
     status: int
     headers: Mapping[str, str]
@@ -35,7 +35,9 @@ class Answer(NamedTuple):
 
 
 class ConsoleClient:
-    """Requests to a running console. `links` are the tokens that the terminal would show, the present one last."""
+    """An HTTP client for a running console. `links` contains the login tokens that would be printed to the terminal,
+    with the current one last.
+    """
 
     def __init__(self, console: Console, port: int, links: list[str]) -> None:
         self.console, self.port, self.links = console, port, links
@@ -44,18 +46,18 @@ class ConsoleClient:
         self.enter()
 
     def enter(self) -> None:
-        """Follow the present link, which sets the cookie."""
+        """Log in with the current token and store the session cookie."""
         self.cookie = self.get(f"/?token={self.links[-1]}", cookie=False).headers["Set-Cookie"].partition(";")[0]
 
     def run(self, words: Sequence[str]) -> str:
-        """The output of a command that a page shows."""
+        """Run a command displayed on a console page and return its stdout."""
         line = [sys.executable, "-m", "backstay", *words]
         done = subprocess.run(line, env=dict(self.console.environment), capture_output=True, text=True, check=False)
         assert done.returncode in (0, 3), done.stderr
         return done.stdout
 
     def get(self, target: str, *, cookie: bool = True, method: str = "GET", **headers: str) -> Answer:
-        """One request. Pages that are still being computed are asked for again."""
+        """Send a request and return the response, retrying while the page is still being computed."""
         given = {name.replace("_", "-"): value for name, value in headers.items()}
         given.setdefault("Host", self.base.removeprefix("http://"))
         if cookie:
@@ -73,7 +75,7 @@ class ConsoleClient:
 
 
 def browser_like() -> urllib.request.OpenerDirector:
-    """A client that keeps cookies and, like a browser, connects to 127.0.0.1 for every name below localhost."""
+    """Return an HTTP client that stores cookies and connects to 127.0.0.1, as a browser does for any subdomain of localhost."""
 
     def connect(host: str, **options: Any) -> http.client.HTTPConnection:
         return http.client.HTTPConnection("127.0.0.1", int(host.rpartition(":")[2]), **options)
@@ -88,8 +90,8 @@ def browser_like() -> urllib.request.OpenerDirector:
 
 
 def site_of(source: Path, state: Path, *, show_secrets: bool = False) -> Site:
-    """The site of one source, opened without keys."""
-    # With a host root of its own, the console does not look for an etcd on the machine that runs the test.
+    """Return a console site for one source, opened without private keys."""
+    # Use a separate host root so that the console does not look for an etcd on the machine running the test.
     environment = {
         "BACKSTAY_STATE_DIR": str(state),
         "TMPDIR": str(state.parent),
@@ -102,7 +104,7 @@ def site_of(source: Path, state: Path, *, show_secrets: bool = False) -> Site:
 
 @contextmanager
 def served(site: Site, environment: Mapping[str, str] | None = None) -> Iterator[ConsoleClient]:
-    """Serve `site` until the block ends."""
+    """Serve `site` for the duration of the block."""
     links: list[str] = []
     loop = asyncio.new_event_loop()
     thread = threading.Thread(target=loop.run_forever, name="console")

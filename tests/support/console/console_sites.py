@@ -1,4 +1,4 @@
-"""Sites of the console over sample sources and backups."""
+"""Builds web console sites from sample sources and backups."""
 
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -11,7 +11,7 @@ from tests.support.console.console_server import site_of
 
 
 def site_with(tmp_path: Path, found: dict[str, list[Backup]], status: ClusterStatus | None = None) -> Site:
-    """A site whose clusters have the given backups."""
+    """Return a console site whose clusters have the given backups."""
     (tmp_path / "settings.db").write_bytes(b"")
     site = site_of(tmp_path / "settings.db", tmp_path)
     site.datasets = {
@@ -25,7 +25,7 @@ def site_with(tmp_path: Path, found: dict[str, list[Backup]], status: ClusterSta
 
 
 def record_of(made: list[Backup]) -> tuple[Entry, ...]:
-    """The record of these backups, with the promise of one in seven hours."""
+    """Return the activity log entries for these backups, with an RPO of seven hours."""
     promise = Promise(rpo=timedelta(hours=7), rto=timedelta(hours=1), retention="30d", repositories=())
     verdicts = (Entry(kind=Kind.VERDICT, time=first.time, promise=promise) for first in made[:1])
     return (*verdicts, *(Entry(kind=Kind.BACKUP, time=backup.time, subject=backup.id) for backup in made))
@@ -35,7 +35,9 @@ NOW = datetime(2026, 12, 24, 10, 10, tzinfo=UTC)
 
 
 def backups(number: int, *, level: str = "coherent", until: datetime = NOW, every: int = 6) -> list[Backup]:
-    """Backups every six hours, without some in the middle; the last one two hours before `until`."""
+    """Return sample backups taken every `every` hours, ending two hours before `until`. Series of 16 or more have a gap
+    in the middle.
+    """
     found = []
     for each in range(number):
         time = until - timedelta(hours=2 + every * (number - 1 - each))

@@ -1,4 +1,4 @@
-"""The console of a `Story`, started without a source so that it reads every repository in backstay.toml."""
+"""Serves the web console for a `Story` without specifying a source, so that it reads every repository in `backstay.toml`."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

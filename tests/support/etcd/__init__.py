@@ -1,1 +1,1 @@
-"""Real and fake etcd members, their files, and models of their keys."""
+"""Real and fake etcd members, their files and models of their keyspace."""

@@ -1,4 +1,4 @@
-"""A client that is connected to the small API server."""
+"""A minimal scripted HTTP server for testing API server clients."""
 
 import http.server
 import json
@@ -14,7 +14,9 @@ Answer = Callable[[str, str, dict[str, str]], Reply]
 
 @contextmanager
 def serving(answer: Answer, context: ssl.SSLContext | None = None) -> Iterator[int]:
-    """An HTTP server on loopback that answers with `answer(method, path, headers)`; gives its port."""
+    """Run an HTTP server on the loopback interface that responds with the result of `answer(method, path, headers)`,
+    and yield its port.
+    """
 
     class Handler(http.server.BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
@@ -23,7 +25,7 @@ def serving(answer: Answer, context: ssl.SSLContext | None = None) -> Iterator[i
             self.rfile.read(int(self.headers.get("Content-Length") or 0))
             status, headers, body = answer(self.command, self.path, dict(self.headers))
             if not status:
-                self.close_connection = True  # the connection breaks before the answer
+                self.close_connection = True  # Simulate a connection that drops before the response is sent.
                 return
             text = json.dumps(body).encode()
             self.send_response(status)

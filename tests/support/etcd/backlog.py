@@ -1,4 +1,4 @@
-"""Writes many revisions quickly, and reads what etcd allocates."""
+"""Helpers for writing many revisions quickly and measuring etcd's memory allocations."""
 
 import asyncio
 import os
@@ -12,7 +12,7 @@ _KEYS = 1000
 
 
 def write_revisions(options: ConnectionOptions, count: int, value_bytes: int) -> None:
-    """Make `count` revisions, each a put of one of a thousand keys. The values compress to about a quarter."""
+    """Create `count` revisions by writing to a set of 1,000 keys. The values compress to about a quarter of their size."""
 
     async def write(client: AsyncClient, first: int) -> None:
         for number in range(first, count, _CLIENTS):
@@ -27,7 +27,9 @@ def write_revisions(options: ConnectionOptions, count: int, value_bytes: int) ->
 
 
 def allocated_bytes(options: ConnectionOptions) -> float:
-    """All that etcd has allocated since its start. Unlike a time, this does not depend on the load of the machine."""
+    """Return the total number of bytes that etcd has allocated since it started. Unlike elapsed time, this does not
+    depend on the load on the machine.
+    """
     allocated = read_metric(options, options.endpoints[0], "go_memstats_alloc_bytes_total")
     assert allocated is not None
     return allocated

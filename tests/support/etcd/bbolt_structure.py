@@ -1,4 +1,4 @@
-"""Runs the structural check of a bbolt database to its end."""
+"""Runs the structural check of a bbolt database to completion."""
 
 from backstay.errors.findings import Finding
 from backstay.formats.bbolt import Database, StructureCheck

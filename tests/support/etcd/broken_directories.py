@@ -1,4 +1,4 @@
-"""Data directories as accidents leave them, made of the golden ones: whole parts that come from different moments."""
+"""Helpers that corrupt golden data directories the way accidents do, by combining intact files from different points in time."""
 
 from pathlib import Path
 
@@ -15,7 +15,10 @@ _TRAILER_BYTES = 32
 
 
 def put_back_older_database(data: Path, last_entry: int, scratch: Path) -> None:
-    """Give the directory `data` the database that it had after `last_entry`: a power cut on a disk that lies."""
+    """Roll back the database in the data directory `data` to its state after the WAL entry `last_entry`.
+
+    This simulates a power failure on a disk that acknowledges writes before they are durable.
+    """
     (path,) = (data / "member/wal").glob("*.wal")
     log = wal.read_log([wal.Segment(path.name, path.read_bytes())])
     assert log.metadata is not None
@@ -33,7 +36,7 @@ def put_back_older_database(data: Path, last_entry: int, scratch: Path) -> None:
 
 
 def add_member(data: Path) -> None:
-    """Make the directory `data` that of a member of two."""
+    """Add a second member to the database in the data directory `data`."""
     path = data / "member/snap/db"
     other = (schema.MEMBERS, b"00000000000000ff", b'{"id":255,"peerURLs":["http://10.0.0.2:2380"],"name":"two"}')
     pages: list[bytes] = []

@@ -1,4 +1,4 @@
-"""Three real members that are compacted as Kubernetes does it, and that tell how often they have computed a hash."""
+"""A real three-member etcd cluster that is compacted the way Kubernetes does it and that counts its HashKV computations."""
 
 from backstay.etcd import Client, ConnectionOptions
 from backstay.etcd.metrics_page import read_metric
@@ -14,9 +14,9 @@ class CompactedCluster(EtcdCluster):
     _next_compaction = 0
 
     def compact(self) -> None:
-        """What the API server does every five minutes: it writes, and compacts up to its previous write.
+        """Write a key and compact up to the previous write, as the API server does every five minutes.
 
-        Returns when every member has finished. The first call only writes.
+        Blocks until every member has finished compacting. The first call writes the key but does not compact.
         """
         revision = self._next_compaction
         with Client(ConnectionOptions.of([self.members["one"].endpoint])) as client:
@@ -28,7 +28,7 @@ class CompactedCluster(EtcdCluster):
         assert wait_until(lambda: self._total(_COMPACTIONS) >= expected, SystemClock(), timeout=280)
 
     def computed_hashes(self) -> int:
-        """How often the members have paused their writes for HashKV, since their starts."""
+        """Return the total number of HashKV computations, which pause writes, since the members started."""
         return self._total(_HASHES)
 
     def _total(self, metric: str) -> int:

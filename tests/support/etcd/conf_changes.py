@@ -1,11 +1,11 @@
-"""Encodes the configuration changes that backstay only reads."""
+"""An encoder for the Raft configuration changes that backstay itself only decodes."""
 
 from backstay.formats import protowire
 from backstay.formats.raft import ConfChangeV2
 
 
 def encode_conf_change_v2(change: ConfChangeV2) -> bytes:
-    """raftpb.ConfChangeV2, the data of an entry."""
+    """Encode `change` as a `raftpb.ConfChangeV2` message for use as the data of a Raft entry."""
     steps = (
         protowire.bytes_field(2, protowire.int_field(1, step.kind) + protowire.int_field(2, step.node_id))
         for step in change.steps

@@ -1,4 +1,4 @@
-"""Reads what a killed restore has left in a directory."""
+"""Helpers for inspecting the files that a killed restore leaves in a directory."""
 
 from pathlib import Path
 
@@ -8,7 +8,7 @@ ROOT = Path(__file__).resolve().parents[3]
 
 
 def names_at(place: Path) -> list[str]:
-    """The final names that exist; what a killed restore leaves besides is no final name."""
+    """Return the sorted names in the directory `place`, excluding temporary files left by a killed restore."""
     return sorted(path.name for path in place.iterdir() if not is_temporary(Path(path.name)))
 
 

@@ -1,9 +1,12 @@
-"""Lives of real etcds, for tests of rolling forward: random requests, backups on the way, `kill -9`, and HashKV of every state.
+"""Random workloads against a real etcd, for testing WAL replay.
+
+A workload sends random requests, takes backups along the way, records the HashKV of every revision and finishes with
+`kill -9`:
 
     life = live(EtcdProcess(peer, directory, extra_args=QUICK), script(chosen, 200))
     assert life.has_had(store)
 
-A script does not depend on the answers, so two clusters can run the same one.
+A script does not depend on etcd's responses, so two clusters can run the same script.
 """
 
 import contextlib
@@ -37,14 +40,16 @@ QUICK = (
 
 type Event = Literal["backup", "restart", "update", "compact", "txn", "alarm", "auth", "member"]
 type Step = Message | tuple[Event, int]
-"""A request, or an event with the seed of its details."""
+"""A workload step: either a request, or an event with the random seed that determines its details."""
 
 _LEASES = range(1, 5)
 _OBJECTS = tuple(b"/registry/pods/%d" % number for number in range(6))
 
 
 def script(chosen: random.Random, length: int, *, backups: int = 4) -> list[Step]:
-    """Random steps. Each script has its own mixture: some have no compactions, some no auth, and so on."""
+    """Generate a random workload. The mix of steps varies, so that some workloads have no compactions, no auth changes
+    and so on.
+    """
     rare: dict[Event, float] = {"compact": 2, "alarm": 2, "auth": 6, "member": 1.5, "restart": 0.15}
     weights: dict[str, float] = {"put": 25, "unique": 10, "delete": 8, "txn": 22, "update": 20, "grant": 6, "revoke": 4}
     weights |= {event: weight for event, weight in rare.items() if chosen.random() < 0.55}
@@ -70,7 +75,7 @@ def _step(kind: Any, chosen: random.Random) -> Step:
 
 
 def _has_invalid_sort(txn: requests.Txn) -> bool:
-    """Such a transaction kills old releases."""
+    """Check whether `txn` contains a read with an invalid sort order or target, which crashes old etcd releases."""
     reads = [operation.range for operation in operations_of(txn) if operation.range is not None]
     return any(
         read.sort_order not in list(requests.SortOrder) or read.sort_target not in list(requests.SortTarget)
@@ -80,7 +85,7 @@ def _has_invalid_sort(txn: requests.Txn) -> bool:
 
 @dataclass
 class Life:
-    """What a cluster has left. `last` is a snapshot from just before its end."""
+    """The files and hashes produced by a workload. `last` is a snapshot taken just before etcd was killed."""
 
     version: str
     directory: Path
@@ -88,10 +93,10 @@ class Life:
     last: Path = Path()
     revision: int = 0
     hashes: dict[tuple[int, int], int] = field(default_factory=dict)
-    """etcd's HashKV, by revision and compact revision."""
+    """The HashKV values reported by etcd, keyed by revision and compact revision."""
 
     def has_had(self, store: OpenedStore) -> bool:
-        """Whether the cluster has reported the HashKV of `store` for its revision."""
+        """Check whether the HashKV of `store` matches the hash that the cluster reported at the same revision."""
         found = hash_kv_at(store, store.revision, store.compact_revision, rule_of(self.version))
         return self.hashes.get((store.revision, store.compact_revision)) == found.hash
 
@@ -111,7 +116,7 @@ def live(etcd: EtcdProcess, steps: Iterable[Step]) -> Life:
 
 
 class Driver(contextlib.AbstractContextManager["Driver"]):
-    """Runs steps on one member, and notes every state in `life`."""
+    """Runs workload steps against one member and records the HashKV of each revision in `life`."""
 
     def __init__(self, etcd: EtcdProcess, life: Life) -> None:
         self._etcd, self._life = etcd, life
@@ -136,12 +141,15 @@ class Driver(contextlib.AbstractContextManager["Driver"]):
                 getattr(self, f"_{step[0]}")(random.Random(step[1]))
 
     def end(self) -> None:
-        """Save the last state. Old releases answer before they write the log, so one more entry follows the last write."""
+        """Take the final snapshot.
+
+        Old etcd releases respond before writing to the WAL, so an extra entry is proposed after the last write.
+        """
         self._call("Maintenance/Alarm", rpc.AlarmRequest(), rpc.AlarmResponse)
         self._life.last = self._snapshot("last")
 
     def propose_in_vain(self, bodies: Iterable[Message]) -> None:
-        """Send requests to a leader without a majority. Returns when it has noticed this, and leads no more."""
+        """Send requests to a leader that has lost quorum, and wait until it steps down or all the requests have finished."""
         calls = [wire.begin(self._channel, body) for body in bodies]
         status = rpc.StatusRequest(), rpc.StatusResponse
         while (
@@ -154,11 +162,11 @@ class Driver(contextlib.AbstractContextManager["Driver"]):
     def _ask(self, body: Message, user: str = "root") -> Any:
         method, kind = wire.METHODS[type(body)]
         call = self._channel.unary_unary(f"/etcdserverpb.{method}", response_deserializer=kind.FromString)
-        try:  # `wire.ask` starts a thread for each call, which takes as long as the call
+        try:  # Avoid `wire.ask`, which starts a thread per call and so doubles the cost.
             answer: Any = wire.answered(call(encode(body), timeout=wire.SECONDS, metadata=self._as(user)))
         except grpc.RpcError as problem:
             answer = wire.refusal_of(problem)
-        # A put that exceeds the quota may be applied although it gets an error.
+        # A put that exceeds the quota may be applied even though it returns an error.
         is_new = "space exceeded" in answer if isinstance(answer, str) else answer[0] != self._life.revision
         if is_new or isinstance(body, requests.Compaction):
             self._note_state()
@@ -175,7 +183,7 @@ class Driver(contextlib.AbstractContextManager["Driver"]):
         return (("token", self._tokens[user]),) if user in self._tokens else ()
 
     def _call(self, method: str, request: Any, kind: type[Any]) -> Any:
-        """The response; None if the request is refused."""
+        """Call `method` as the root user and return the response, or None if the request fails."""
         try:
             return wire.ask_raw(self._channel, method, request, kind, self._as("root"))
         except grpc.RpcError:
@@ -203,7 +211,11 @@ class Driver(contextlib.AbstractContextManager["Driver"]):
         self._life.backups.append(self._snapshot(str(len(self._life.backups))))
 
     def _restart(self, chosen: random.Random) -> None:
-        """Only directly after a write: etcd 3.4 applies the entries after its last write again, and may then decide otherwise."""
+        """Write a key, then restart etcd if the write succeeded.
+
+        The write is needed because on restart etcd 3.4 reapplies the entries after its last write, possibly with a
+        different outcome.
+        """
         if not isinstance(self._ask(requests.Put(b"restart", b"%d" % chosen.getrandbits(32))), str):
             self._etcd.stop()
             self._etcd.start()
@@ -217,7 +229,7 @@ class Driver(contextlib.AbstractContextManager["Driver"]):
         self._ask(txn, "alice" if chosen.random() < 0.1 else "root")
 
     def _update(self, chosen: random.Random) -> None:
-        """The transactions of Kubernetes, some with an outdated revision."""
+        """Send a Kubernetes-style compare-and-swap transaction, sometimes with a stale revision."""
         key = chosen.choice(_OBJECTS)
         expected = self._updated.get(key, 0) if chosen.random() < 0.85 else 1
         put = requests.Put(
@@ -287,7 +299,10 @@ class Driver(contextlib.AbstractContextManager["Driver"]):
             call("UserGrantRole", user="alice", role="alice")
 
     def _member(self, chosen: random.Random) -> None:
-        """Add a learner that never starts, or remove it. Its port belongs to this object, which does not listen on it."""
+        """Add a learner that is never started, or remove it if it already exists.
+
+        The driver reserves the learner's peer port but does not listen on it.
+        """
         if self._learner:
             self._call("Cluster/MemberRemove", rpc.MemberRemoveRequest(ID=self._learner), rpc.MemberRemoveResponse)
             self._learner = 0

@@ -1,11 +1,11 @@
-"""A real etcd on this machine's loopback, for tests: started, asked until it answers, stopped or killed.
+"""Helpers that start, stop and kill real etcd processes on the loopback interface.
 
     with EtcdProcess(peer, tmp_path / "data") as etcd:
         etcd.etcdctl("put", "key", "value")
         etcd.kill()
-        etcd.start()  # the same ports, the same data
+        etcd.start()  # reuses the ports and data
 
-Nothing here sleeps for a fixed time, and no process is ended but those that were started here.
+The helpers poll for readiness instead of sleeping for a fixed time, and only terminate processes that they started.
 """
 
 import atexit
@@ -33,18 +33,20 @@ COMMAND_SECONDS = 60.0
 POLL_SECONDS = 0.02
 PORT_ATTEMPTS = 5
 KEPT_MARKS = 64
-"""More than the ports of one test. Each mark is an open file."""
+"""The number of port reservations to keep, which exceeds the number of ports that one test uses. Each reservation holds
+a file descriptor.
+"""
 PORT_TAKEN = "address already in use"
 CHEAP_PASSWORDS = "--bcrypt-cost=4"
 
 
 class EtcdFailed(AssertionError):
-    """The process ended, or does not answer; the message ends with the last lines of its log."""
+    """Raised when etcd exits unexpectedly or does not respond. The message usually includes the last lines of etcd's log."""
 
 
 @dataclass(frozen=True, slots=True)
 class Tls:
-    """Files for a server that speaks TLS on its client port. A client certificate makes it demand one (mTLS)."""
+    """The TLS files for etcd's client port. If a client certificate is set, the server requires mutual TLS."""
 
     authority: Path
     certificate: Path
@@ -54,15 +56,15 @@ class Tls:
 
 
 def port_mark(port: int) -> str:
-    """The abstract socket address that a test holds to keep a port while its server is down."""
+    """Return the abstract socket address that a test binds to reserve `port` while its server is down."""
     return f"\0backstay-test-port-{port}"
 
 
 def free_ports(count: int) -> list[int]:
-    """Ports that nobody listens on, and that nobody takes before their use.
+    """Find and reserve `count` unused ports.
 
-    They lie below those that the kernel gives to outgoing connections. The search of another process can arrive at the same
-    ports, so the newest ones keep their marks.
+    The ports are below the kernel's ephemeral port range, so outgoing connections do not use them. Another test process
+    could pick the same ports, so the most recently returned ports stay reserved.
     """
     found: list[int] = []
     while len(found) < count:
@@ -99,7 +101,9 @@ atexit.register(_close_marks, kept=0)
 
 
 class EtcdProcess:
-    """One member, single by default. `initial_cluster` and fixed ports make it one of several (see `EtcdCluster`)."""
+    """An etcd process, by default a single-member cluster. Pass `initial_cluster` and fixed ports to make it part of a
+    larger cluster (see `EtcdCluster`).
+    """
 
     def __init__(
         self,
@@ -122,9 +126,9 @@ class EtcdProcess:
         self.name = name
         self.log_path = log_path or data_dir.with_name(f"{data_dir.name}.log")
         self.tls = tls
-        # A server with an alarm is not healthy; `ready_path="/version"` waits for one of those.
+        # A server with an active alarm fails its health check. Use `ready_path="/version"` to wait for it.
         self.ready_path = ready_path
-        # With one, HTTP and JSON are spoken there (`http_port`) and only gRPC on the client port.
+        # If set, HTTP and JSON are served on a separate port (`http_port`) and the client port only serves gRPC.
         self.has_http_port = has_http_port
         self._http_port: int | None = None
         self._client_port = client_port
@@ -146,38 +150,38 @@ class EtcdProcess:
 
     @property
     def address(self) -> str:
-        """The client port as HOST:PORT."""
+        """The client address in HOST:PORT format."""
         return f"127.0.0.1:{self._known(self._client_port)}"
 
     @property
     def http_port(self) -> int:
-        """Where HTTP and JSON are spoken."""
+        """The port that serves HTTP and JSON requests."""
         return self._known(self._http_port if self.has_http_port else self._client_port)
 
     @property
     def peer_url(self) -> str:
-        """The URL for other members."""
+        """The URL that other members use to connect to this member."""
         return f"http://127.0.0.1:{self._known(self._peer_port)}"
 
     @property
     def pid(self) -> int | None:
-        """The process id while it runs."""
+        """The process ID, or None if the process is not running."""
         return self._process.pid if self.running and self._process else None
 
     @property
     def running(self) -> bool:
-        """Whether the process is there."""
+        """Whether the process is running."""
         return self._process is not None and self._process.poll() is None
 
     # --- its life ---
 
     def start(self, *, seconds: float = START_SECONDS) -> Self:
-        """Start the process and wait until it answers."""
+        """Start the process and wait until it is ready."""
         self.launch()
         return self.wait_ready(seconds=seconds)
 
     def launch(self) -> Self:
-        """Start the process without waiting; the ports of the first start stay."""
+        """Start the process without waiting for it to be ready. A restart reuses the same ports."""
         if self.running:
             raise EtcdFailed(f"{self} runs already")
         if self._client_port is None or self._peer_port is None:
@@ -201,7 +205,11 @@ class EtcdProcess:
         return self
 
     def wait_ready(self, *, seconds: float = START_SECONDS) -> Self:
-        """Ask until it answers. A port that was taken meanwhile is tried again: anew at first, the same one later."""
+        """Poll etcd until it is ready.
+
+        If etcd exits because a port is in use, it is relaunched: on new ports if it is a new standalone member,
+        otherwise on the same ports.
+        """
         deadline = time.monotonic() + seconds
         is_new = not (self.data_dir / "member").exists() or not (self._has_answered or self._has_given_ports)
         fresh = is_new and self._initial_cluster is None
@@ -221,7 +229,7 @@ class EtcdProcess:
         raise EtcdFailed(f"{self} did not answer within {seconds:.0f} s\n{self.log_tail()}")
 
     def wait_ended(self, *, seconds: float = STOP_SECONDS) -> int:
-        """Wait until the process has ended by itself; its status."""
+        """Wait for the process to exit and return its exit status."""
         if self._process is None:
             raise EtcdFailed(f"{self} was never started")
         try:
@@ -230,7 +238,7 @@ class EtcdProcess:
             raise EtcdFailed(f"{self} did not end within {seconds:.0f} s\n{self.log_tail()}") from error
 
     def stop(self) -> None:
-        """SIGTERM and wait; nothing happens when it does not run."""
+        """Send SIGTERM and wait for the process to exit. Does nothing if the process is not running."""
         if self.running and self._process:
             self._process.terminate()
             try:
@@ -239,13 +247,17 @@ class EtcdProcess:
                 self.kill()
 
     def kill_after_logging(self) -> None:
-        """Kill it when its log has each acknowledged write. A linearizable read waits for that."""
+        """Kill etcd once all acknowledged writes are in its WAL. A linearizable read ensures this on releases that
+        respond before writing the WAL.
+        """
         if self.peer.answers_before_logging:
             self.etcdctl("get", "any-key")
         self.kill()
 
     def kill(self) -> None:
-        """SIGKILL and wait: what a power cut leaves, but for the kernel's own buffers."""
+        """Send SIGKILL and wait for the process to exit. This resembles a power failure, except that the kernel's page
+        cache survives.
+        """
         if self.running and self._process:
             self._process.kill()
             self._process.wait(timeout=STOP_SECONDS)
@@ -267,9 +279,9 @@ class EtcdProcess:
     def etcdctl(
         self, *arguments: str, input: str | bytes | None = None, check: bool = True
     ) -> subprocess.CompletedProcess[str]:
-        """Run this release's etcdctl against this member; with `check`, a failure fails the test."""
+        """Run this release's etcdctl against the member. If `check` is true, a non-zero exit status fails the test."""
         environment = {name: value for name, value in os.environ.items() if not name.startswith("ETCD")}
-        if self.peer.release < (3, 6):  # 3.6 warns of the variable
+        if self.peer.release < (3, 6):  # etcdctl 3.6 warns if this variable is set.
             environment["ETCDCTL_API"] = "3"
         flags = [f"--endpoints={self.endpoint}"]
         if self.tls:
@@ -292,7 +304,9 @@ class EtcdProcess:
         return result
 
     def has_cluster_version(self) -> bool:
-        """Whether the cluster has decided its version. etcd serves a moment before that, but no member can join yet."""
+        """Check whether the cluster version has been decided. etcd accepts requests shortly before that, but members
+        cannot join yet.
+        """
         connection = self._connection()
         try:
             connection.request("GET", "/version")
@@ -301,7 +315,7 @@ class EtcdProcess:
             connection.close()
 
     def log_tail(self, lines: int = 30) -> str:
-        """The last lines that the latest start has logged."""
+        """Return the last lines that etcd has logged since its most recent start."""
         try:
             with self.log_path.open("rb") as log:
                 log.seek(self._log_start)
@@ -345,7 +359,7 @@ class EtcdProcess:
             connection.close()
 
     def _listens(self) -> bool:
-        """Whether it is this process that listens on the client port, and not one that took the port before it."""
+        """Check whether the client port belongs to this etcd process rather than to another process that bound it first."""
         if self._process is None or not sys.platform.startswith("linux"):
             return self.running
         place = Path("/proc") / str(self._process.pid)
@@ -353,7 +367,7 @@ class EtcdProcess:
             own = {os.readlink(entry) for entry in (place / "fd").iterdir()}
             tables = [(place / "net" / table).read_text(encoding="ascii") for table in ("tcp", "tcp6")]
         except OSError:
-            return False  # it has ended, or a descriptor was closed meanwhile: the next poll tells
+            return False  # The process exited or closed a descriptor; retry at the next poll.
         rows = [row.split() for table in tables for row in table.splitlines()]
         wanted = f":{self._known(self._client_port):04X}"
         return any(row[1].endswith(wanted) and row[3] == "0A" and f"socket:[{row[9]}]" in own for row in rows)
@@ -381,7 +395,7 @@ class EtcdProcess:
 
 
 class EtcdCluster:
-    """Several members that know each other; each member's directory is `base / name`, which may be there already."""
+    """A multi-member etcd cluster. Each member's data directory is `base / name`, which may already exist."""
 
     def __init__(
         self, peer: Peer, base: Path, *, names: Sequence[str] = ("one", "two", "three"), extra_args: Sequence[str] = ()
@@ -395,16 +409,18 @@ class EtcdCluster:
 
     @property
     def initial_cluster(self) -> str:
-        """NAME=URL,..., as etcd and `snapshot restore` want it; known before the start, for a restore."""
+        """The `--initial-cluster` value (NAME=URL,...). It is available before the cluster starts, so that it can be
+        passed to `snapshot restore`.
+        """
         return ",".join(f"{name}=http://127.0.0.1:{port}" for name, port in self.peer_ports.items())
 
     @property
     def endpoints(self) -> str:
-        """All client URLs, separated by commas."""
+        """The comma-separated client URLs of all members."""
         return ",".join(member.endpoint for member in self.members.values())
 
     def start(self, *, seconds: float = START_SECONDS) -> Self:
-        """Start all members, then wait for each."""
+        """Start all members and wait until each is ready."""
         if not self.members:
             self.members = {name: self._member(name) for name in self.names}
         for member in self.members.values():
@@ -415,7 +431,7 @@ class EtcdCluster:
         return self
 
     def stop(self) -> None:
-        """Stop every member that runs. All get the signal before any is waited for: none shall miss its quorum."""
+        """Stop all running members. They are all signalled before waiting, so that no member is left running without quorum."""
         for member in self.members.values():
             if member.running and member._process:
                 member._process.terminate()
@@ -423,7 +439,7 @@ class EtcdCluster:
             member.stop()
 
     def kill(self) -> None:
-        """Kill every member that runs."""
+        """Kill all running members."""
         for member in self.members.values():
             member.kill()
 
@@ -451,6 +467,8 @@ class EtcdCluster:
 
 
 class StartEtcd(Protocol):
-    """Start an etcd that ends with the test. Takes what `EtcdProcess` takes; the directory is new unless given."""
+    """A factory that starts an etcd for the duration of a test. It accepts the arguments of `EtcdProcess` and uses a
+    new data directory by default.
+    """
 
     def __call__(self, peer: Peer, data_dir: Path | None = None, **settings: Any) -> EtcdProcess: ...

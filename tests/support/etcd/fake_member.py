@@ -1,10 +1,11 @@
-"""A member that answers the little that a save asks for, and whose snapshot stream does what a test wants.
+"""A mock etcd member with a scriptable snapshot stream. It implements only the RPCs needed to save a snapshot.
 
-    with FakeMember(content) as member:                 # content: the bytes of a sound database
-        member.script = [Send(3), Stall()]              # three chunks, then silence
+    with FakeMember(content) as member:                 # content: the bytes of a valid database
+        member.script = [Send(3), Stall()]              # send three chunks, then hang
         Client(ConnectionOptions.of([member.endpoint]))
 
-It is a gRPC server in this process, on loopback. Hashes are those of the content, unless `hash_offset` falsifies them.
+The mock is an in-process gRPC server on the loopback interface. It reports the correct hashes for `content` unless
+`hash_offset` is set.
 """
 
 import hashlib
@@ -28,24 +29,26 @@ MEMBER_ID, CLUSTER_ID = 0xA1, 0xC1
 
 @dataclass(frozen=True, slots=True)
 class Send:
-    """The next `count` chunks as they should be; None is all that are left, the SHA-256 included."""
+    """A script step that sends the next `count` chunks unmodified. None sends all remaining chunks, including the
+    SHA-256 checksum.
+    """
 
     count: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class Stall:
-    """Silence until the member is closed or the stream is cancelled; `reached` is set when it begins."""
+    """A script step that sets the `reached` event, then blocks until the member is closed or the stream is cancelled."""
 
 
 @dataclass(frozen=True, slots=True)
 class Break:
-    """The stream ends with an error, as when a member dies."""
+    """A script step that aborts the stream with an error, simulating a member crash."""
 
 
 @dataclass(frozen=True, slots=True)
 class ScriptedMessage:
-    """One message of the test's own."""
+    """A script step that sends one custom message."""
 
     remaining: int
     blob: bytes
@@ -55,7 +58,7 @@ Step = Send | Stall | Break | ScriptedMessage
 
 
 def chunks_of(content: bytes) -> list[rpc.SnapshotResponse]:
-    """The stream of an honest member."""
+    """Return the snapshot stream messages that a healthy member would send for `content`."""
     pieces = [content[start : start + CHUNK_BYTES] for start in range(0, len(content), CHUNK_BYTES)]
     messages, sent = [], 0
     for piece in pieces:
@@ -65,7 +68,7 @@ def chunks_of(content: bytes) -> list[rpc.SnapshotResponse]:
 
 
 class FakeMember:
-    """See the module; use as a context manager."""
+    """A mock etcd member that serves `content` as its snapshot. Use it as a context manager."""
 
     def __init__(self, content: bytes, *, version: str = "3.6.99", credentials: grpc.ServerCredentials | None = None):
         self.content = content
@@ -79,7 +82,7 @@ class FakeMember:
 
     @property
     def revision(self) -> Revision:
-        """The newest revision of the content."""
+        """The latest revision in the member's database."""
         return self._inspection.current_revision
 
     def __enter__(self) -> FakeMember:

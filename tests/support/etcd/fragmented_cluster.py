@@ -1,4 +1,4 @@
-"""Real members whose databases are mostly unused space, and what their logs and statuses show about a defragmentation."""
+"""Helpers that fragment the databases of a real etcd cluster and inspect member status for defragmentation tests."""
 
 from backstay.etcd import Client, ConnectionOptions
 from backstay.etcd.messages.results import MemberStatus
@@ -10,7 +10,7 @@ _VALUE = b"x" * 1_000_000
 
 
 def client_of(cluster: EtcdCluster, name: str = "one") -> Client:
-    """Return a client of one member."""
+    """Return a client connected to the member `name`."""
     return Client(ConnectionOptions.of([cluster.members[name].endpoint]))
 
 
@@ -36,13 +36,13 @@ def fragmented(cluster: EtcdCluster) -> set[str]:
 
 
 def fragment(cluster: EtcdCluster, megabytes: int = 14) -> None:
-    """Write and compact `megabytes`, and wait until every member reports them as unused."""
+    """Write and compact `megabytes` MB of data, then wait until every member reports the space as unused."""
     with client_of(cluster) as client:
         for _ in range(megabytes):
             client.kv.put(b"churn", _VALUE)
         client.kv.compact(client.kv.put(b"churn", b"").header.revision, physical=True)
         for _ in poll(SystemClock(), timeout=30, interval=0.15):
-            client.kv.put(b"churn", b"")  # bbolt releases the pages at a later commit
+            client.kv.put(b"churn", b"")  # bbolt frees the pages in a later commit.
             if fragmented(cluster) == set(cluster.members):
                 return
     raise AssertionError("the members do not report the unused space")

@@ -1,4 +1,6 @@
-"""The spaces that Go's protobuf varies on purpose, by a hash of the program. They differ between two builds of one etcd."""
+"""Normalises whitespace in etcd's JSON output. Go's protobuf library deliberately varies it based on a hash of the
+binary, so it differs between builds of the same release.
+"""
 
 import re
 
@@ -6,5 +8,7 @@ _STRING_OR_COMMA = re.compile(r'("(?:[^"\\]|\\.)*")|, ')
 
 
 def with_stable_spaces(text: str) -> str:
-    """`text`, which contains JSON of etcd's gateway, without a space after its commas and with an ordinary one after `proto:`."""
+    """Normalise JSON from etcd's gRPC gateway by removing spaces after commas and replacing the non-breaking space
+    after `proto:`.
+    """
     return _STRING_OR_COMMA.sub(lambda found: found[1] or ",", text).replace("proto:\u00a0", "proto: ")

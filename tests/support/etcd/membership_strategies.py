@@ -1,4 +1,4 @@
-"""Hypothesis strategies for members and raft's configuration."""
+"""Hypothesis strategies for etcd members and Raft configuration states."""
 
 from hypothesis import strategies as st
 

@@ -1,4 +1,4 @@
-"""Random histories of etcd's key bucket, and the records that survive a compaction."""
+"""Generates random histories for etcd's key bucket and computes which key-value records survive a compaction."""
 
 from hypothesis import strategies as st
 
@@ -24,11 +24,11 @@ def survive(records: list[mvcc.Record], compact: int, *, keeps_tombstone: bool =
 
 @st.composite
 def histories(draw: st.DrawFn) -> list[mvcc.Record]:
-    """Transactions of puts and deletions over a few keys, in order, as a server would write them."""
+    """Generate the key-value records that etcd would write for a random sequence of put and delete transactions on a few keys."""
     live: dict[bytes, tuple[int, int]] = {}
     records = []
     main = 1
-    # etcd refuses a transaction that changes a key twice.
+    # etcd rejects a transaction that modifies the same key twice.
     changes = st.dictionaries(st.sampled_from(b"abcd"), st.booleans(), max_size=3)
     for changed in draw(st.lists(changes, max_size=12)):
         sub = 0

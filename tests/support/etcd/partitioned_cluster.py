@@ -1,4 +1,4 @@
-"""Three real members, of which one can be cut off from its peers while its clients still reach it."""
+"""A real three-member etcd cluster in which one member can be partitioned from its peers while remaining reachable by clients."""
 
 import socket
 import threading
@@ -16,7 +16,7 @@ from tests.support.harness.peers import Peer
 
 
 class PeerPort(FaultyProxy):
-    """Stands before the peer port of a member. Each request names its sender in a header."""
+    """A proxy in front of a member's peer port that can block requests by sender, based on the `X-Server-From` header."""
 
     refused: bytes | None = None
 
@@ -46,7 +46,7 @@ class PartitionedCluster(EtcdCluster):
 
     @contextmanager
     def cut_off(self, name: str) -> Iterator[None]:
-        """In this block, the other members have writes that `name` lacks."""
+        """Partition the member `name` from its peers, and enter the block once it has fallen behind the other members."""
         with Client(ConnectionOptions.of([self.members[name].endpoint])) as client:
             sender = b"X-Server-From: %x" % client.maintenance.status().header.member_id
         for other, port in self.ports.items():
@@ -69,7 +69,7 @@ class PartitionedCluster(EtcdCluster):
 
 @contextmanager
 def busy_cluster(peer: Peer, base: Path) -> Iterator[PartitionedCluster]:
-    """A client writes through the member `one` all the time."""
+    """Yield a cluster in which a background client continuously writes through the member `one`."""
     cluster, is_over = PartitionedCluster(peer, base), threading.Event()
     with ExitStack() as stack:
         for part in (*cluster.ports.values(), cluster):

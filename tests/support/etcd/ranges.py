@@ -1,8 +1,8 @@
-"""What a store held at a revision: the keys, as a range read at that revision returns them.
+"""A reference implementation of an etcd range read at a given revision.
 
-A range read at revision R returns, for every user key, its newest record with main <= R, if that record is a put
-(etcd-files sections 2.4 and 2.5). It is only defined from the compact revision to the current one; callers check that
-with `hashkv.check_revision`.
+A range read at revision R returns each user key's newest record with main <= R, provided that the record is a put
+(etcd-files sections 2.4 and 2.5). The result is only defined between the compact revision and the current revision,
+which callers check with `hashkv.check_revision`.
 
     {a,2,2,1,"1"} {b,3,3,1,"2"} {a,2,4,2,"3"} deleted b at 5      at 3: a="1" b="2"      at 5: a="3"
 """
@@ -16,9 +16,10 @@ from backstay.text.values import Revision
 
 
 def range_at(pages: Iterable[RecordPage], at: Revision) -> list[KeyValue]:
-    """All keys at revision `at`, in key order; the empty record of a revision bump is never among them.
+    """Return all keys at revision `at` in key order, ignoring the empty record written by a revision bump.
 
-    `pages` are all records in order. Memory: the newest value of every key. Raises `FormatError`.
+    `pages` must contain all records in revision order. The newest value of every key is held in memory. Raises
+    `FormatError` if a record is malformed.
     """
     newest: dict[bytes, bytes] = {}
     for data, spans in pages:

@@ -1,4 +1,4 @@
-"""Restores a snapshot, starts a real etcd on the result, and checks what it serves."""
+"""Helpers that restore a snapshot, start a real etcd on the result and check the data that it serves."""
 
 import base64
 import hashlib
@@ -17,21 +17,21 @@ KEPT = Changes(keep_revision=True, clear_alarms=True)
 
 
 def login(version: str) -> list[str]:
-    """The options that a store needs whose authentication is on."""
+    """Return the etcdctl options needed to log in if the golden snapshot has authentication enabled."""
     passwords = golden.expectation(f"{version}/snapshot").get("passwords") or {}
     enabled = golden.expectation(f"{version}/snapshot").get("auth", {}).get("enabled", False)
     return [f"--user=root:{passwords['root']}"] if enabled else []
 
 
 def hash_kv(etcd: EtcdProcess, user: list[str]) -> tuple[int, int, int]:
-    """(hash, revision, compact revision) that the member answers now."""
+    """Return the member's current HashKV as (hash, revision, compact revision)."""
     (answer,) = json.loads(etcd.etcdctl("endpoint", "hashkv", "-w", "json", *user).stdout)
     found = answer["HashKV"]
     return found["hash"], found["header"]["revision"], found.get("compact_revision", 0)
 
 
 def all_keys(etcd: EtcdProcess, user: list[str], *options: str) -> list[list[Any]]:
-    """What the member serves, in the form of the golden expectations."""
+    """Return all of the member's keys in the format used by the golden files."""
     answer = json.loads(etcd.etcdctl("get", "", "--prefix", "-w", "json", *options, *user).stdout)
     return [golden_row(each) for each in answer.get("kvs", [])]
 
@@ -56,7 +56,7 @@ def predicted(restored: Restored) -> tuple[int, int, int]:
 
 
 def check_compacted(etcd: EtcdProcess, restored: Restored, user: list[str]) -> None:
-    """After a bump a client that comes with a revision of before is told to start anew."""
+    """Assert that after a revision bump, reads and watches at the old revision fail with a "compacted" error."""
     old = str(restored.plan.revision_before)
     got = etcd.etcdctl("get", "", "--prefix", f"--rev={old}", *user, check=False)
     assert "required revision has been compacted" in got.stdout + got.stderr
@@ -72,7 +72,7 @@ def write_and_read(etcd: EtcdProcess, user: list[str]) -> None:
 
 
 def check_one_member(server: str, source: str, changes: Changes, tmp_path: Path, start_etcd: StartEtcd) -> None:
-    """A restored member serves every key, has the predicted hash, and keeps a write over a kill."""
+    """Assert that a restored member serves every key, has the predicted hash and preserves a write across SIGKILL."""
     peer = peers.peer(server)
     user = login(source)
     restored = restore_one(golden_snapshot(source, tmp_path), tmp_path / "data", changes)
@@ -89,7 +89,7 @@ def check_one_member(server: str, source: str, changes: Changes, tmp_path: Path,
 
 
 def check_three_members(server: str, source: str, changes: Changes, tmp_path: Path) -> None:
-    """Three restored members form one cluster, which keeps a write over a kill."""
+    """Assert that three restored members form one cluster and preserve a write across SIGKILL."""
     peer = peers.peer(server)
     user = login(source)
     parent = tmp_path / "restored"
@@ -109,4 +109,4 @@ def check_three_members(server: str, source: str, changes: Changes, tmp_path: Pa
         cluster.start()
         assert others[0].etcdctl("get", "after/restore", "--print-value-only", *user).stdout.strip() == "written"
         write_and_read(others[0], user)
-        cluster.kill()  # a stop would first hand the leadership round, for seconds
+        cluster.kill()  # A graceful stop would spend seconds transferring leadership.

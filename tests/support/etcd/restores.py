@@ -1,4 +1,4 @@
-"""Restores for tests: of a golden snapshot or any other source, with the library and without the command line."""
+"""Helpers that restore a golden snapshot or another source by calling the library directly instead of the CLI."""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -26,14 +26,14 @@ WITHOUT_BUMP = Changes(keep_revision=True)
 
 @dataclass(frozen=True, slots=True)
 class Restored:
-    """A finished restore."""
+    """The plan and result of a completed restore."""
 
     plan: RestorePlan
     result: RestoreResult
 
 
 def golden_snapshot(version: str, directory: Path) -> Path:
-    """The golden snapshot of a release as a file in `directory`."""
+    """Write the golden snapshot of an etcd release to `directory` and return its path."""
     path = directory / f"snapshot-{version}.db"
     path.write_bytes(golden.snapshot(version))
     return path
@@ -49,7 +49,7 @@ def restore_one(
     skip_hash_check: bool = False,
     disk: Disk | None = None,
 ) -> Restored:
-    """Restore the first member of `cluster` (one member unless given) into `directory`."""
+    """Restore the first member of `cluster` (by default a single-member cluster) into `directory`."""
     cluster = cluster or new_cluster()
     return _restore(
         source,
@@ -70,7 +70,7 @@ def restore_all(
     *,
     disk: Disk | None = None,
 ) -> Restored:
-    """Restore every member of `initial_cluster` into a directory of its own under `parent`."""
+    """Restore each member of `initial_cluster` into a separate directory under `parent`."""
     cluster = new_cluster(initial_cluster)
     targets = tuple(Target(member.name, parent / f"{member.name}.etcd") for member in cluster.members)
     return _restore(source, changes, cluster, targets, parent, False, disk)
@@ -94,5 +94,5 @@ def _restore(
 
 
 def one_directory(target: Path) -> DataDirOptions:
-    """The data directory of a cluster of one member."""
+    """Return the options for restoring a single-member cluster into the data directory `target`."""
     return DataDirOptions(new_cluster(), (Target(DEFAULT_NAME, target),))

@@ -1,4 +1,6 @@
-"""A member without a process: its log is written entry by entry, and a backup is what `store.apply` makes of the log so far."""
+"""A simulated etcd member that runs without a process. Its WAL is built entry by entry, and its backups are produced by
+applying the entries with `store.apply`.
+"""
 
 from collections.abc import Iterable
 from pathlib import Path
@@ -16,7 +18,10 @@ from backstay.text.values import ClusterId, MemberId, Revision
 
 
 class SmallMember:
-    """The first of `members` members of a new cluster. With the `version` 3.4, backups have no term, and an index that lags."""
+    """The simulated first member of a new cluster of size `members`.
+
+    If `version` is 3.4, its backups have no Raft term and their consistent index lags behind the WAL.
+    """
 
     def __init__(self, version: str = "3.6.0", *, members: int = 1, first_id: int = 1) -> None:
         self.state = load_state(empty_database())
@@ -33,7 +38,7 @@ class SmallMember:
         self.ask(ClusterVersionSet(version))
 
     def ask(self, *bodies: Message, user: str = "") -> None:
-        """Log and apply requests."""
+        """Append the requests to the WAL and apply them."""
         for body in bodies:
             self._add(
                 EntryType.NORMAL, encode_request(Request(body, 1, user, self.state.access.revision if user else 0))
@@ -44,7 +49,7 @@ class SmallMember:
         self.ask(*(Put(f"{name}-{number}".encode(), f"{name} {len(self.entries)}".encode()) for number in range(count)))
 
     def backup(self, path: Path, *, meta: Iterable[tuple[bytes, bytes]] = ()) -> Path:
-        """Write a snapshot, without the records that a compaction deletes. `meta` replaces elements of that bucket."""
+        """Write a snapshot to `path`, omitting compacted records. `meta` overrides entries in the meta bucket."""
         state = self.state
         buckets = {name: dict(state.bucket_items(name)) for name in schema.BUCKETS if name != schema.KEY}
         if state.cluster.version.startswith("3.4"):
@@ -64,7 +69,9 @@ class SmallMember:
         return path
 
     def directory(self, path: Path, *, first: int = 1, commit: int | None = None, database: Path | None = None) -> Path:
-        """Write a data directory whose log has the entries from `first` on. Its database is the snapshot `database`, if given."""
+        """Write a data directory whose WAL starts at the entry `first`. If the snapshot `database` is given, it is used
+        as the database file.
+        """
         log, entries = wal.LogEncoder(), self.entries[first - 1 :]
         frames = [log.crc(), log.metadata(self._id, ClusterId(1))]
         for entry in entries:

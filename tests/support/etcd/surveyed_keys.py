@@ -1,4 +1,4 @@
-"""Reads the keys that a record survey has tracked, so that tests can compare them with a model."""
+"""Exposes the keys tracked by a `KeyspaceSurvey`, so that tests can compare them with a reference model."""
 
 from backstay.formats.record_scan import KeyspaceSurvey
 

@@ -1,7 +1,7 @@
-"""What a compaction leaves (etcd-files section 2.5), physically and for ever.
+"""A reference model of which key-value records remain on disk after a compaction (etcd-files section 2.5).
 
-Reading never needs it: a store is read by its compact revision, whether the records are gone already or not. Tests
-compare real servers' files with it, and the embedded store's checkpoints leave out what it leaves out.
+Reads do not need this model, because they honour the compact revision whether or not the records have been removed yet.
+Tests compare the files of real servers with it, and the embedded server's checkpoints omit the same records.
 """
 
 from collections.abc import Iterable, Iterator
@@ -12,10 +12,11 @@ from backstay.text.values import Revision
 
 
 def surviving_records(records: Iterable[Record], at: Revision, rule: HashRule) -> Iterator[Record]:
-    """Those of `records` (all of them, in order) that are still there when the compaction at `at` has finished.
+    """Yield the records that remain after a compaction at revision `at`. `records` must be complete and in order.
 
-    Everything above `at` stays; at or below it only the newest record of each key, and that only if it is a put. A
-    tombstone exactly at `at` stays in releases whose HashKV skips it (`rule`), for watchers that begin there.
+    All records above `at` are kept. At or below `at`, only the newest record of each key is kept, and only if it is a
+    put. In releases whose HashKV skips a tombstone at exactly `at` (see `rule`), that tombstone is kept for watchers
+    that start at this revision.
     """
     everything = list(records)
     newest = {record.item.key: position for position, record in enumerate(everything) if record.revision.main <= at}

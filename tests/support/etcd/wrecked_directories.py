@@ -1,6 +1,8 @@
-"""Copies of a data directory after a disaster: the log is purged, cut, torn or damaged, and the database is destroyed.
+"""Creates corrupted copies of a data directory, with a purged, truncated, torn or corrupted WAL and a destroyed
+database.
 
-etcd begins a new segment only after 64 MB. To purge a short log, its records are divided into segments here as etcd would do it.
+etcd only starts a new WAL segment after 64 MB. So that a short WAL can be purged, this module splits its records into
+segments the way etcd would.
 """
 
 import random
@@ -23,7 +25,7 @@ _PREALLOCATED = bytes(3 * _PAGE)
 
 @dataclass(frozen=True)
 class Wreck:
-    """What is done to a directory. With `is_purged`, the oldest segments are deleted."""
+    """The corruption to apply to a data directory. If `is_purged` is true, the oldest WAL segments are deleted."""
 
     log: str = "none"
     database: str = "missing"
@@ -35,7 +37,7 @@ class Wreck:
 
 
 class Original:
-    """The files of a stopped member."""
+    """The intact WAL and database of a stopped member."""
 
     def __init__(self, directory: Path) -> None:
         self._database = (directory / "member/snap/db").read_bytes()
@@ -52,7 +54,10 @@ class Original:
         self.last_index = max(self._indexes)
 
     def wreck(self, target: Path, wreck: Wreck, chosen: random.Random, *, keeps: int, purges: int = 2) -> Path:
-        """Write a wrecked copy to `target`. A purge keeps the entry `keeps`, and no entry before `purges`."""
+        """Write a corrupted copy of the data directory to `target`.
+
+        A purged WAL starts at a random entry between `purges` and `keeps`, so the entry `keeps` is never purged.
+        """
         starts = {chosen.randint(2, self.last_index) for _ in range(3)}
         first = chosen.randint(min(purges, keeps), keeps) if wreck.is_purged else 0
         segments = [(name, data) for name, data in self._segments({first, *starts}) if name.first_index >= first]
@@ -88,7 +93,7 @@ def _harm_log(segments: list[tuple[SegmentName, bytearray]], harm: str, chosen: 
     if harm == "cut":
         del segments[number + 1 :], data[at:]
         return
-    if harm == "torn":  # the disk has not written the sectors from here on
+    if harm == "torn":  # Simulate sectors that never reached the disk.
         del segments[number + 1 :], data[at - at % SECTOR_SIZE :]
     elif harm == "flipped":
         data[at] ^= 1 << chosen.randrange(8)

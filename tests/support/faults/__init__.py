@@ -1,1 +1,1 @@
-"""Disks, connections and other writers that go wrong at a chosen moment."""
+"""Fault injection for disks, network connections and concurrent writers."""

@@ -1,7 +1,8 @@
-"""Files that change while a command reads them: two snapshots of the same shape, and somebody who puts one over the other.
+"""Helpers that modify a snapshot file while a command is reading it.
 
-old, new = snapshot_of(b"o"), snapshot_of(b"n")        every page of one fits into the other
-with ConcurrentChange(path, new, change, seconds): ... after so many seconds it changes the file at `path`
+old, new = snapshot_of(b"o"), snapshot_of(b"n")        # two snapshots with the same page layout
+with ConcurrentChange(path, new, change, seconds):     # modifies `path` after `seconds`
+    ...
 """
 
 import hashlib
@@ -23,7 +24,7 @@ _PIECE_BYTES = 1 << 16
 
 @cache
 def snapshot_of(letter: bytes, *, keys: int = KEYS) -> bytes:
-    """A snapshot whose values consist of `letter`."""
+    """Return a snapshot in which every value is `letter` repeated."""
     cluster = Cluster()
     for number in range(keys):
         cluster.put(b"/registry/configmaps/%06d" % number, letter * VALUE_BYTES)
@@ -34,20 +35,20 @@ def snapshot_of(letter: bytes, *, keys: int = KEYS) -> bytes:
 
 
 def letters_in(database: Path) -> set[int]:
-    """The letters that the values of a database consist of: two are a mixture."""
+    """Return the distinct letters in the database's values. Two letters mean that two snapshots were mixed."""
     with open_file(database) as store:
         return {each for record in store.records() for each in record.item.value}
 
 
 def overwrite(path: Path, content: bytes) -> None:
-    """As `cp` and `rsync --inplace` do: piece by piece."""
+    """Overwrite the file in place, chunk by chunk, like `cp` or `rsync --inplace`."""
     with path.open("r+b", buffering=0) as file:
         for start in range(0, len(content), _PIECE_BYTES):
             file.write(content[start : start + _PIECE_BYTES])
 
 
 def overwrite_at_once(path: Path, content: bytes) -> None:
-    """In a single write, after which the old time of the last write is set again."""
+    """Overwrite the file in a single write, then restore its modification time."""
     before = path.stat()
     with path.open("r+b", buffering=0) as file:
         file.write(content)
@@ -55,33 +56,33 @@ def overwrite_at_once(path: Path, content: bytes) -> None:
 
 
 def cut_short(path: Path, content: bytes) -> None:
-    """To a third."""
+    """Truncate the file to a third of the length of `content`."""
     os.truncate(path, len(content) // 3)
 
 
 def replace(path: Path, content: bytes) -> None:
-    """As whoever is careful does: by a new file that gets the name."""
+    """Replace the file atomically by renaming a new file over it."""
     new = path.with_name("new")
     new.write_bytes(content)
     new.replace(path)
 
 
 def leave_alone(path: Path, content: bytes) -> None:
-    """Nothing happens."""
+    """Leave the file unchanged."""
 
 
 def give_another_name(path: Path, content: bytes) -> None:
-    """As who moves old backups aside."""
+    """Rename the file, like a script that moves old backups aside."""
     path.rename(path.with_name("moved"))
 
 
 def link(path: Path, content: bytes) -> None:
-    """As tools that keep many days in little space."""
+    """Create a hard link to the file, like backup tools that use hard links to save disk space."""
     path.with_name("linked").hardlink_to(path)
 
 
 def restrict(path: Path, content: bytes) -> None:
-    """To its owner."""
+    """Make the file accessible only to its owner."""
     path.chmod(0o600)
 
 
@@ -91,7 +92,9 @@ HARMLESS: tuple[Change, ...] = (replace, leave_alone)
 
 
 class ConcurrentChange:
-    """Makes one change on a thread while the `with` block runs, which lasts until it is made."""
+    """A context manager that modifies a file from a background thread after a delay. On exit, it waits for the
+    modification to finish.
+    """
 
     def __init__(self, path: Path, content: bytes, change: Change, seconds: float) -> None:
         self._thread = threading.Thread(target=self._run, args=(path, content, change, seconds))

@@ -1,4 +1,4 @@
-"""A store in which something happens around each commit: another writer is faster, or the lease is taken away."""
+"""An object store with hooks around each commit, for simulating a concurrent writer or a lost lease."""
 
 from collections.abc import Callable
 
@@ -7,7 +7,9 @@ from tests.support.services.memory_store import MemoryStore
 
 
 class OvertakingStore(MemoryStore):
-    """Calls `before` and `after` around each manifest that is put, but not around those that they put themselves."""
+    """An in-memory store that calls the `before` and `after` hooks around each manifest upload, except uploads made by
+    the hooks themselves.
+    """
 
     before: Callable[[], object] | None = None
     after: Callable[[], object] | None = None

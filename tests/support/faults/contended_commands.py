@@ -1,4 +1,4 @@
-"""The commands that are run against each other, and the check of one pair."""
+"""The list of commands to test for concurrent execution, and a helper that runs the test for one command."""
 
 import json
 import subprocess
@@ -10,7 +10,7 @@ NAMES = ("snapshot save", "snapshot restore", "snapshot rotate", "backup", "rest
 
 
 def contended(name: str, pairs: int, kills: int, seed: int, place: Path) -> dict[str, int]:
-    """The counts of `tests.support.faults.contention`, which ends with an error where something is not as it must be."""
+    """Run `tests.support.faults.contention` in a subprocess, assert that it succeeds and return its outcome counts."""
     command = [
         sys.executable,
         "-m",

@@ -1,10 +1,11 @@
-"""Commands that write one target at once, and commands that are killed: what is there afterwards, and what they said.
+"""A stress test that runs two commands against the same target concurrently, or kills a command, then checks the
+resulting files and output.
 
     python -m tests.support.faults.contention NAME PAIRS KILLS SEED PLACE
-        -> counts as JSON; ends with an AssertionError that tells
 
-A target is whole or as it was before, and whoever says "done" has done it. Children are forked, which nothing here forbids:
-gRPC is not loaded in this program, and no thread runs in the parent.
+The script prints outcome counts as JSON, or exits with an `AssertionError` that describes the failure. A target must be
+either complete or unchanged, and a command that reports success must have done its work. Forking is safe here because
+gRPC is not loaded and the parent process has no threads.
 """
 
 import functools
@@ -38,46 +39,48 @@ from tests.support.backups.snapshot_saves import save_content, source_of
 
 RECIPIENT = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
 CLEAR = ("target-exists", "blob-exists", "import-overtaken")
-"""Codes of errors that say: somebody else has written this meanwhile."""
+"""The error codes which indicate that another process wrote the target first."""
 
 
 @dataclass
 class Workspace:
-    """Where one command runs: a directory that is made anew from `start` for each case."""
+    """The working directory of a command, which is recreated from `start` for each test case."""
 
     start: Path
     place: Path
     points: int = 1
-    """How many the repository in `start` has."""
+    """The number of backups in the initial repository."""
 
     def anew(self) -> None:
-        """As in the beginning."""
+        """Reset the workspace to its initial contents."""
         shutil.rmtree(self.place, ignore_errors=True)
         shutil.copytree(self.start, self.place)
 
     def say(self, *arguments: object) -> int:
-        """One command line, with its own temporary files below `place`."""
+        """Run a backstay command with its temporary and state directories under `place`, and return the exit status."""
         environment = {"TMPDIR": str(self.place / "tmp"), "BACKSTAY_STATE_DIR": str(self.place / "state")}
         return run([str(each) for each in arguments], environment)
 
     def target(self, name: str) -> Path:
-        """Where a command writes."""
+        """Return the path of the output `name`."""
         return self.place / "out" / name
 
 
 Check = Callable[[Workspace, int], None]
-"""Given how many runs have said "done" (of a killed one nobody knows: -1)."""
+"""A function that checks a workspace, given the number of commands that succeeded, or -1 if the command was killed and
+its outcome is unknown.
+"""
 
 
 @dataclass(frozen=True)
 class Contest:
-    """A command, what must be true afterwards, and how many of two that run at once may succeed."""
+    """A command to test, its postcondition check, and how many of two concurrent invocations may succeed."""
 
     act: Callable[[Workspace], int]
     check: Check
     winners: tuple[int, ...] = (1,)
     is_sealed: bool = True
-    """Whether nothing that it writes may hold a value in clear, its unfinished files included."""
+    """Whether all files that the command writes, including incomplete files, must be free of plaintext values."""
 
 
 def _caught(function: Callable[[], object]) -> int:
@@ -122,7 +125,10 @@ def _rotated(workspace: Workspace, done: int) -> None:
 
 
 def _one_target(workspace: Workspace, done: int, *, name: str) -> None:
-    """The target is what a run alone writes, or is not there; beside it is nothing once a run has ended in order."""
+    """Assert that the target is either absent or identical to the output of an uncontended run.
+
+    Unless the command was killed, also assert that it left no other files behind.
+    """
     found = _files(workspace.place / "out")
     whole = {path: data for path, data in found.items() if path.split("/")[0] == name}
     if done > 0 or whole:
@@ -143,7 +149,7 @@ def _files(directory: Path) -> dict[str, bytes]:
 
 
 def _points(workspace: Workspace, done: int, *, name: str = "repository", before: int = 1) -> None:
-    """Every point is whole, and there is one for each run that said "done"."""
+    """Assert that the repository passes `check --read-data`. The repository may only be missing if no command succeeded."""
     store = workspace.place / name
     if not (store / "backstay.json").exists():
         assert done <= 0
@@ -181,7 +187,7 @@ CONTESTS: dict[str, Contest] = {
 
 
 def prepare(directory: Path) -> Workspace:
-    """What all cases begin with: two snapshots, and a sealed repository with one point."""
+    """Create the initial workspace for all test cases: two snapshots and an encrypted repository with one backup."""
     start = directory / "start"
     for name in ("out", "tmp", "state", "repository"):
         (start / name).mkdir(parents=True)
@@ -203,7 +209,9 @@ def prepare(directory: Path) -> Workspace:
 
 
 def begin(workspace: Workspace, contest: Contest, number: int) -> int:
-    """Let a child act; what it says goes to a file, and its status is that of the command."""
+    """Run the command in a forked child and return its PID. The child writes its output to a file and exits with the
+    command's status.
+    """
     child = os.fork()
     if child:
         return child
@@ -222,19 +230,19 @@ def begin(workspace: Workspace, contest: Contest, number: int) -> int:
 
 
 def ended(child: int) -> int:
-    """The status of a child; the signal as a negative number."""
+    """Wait for a child process and return its exit status, or the negated signal number if it was killed."""
     return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
 
 
 def no_secret_in_clear(workspace: Workspace, contest: Contest) -> None:
-    """Nothing that a killed run left behind holds a value that is to be sealed."""
+    """Assert that a killed command did not leave plaintext in files that must be encrypted."""
     for place in ("tmp", "state", "repository", *(("out",) if contest.is_sealed else ())):
         for path, data in _files(workspace.place / place).items():
             assert CANARY not in data, f"{place}/{path} holds a value in clear"
 
 
 def contend(name: str, pairs: int, kills: int, seed: int, directory: Path) -> dict[str, int]:
-    """Run the cases of one command; the counts say how they ended."""
+    """Run the concurrency and kill test cases for one command, and return the number of cases per outcome."""
     assert "grpc" not in sys.modules
     chance, contest, workspace, counts = random.Random(seed), CONTESTS[name], prepare(directory), Counter[str]()
     workspace.anew()

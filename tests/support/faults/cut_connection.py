@@ -1,7 +1,7 @@
-"""A plain proxy in front of a test's API server that ends a command after so many writes, as `kill -9` would.
+"""A plain HTTP proxy for a test API server that kills a command with SIGKILL after a given number of write requests.
 
 with CutConnection(plane.ports.api_server, authority) as proxy:
-    proxy.run([sys.executable, "-m", "backstay", ...], writes=1)      exit status; -9 if it was killed
+    proxy.run([sys.executable, "-m", "backstay", ...], writes=1)      # returns -9 if killed
 """
 
 import contextlib
@@ -20,7 +20,9 @@ _READS = ("GET", "HEAD")
 
 
 class CutConnection:
-    """The proxy. It forwards requests with their headers, over loopback only."""
+    """A loopback proxy that forwards requests and their headers to the API server, and kills the client when it exceeds
+    a write limit.
+    """
 
     def __init__(self, port: int, authority: Path) -> None:
         self._trust = ssl.create_default_context(cafile=str(authority))
@@ -43,7 +45,7 @@ class CutConnection:
                 answer = connection.getresponse()
                 text = answer.read()
                 connection.close()
-                with contextlib.suppress(BrokenPipeError, ConnectionResetError):  # the command was killed meanwhile
+                with contextlib.suppress(BrokenPipeError, ConnectionResetError):  # The command may have been killed.
                     self.send_response(answer.status)
                     self.send_header("Content-Length", str(len(text)))
                     self.end_headers()
@@ -62,7 +64,7 @@ class CutConnection:
         return f"http://127.0.0.1:{self._server.server_port}"
 
     def run(self, command: Sequence[str], writes: int) -> int:
-        """Run `command`, and kill it when it sends one more write than `writes`."""
+        """Run `command` and return its exit status. The command is killed if it sends more than `writes` write requests."""
         with self._lock:
             self._left = writes
             self._process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)

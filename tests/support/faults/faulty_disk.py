@@ -1,12 +1,12 @@
-"""Disks that go wrong at the nth durable step: to count steps, to fail one of them, or to die after it.
+"""`LocalDisk` subclasses that count disk operations, or that fail or crash at the nth operation.
 
-Each is a `LocalDisk`, so everything else really happens. Steps are numbered from 1 in the order in which the code under
-test takes them.
+All other operations go to the real disk. Operations (steps) are numbered from 1 in the order in which the code under
+test performs them.
 
-    counting = CountingDisk()                        run once, then `counting.steps` is how many there are
-    FailingDisk(3, errno.ENOSPC)                     step 3 raises; with `every_later` all steps from 3 on do
-    DyingDisk(3)                                     the process ends at step 3, like a power cut: for subprocesses only
-    DyingDisk(3, after=True)                         the same, but the step itself is still done
+    counting = CountingDisk()       after a run, `counting.steps` is the number of steps
+    FailingDisk(3, errno.ENOSPC)    step 3 raises; with `every_later`, all later steps also raise
+    DyingDisk(3)                    the process exits at step 3, as in a power failure (subprocesses only)
+    DyingDisk(3, after=True)        the process exits after completing step 3
 """
 
 import os
@@ -18,26 +18,26 @@ from backstay.durable import LocalDisk
 Buffers = Sequence[bytes | bytearray | memoryview]
 
 DEAD = 9
-"""The exit status of a process that a `DyingDisk` has ended."""
+"""The exit status of a process terminated by a `DyingDisk`."""
 
 
 class CountingDisk(LocalDisk):
-    """Counts the steps and remembers their names and subjects, as `publish one.db`."""
+    """A disk that counts its operations and logs the name and argument of each, such as `publish one.db`."""
 
     def __init__(self) -> None:
         self.log: list[str] = []
 
     @property
     def steps(self) -> int:
-        """How many steps were taken so far."""
+        """The number of disk operations so far."""
         return len(self.log)
 
     def step(self, name: str, subject: object) -> None:
-        """Called before every step; the subclasses go wrong here."""
+        """Log a disk operation before it runs. Subclasses override this hook to inject faults."""
         self.log.append(f"{name} {subject}")
 
     def done(self) -> None:
-        """Called after every step that succeeded."""
+        """Hook that is called after each successful disk operation."""
 
     def create(self, path: Path, mode: int) -> int:
         self.step("create", path.name)
@@ -82,7 +82,7 @@ class CountingDisk(LocalDisk):
 
 
 class FailingDisk(CountingDisk):
-    """Raises `OSError(error_number)` instead of taking step `failing`."""
+    """A disk that raises `OSError(error_number)` instead of performing operation number `failing`."""
 
     def __init__(self, failing: int, error_number: int, *, every_later: bool = False) -> None:
         super().__init__()
@@ -97,7 +97,10 @@ class FailingDisk(CountingDisk):
 
 
 class DyingDisk(CountingDisk):
-    """Ends the process with status `DEAD` at step `dying`, without any clean-up. A write is cut in half first."""
+    """A disk that terminates the process without cleanup, with status `DEAD`, at operation number `dying`.
+
+    Unless `after` is true, a write at that point only writes the first half of its data.
+    """
 
     def __init__(self, dying: int, *, after: bool = False) -> None:
         super().__init__()

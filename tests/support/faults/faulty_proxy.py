@@ -1,11 +1,11 @@
-"""A TCP proxy between a client and a server of this machine, which the test tells to misbehave.
+"""A TCP proxy that injects faults between a local client and server.
 
 with FaultyProxy(server.port) as proxy:
-    proxy.behave(PASS)           everything goes through
-    proxy.behave(REFUSE)         new connections are closed at once, those that are open are cut
-    proxy.behave(STALL)          connections are taken, and nothing is heard any more: half-open
-    proxy.behave(cut_after(n))   after so many bytes to the server every connection is cut, and then refused
-    proxy.behave(answer(503, body, times))   the next requests of HTTP are answered so, then everything goes through
+    proxy.behave(PASS)                       # forward all traffic
+    proxy.behave(REFUSE)                     # close new and existing connections
+    proxy.behave(STALL)                      # accept connections but never respond
+    proxy.behave(cut_after(n))               # disconnect after n bytes to the server, then refuse
+    proxy.behave(answer(503, body, times))   # return this for the next HTTP requests, then forward
 """
 
 import contextlib
@@ -21,7 +21,7 @@ _WAIT_SECONDS = 0.05
 
 @dataclass(frozen=True)
 class Behaviour:
-    """How connections are treated. `times` is how many requests are answered by the proxy itself, -1 for all."""
+    """How the proxy handles connections. `times` is the number of requests that the proxy responds to itself, or -1 for all."""
 
     name: str
     cut_bytes: int = -1
@@ -36,17 +36,17 @@ STALL = Behaviour("stall")
 
 
 def cut_after(sent: int) -> Behaviour:
-    """Cut everything once so many bytes have gone to the server."""
+    """Return a behaviour that drops all connections once `sent` bytes have been sent to the server."""
     return Behaviour("cut", cut_bytes=sent)
 
 
 def answer(status: int, body: bytes, times: int = -1) -> Behaviour:
-    """Answer requests of HTTP without asking the server."""
+    """Return a behaviour that responds to HTTP requests with `status` and `body` instead of forwarding them."""
     return Behaviour("answer", status=status, body=body, times=times)
 
 
 class FaultyProxy:
-    """Listens at `address`, by default on a port of its own; begins with `with`, ends with it."""
+    """A fault-injecting TCP proxy that listens on `address`, by default on a free port. Use it as a context manager."""
 
     def __init__(self, target: int, address: str = "127.0.0.1", port: int = 0) -> None:
         self._target = (address, target)
@@ -59,19 +59,19 @@ class FaultyProxy:
         self._ends = False
 
     def behave(self, behaviour: Behaviour) -> None:
-        """From now on; what is connected is cut, so that every client feels it."""
+        """Switch to `behaviour` and drop existing connections, so that the change affects every client."""
         with self._lock:
             self._behaviour, self._sent, self._answered = behaviour, 0, 0
         self._cut()
 
     @property
     def answered(self) -> int:
-        """How many requests the proxy has answered itself."""
+        """The number of requests that the proxy has responded to without forwarding them."""
         return self._answered
 
     @property
     def open_connections(self) -> int:
-        """How many sockets are open now."""
+        """The number of open sockets."""
         return len(self._open)
 
     def __enter__(self) -> Self:

@@ -1,7 +1,7 @@
-"""A firewall for the connections of this process alone: the members of a cluster still reach each other.
+"""A simulated firewall that only affects this process, so cluster members can still reach each other.
 
     with firewall(["https://127.0.0.2:2379"], drops=True):
-        ...                                 a connection to this address gets no answer; without `drops` it is refused
+        ...     # connections to this address hang; without `drops` they are refused
 
 Connections to other machines are always refused.
 """
@@ -16,7 +16,7 @@ from urllib.parse import urlsplit
 
 @contextmanager
 def firewall(urls: Iterable[str], *, drops: bool = False) -> Iterator[None]:
-    """Divert connections to `urls` to a port that refuses them, or to one that never answers."""
+    """Redirect connections to `urls` to a port that refuses them or, if `drops` is true, to a port that never responds."""
     closed = {(url.hostname, url.port) for url in map(urlsplit, urls)}
     connect, connect_ex = socket.socket.connect, socket.socket.connect_ex
     with socket.socket() as refusing, socket.create_server(("127.0.0.1", 0)) as silent:

@@ -1,10 +1,13 @@
-"""A disk whose power can be cut after every durable step: what reached the platters is known, everything else is doubtful.
+"""Simulates a power failure after each disk operation, where synced data survives and unsynced data may be lost.
 
-    disk = RecordedDisk(root); ... work ...; for image in images(disk, place, seed): open image.directory
+    disk = RecordedDisk(root)
+    ...  # run the workload
+    for image in images(disk, place):
+        ...  # open image.directory
 
-A `RecordedDisk` really works in `root` and writes down each step. `images` replays the steps up to each one and lays down
-what a machine may find afterwards: file bytes that were not synced are there, gone, or torn by sectors in any mixture;
-names that were not synced with their directory are there or not, in the order in which they were given.
+A `RecordedDisk` performs real I/O in `root` and records each operation. `images` replays the operations and, after each
+one, writes out the states that the file system could have after a crash. Unsynced file data may be present, lost or
+torn at sector boundaries. Unsynced directory changes may be lost, but are not reordered.
 """
 
 import os
@@ -19,7 +22,7 @@ from tests.support.server.durable_stores import put
 
 SECTOR = 512
 OPTIONS = StoreOptions(segment_size=2048)
-"""Segments that end after ten writes."""
+"""Store options with WAL segments small enough to fill up after ten writes."""
 
 Buffers = Sequence[bytes | bytearray | memoryview]
 VARIANTS = ("everything", "nothing", "torn", "torn-again")
@@ -36,7 +39,7 @@ class _Folder:
     durable: dict[str, _Node] = field(default_factory=dict)
     current: dict[str, _Node] = field(default_factory=dict)
     pending: list[dict[str, _Node]] = field(default_factory=list)
-    """The content after each change that was not synced, in order."""
+    """The directory's entries after each unsynced change, in order."""
 
     def change(self) -> None:
         self.pending.append(dict(self.current))
@@ -47,7 +50,7 @@ _Node = _File | _Folder
 
 @dataclass(frozen=True, slots=True)
 class Image:
-    """What may be found after the power was cut behind step `step`."""
+    """A possible file system state after a power failure that follows operation number `step`."""
 
     step: int
     name: str
@@ -57,18 +60,20 @@ class Image:
 
 
 class RecordedDisk(LocalStoreDisk):
-    """Works in `root` and remembers every step. `acknowledged` is the caller's count of what it was told is durable."""
+    """A disk that performs real I/O in `root` and records every operation. The caller counts the writes acknowledged as
+    durable in `acknowledged`.
+    """
 
     def __init__(self, root: Path) -> None:
         self.acknowledged = 0
         self.steps: list[tuple[str, tuple[object, ...], int]] = []
         self._root = root
-        self._paths: dict[int, int] = {}  # descriptor -> number of the file
-        self._numbers: dict[str, int] = {}  # path -> number of the file
+        self._paths: dict[int, int] = {}  # file descriptor -> file number
+        self._numbers: dict[str, int] = {}  # path -> file number
         self._next = 0
 
     def note(self, kind: str, *what: object) -> None:
-        """Remember one step, with what had been acknowledged before it."""
+        """Record one disk operation, together with the number of writes acknowledged before it."""
         self.steps.append((kind, what, self.acknowledged))
 
     def create(self, path: Path, mode: int) -> int:
@@ -143,7 +148,7 @@ class RecordedDisk(LocalStoreDisk):
 
 
 class _Machine:
-    """The file system as the steps leave it: what programs see, and what is on the platters."""
+    """A model of the file system that tracks both the contents visible to processes and the contents that are durable on disk."""
 
     def __init__(self) -> None:
         self.root = _Folder()
@@ -207,22 +212,26 @@ class _Machine:
 
 
 class FastDisk(LocalStoreDisk):
-    """Syncs nothing: for opening images, which nobody keeps."""
+    """A disk that skips fsync, for opening disposable crash images."""
 
     def sync(self, descriptor: int) -> None:
-        """Nothing waits."""
+        """Skip the fsync."""
 
     def sync_data(self, descriptor: int) -> None:
-        """Nothing waits."""
+        """Skip the fdatasync."""
 
     def sync_directory(self, path: Path) -> None:
-        """Nothing waits."""
+        """Skip the directory fsync."""
 
 
 def images(
     disk: RecordedDisk, place: Path, *, steps: Collection[int] | None = None, variants: Sequence[str] = VARIANTS
 ) -> Iterator[Image]:
-    """The images after each step (or those in `steps`), in each of `variants`. The caller removes what it has seen."""
+    """Yield a crash image in each of `variants` after every recorded operation, or only after the operations in
+    `steps`.
+
+    The caller must delete each image after using it.
+    """
     machine = _Machine()
     for step, (kind, what, acknowledged) in enumerate(disk.steps):
         machine.take(kind, what)
@@ -264,7 +273,9 @@ def _bytes_of(file: _File, variant: str, chance: random.Random) -> bytes:
 
 
 def live(disk: RecordedDisk, root: Path) -> None:
-    """The life that is cut off: founding, writing over several segments, checkpoints that grow the base and write it anew."""
+    """Run the workload for power-failure tests: create a store, write across several WAL segments, and take both
+    incremental and full checkpoints.
+    """
     store = open_store(root / "data", disk=disk, options=OPTIONS)
 
     def write(count: int) -> None:

@@ -1,1 +1,1 @@
-"""How tests are selected, sampled and timed, and the real programs that they run against."""
+"""The test harness: test selection, sampling and timing, and the real servers that tests run against."""

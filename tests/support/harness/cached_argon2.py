@@ -1,4 +1,4 @@
-"""The real Argon2id, computed once for each input. Every command with a passphrase would otherwise take a second."""
+"""A caching wrapper around Argon2id. Without it, every command that uses a passphrase would take a second."""
 
 import functools
 from typing import Any

@@ -1,9 +1,9 @@
-"""What each test and each fixture costs in processor time, the processes included that it started and waited for.
+"""A pytest plugin that measures the CPU time of each test and fixture, including child processes that it waited for.
 
-    make test PYTEST_ARGS='-p tests.support.harness.costs'                      the dearest, after the run
-    make test PYTEST_ARGS='-p tests.support.harness.costs --costs=costs.tsv'    all of them: kind, processor seconds, seconds, name
+    make test PYTEST_ARGS='-p tests.support.harness.costs'                      list the most expensive tests
+    make test PYTEST_ARGS='-p tests.support.harness.costs --costs=costs.tsv'    write kind, CPU time, wall time, name
 
-Processor time, because it says the same on a busy machine; `--durations` of pytest counts waiting too.
+Unlike the wall time reported by pytest's `--durations`, CPU time stays comparable on a busy machine.
 """
 
 import resource
@@ -19,7 +19,7 @@ PROPERTY = "costs"
 
 
 class Cost(NamedTuple):
-    """One phase of a test, or one call of a fixture (which also counts in the phase that it is part of)."""
+    """The cost of one test phase or one fixture setup. A fixture's cost is also included in the phase that ran it."""
 
     kind: str
     processor: float
@@ -28,7 +28,7 @@ class Cost(NamedTuple):
 
 
 class Watch:
-    """The times since it was made."""
+    """A stopwatch that measures CPU time and wall time since its creation."""
 
     def __init__(self) -> None:
         self._processor, self._time = processor_time(), time.monotonic()
@@ -38,13 +38,15 @@ class Watch:
 
 
 def processor_time() -> float:
-    """Seconds that this process and its ended children have had of a processor."""
+    """Return the CPU time in seconds used by this process and its terminated children."""
     used = [resource.getrusage(who) for who in (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN)]
     return sum(each.ru_utime + each.ru_stime for each in used)
 
 
 class Recorder:
-    """Measures where the tests run, and adds up where the reports arrive."""
+    """A pytest plugin that measures costs in the process that runs the tests and aggregates them in the process that
+    receives the reports.
+    """
 
     def __init__(self, path: str | None) -> None:
         self._file = open(path, "w", buffering=1) if path else None  # noqa: SIM115

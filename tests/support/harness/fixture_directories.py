@@ -1,7 +1,8 @@
-"""A plugin of pytest: it removes the directories of a module's fixture when that ends, unless a test has failed meanwhile.
+"""A pytest plugin that deletes a module-scoped fixture's temporary directories at teardown, unless a test has failed in
+the meantime.
 
-pytest does this only for `tmp_path`. The soak mixes the tests of all modules, so it makes their fixtures again and again,
-and some of them fill more than a gigabyte.
+pytest only does this for `tmp_path`. The soak suite interleaves tests from all modules, so it recreates their fixtures
+many times, and some fixtures use more than a gigabyte.
 """
 
 import shutil
@@ -27,7 +28,9 @@ def pytest_fixture_setup(
             for directory in made:
                 shutil.rmtree(directory, ignore_errors=True)
 
-    fixturedef.addfinalizer(remove)  # before the fixture adds its own, so that its servers have ended by then
+    # Register this finalizer before the fixture's finalizers, so that it runs after the fixture's servers have
+    # stopped.
+    fixturedef.addfinalizer(remove)
     try:
         return (yield)
     finally:

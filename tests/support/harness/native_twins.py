@@ -1,4 +1,4 @@
-"""Runs a function with and without the Rust extension, on random records."""
+"""Helpers for comparing the Rust extension with the Python implementation on random key-value records."""
 
 import random
 from collections.abc import Callable, Iterator
@@ -17,7 +17,7 @@ def without_extension() -> Iterator[None]:
 
 
 def both[Result](action: Callable[[], Result]) -> tuple[Result | str, Result | str]:
-    """What the extension gives, and what Python alone does: results, or errors in their words."""
+    """Run `action` with and without the Rust extension, and return the result or error message of each run."""
     found = answer_of(action)
     with without_extension():
         return found, answer_of(action)
@@ -31,7 +31,7 @@ def answer_of[Result](action: Callable[[], Result]) -> Result | str:
 
 
 def random_records(chance: random.Random) -> list[mvcc.Record]:
-    """A history as etcd writes it, and now and then something that etcd never writes."""
+    """Generate a random etcd history that occasionally contains an invalid record."""
     lives: dict[bytes, tuple[int, int]] = {}
     made = []
     for main in range(2, chance.choice([3, 40, 900])):

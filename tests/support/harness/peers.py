@@ -1,8 +1,8 @@
-"""The real etcds and other servers (tools) that tests run against: what `make peers` installed, and what is missing.
+"""Locates the real etcd releases (peers) and other servers (tools) that `make peers` installs for tests.
 
-Tests take the fixture `etcd_peer` (`each_release`) or `newest_peer` (one), or call `peer("3.5.35")`; for another server
-they call `tool("sshd")`. What is not there skips the test with `NOT_FOUND` and the recorded reason; `conftest` counts
-those for the summary.
+Tests use the `etcd_peer` fixture for each release or `newest_peer` for the latest, or call `peer("3.5.35")`. For other
+servers they call, for example, `tool("sshd")`. If a server is not installed, the test is skipped with `NOT_FOUND` and
+the recorded reason, and `conftest` counts these skips for the summary.
 """
 
 from collections.abc import Mapping, Sequence
@@ -21,12 +21,12 @@ NOT_FOUND = "peer not found: "
 VERSIONS = tuple(release.version for release in catalogue.wanted() if release.is_etcd)
 
 permitted: tuple[str, ...] | None = None
-"""The peers that the suite of the running test installs; None if it installs all."""
+"""The test servers installed for the current test's suite, or None if the suite installs all of them."""
 
 
 @dataclass(frozen=True, slots=True)
 class Peer:
-    """The programs of one release of etcd. `etcdutl` came with 3.5."""
+    """The binaries of one etcd release. `etcdutl` was introduced in 3.5."""
 
     version: str
     etcd: Path
@@ -35,13 +35,15 @@ class Peer:
 
     @property
     def release(self) -> tuple[int, int]:
-        """(3, 5) of 3.5.35: what decides about formats and rules."""
+        """The major and minor version, such as (3, 5) for 3.5.35, which determine file formats and behaviour."""
         major, minor, _ = self.version.split(".")
         return int(major), int(minor)
 
     @property
     def answers_before_logging(self) -> bool:
-        """Whether a single member acknowledges a write before its log has it, so that a kill may lose the last one."""
+        """Whether a single-member cluster of this release acknowledges a write before it reaches the WAL, so that
+        SIGKILL can lose the last write.
+        """
         return int(self.version.split(".")[2]) < {(3, 4): 21, (3, 5): 5}.get(self.release, 0)
 
     def __str__(self) -> str:
@@ -50,7 +52,7 @@ class Peer:
 
 @dataclass(frozen=True, slots=True)
 class Tool:
-    """Another server: the directory of its programs and libraries, and the environment that they run in."""
+    """An installed test server other than etcd: the directory of its binaries and libraries, and its environment variables."""
 
     name: str
     version: str
@@ -59,13 +61,13 @@ class Tool:
 
     @property
     def program(self) -> Path:
-        """The program that bears the tool's name."""
+        """The path of the tool's main binary."""
         return self.directory / self.name
 
 
 @cache
 def find(version: str) -> Peer | str:
-    """The peer of a version, or the reason why it is not here."""
+    """Return the installed etcd release `version`, or the reason why it is unavailable."""
     found = locate(version)
     if isinstance(found, str):
         return found
@@ -76,7 +78,7 @@ def find(version: str) -> Peer | str:
 
 @cache
 def find_tool(name: str) -> Tool | str:
-    """The tool of a name, or the reason why it is not here."""
+    """Return the installed tool `name`, or the reason why it is unavailable."""
     found = locate(name)
     if isinstance(found, str):
         return found
@@ -85,7 +87,7 @@ def find_tool(name: str) -> Tool | str:
 
 
 def locate(key: str) -> tuple[PeerRelease, Path] | str:
-    """An entry of the versions file and its directory, or the reason why it is not here."""
+    """Return the `versions.toml` entry for `key` and its installation directory, or the reason why it is unavailable."""
     releases = {release.key: release for release in catalogue.wanted()}
     if key not in releases:
         raise LookupError(f"`{key}` is not in tools/peers/versions.toml")
@@ -97,26 +99,28 @@ def locate(key: str) -> tuple[PeerRelease, Path] | str:
 
 
 def require_permitted(key: str) -> None:
-    """Fail if the suite does not install this peer. Otherwise the test would pass only where another suite has run before."""
+    """Fail the test if its suite does not install the server `key`, because the test would then depend on another suite
+    having run first.
+    """
     if permitted is not None and key not in permitted and not (key in VERSIONS and not is_older(key)):
         pytest.fail(f"the suite of this test does not install {key}: move the test, or see tools/suites.py")
 
 
 @cache
 def is_older(version: str) -> bool:
-    """Whether a newer release of etcd is here."""
+    """Check whether an etcd release newer than `version` is installed."""
     directory = catalogue.cache_directory()
     newer = takewhile(lambda release: release.version != version, catalogue.newest_first(catalogue.wanted()))
     return any(not catalogue.absence(release, catalogue.place(release, directory)) for release in newer)
 
 
 def each_release(versions: Sequence[str] = VERSIONS) -> list[Any]:
-    """Releases of etcd as parameters of a test. The older ones wait for `make soak`, except in `tests/formats`."""
+    """Return the etcd releases as test parameters. Older releases only run in `make soak`, except for tests in `tests/formats`."""
     return [pytest.param(each, marks=[pytest.mark.older_etcd] if is_older(each) else []) for each in versions]
 
 
 def peer(version: str) -> Peer:
-    """The peer of a version; skips the running test when it is not here."""
+    """Return the etcd release `version`, or skip the test if it is not installed."""
     require_permitted(version)
     found = find(version)
     if isinstance(found, str):
@@ -125,7 +129,7 @@ def peer(version: str) -> Peer:
 
 
 def tool(name: str) -> Tool:
-    """The tool of a name; skips the running test when it is not here."""
+    """Return the tool `name`, or skip the test if it is not installed."""
     require_permitted(name)
     found = find_tool(name)
     if isinstance(found, str):
@@ -134,7 +138,7 @@ def tool(name: str) -> Tool:
 
 
 def newest() -> Peer:
-    """The newest release that is here; skips the running test when there is none."""
+    """Return the newest installed etcd release, or skip the test if there is none."""
     for release in catalogue.newest_first(catalogue.wanted()):
         found = find(release.version)
         if isinstance(found, Peer):
@@ -143,7 +147,7 @@ def newest() -> Peer:
 
 
 def newest_kubernetes() -> Tool:
-    """The newest API server that is here, with its controllers and kubectl; fails when there is none."""
+    """Return the newest installed Kubernetes release (API server, controllers and kubectl), or fail the test if there is none."""
     names = [each.name for each in catalogue.wanted() if each.name.partition("-")[0] == "kubernetes"]
     found = [tool for name in names if isinstance(tool := find_tool(name), Tool)]
     if not found:
@@ -152,7 +156,9 @@ def newest_kubernetes() -> Tool:
 
 
 def missing() -> dict[str, str]:
-    """Name -> reason of every release and tool that `make peers` installs and that is not here. Starts none of them."""
+    """Return the etcd releases and tools that `make peers` should install but that are missing, each mapped to the
+    reason. Does not run any binary.
+    """
     directory = catalogue.cache_directory()
     reasons = catalogue.recorded_reasons(directory)
     found = {}

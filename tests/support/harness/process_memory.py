@@ -1,4 +1,4 @@
-"""The resident memory of a process."""
+"""Measures the resident memory of a process."""
 
 from pathlib import Path
 
@@ -6,6 +6,6 @@ from tests.support.etcd.etcd_process import EtcdProcess
 
 
 def resident(server: EtcdProcess) -> int:
-    """Bytes of memory of the server's process."""
+    """Return the resident set size of the server process, in bytes."""
     status = Path(f"/proc/{server.pid}/status").read_text(encoding="ascii")
     return next(int(line.split()[1]) << 10 for line in status.splitlines() if line.startswith("VmRSS"))

@@ -1,10 +1,10 @@
-"""A clock for tests that wait for a process."""
+"""A fake clock for tests that wait for a process."""
 
 from datetime import UTC, datetime
 
 
 class RunningClock:
-    """Time that passes only while somebody waits."""
+    """A fake clock that only advances when `sleep` is called."""
 
     def __init__(self) -> None:
         self.seconds = 0.0
@@ -16,4 +16,5 @@ class RunningClock:
         return self.seconds
 
     def sleep(self, seconds: float) -> None:
-        self.seconds += max(seconds, 1.0)  # every look reads the processes of the whole machine
+        # Advance by at least one second, because each poll scans all processes on the machine.
+        self.seconds += max(seconds, 1.0)

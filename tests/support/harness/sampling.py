@@ -1,11 +1,12 @@
-"""A part of a long proof for its own suite, the whole for `make soak`.
+"""Helpers that run a sample of an exhaustive test in its regular suite and all cases in `make soak`.
 
     def test_every_flipped_byte_is_found(sample: Sample) -> None:
         for place in sample(range(len(data)), 5):              # every fifth byte, or every byte
 
     @pytest.mark.parametrize("seed", few(range(8), 2))         # two seeds, or eight
 
-A sample is the same in every run, so that a failure comes back. Only generated cases are sampled: written ones all run.
+Samples are deterministic, so failures are reproducible. Only generated cases are sampled; explicitly written cases
+always run.
 """
 
 from collections.abc import Sequence
@@ -15,26 +16,32 @@ import pytest
 
 
 class Sample(Protocol):
-    """The fixture `sample`: the cases to run out of all `cases`, of which one in `count` is enough for every day."""
+    """The type of the `sample` fixture, which selects one in every `count` cases in a regular run and all cases in the
+    soak suite.
+    """
 
     def __call__[Case](self, cases: Sequence[Case], count: int) -> Sequence[Case]: ...
 
 
 def one_in[Case](cases: Sequence[Case], count: int) -> Sequence[Case]:
-    """The first of every `count` cases."""
+    """Return every `count`-th case, starting with the first."""
     return cases[::count]
 
 
 def all_of[Case](cases: Sequence[Case], count: int) -> Sequence[Case]:
-    """Every case."""
+    """Return all cases, ignoring `count`."""
     return cases
 
 
 def few(values: Sequence[Any], count: int) -> list[Any]:
-    """Generated parameters, of which the test's own suite runs the first `count`, and `make soak` the others."""
+    """Return `values` as test parameters, of which the first `count` run in the test's regular suite and the rest in
+    `make soak`.
+    """
     return [*values[:count], *(pytest.param(each, marks=pytest.mark.soak) for each in values[count:])]
 
 
 def also_in_integration(values: Sequence[Any], count: int) -> list[Any]:
-    """Parameters of a recovery or a lab. Its own suite runs all, and `make test-integration` also runs the first `count`."""
+    """Return `values` as parameters for a recovery or lab test, marking the first `count` to also run in
+    `make test-integration`.
+    """
     return [*(pytest.param(each, marks=pytest.mark.integration) for each in values[:count]), *values[count:]]

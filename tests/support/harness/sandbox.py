@@ -1,6 +1,6 @@
-"""A plugin of pytest: each file of tests gets a sandbox instead of this machine, and so does every process that it starts.
+"""A pytest plugin that runs each test file, and every process that it starts, in a sandbox.
 
-Whoever runs the tests may be root on a host with real backups. `backstay.runtime.machine` says what a sandbox replaces.
+The tests may be run as root on a host with real backups. See `backstay.runtime.machine` for what the sandbox replaces.
 """
 
 import errno
@@ -19,9 +19,9 @@ from tools.peers import catalogue
 from tools.setup_environment import native_cache
 
 NO_SANDBOX = {SANDBOX_VARIABLE: ""}
-"""For a process in a chroot or in private namespaces, whose `/` already belongs to the test."""
+"""The environment that disables the sandbox, for a process whose `/` is already isolated by a chroot or private namespaces."""
 REAL_HOME = {"HOME": os.path.expanduser("~")}
-"""For installers and compilers, which need their user's settings and caches."""
+"""The environment that restores the real home directory, for installers and compilers that need the user's settings and caches."""
 
 _OF_TESTS = (
     "BACKSTAY_NATIVE",
@@ -40,7 +40,7 @@ _NO_AWS_ACCOUNT = {
 
 
 def pytest_configure() -> None:
-    """Forget the settings of the person who runs the tests, except where the caches are."""
+    """Remove the user's own settings from the environment, keeping the cache locations."""
     caches = {"BACKSTAY_PEERS": str(catalogue.cache_directory()), "BACKSTAY_NATIVE_CACHE": str(native_cache())}
     for name in list(os.environ):
         if name.startswith(_OF_USER) and name not in _OF_TESTS:
@@ -50,7 +50,7 @@ def pytest_configure() -> None:
 
 @pytest.fixture(scope="session", autouse=True)
 def sandboxes() -> Iterator[Path]:
-    """The parent of all sandboxes, and itself the sandbox of the fixtures that several files share."""
+    """Yield the parent directory of all sandboxes, which is also the sandbox for fixtures shared between test files."""
     with (
         tempfile.TemporaryDirectory(prefix="tests-", ignore_cleanup_errors=True) as directory,
         pytest.MonkeyPatch.context() as patch,
@@ -63,7 +63,7 @@ def sandboxes() -> Iterator[Path]:
 
 @pytest.fixture(scope="module", autouse=True)
 def sandbox(sandboxes: Path) -> Iterator[Path]:
-    """The root directory of the machine, as the tests of this file see it."""
+    """Yield the sandbox directory that the tests in this file see as the machine's root directory."""
     directory = Path(tempfile.mkdtemp(prefix="", dir=sandboxes))
     with pytest.MonkeyPatch.context() as patch:
         _enter(directory, patch)
@@ -72,18 +72,20 @@ def sandbox(sandboxes: Path) -> Iterator[Path]:
 
 @pytest.fixture
 def without_sandbox(monkeypatch: pytest.MonkeyPatch) -> None:
-    """For a test of the real defaults. It may compute them, but must not use them."""
+    """Disable the sandbox to test the real default values. The test may compute these defaults but must not act on them."""
     monkeypatch.delenv(SANDBOX_VARIABLE)
 
 
 def _enter(directory: Path, patch: pytest.MonkeyPatch) -> None:
-    directory.chmod(0o755)  # some tests become another user
+    directory.chmod(0o755)  # Some tests switch to another user.
     for name in (SANDBOX_VARIABLE, "HOME", "TMPDIR"):
         patch.setenv(name, str(directory))
 
 
 def _pass_on_to_children(patch: pytest.MonkeyPatch) -> None:
-    """Many tests give a process only a few variables, as sudo and systemd do. It must stay in the sandbox all the same."""
+    """Patch `Popen` to keep child processes in the sandbox even if a test gives them a minimal environment, as sudo and
+    systemd do.
+    """
     start = subprocess.Popen.__init__
 
     def start_in_sandbox(*arguments: Any, env: Mapping[str, str] | None = None, **options: Any) -> None:
@@ -95,7 +97,10 @@ def _pass_on_to_children(patch: pytest.MonkeyPatch) -> None:
 
 
 def _refuse_usual_ports(patch: pytest.MonkeyPatch) -> None:
-    """Made-up hosts and sample data name etcd's usual addresses. Whoever answers there is not ours, except in a private network."""
+    """Refuse connections to etcd's default ports on localhost, except inside a private network namespace.
+
+    Simulated hosts and sample data use these addresses, and a server that listens there does not belong to the tests.
+    """
     network = Path("/proc/thread-self/ns/net")
     of_machine = network.readlink()
     real_connect = socket.socket.connect

@@ -1,4 +1,4 @@
-"""Finds the statements of a package that some work has not run.
+"""Finds the statements in a package that a block of code did not execute.
 
 with StatementCoverage(package) as coverage:
     ...
@@ -13,7 +13,9 @@ from typing import Any, Self
 
 
 class StatementCoverage:
-    """Covers the bodies of all functions, except `assert_never`. A function is no longer traced once all of it has run."""
+    """Tracks statement coverage of all function bodies, excluding `assert_never` calls. Tracing stops for a function
+    once it is fully covered.
+    """
 
     def __init__(self, package: ModuleType) -> None:
         self._waiting: dict[tuple[str, str], set[int]] = {}
@@ -24,7 +26,7 @@ class StatementCoverage:
 
     @property
     def missing(self) -> list[str]:
-        """As FILE:LINE."""
+        """The statements that were not executed, in FILE:LINE format."""
         return [f"{Path(file).name}:{line}" for (file, _), lines in self._waiting.items() for line in sorted(lines)]
 
     def __enter__(self) -> Self:
@@ -44,7 +46,7 @@ class StatementCoverage:
 
 
 def _lines_of(node: ast.AST) -> set[int]:
-    """The first line of each statement in `node`, without docstrings and inner functions."""
+    """Return the first line number of each statement in `node`, excluding docstrings and the bodies of nested functions."""
     lines = set()
     for child in ast.iter_child_nodes(node):
         is_exempt = isinstance(child, ast.Expr) and ast.unparse(child).startswith(("'", '"', "assert_never("))

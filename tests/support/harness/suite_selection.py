@@ -1,6 +1,8 @@
-"""A plugin of pytest: `--suite NAME` selects the tests of one suite of `tools/suites.py`, and gives each its time limit.
+"""A pytest plugin that adds `--suite NAME`, which selects the tests of one suite from `tools/suites.py` and sets their
+timeouts.
 
-`--suite soak` shuffles its tests by `--seed`, keeps those with the numbers of `--cases`, and starts none after `--minutes`.
+`--suite soak` shuffles the tests using `--seed`, runs the range given by `--cases`, and stops starting new tests after
+`--minutes`.
 """
 
 import argparse
@@ -30,13 +32,13 @@ from tools.suites import (
 
 OWN_SUITE = pytest.StashKey[Suite]()
 DEADLINE = pytest.StashKey[float]()
-"""The time of `time.monotonic` after which no test starts."""
+"""The `time.monotonic` deadline after which no more tests are started."""
 NUMBER = pytest.StashKey[int]()
-"""The place of a test in the order of the soak, from 1 on."""
+"""A test's 1-based position in the soak order."""
 LEFT_OUT = pytest.StashKey[list[int]]()
-"""The numbers of the tests for which the time was over."""
+"""The numbers of the tests that did not run because the deadline had passed."""
 COUNTS = pytest.StashKey[dict[str, int]]()
-"""The number of selected tests under the name "", and that of the deselected ones by the name of their suite."""
+"""The number of deselected tests per suite name. The key "" holds the number of selected tests."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -47,7 +49,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def _numbers(text: str) -> tuple[int, int | None]:
-    """The first and the last number of `1-500`, `501-` or `17`."""
+    """Parse a range such as `1-500`, `501-` or `17` into its first and last number."""
     match = re.fullmatch(r"([1-9]\d*)(-(\d*))?", text)
     if match is None or (match[3] and int(match[3]) < int(match[1])):
         raise argparse.ArgumentTypeError(f"{text!r} is no range such as 1-500, 501- or 17")
@@ -62,18 +64,18 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def selected_suite(config: pytest.Config) -> Suite | None:
-    """The suite of `--suite`."""
+    """Return the suite selected with `--suite`, if any."""
     return SUITES.get(config.getoption("--suite"))
 
 
 def folder_of(path: Path, config: pytest.Config) -> str:
-    """The folder of `tests/` that has `path`; "" for a path elsewhere."""
+    """Return the subdirectory of `tests/` that contains `path`, or "" if `path` is outside `tests/`."""
     tests = config.rootpath / "tests"
     return path.relative_to(tests).parts[0] if tests in path.parents else ""
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Do not even import the folders and files of other suites."""
+    """Ignore directories and files that belong to other suites, so that they are not imported."""
     suite, folder = selected_suite(config), folder_of(collection_path, config)
     if suite is None or folder not in BY_FOLDER:
         return None
@@ -100,7 +102,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         _limit_time(item, max(own.limit_seconds, (suite or own).limit_seconds))
     if suite is SOAK:
         selected = _cases_of_soak(selected, config)
-    elif suite is INTEGRATION:  # the manual's files take longest, so they must not start last
+    elif suite is INTEGRATION:  # The documentation tests are the slowest, so start them first.
         selected.sort(key=lambda item: folder_of(item.path, config) != "docs")
     items[:] = selected
     config.hook.pytest_deselected(items=deselected)
@@ -110,7 +112,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def _cases_of_soak(tests: list[pytest.Item], config: pytest.Config) -> list[pytest.Item]:
-    """The tests of `--cases`, in the order of `--seed`. A new test does not change the order of the others."""
+    """Shuffle the tests using `--seed` and return the range selected by `--cases`. Adding a test does not change the
+    relative order of the others.
+    """
     seed = config.getoption("--seed")
     ordered = sorted(tests, key=lambda item: hashlib.sha256(f"{seed} {item.nodeid}".encode()).digest())
     for number, item in enumerate(ordered, 1):
@@ -120,7 +124,9 @@ def _cases_of_soak(tests: list[pytest.Item], config: pytest.Config) -> list[pyte
 
 
 def _suites_of(item: pytest.Item, cases_in_ci: Counter[str]) -> tuple[Suite, ...]:
-    """Return the suites of a test case. `cases_in_ci` counts the cases of each function that `extended(after=N)` leaves in CI."""
+    """Return the suites that a test case belongs to. `cases_in_ci` counts, per test function, the cases that
+    `extended(after=N)` keeps in CI.
+    """
     folder = folder_of(item.path, item.config)
     if folder not in BY_FOLDER:
         raise pytest.UsageError(f"{item.nodeid} is in no suite: add its folder to tools/suites.py")
@@ -137,7 +143,7 @@ def _suites_of(item: pytest.Item, cases_in_ci: Counter[str]) -> tuple[Suite, ...
 
 
 def _is_sampled(item: pytest.Item) -> bool:
-    """Whether the test tries only a part of its cases in its own suite, and all of them in `make soak`."""
+    """Check whether the test runs a sample of its cases in its regular suite and all cases in `make soak`."""
     return "sample" in getattr(item, "fixturenames", ()) or hasattr(getattr(item, "obj", None), "hypothesis")
 
 
@@ -151,7 +157,7 @@ def _limit_time(item: pytest.Item, seconds: int) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_protocol(item: pytest.Item) -> bool | None:
-    """After the deadline, leave the test out. The summary counts such tests."""
+    """Do not run the test if the deadline has passed, and record it for the summary."""
     if time.monotonic() > item.config.stash.get(DEADLINE, float("inf")):
         item.config.stash[LEFT_OUT].append(item.stash.get(NUMBER, 0))
         return True
@@ -161,14 +167,14 @@ def pytest_runtest_protocol(item: pytest.Item) -> bool | None:
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_testnodedown(node: Any) -> None:
-    """With xdist, each worker collects all tests, and the process that prints the summary collects none."""
+    """Copy the test counts from an xdist worker, because the controller that prints the summary does not collect tests."""
     if counts := getattr(node, "workeroutput", {}).get("counts"):
         node.config.stash[COUNTS] = counts
         node.config.stash[LEFT_OUT] += node.workeroutput["left out"]
 
 
 def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
-    """Count the tests that were left to other suites, and those for which the time was over."""
+    """Report how many tests belong to other suites and how many ran before the deadline."""
     counts = dict(config.stash.get(COUNTS, {}))
     selected = counts.pop("", 0)
     if counts:

@@ -1,13 +1,14 @@
-"""Suspends a process, as a paused virtual machine is."""
+"""Suspends a process to simulate a paused virtual machine."""
 
 import os
 import signal
 
 
 def suspend(pid: int) -> None:
-    """Send SIGSTOP to a child of this process, and wait until all its threads have stopped.
+    """Send SIGSTOP to a child process and wait until all of its threads have stopped.
 
-    The threads go on until one of them has taken the signal. On a busy machine, that is long enough for etcd to pass a write on.
+    The threads keep running until one of them handles the signal. On a busy machine, that delay is long enough for etcd
+    to replicate a write.
     """
     os.kill(pid, signal.SIGSTOP)
     os.waitid(os.P_PID, pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)

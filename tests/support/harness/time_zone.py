@@ -1,6 +1,7 @@
-"""A pytest plugin that runs the tests of storages, credentials and schedules outside UTC, including their child processes.
+"""A pytest plugin that runs the storage, credential and schedule tests, and their child processes, in a non-UTC time
+zone.
 
-CI machines use UTC, where code that confuses local time with UTC passes every test.
+CI machines use UTC, which would hide bugs that confuse local time with UTC.
 """
 
 import os
@@ -38,7 +39,7 @@ def time_zone(request: pytest.FixtureRequest) -> Iterator[None]:
 
 @contextmanager
 def local_zone(name: str) -> Iterator[None]:
-    """Give this process a time zone other than UTC."""
+    """Temporarily switch this process to the non-UTC time zone `name`."""
     try:
         with pytest.MonkeyPatch.context() as patch:
             patch.setenv("TZ", name)

@@ -1,1 +1,1 @@
-"""Hosts on scratch roots, their supervisors, and the ways to reach them."""
+"""Simulated hosts in temporary root directories, with their process supervisors and remote access."""

@@ -1,4 +1,6 @@
-"""An Ansible controller, and hosts that are directories behind a real sshd, with a simulated systemd."""
+"""An Ansible controller and simulated hosts. Each host is a directory that is reached through a real sshd and has a
+simulated systemd.
+"""
 
 import json
 import os
@@ -27,7 +29,7 @@ class Play(NamedTuple):
     output: str
 
     def total(self, counter: str) -> int:
-        """Return the sum of a counter in the recap, such as `changed`."""
+        """Return the total of a play recap counter, such as `changed`, across all hosts."""
         recap = self.output.partition("PLAY RECAP")[2]
         assert recap, self.output[-3000:]
         return sum(map(int, re.findall(rf"\b{counter}=(\d+)", recap)))
@@ -38,7 +40,9 @@ class Play(NamedTuple):
 
 
 class AnsibleFleet:
-    """`clusters` has the hosts of each cluster. `variables` is the part of the inventory that applies to all hosts."""
+    """An Ansible controller and its simulated hosts. `clusters` maps each cluster to its hosts, and `variables` holds
+    the inventory variables common to all hosts.
+    """
 
     def __init__(self, base: Path, clusters: Mapping[str, Sequence[str]]) -> None:
         self.base = base
@@ -64,7 +68,7 @@ class AnsibleFleet:
         }
 
     def backstay(self, *words: str | Path, **variables: str) -> subprocess.CompletedProcess[str]:
-        """Run backstay on the controller, and require success."""
+        """Run backstay on the controller and assert that it succeeds."""
         done = subprocess.run(
             [self.home / "bin/backstay", *words],
             env=self._environment(self.home) | variables,
@@ -77,13 +81,13 @@ class AnsibleFleet:
         return done
 
     def play(self, *options: str) -> Play:
-        """Run the shipped playbook."""
+        """Run the Ansible playbook that ships with backstay."""
         (self.home / "inventory.json").write_text(json.dumps(self._inventory()))
         ansible = peers.tool("ansible")
         settings = {
             "LANG": "C.UTF-8",
             "ANSIBLE_PIPELINING": "true",
-            "ANSIBLE_SSH_ARGS": "-F /dev/null",  # a shared connection would outlive the test
+            "ANSIBLE_SSH_ARGS": "-F /dev/null",  # Do not use a shared SSH connection, which would outlive the test.
             "AWS_ACCESS_KEY_ID": "personal",
             "AWS_SECRET_ACCESS_KEY": "personal-canary",
         }
@@ -102,7 +106,7 @@ class AnsibleFleet:
         return Play(done.returncode, done.stdout)
 
     def files(self) -> dict[Path, bytes]:
-        """Return the settings, units and state of all hosts."""
+        """Return the contents of the configuration files, systemd units and state files of all hosts."""
         found = (path for host in self.hosts for top in ("etc", "var") for path in (self.base / host / top).rglob("*"))
         return {path: path.read_bytes() for path in found if path.is_file() and not _is_log_or_cache(path)}
 

@@ -1,10 +1,11 @@
-"""A bare Debian in a directory, like a new server. Debian's own debootstrap makes it, as root.
+"""A minimal Debian installation in a directory that simulates a new server. It is built with debootstrap, which
+requires root.
 
-    host = BareHost(copied_host("bookworm", tmp_path))
-    host.type("apt-get", "install", "-y", "/srv/backstay.deb")
+    host = copied_host("bookworm", tmp_path)
+    host.run("apt-get", "install", "-y", "/srv/backstay.deb")
 
-Its processes use this machine's kernel and loopback, so they reach the servers of a test. The untouched copies are kept
-beside the peers, for they take a minute each.
+Its processes share this machine's kernel and loopback interface, so they can reach the test's servers. Pristine
+installations take a minute to build, so they are cached next to the test etcd binaries.
 """
 
 import os
@@ -21,7 +22,7 @@ from tools.peers.sources import Unavailable, download_debian, unpack_debian
 from tools.setup_environment import native_cache
 
 _CACHE = native_cache().parent / "hosts"
-"""It is found at the import, because each test has another home directory."""
+"""The cache directory for Debian installations. It is resolved at import time because tests change the home directory."""
 _ENVIRONMENT = {
     "PATH": "/usr/sbin:/usr/bin:/sbin:/bin",
     "HOME": "/srv",
@@ -32,12 +33,12 @@ _ENVIRONMENT = {
 
 @dataclass(frozen=True, slots=True)
 class BareHost:
-    """Commands below `root` run as root, in /srv."""
+    """A Debian chroot at `root`, in which commands run as root with /srv as the working directory."""
 
     root: Path
 
     def run(self, *words: str, status: int = 0, **variables: str) -> str:
-        """The output of a command, which must end with `status`."""
+        """Run a command in the chroot, assert that it exits with `status` and return its standard output."""
         command = ["chroot", str(self.root), "sh", "-c", 'cd /srv && exec "$@"', "sh", *words]
         done = subprocess.run(
             command, env=NO_SANDBOX | _ENVIRONMENT | variables, capture_output=True, text=True, check=False
@@ -47,7 +48,7 @@ class BareHost:
 
 
 def copied_host(release: str, place: Path) -> BareHost:
-    """A new copy of a bare Debian in `place`. Skips the test where none can be made."""
+    """Create a fresh copy of a minimal Debian installation in `place`, or skip the test if that is not possible."""
     if os.geteuid() != 0:
         pytest.skip(f"{NOT_FOUND}debootstrap and chroot need root")
     kept = _CACHE / release
@@ -69,7 +70,7 @@ def _bootstrap(release: str, kept: Path) -> None:
     tool = scratch / "tool/usr"
     command = [tool / "sbin/debootstrap", "--variant=minbase", release, scratch / "root", _mirror()]
     environment = os.environ | {"DEBOOTSTRAP_DIR": str(tool / "share/debootstrap")}
-    # If debootstrap is killed, its mount of /proc and its children must not stay on this machine.
+    # Use private namespaces so that killing debootstrap does not leave its /proc mount or child processes behind.
     private = ["unshare", "--mount-proc", "--pid", "--kill-child"]
     subprocess.run([*private, *command], env=environment, check=True, capture_output=True)
     (scratch / "root").rename(kept)
@@ -77,7 +78,7 @@ def _bootstrap(release: str, kept: Path) -> None:
 
 
 def _mirror() -> str:
-    """The address from which this machine's apt gets its packages."""
+    """Return the URL of the apt mirror that this machine uses."""
     command = ["apt-get", "indextargets", "--format", "$(REPO_URI)", "Created-By: Packages"]
     addresses = subprocess.run(command, capture_output=True, text=True, check=True).stdout.split()
     if not addresses:

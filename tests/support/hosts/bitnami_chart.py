@@ -1,7 +1,9 @@
-"""A simulated StatefulSet with the default values of Bitnami's chart and three replicas. A start script runs each etcd.
+"""A simulated three-replica StatefulSet with the default values of the Bitnami etcd chart. Each etcd is launched by a
+startup script.
 
-The script is our stand-in, unless BACKSTAY_BITNAMI names a checkout of bitnami/containers, or BACKSTAY_MILVUS_ETCD one of
-milvus-io/bitnami-docker-etcd. Each container has its own files and processes, because these scripts kill every etcd that they see.
+A mock script is used unless BACKSTAY_BITNAMI points to a checkout of bitnami/containers, or BACKSTAY_MILVUS_ETCD to a
+checkout of milvus-io/bitnami-docker-etcd. Each container has a separate file system and PID namespace, because these
+scripts kill every etcd process that they can see.
 """
 
 import contextlib
@@ -49,7 +51,7 @@ exec -a "${{0##*/}}" "{_HOME}/real/${{0##*/}}" "${{@//127.0.0.1:/$OWN_LOOPBACK:}
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Variant:
-    """The image in `folder` of a checkout, at `commit` or else in its working tree."""
+    """A variant of the container image, taken from `folder` in a Git checkout, either at `commit` or from the working tree."""
 
     name: str
     etcd: str
@@ -92,7 +94,9 @@ MILVUS = Variant(
 
 
 class BitnamiChart(SimulatedStatefulSet):
-    """The containers and the Jobs find the pods in a file that takes the place of the cluster's DNS."""
+    """A simulated deployment of the Bitnami etcd chart. Containers and Jobs resolve pod names through a hosts file
+    instead of cluster DNS.
+    """
 
     def __init__(self, place: Path, variant: Variant) -> None:
         super().__init__(place, peers.peer(variant.etcd))
@@ -121,13 +125,13 @@ class BitnamiChart(SimulatedStatefulSet):
             self.container["lifecycle"] = {"preStop": {"exec": {"command": [f"{_SCRIPTS}/etcd/prestop.sh"]}}}
         if variant.has_password:
             self.credentials = Credentials(user="root", password=PASSWORD)
-            variables["ETCD_BCRYPT_COST"] = "4"  # on a busy machine, the default makes each login a stall
+            variables["ETCD_BCRYPT_COST"] = "4"  # The default bcrypt cost stalls each login on a busy machine.
             variables["ETCD_AUTH_TOKEN"] = f"jwt,priv-key={_HOME}/token.pem,sign-method=RS256,ttl=10m"
             if variant.has_hook:
                 variables["ETCD_ROOT_PASSWORD"] = PASSWORD
             else:
                 variables["ETCD_ROOT_PASSWORD_FILE"] = f"{_HOME}/password"
-        if variant is NEWEST:  # not a default, but without it the script never starts pod 0 a second time
+        if variant is NEWEST:  # This is not a chart default, but without it the script cannot restart pod 0.
             variables["ETCDCTL_USER"] = f"root:{PASSWORD}"
         self.container["env"][1:] = [{"name": name, "value": value} for name, value in variables.items()]
         self.container["volumeMounts"] = [{"name": "data", "mountPath": "/bitnami/etcd"}]
@@ -137,14 +141,14 @@ class BitnamiChart(SimulatedStatefulSet):
 
     @contextlib.contextmanager
     def restarted(self) -> Iterator[None]:
-        """Like `crashed`, but the hooks of the pods run."""
+        """Delete the pods and keep them down during the block. Unlike `crashed`, this runs their preStop hooks."""
         with self._lock:
             for name in list(self.pods):
                 self._delete(name)
             yield
 
     def serves_for_good(self, index: int) -> bool:
-        """Whether the script has ended, and etcd has taken its place."""
+        """Check whether the pod's startup script has finished and replaced itself with etcd."""
         process = self._processes.get(f"etcd-{index}")
         with contextlib.suppress(OSError):
             children = Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text().split() if process else []
@@ -190,7 +194,7 @@ class BitnamiChart(SimulatedStatefulSet):
         return self.place / variant.folder
 
     def _write_hosts(self) -> None:
-        """One write of a fixed size, because others read the file meanwhile."""
+        """Update the hosts file in a single fixed-size write, because other processes read it concurrently."""
         lines = [f"{self._address}{index} etcd-{index}.{_DOMAIN}" for index in range(self.size)]
         lines += [f"{self._address}{name[-1]} {_DOMAIN}" for name in self.pods]
         lines += [f"{self._address}0 etcd.shop.svc.cluster.local", "127.0.0.1 localhost"]

@@ -1,4 +1,6 @@
-"""The keys that `kubeadm init` makes for a cluster, beside those of etcd: a CA, a key for tokens, certificates and kubeconfigs."""
+"""Generates the non-etcd credentials that `kubeadm init` creates: a CA, a service account signing key, certificates and
+kubeconfigs.
+"""
 
 import base64
 from datetime import datetime
@@ -20,14 +22,14 @@ KUBELET = "/var/lib/kubelet/pki/kubelet-client-{}.pem"
 
 
 class ClusterKeys:
-    """Those of one installation."""
+    """The CA and service account signing key of one cluster installation."""
 
     def __init__(self) -> None:
         self.authority = trustme.CA()
         self._token_key = generate.new_key(generate.Algorithm.ECDSA_P256)
 
     def files(self, name: str = "cp1", port: int = 6443, not_after: datetime | None = None) -> dict[str, bytes]:
-        """The files of the host `name`, by their paths."""
+        """Return the keys, certificates and kubeconfig of the host `name`, keyed by path."""
         authority = self.authority
         server = authority.issue_cert("127.0.0.1", name, common_name="kube-apiserver", not_after=not_after)
         admin = authority.issue_cert("admin.invalid", common_name="kubernetes-admin", not_after=not_after)
@@ -56,7 +58,7 @@ class ClusterKeys:
         }
 
     def has_signed(self, content: bytes) -> bool:
-        """Whether the certificate in a file, or that of the user in a kubeconfig, is of this CA."""
+        """Check whether this CA issued the certificate in `content`, which is a certificate file or a kubeconfig."""
         if b"client-certificate-data" in content:
             content = base64.b64decode(yaml.safe_load(content)["users"][0]["user"]["client-certificate-data"])
         authority = x509.load_pem_x509_certificate(self.authority.cert_pem.bytes())
@@ -64,7 +66,7 @@ class ClusterKeys:
 
 
 def write_files(root: Path, files: dict[str, bytes]) -> None:
-    """Give the host below `root` these `files`, in the place of those of an earlier installation."""
+    """Write `files` to the simulated host at `root`, replacing the files of any earlier installation."""
     for earlier in root.glob(KUBELET.format("*").lstrip("/")):
         earlier.unlink()
     for path, content in files.items():
@@ -75,7 +77,7 @@ def write_files(root: Path, files: dict[str, bytes]) -> None:
 
 
 def read_files(root: Path) -> dict[str, tuple[bytes, int]]:
-    """The content and the mode of each key, certificate and kubeconfig of the host below `root`."""
+    """Return the content and mode of each key, certificate and kubeconfig on the simulated host at `root`."""
     patterns = ("etc/kubernetes/pki/**/[!.]*", "etc/kubernetes/*.conf", "var/lib/kubelet/pki/[!.]*")
     found = (path for pattern in patterns for path in root.glob(pattern) if path.is_file())
     return {f"/{path.relative_to(root)}": (path.read_bytes(), path.stat().st_mode) for path in found}

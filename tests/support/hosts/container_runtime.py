@@ -1,4 +1,4 @@
-"""The image service of a container runtime below a scratch root: a gRPC server that answers like containerd's CRI plugin."""
+"""A mock container runtime for a simulated host: a gRPC server that imitates the image service of containerd's CRI plugin."""
 
 import json
 import os
@@ -18,7 +18,9 @@ PAUSE = "registry.k8s.io/pause:3.10"
 
 
 class Runtime(grpc.GenericRpcHandler):
-    """`images` are the names that it has. `pause` is the image of its sandboxes; "" hides it, like containerd 2."""
+    """A mock CRI service that has the given `images`. `pause` is the sandbox image; if it is "", the image is not
+    reported, as in containerd 2.
+    """
 
     def __init__(self, images: Iterable[str], pause: str) -> None:
         self.images, self.pause, self.is_ready = set(images), pause, True
@@ -50,11 +52,11 @@ def _first(message: bytes) -> bytes:
 
 @contextmanager
 def serving(root: Path, images: Iterable[str], pause: str = PAUSE, socket: str = SOCKET) -> Iterator[Runtime]:
-    """A runtime that listens at `socket` below `root`. Afterwards the socket is gone."""
+    """Run a mock container runtime on `socket` under `root`, and remove the socket on exit."""
     runtime, path = Runtime(images, pause), root / socket
     path.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory() as short, futures.ThreadPoolExecutor(2) as pool:
-        os.symlink(path.parent, f"{short}/run")  # the path of a socket may have only 107 bytes
+        os.symlink(path.parent, f"{short}/run")  # Unix socket paths are limited to 107 bytes.
         server = grpc.server(pool, handlers=(runtime,))
         server.add_insecure_port(f"unix://{short}/run/{path.name}")
         server.start()

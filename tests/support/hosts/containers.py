@@ -1,7 +1,7 @@
-"""Starts the container of a pod from the unpacked files of an image, with its mounts and no others; needs root, and no engine.
+"""Runs a pod's container from an unpacked image with only the pod's mounts. Requires root but no container engine.
 
-The container's root is mounted read-only in a mount namespace of its own. What is not done: dropping capabilities and seccomp,
-which only a container runtime does.
+The container's root file system is mounted read-only in a private mount namespace. Unlike a real container runtime,
+this does not drop capabilities or apply seccomp.
 """
 
 from collections.abc import Callable, Mapping
@@ -30,7 +30,9 @@ _APART = ("unshare", "--mount", "--propagation", "private", "sh", "-ec", START, 
 def container_command(
     root: Path, pod: Mapping[str, Any], source_of: Callable[[Mapping[str, Any]], Path]
 ) -> tuple[list[str], dict[str, str]]:
-    """How to start the only container of `pod`, a pod's spec, and its environment. `source_of` says what a volume contains."""
+    """Return the command and environment that start the single container in the pod spec `pod`. `source_of` maps a
+    volume to its host path.
+    """
     (container,) = pod["containers"]
     volumes = {each["name"]: each for each in pod["volumes"]}
     mounts: list[str] = []

@@ -1,4 +1,4 @@
-"""The simulated kubelet of the labs, with the controls that tests need."""
+"""The simulated kubelet from the labs, extended with controls for tests."""
 
 from backstay.lab.cluster.kubelet import Kubelet
 
@@ -7,14 +7,14 @@ class ControlledKubelet(Kubelet):
     """A kubelet that a test can restart, and whose pods it can stop or kill."""
 
     def restart(self) -> None:
-        """Forget failures and old pods, as a new process of the kubelet does; running pods keep running."""
+        """Simulate a kubelet restart by forgetting failures and old pods. Running pods keep running."""
         with self._lock:
             self._forget()
 
     def stop_all(self) -> None:
-        """Stop every pod in an orderly way. Pause the kubelet first, or it starts them again."""
+        """Stop all pods gracefully. Pause the kubelet first, or it will restart them."""
         self._end_all(kill=False)
 
     def kill_all(self) -> None:
-        """Kill every pod, as in a power failure. Pause the kubelet first, or it starts them again."""
+        """Kill all pods, as in a power failure. Pause the kubelet first, or it will restart them."""
         self._end_all(kill=True)

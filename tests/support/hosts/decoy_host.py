@@ -1,6 +1,8 @@
-"""Sets up backups as README does, runs a command beside them, and prints as JSON what it has opened, changed or contacted.
+"""Sets up a decoy backup installation as described in the README, runs commands, and prints as JSON which of its files
+and ports they accessed.
 
-It writes to /etc and /var/lib, so only `touched_by` may start it: that gives it private namespaces.
+This module writes to /etc and /var/lib, so it must only be started through `touched_by`, which runs it in private
+namespaces.
 """
 
 import json
@@ -33,7 +35,7 @@ _ADDRESS = ("127.0.0.1", 2379)
 
 
 def touched_by(commands: list[list[str]], directory: Path) -> list[list[str]]:
-    """For each command, the files and addresses of the decoy that it has used. `directory` must be empty."""
+    """Run the commands and return the decoy installation's files and ports that each one accessed. `directory` must be empty."""
     private = [*_UNSHARE, "sh", "-ec", _MOUNTS, str(directory)]
     if subprocess.run(["env", *private, sys.executable, "-c", ""], capture_output=True, check=False).returncode:
         pytest.skip(f"{NOT_FOUND}private namespaces: this user cannot create them")
@@ -69,6 +71,6 @@ def _observe(command: list[str]) -> list[str]:
 
 
 def _main() -> None:
-    assert not enclose()  # a private network
+    assert not enclose()  # Enter a private network namespace.
     _set_up()
     json.dump([_observe(command) for command in json.loads(sys.argv[1])], sys.stdout)

@@ -1,4 +1,4 @@
-"""A host in a directory, with the files by which etcd is discovered."""
+"""A simulated host directory containing the files that etcd discovery reads."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -45,7 +45,7 @@ UNIT = "etc/systemd/system/etcd.service"
 
 
 class Host:
-    """A scratch root, filled piece by piece."""
+    """A builder for a simulated host in a temporary root directory."""
 
     def __init__(self, root: Path) -> None:
         self.root = root

@@ -1,6 +1,7 @@
-"""The files of a control-plane host of each distribution, by their paths. Each file's content names the file, unless it matters.
+"""The control-plane files of a host for each Kubernetes distribution, keyed by path.
 
-Wherever a distribution lets people move its files, they are moved here.
+Files whose content is irrelevant contain their own path. Non-default locations are used wherever the distribution
+allows them.
 """
 
 from collections.abc import Callable, Mapping
@@ -17,7 +18,9 @@ _LOCAL = "https://127.0.0.1:2379"
 
 
 class Installed(NamedTuple):
-    """`needed` are the files without which the cluster cannot come back on new hosts; `encryption` is one of them."""
+    """The files of one installation. `needed` lists the files required to rebuild the cluster on new hosts, and
+    `encryption` is the EncryptionConfiguration, which is also required.
+    """
 
     layout: str
     settings: Mapping[str, str]
@@ -25,7 +28,7 @@ class Installed(NamedTuple):
     encryption: str
 
     def write(self, root: Path) -> Path:
-        """Create the host below `root`."""
+        """Write the host's files under `root`."""
         kubespray.write(root, {**{path: f"# {path}\n" for path in (*self.needed, self.encryption)}, **self.settings})
         if self.layout == "kubespray":
             (root / "etc/kubernetes/pki").symlink_to("ssl")
@@ -71,7 +74,7 @@ def kubespray_with(deployment: str) -> Installed:
 
 
 def units() -> Installed:
-    """A control plane that somebody has installed by hand."""
+    """Return a manually installed control plane that runs as systemd units."""
     pki = "/var/lib/kubernetes"
     commands = {
         "etcd": f"--data-dir=/var/lib/etcd --listen-client-urls={_LOCAL} --trusted-ca-file /etc/ssl/certs/own.pem",

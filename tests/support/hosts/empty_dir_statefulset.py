@@ -1,4 +1,6 @@
-"""A simulated StatefulSet whose data ends with each pod. Its controller has revisions, and makes rolling updates at once."""
+"""A simulated StatefulSet with emptyDir volumes, so a pod's data is deleted with the pod. Its controller tracks
+revisions and applies rolling updates immediately.
+"""
 
 import contextlib
 import copy
@@ -21,7 +23,7 @@ _REVISION = "controller-revision-hash"
 
 
 class EmptyDirStatefulSet(SimulatedStatefulSet):
-    """`deleted` are the pods that have lost their data."""
+    """A simulated StatefulSet with emptyDir volumes. `deleted` lists the pods that were deleted and so lost their data."""
 
     def __init__(self, place: Path, peer: Peer, replicas: int = 3) -> None:
         super().__init__(place, peer, replicas)
@@ -29,11 +31,11 @@ class EmptyDirStatefulSet(SimulatedStatefulSet):
         self.spec["template"]["spec"]["volumes"] = [{"name": "data", "emptyDir": {}}]
         self.spec["updateStrategy"] = {"type": "RollingUpdate", "rollingUpdate": {"partition": 0}}
         self.deleted: list[str] = []
-        self.rolls = True  # the real controller waits while an updated pod is not ready
+        self.rolls = True  # The real controller pauses a rollout while an updated pod is not ready.
         self.before_deletion: Callable[[], object] = lambda: None
 
     def lose(self, index: int) -> None:
-        """Delete a pod, and wait until the etcd of its successor has failed."""
+        """Delete a pod and wait until etcd in the replacement pod has failed."""
         name = f"etcd-{index}"
         with self._lock:
             self._delete(name)
@@ -42,7 +44,7 @@ class EmptyDirStatefulSet(SimulatedStatefulSet):
 
     @contextlib.contextmanager
     def frozen(self, index: int) -> Iterator[None]:
-        """In this block, the etcd of a pod runs, but does not answer."""
+        """Suspend a pod's etcd process for the duration of the block, so that it exists but does not respond."""
         process = self._processes[f"etcd-{index}"]
         process.send_signal(signal.SIGSTOP)
         try:
@@ -106,7 +108,7 @@ class EmptyDirStatefulSet(SimulatedStatefulSet):
 
 
 def _merged(old: Any, patch: Any) -> Any:
-    """A JSON merge patch."""
+    """Return the result of applying the JSON merge patch `patch` to `old`."""
     if not isinstance(patch, dict):
         return patch
     merged = (old or {}) | {key: _merged((old or {}).get(key), value) for key, value in patch.items()}

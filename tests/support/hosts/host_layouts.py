@@ -1,9 +1,10 @@
-"""Hosts as kubeadm, systemd, k3s, RKE2 and OpenShift lay them out, made of files: for tests that look at a host and change nothing.
+"""Simulated hosts with the file layouts of kubeadm, systemd, k3s, RKE2 and OpenShift, for tests that only inspect a
+host.
 
-    host = LAYOUTS["kubeadm"](root, pki, port)      a scratch root with certificates from `pki`, whose etcd is told to use `port`
-    host.running = {"etcd", "kubelet"}              what its processes are
+    host = LAYOUTS["kubeadm"](root, pki, port)      # certificates from `pki`, etcd configured for `port`
+    host.running = {"etcd", "kubelet"}              # the simulated process list
 
-Data is put into `host.data`, certificates lie in `host.certificates`. Nothing runs.
+`host.data` is the data directory and `host.certificates` is the certificate directory. No real processes are started.
 """
 
 import shutil
@@ -46,7 +47,7 @@ _SYSTEM = frozenset(
 
 
 class Units:
-    """A service manager that has every unit, all of them running or none."""
+    """A mock service manager that reports every unit as active if the host has any running process, and as inactive otherwise."""
 
     def __init__(self, host: HostOfFiles) -> None:
         self._host = host
@@ -67,7 +68,7 @@ class Units:
 
 
 class HostOfFiles(LocalHost):
-    """A host below `root`. `programs` are the commands that such a host has."""
+    """A simulated host that consists of files under `root`. `programs` lists the commands installed on it."""
 
     def __init__(self, root: Path, port: int, data: str, certificates: str, programs: set[str], etcd: str) -> None:
         super().__init__(root, units=Units(self))
@@ -76,14 +77,14 @@ class HostOfFiles(LocalHost):
         self.certificates = self.path(certificates)
         self.programs = _SYSTEM | programs
         self.etcd = etcd
-        """The process that listens on etcd's port."""
+        """The name of the process that listens on etcd's port."""
         self.running: set[str] = set()
         self.available = ROOMY
         for name in sorted(self.programs):
             self.write(f"/usr/bin/{name}", "")
 
     def write(self, path: str, text: str) -> Path:
-        """A file of the host."""
+        """Write `text` to a file on the host and return its real path."""
         place = self.path(path)
         place.parent.mkdir(parents=True, exist_ok=True)
         place.write_text(text)
@@ -107,7 +108,7 @@ class HostOfFiles(LocalHost):
 
 
 def pod(name: str, command: list[str], mounts: Mapping[str, str], namespace: str = "kube-system") -> str:
-    """The manifest of a static pod; `mounts` are container path -> host path."""
+    """Return a static pod manifest. `mounts` maps container paths to host paths."""
     volumes = [{"name": f"v{n}", "hostPath": {"path": outside}} for n, outside in enumerate(mounts.values())]
     container = {
         "name": name,
@@ -120,7 +121,7 @@ def pod(name: str, command: list[str], mounts: Mapping[str, str], namespace: str
 
 
 def etcd_flags(port: int, data: str, certificates: str) -> list[str]:
-    """etcd's flags with certificates in kubeadm's layout."""
+    """Return etcd's command-line flags, using kubeadm's certificate file names."""
     url = f"https://127.0.0.1:{port}"
     return [
         "--name=one",
@@ -136,7 +137,7 @@ def etcd_flags(port: int, data: str, certificates: str) -> list[str]:
 
 
 def kubeadm(root: Path, pki: Path, port: int) -> HostOfFiles:
-    """etcd and the API server as static pods."""
+    """Create a kubeadm host that runs etcd and the API server as static pods."""
     data, place = "/var/lib/etcd", "/etc/kubernetes/pki"
     host = HostOfFiles(root, port, data, f"{place}/etcd", {"kubeadm", "crictl"}, "etcd")
     shutil.copytree(pki, host.path(place))
@@ -147,7 +148,7 @@ def kubeadm(root: Path, pki: Path, port: int) -> HostOfFiles:
 
 
 def external(root: Path, pki: Path, port: int) -> HostOfFiles:
-    """kubeadm's API server whose etcd is on other hosts."""
+    """Create a kubeadm host whose API server uses an external etcd."""
     place = "/etc/kubernetes/pki"
     host = HostOfFiles(root, port, "/var/lib/etcd", f"{place}/etcd", {"kubeadm", "crictl"}, "")
     shutil.copytree(pki, host.path(place))
@@ -159,7 +160,7 @@ def external(root: Path, pki: Path, port: int) -> HostOfFiles:
 
 
 def systemd(root: Path, pki: Path, port: int) -> HostOfFiles:
-    """A package's etcd, with its settings in a drop-in."""
+    """Create a host with a packaged etcd that is configured through a systemd drop-in."""
     place = "/etc/etcd/pki"
     host = HostOfFiles(root, port, "/data/etcd", f"{place}/etcd", set(), "etcd")
     shutil.copytree(pki, host.path(place))
@@ -172,7 +173,7 @@ def systemd(root: Path, pki: Path, port: int) -> HostOfFiles:
 
 
 def k3s_sqlite(root: Path, pki: Path, port: int) -> HostOfFiles:
-    """k3s as it installs itself."""
+    """Create a host with a default k3s installation, which uses SQLite."""
     server = "/var/lib/rancher/k3s/server"
     host = HostOfFiles(root, port, f"{server}/db", f"{server}/tls", {"k3s", "crictl"}, "")
     host.write(f"{server}/db/state.db", "SQLite format 3\0")
@@ -182,12 +183,12 @@ def k3s_sqlite(root: Path, pki: Path, port: int) -> HostOfFiles:
 
 
 def k3s_etcd(root: Path, pki: Path, port: int) -> HostOfFiles:
-    """k3s that was begun with --cluster-init."""
+    """Create a k3s host with embedded etcd, as set up by `--cluster-init`."""
     return _rancher(root, pki, port, "k3s", "k3s.service", {"k3s", "crictl"})
 
 
 def rke2(root: Path, pki: Path, port: int) -> HostOfFiles:
-    """RKE2, whose kubelet runs etcd as a static pod of its own directory."""
+    """Create an RKE2 host, which runs etcd as a static pod from RKE2's own manifest directory."""
     host = _rancher(root, pki, port, "rke2", "rke2-server.service", {"rke2"})
     data = "/var/lib/rancher/rke2/server/db/etcd"
     manifest = pod("etcd", ["etcd", f"--config-file={data}/config"], {data: data})
@@ -196,7 +197,7 @@ def rke2(root: Path, pki: Path, port: int) -> HostOfFiles:
 
 
 def openshift(root: Path, pki: Path, port: int) -> HostOfFiles:
-    """The files of an OpenShift control plane: a shell around etcd."""
+    """Create an OpenShift control-plane host, where a shell script launches etcd."""
     data, place = "/var/lib/etcd", "/etc/kubernetes/static-pod-certs"
     outside = "/etc/kubernetes/static-pod-resources/etcd-certs"
     host = HostOfFiles(root, port, data, f"{outside}/etcd", {"crictl", "oc", "cluster-restore.sh"}, "etcd")
@@ -252,7 +253,9 @@ def _rancher(root: Path, pki: Path, port: int, name: str, unit: str, programs: s
 
 
 def _rancher_certificates(host: HostOfFiles, pki: Path) -> None:
-    """The names that k3s and RKE2 give them; k3s makes them without an etcd too."""
+    """Copy the certificates to the file names that k3s and RKE2 use. k3s creates etcd certificates even if it does not
+    run etcd.
+    """
     tls = host.certificates if host.certificates.name == "etcd" else host.certificates / "etcd"
     tls.mkdir(parents=True)
     names = {"ca": "server-ca", "server": "server-client", "healthcheck-client": "client"}

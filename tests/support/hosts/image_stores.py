@@ -1,6 +1,6 @@
-"""Puts images into the files of containerd, docker and CRI-O below a scratch root.
+"""Writes container images to simulated containerd, Docker and CRI-O image stores under a temporary root.
 
-A layer maps paths to their content: bytes for a program, a string for the target of a symbolic link.
+A layer maps each path to its content: bytes for an executable, or a string for the target of a symbolic link.
 """
 
 import gzip
@@ -21,7 +21,11 @@ type Images = Mapping[str, Sequence[Layer]]
 
 
 def containerd(root: Path, images: Images, *, is_unpacked: bool = True, place: str = "var/lib/containerd") -> None:
-    """Either with discard_unpacked_layers, or with a snapshotter that keeps no directories. The index has a second platform."""
+    """Write `images` to a containerd image store. Each image index also lists a second platform that was never pulled.
+
+    If `is_unpacked` is true, only unpacked layers are stored, as with `discard_unpacked_layers`. Otherwise only
+    compressed layers are stored, as with a snapshotter that does not keep directories.
+    """
     store = root / place
     blobs, snapshotter = (
         store / "io.containerd.content.v1.content/blobs",
@@ -135,7 +139,7 @@ def _write(path: Path, data: bytes) -> None:
 
 
 def _bbolt(path: Path, v1: Mapping[str, Any]) -> None:
-    """A database with the bucket `v1`, in which mappings are nested buckets."""
+    """Write a bbolt database with the single bucket `v1`. Nested mappings become nested buckets."""
 
     def items(bucket: Mapping[str, Any]) -> list[tuple[bytes, bytes]]:
         return sorted((key.encode(), each if isinstance(each, bytes) else inline(each)) for key, each in bucket.items())

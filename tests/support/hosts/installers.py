@@ -1,4 +1,4 @@
-"""The table of installers in tests/data/installers, and the files with which each of them runs etcd."""
+"""Loads the table of installers in tests/data/installers and generates the files that each installer uses to run etcd."""
 
 import tomllib
 from collections.abc import Mapping, Sequence
@@ -19,7 +19,9 @@ _SECURITY = ("cert-file", "key-file", "trusted-ca-file", "client-cert-auth")
 
 @dataclass(frozen=True, kw_only=True)
 class Installer:
-    """One row. `form` is how etcd gets its `flags`, and `client` are the administrator's certificate and key."""
+    """One row of the installer table. `form` specifies how `flags` are passed to etcd, and `client` holds the paths of
+    the administrator's certificate and key.
+    """
 
     source: str
     assumed: str = ""
@@ -30,13 +32,13 @@ class Installer:
     files: Mapping[str, str] = field(default_factory=dict)
     program: str = "etcd"
     beside: Sequence[str] = ()
-    """The other programs that run on such a host."""
+    """The other processes that run alongside etcd on the host."""
     log: str = JOURNAL
     log_suffix: str = ""
     starts_together: bool = False
-    """Otherwise one member starts alone, and the others are added."""
+    """Whether all members start together. If false, one member starts alone and the others are added afterwards."""
     is_hidden: bool = False
-    """Whether backstay runs in a pod, which sees neither etcd's process nor its log."""
+    """Whether backstay runs in a pod, from which it cannot see etcd's process or log."""
     has_password: bool = False
     pki: str = ""
     client: Sequence[str] = ()
@@ -45,17 +47,17 @@ class Installer:
     data_mode: int = 0o700
     certificate_days: int = 0
     encryption: str = ""
-    """The provider and the name of the key of the Secrets."""
+    """The encryption provider and key name used for Secrets."""
     encryption_file: str = ""
 
     def flags_of(self, name: str, address: str, members: str, *, joins: bool) -> dict[str, str]:
-        """The settings of one member. `members` is its --initial-cluster."""
+        """Return the etcd flags for one member. `members` is the `--initial-cluster` value for a joining member."""
         words = self.flags.format(name=name, address=address, members=members, pki=self.pki).split()
         flags = dict(word.split("=", 1) for word in words) | {"name": name}
         return flags | {"initial-cluster": members, "initial-cluster-state": "existing"} if joins else flags
 
     def command(self, flags: Mapping[str, str]) -> tuple[list[str], dict[str, str]]:
-        """etcd's arguments and variables."""
+        """Return etcd's command-line arguments and environment variables."""
         if self.form == "variables":
             return [], {f"ETCD_{name.upper().replace('-', '_')}": value for name, value in flags.items()}
         if self.form == "config-file":
@@ -66,7 +68,7 @@ class Installer:
         return [path.format(pki=self.pki, name=name) for path in self.client]
 
     def files_of(self, flags: Mapping[str, str]) -> dict[str, str]:
-        """All files of a member, except its certificates."""
+        """Return the contents of a member's files, excluding its certificates, keyed by path."""
         arguments, variables = self.command(flags)
         files = dict(self.files)
         mounts = {path: path for path in (flags["data-dir"], self.pki)}
@@ -91,7 +93,9 @@ class Installer:
 
 
 def _other_pods_of_openshift() -> dict[str, str]:
-    """A backup needs their manifests and the resources of their revisions. Nothing runs them here."""
+    """Return the manifests and revision resources of OpenShift's other control-plane pods, which a backup requires. The
+    pods are placeholders and are never started.
+    """
     files = {}
     for name in ("kube-apiserver", "kube-controller-manager", "kube-scheduler"):
         revision = f"/etc/kubernetes/static-pod-resources/{name}-pod-1"

@@ -1,6 +1,8 @@
-"""Controllers of k0s without workers, each on a host with its own network, processes, /etc, /var/lib and /run. Needs root.
+"""Runs k0s controllers without workers on simulated hosts, each with a separate network, PID namespace, /etc, /var/lib
+and /run. Requires root.
 
-k0s is the real program that K0S_PROGRAM names, or `k0s_stand_in`. systemd is a script. The hosts reach only each other.
+k0s is either the real binary specified by K0S_PROGRAM or the mock `k0s_stand_in`. systemd is simulated by a script. The
+hosts can only reach each other.
 """
 
 import contextlib
@@ -81,7 +83,7 @@ def eventually(condition: Callable[[], object]) -> None:
 
 
 class Controller:
-    """One host. `entry` is the beginning of a command that runs there."""
+    """A simulated k0s controller host. `entry` is the command prefix that runs a command on that host."""
 
     def __init__(self, name: str, address: str, pid: int) -> None:
         self.name, self.address = name, address
@@ -121,7 +123,7 @@ class Controller:
         (self.root / path[1:]).write_text(text)
 
     def install(self, token: str = "") -> None:
-        """As `k0s install controller` and `k0s start` do."""
+        """Install and start the controller, like `k0s install controller` followed by `k0s start`."""
         self.write("/etc/k0s/k0s.yaml", _CONFIGURATION.format(address=self.address))
         flags = f"--config=/etc/k0s/k0s.yaml --disable-components={_DISABLED}"
         if token:
@@ -133,12 +135,14 @@ class Controller:
         self.wait_for("k0s kubectl get secrets -n default -o name")
 
     def create_token(self) -> str:
-        """k0s refuses that until it has started all its components."""
+        """Create a controller join token, retrying because k0s rejects the request until all of its components have started."""
         self.wait_for("k0s token create --role=controller")
         return self.type("k0s token create --role=controller")
 
     def break_database(self) -> None:
-        """The file is replaced, so that the etcd which has it open cannot mend it."""
+        """Corrupt etcd's database and kill etcd. The file is replaced rather than modified, so that the running etcd
+        cannot repair it.
+        """
         database = "/var/lib/k0s/etcd/member/snap/db"
         self.type(
             f"cp -a {database} {database}.new && dd if=/dev/zero of={database}.new bs=4096 count=64 conv=notrunc && "
@@ -146,7 +150,9 @@ class Controller:
         )
 
     def empty_disk(self) -> None:
-        """k0s then creates a new cluster with new certificate authorities. The stand-in takes these from /opt/pki."""
+        """Delete the controller's data and restart k0s, which then creates a new cluster with new CAs. The mock k0s
+        reads the CAs from /opt/pki.
+        """
         self.type(
             "systemctl stop k0scontroller && rm -rf /var/lib/k0s/etcd /var/lib/k0s/pki /var/lib/k0s/manifests /opt/pki && "
             f"backstay pki init /opt/pki --hosts 127.0.0.1,{self.address} && cp /opt/pki/etcd/ca.key /opt/pki && k0s start"
@@ -154,7 +160,7 @@ class Controller:
         self.wait_for("k0s kubectl get secrets -n default -o name")
 
     def interrupt_next_start(self) -> None:
-        """The next program that wants to start k0s is killed instead."""
+        """Arrange for the next process that tries to start k0s to be killed instead."""
         self.write("/run/kill-caller", "")
 
     def secrets(self, namespace: str) -> set[str]:
@@ -165,14 +171,14 @@ class Controller:
 
 
 def add_namespace(controllers: Sequence[Controller], name: str) -> None:
-    """Add a file to a stack of manifests, and wait until k0s has applied that stack."""
+    """Add a namespace manifest to a k0s manifest stack and wait until k0s has applied it."""
     for controller in controllers:
         controller.write(f"{STACK}/{name}.yaml", f"apiVersion: v1\nkind: Namespace\nmetadata: {{name: {name}}}\n")
     controllers[0].wait_for(f"k0s kubectl get namespace {name}")
 
 
 def laptop_for(controllers: Sequence[Controller], place: Path) -> Laptop:
-    """A machine whose ssh leads to these hosts."""
+    """Return a simulated laptop whose `ssh` command connects to the controllers."""
     laptop = Laptop(place, ",".join(controller.name for controller in controllers))
     cases = "".join(f'{one.name}) exec {shlex.join(one.entry)} sh -c "$3";; ' for one in controllers)
     laptop.install("ssh", f'until test "$1" = --; do shift; done; case $2 in {cases}esac; exit 255')
@@ -181,7 +187,7 @@ def laptop_for(controllers: Sequence[Controller], place: Path) -> Laptop:
 
 @contextlib.contextmanager
 def k0s_cluster(place: Path, count: int, *, is_real: bool) -> Iterator[list[Controller]]:
-    """Controllers that serve. The token with which the later ones have joined no longer works."""
+    """Start `count` controllers and yield them once they are ready and their join token has been invalidated."""
     if os.geteuid() != 0 or not all(map(shutil.which, ("unshare", "nsenter", "ip"))):
         pytest.skip(f"{peers.NOT_FOUND}private hosts: they need root, util-linux and iproute2")
     addresses = [f"10.9.0.{number}" for number in range(1, count + 1)]
@@ -210,7 +216,9 @@ def k0s_cluster(place: Path, count: int, *, is_real: bool) -> Iterator[list[Cont
 
 
 def _install_programs(opt: Path, addresses: Sequence[str], *, is_real: bool) -> None:
-    """`unpacked` has the programs that a k0s without embedded ones finds in its PATH."""
+    """Install the hosts' binaries in `opt`. The `unpacked` subdirectory holds those that a k0s build without embedded
+    binaries looks up in PATH.
+    """
     etcd = peers.peer("3.6.16").etcd
     (opt / "bin").mkdir(parents=True)
     (opt / "unpacked").mkdir()
@@ -223,7 +231,7 @@ def _install_programs(opt: Path, addresses: Sequence[str], *, is_real: bool) -> 
         (opt / "bin/k0s").symlink_to(Path(os.environ[VARIABLE]).resolve(strict=True))
         for program in peers.tool("kubernetes-1.34").directory.glob("kube-*"):
             (opt / "unpacked" / program.name).symlink_to(program)
-        for mode in ("legacy", "nft"):  # only a worker uses them
+        for mode in ("legacy", "nft"):  # Only workers use these binaries.
             (opt / f"unpacked/xtables-{mode}-multi").symlink_to("/bin/true")
     else:
         tools = f"PATH=$PATH:{shlex.quote(str(etcd.parent))}"
@@ -236,7 +244,9 @@ def _install_programs(opt: Path, addresses: Sequence[str], *, is_real: bool) -> 
 
 
 def _start(running: contextlib.ExitStack, *command: str) -> int:
-    """Run `command` as the first process of new namespaces, which end with `running`. Returns its id."""
+    """Run `command` as the init process of new namespaces and return its PID. Closing `running` kills the process and
+    its namespaces.
+    """
     unshare = ["unshare", "-n", "-m", "-p", "-u", "--fork", "--mount-proc", "--kill-child"]
     process = running.enter_context(subprocess.Popen([*unshare, *command], stdin=subprocess.DEVNULL))
     running.callback(process.kill)

@@ -1,8 +1,11 @@
-"""Stands in for k0s 1.34, around a real etcd. It runs only on a host of `k0s_hosts`, and does what the real program does there:
+"""A mock of k0s 1.34 that runs a real etcd. It only works on a host from `k0s_hosts`, and reproduces this k0s
+behaviour:
 
-* etcd accepts clients only on 127.0.0.1, and runs as its own user. Its keys get the mode 0640 at each start.
-* Without a database, a controller joins with its token, and ends if that has expired. Without a token, it creates a new cluster.
-* The API server starts when etcd serves. Then the namespace of each manifest is created, and that of a missing one deleted.
+* etcd accepts clients only on 127.0.0.1 and runs as a dedicated user. Key files are set to mode 0640 on each start.
+* A controller without a database joins with its token and exits if the token has expired. Without a token, it creates a
+  new cluster.
+* The API server starts once etcd is healthy. A namespace is then created for each manifest, and namespaces without a
+  manifest are deleted.
 """
 
 import contextlib
@@ -28,7 +31,7 @@ PKI = DATA / "pki/etcd"
 NAME = socket.gethostname()
 PEER = f"https://{socket.gethostbyname(NAME)}:2380"
 TOKENS = Path("/run/k0s/tokens")
-"""The tokens are valid while this file exists."""
+"""A marker file. Join tokens are valid for as long as it exists."""
 
 
 def etcdctl(*words: str) -> str:
@@ -46,7 +49,7 @@ def names_below(prefix: str) -> list[str]:
 
 
 class ApiServer(http.server.BaseHTTPRequestHandler):
-    """Answers /readyz, and /join/NAME/PEER like the real program's port 9443."""
+    """A request handler for /readyz and for /join/NAME/PEER, which simulates the k0s join API on port 9443."""
 
     def do_GET(self) -> None:
         _, action, *member = self.path.split("/", 3)
@@ -78,7 +81,7 @@ def serve_api() -> None:
 
 
 def apply_manifests() -> None:
-    """Each file stands for the namespace of its name."""
+    """Keep the namespaces in sync with the manifest files. Each file represents the namespace with the same name."""
     applied = None
     while True:
         wanted = {path.stem for path in (DATA / "manifests").glob("*/*.yaml")}

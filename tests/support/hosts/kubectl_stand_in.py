@@ -1,9 +1,9 @@
-"""Stands in for `kubectl exec JOB -- backstay --remote-session`, with the variables in $JOBS/JOB.json.
+"""A mock of `kubectl exec JOB -- backstay --remote-session` that reads the session's environment from $JOBS/JOB.json.
 
-The variable WRAPPER in that file names a program that starts the session.
+If that file sets WRAPPER, the session is started through the wrapper command.
 
-KILL=POD:TEXT kills the command and all its sessions when a line with that text passes.
-CRASH=POD:PATTERN:VICTIM kills the etcd of the pod VICTIM as soon as the lines of one direction so far match the pattern.
+KILL=POD:TEXT kills the command and all of its sessions when a forwarded line contains TEXT. CRASH=POD:PATTERN:VICTIM
+kills etcd in the pod VICTIM as soon as the traffic forwarded so far in one direction matches PATTERN.
 """
 
 import json

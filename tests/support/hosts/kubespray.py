@@ -1,4 +1,4 @@
-"""The files with which kubespray runs etcd, in its two layouts: a program of the host, or a script that starts a container."""
+"""The files that Kubespray uses to run etcd, either as a host binary or through a script that starts a container."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -15,7 +15,9 @@ IMAGE = "quay.io/coreos/etcd:v3.5.21"
 def etcd_files(
     deployment: str, member: str, address: str, cluster: str, *, node: str = "node1", image: str = IMAGE
 ) -> dict[str, str]:
-    """The unit, the environment file and, for docker, the script, by their paths. `cluster` is --initial-cluster."""
+    """Return the systemd unit, the environment file and, for Docker, the wrapper script, keyed by path. `cluster` is
+    the `--initial-cluster` value.
+    """
     own = f"{CERTIFICATES}/member-{node}"
     security = {"TRUSTED_CA_FILE": f"{CERTIFICATES}/ca.pem", "CERT_FILE": f"{own}.pem", "KEY_FILE": f"{own}-key.pem"}
     variables = {
@@ -60,7 +62,7 @@ def etcd_files(
 
 
 def write(root: Path, files: Mapping[str, str]) -> None:
-    """Create `files` on the host below `root`."""
+    """Write `files` to the simulated host at `root`."""
     for path, text in files.items():
         place = root / path.lstrip("/")
         place.parent.mkdir(parents=True, exist_ok=True)
@@ -68,7 +70,7 @@ def write(root: Path, files: Mapping[str, str]) -> None:
 
 
 def read(root: Path) -> dict[str, str]:
-    """All files of the host below `root`."""
+    """Return the contents of all files on the simulated host at `root`, keyed by path."""
     return {f"/{path.relative_to(root)}": path.read_text() for path in root.rglob("*") if path.is_file()}
 
 

@@ -1,4 +1,6 @@
-"""A machine without etcd, from which an administrator reaches the hosts below one directory through `ssh_stand_in`."""
+"""A simulated administrator's laptop. It does not run etcd, and reaches the simulated hosts in one directory through a
+mock `ssh`.
+"""
 
 import io
 import json
@@ -38,26 +40,26 @@ class Laptop:
         }
 
     def install(self, name: str, script: str) -> None:
-        """Give this machine and all hosts a program."""
+        """Install a shell script as the command `name` on the laptop and all hosts."""
         (self.home / "bin" / name).write_text(f"#!/bin/sh\n{script}\n")
         (self.home / "bin" / name).chmod(0o755)
 
     def install_backstay(self, source: Path | None = None) -> None:
-        """Give this machine and all hosts the backstay of this checkout, or the one in the directory `source`."""
+        """Install backstay on the laptop and all hosts, from this checkout or from the directory `source`."""
         settings = [f"PYTHONPYCACHEPREFIX={sys.pycache_prefix or ''}", f"PYTHONPATH={source or ''}"]
         python = shlex.join(["env", *settings, sys.executable])
         on_laptop = f'case "$*" in *--hosts=*) exec {python} -P {shlex.quote(str(_WATCHED_BACKSTAY))} "$@";; esac\n'
         self.install("backstay", f'{"" if source else on_laptop}exec {python} -m backstay "$@"')
 
     def block(self, host: str, *urls: str) -> None:
-        """Refuse the connections of backstay on `host` to these `urls`, until `install_backstay`."""
+        """Block connections from backstay on `host` to `urls` until `install_backstay` is called again."""
         settings = [f"PYTHONPYCACHEPREFIX={sys.pycache_prefix or ''}", f"PYTHONPATH={Path(__file__).parents[3]}"]
         blocked = shlex.join(["env", *settings, sys.executable, "-c", _BEHIND_A_FIREWALL.format(urls=urls)])
         usual = (self.home / "bin/backstay").read_text()
         self.install("backstay", f'case "$BACKSTAY_HOST_ROOT" in */{host}) exec {blocked} "$@";; esac\n{usual}')
 
     def start(self, *words: str | Path, **variables: str) -> subprocess.Popen[str]:
-        """Begin `backstay WORDS --hosts ...`."""
+        """Start `backstay WORDS --hosts ...` without waiting for it."""
         command = [self.home / "bin/backstay", *words, f"--hosts={self.hosts}"]
         pipe = subprocess.PIPE
         return subprocess.Popen(
@@ -78,7 +80,7 @@ class Laptop:
         return subprocess.CompletedProcess(words, process.returncode, out, err)
 
     def on_a_terminal(self, *words: str | Path, status: int = 0) -> str:
-        """What a person sees of a command, with its progress bars."""
+        """Run a command on a pseudo-terminal and return its output, including progress bars."""
         command = [self.home / "bin/backstay", *words, f"--hosts={self.hosts}"]
         variables = self.environment | {"TERM": "xterm", "COLUMNS": str(COLUMNS), "NO_COLOR": "1"}
         screen = io.StringIO()

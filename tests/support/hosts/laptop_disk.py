@@ -1,6 +1,7 @@
-"""`backstay`, as the laptop runs it. Real hosts have their own disks, so the command must not look into the stand-ins' roots.
+"""A `backstay` wrapper for the simulated laptop that detects direct access to the simulated hosts' directories, which
+would be impossible with real hosts.
 
-The paths at which it does are noted in $HOSTS/laptop.trespassed, because the command could swallow an exception.
+Each such access is logged to $HOSTS/laptop.trespassed instead of raising an exception, which the command might catch.
 """
 
 import os
@@ -29,6 +30,6 @@ def _noting(look: Callable[..., Any]) -> Callable[..., Any]:
 
 
 if __name__ == "__main__":
-    os.stat, os.lstat = _noting(os.stat), _noting(os.lstat)  # these two have no audit event
+    os.stat, os.lstat = _noting(os.stat), _noting(os.lstat)  # These two functions do not raise audit events.
     sys.addaudithook(lambda event, details: event in ("open", "os.scandir", "os.listdir") and _note(details[0]))
     runpy.run_module("backstay", run_name="__main__", alter_sys=True)

@@ -1,4 +1,4 @@
-"""A host on which nothing runs, with the files and directories that a real etcd has left: the sources of `recover`."""
+"""Fixtures for a stopped host with snapshots and data directories from a real etcd, which `recover` can use as sources."""
 
 import os
 import re
@@ -20,20 +20,23 @@ from tests.support.incidents.recoveries import fill, save
 HOUR = 3600
 ORDERS, LATE = 40, 25
 NOW = 1_700_000_000
-"""All times of files are set, so that no test depends on how long the fixture took."""
+"""The reference time for file timestamps, which are set explicitly so that tests do not depend on how long the fixture took."""
 
 
 class Past(NamedTuple):
-    """What one host has produced. `place` has the files and directories, and `revisions` the revision of each, by name.
+    """The snapshots and data directories produced by one host. `place` contains them, and `revisions` maps their names
+    to revisions.
 
-    born, young.db      the data directory of a young cluster, and an early backup of it
-    first.db, last.db   two backups of the cluster, which was restored before: its log does not reach back to its first start
-    crashed             its data directory, `LATE` writes after the last backup
-    raised.db           a drill's copy of first.db, with a raised revision
-    empty, empty.db     a cluster that has started on the emptied disk, and has renewed its Leases often; and its backup
-    used, used.db       the same, after somebody has created one object
-    filled.db           the same, after somebody has created as many objects as the old cluster had
-    keys/               a repository with the same backups as first.db, last.db and empty.db
+    * `born`, `young.db`: the data directory of a new cluster, and an early backup of it.
+    * `first.db`, `last.db`: two backups taken after the cluster was restored, so its WAL does not go back to its first
+      start.
+    * `crashed`: the cluster's data directory, `LATE` writes after the last backup.
+    * `raised.db`: a test restore of `first.db` with a bumped revision.
+    * `empty`, `empty.db`: a cluster that started on the wiped disk and has renewed its Leases many times, and its
+      backup.
+    * `used`, `used.db`: the same cluster after a user created one object.
+    * `filled.db`: the same cluster after a user created as many objects as the old cluster had.
+    * `keys/`: a repository with the same backups as `first.db`, `last.db` and `empty.db`.
     """
 
     place: Path
@@ -58,7 +61,8 @@ def past(tmp_path_factory: pytest.TempPathFactory) -> Past:
             for spare in (plane.data / "member/wal").glob("*.tmp"):
                 spare.unlink()
             for segment in copy(plane.data, place / name).glob("member/wal/*.wal"):
-                os.truncate(segment, min(segment.stat().st_size, 1 << 18))  # less reserve to copy and to read
+                # Trim the preallocated space so that there is less to copy and read.
+                os.truncate(segment, min(segment.stat().st_size, 1 << 18))
 
         def written(keys: list[str]) -> int:
             with plane.client() as client:
@@ -85,7 +89,7 @@ def past(tmp_path_factory: pytest.TempPathFactory) -> Past:
         saved("first.db", written([f"/registry/secrets/shop/first-{n}" for n in range(5)]), in_repository=True)
         saved("last.db", written([f"/registry/secrets/shop/last-{n}" for n in range(5)]), in_repository=True)
         revisions["crashed"] = written([f"/registry/secrets/shop/late-{n}" for n in range(LATE)])
-        save(plane, place / "flushed.db")  # a snapshot makes etcd write its database
+        save(plane, place / "flushed.db")  # Taking a snapshot forces etcd to flush its database.
         stopped("crashed")
         shutil.rmtree(plane.data)
         started()
@@ -104,7 +108,7 @@ def past(tmp_path_factory: pytest.TempPathFactory) -> Past:
 
 
 class Host(ProtectedHost):
-    """A host on which nothing runs."""
+    """A simulated host with no running processes."""
 
     def __init__(self, past: Past, directory: Path, capture: pytest.CaptureFixture[str]) -> None:
         super().__init__(
@@ -113,7 +117,7 @@ class Host(ProtectedHost):
         self.past, self.data = past, self.plane.data
 
     def has_file(self, name: str, hours_ago: float, called: str = "") -> Path:
-        """Put a snapshot into /backup."""
+        """Copy a snapshot to /backup, with a modification time `hours_ago` hours before `NOW`."""
         path = self.plane.path(f"/backup/{called or name}")
         path.parent.mkdir(exist_ok=True)
         shutil.copyfile(self.past.place / name, path)
@@ -121,7 +125,7 @@ class Host(ProtectedHost):
         return path
 
     def has_directory(self, name: str, hours_ago: float = 0, called: str = "etcd", *, is_damaged: bool = False) -> Path:
-        """Put a data directory into /var/lib."""
+        """Copy a data directory to /var/lib, optionally corrupting its database."""
         path = self.data.with_name(called)
         shutil.rmtree(path, ignore_errors=True)
         copy(self.past.place / name, path)
@@ -132,7 +136,7 @@ class Host(ProtectedHost):
         return path
 
     def has_repository(self, *, with_key: bool = True) -> None:
-        """Give the host its backstay.toml, its repository and its memory of the backups."""
+        """Install backstay.toml, the repository and the local backup history on the host."""
         copy(self.past.place / "keys", self.place)
         for remembered in self.place.glob("state/history/*/*/*"):
             remembered.write_bytes(
@@ -144,7 +148,9 @@ class Host(ProtectedHost):
             forget_daily_keys(self.place / "state")
 
     def offered(self) -> list[int]:
-        """The revision that `recover` takes, or those of the commands with which it asks."""
+        """Return the revision that `recover` selects or, if the choice is ambiguous, the revision for each command that
+        it suggests.
+        """
         if self.run("recover", "--plan", "--yes") != errors.SourceUnclear.kind.exit_status:
             return [self.plan()["revision_before"]]
         commands = re.findall(r"`sudo backstay recover (--from [^`]+)`", self.err)

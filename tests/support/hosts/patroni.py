@@ -1,6 +1,7 @@
-"""Nodes of real Patroni, each with a real PostgreSQL on loopback.
+"""Real Patroni nodes, each with a real PostgreSQL server on the loopback interface.
 
-PostgreSQL refuses to run as root, so a node has a user namespace. It also has its own processes, which all end with it.
+Each node runs in a user namespace because PostgreSQL refuses to run as root, and in a PID namespace so that all of its
+processes exit with it.
 """
 
 import json
@@ -35,7 +36,7 @@ _ISOLATED = (
 
 
 class PatroniNode:
-    """A node of the cluster `shop`. `etcd` is the section `etcd3` of its settings."""
+    """A node of the Patroni cluster `shop`. `etcd` is the `etcd3` section of its configuration."""
 
     def __init__(self, place: Path, name: str, etcd: Mapping[str, str]) -> None:
         self.name, self._place = name, place / name
@@ -89,14 +90,14 @@ class PatroniNode:
             )
 
     def stop(self) -> None:
-        """Patroni stops its database, and gives up the leader lock."""
+        """Stop Patroni gracefully, so that it shuts down its database and releases the leader lock."""
         assert self._process is not None
         pid = self._process.pid
         os.kill(int(Path(f"/proc/{pid}/task/{pid}/children").read_text()), signal.SIGTERM)
         self._process.wait(_WAIT_SECONDS)
 
     def leads(self) -> bool:
-        """Whether it has the lock, and its database accepts writes."""
+        """Check whether this node holds the leader lock and its database accepts writes."""
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         try:
             opener.open(f"http://{self._api}/primary", timeout=10).close()
@@ -105,14 +106,15 @@ class PatroniNode:
             return False
         except OSError:
             return False
-        return self._query("select pg_is_in_recovery()").stdout == "f\n"  # Patroni answers before the promotion ends
+        # Patroni reports the node as primary before the promotion has finished.
+        return self._query("select pg_is_in_recovery()").stdout == "f\n"
 
     def commit_rows(self, count: int) -> None:
         statements = f"create table if not exists orders (n int); insert into orders select generate_series(1, {count})"
         self._query(statements).check_returncode()
 
     def rows(self) -> int | None:
-        """None if the database does not answer."""
+        """Return the number of rows in the test table, or None if the query fails."""
         done = self._query("select count(*) from orders")
         return None if done.returncode else int(done.stdout)
 

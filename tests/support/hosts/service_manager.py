@@ -1,4 +1,4 @@
-"""A stand-in for systemd that runs the etcd of one unit below a scratch root, as strict as systemd about a slow start."""
+"""A mock systemd that runs a single etcd unit under a temporary root and can enforce systemd's start timeout."""
 
 import os
 import re
@@ -15,7 +15,9 @@ UNIT = "/etc/systemd/system/etcd.service"
 
 
 class Units:
-    """A service manager that knows one unit, etcd, and runs a real process as that unit said when it was read last."""
+    """A mock service manager with the single unit `etcd.service`. It runs a real process using the unit file as of the
+    last reload.
+    """
 
     def __init__(self, root: Path, program: Path) -> None:
         self._files, self._program = HostFiles(root), program
@@ -66,8 +68,10 @@ class Units:
 
 
 class ImpatientUnits(Units):
-    """Waits for `READY=1`, as for a unit of Type=notify, and ends what is not ready after `limit` seconds, unless the unit or a
-    drop-in had TimeoutStartSec=infinity when it was read last.
+    """A mock service manager that waits for `READY=1`, as for a `Type=notify` unit, and stops the service if it is not
+    ready within `limit` seconds.
+
+    The limit does not apply if the unit or a drop-in had `TimeoutStartSec=infinity` at the last reload.
     """
 
     def __init__(self, root: Path, program: Path, limit: float) -> None:

@@ -1,4 +1,4 @@
-"""A host on whose one small disk a real etcd, the state directory and the temporary files are. Needs root."""
+"""A simulated host on which a real etcd, the state directory and temporary files share one small disk. Requires root."""
 
 import contextlib
 import ctypes
@@ -22,11 +22,11 @@ MIB = 1 << 20
 DATABASE_BYTES = 24 * MIB
 _CLONE_NEWNS = 0x20000
 _NOTES_BYTES = 2 * MIB
-"""What the notes of a command and the writes of the client may take."""
+"""The disk space allowed for a command's state files and the test client's writes."""
 
 
 def on_shared_disk(root: Path, peer: Peer, scene: Callable[[SharedDisk], None]) -> None:
-    """Play `scene` on a thread with mounts of its own, which only that thread and its children see."""
+    """Run `scene` in a thread with a private mount namespace, which is visible only to that thread and its child processes."""
 
     def play() -> None:
         if sys.platform != "linux" or ctypes.CDLL(None).unshare(_CLONE_NEWNS):
@@ -42,7 +42,7 @@ def on_shared_disk(root: Path, peer: Peer, scene: Callable[[SharedDisk], None]) 
         ):
             for number in range(DATABASE_BYTES // MIB):
                 client.kv.put(b"/large/%d" % number, os.urandom(MIB))
-            client.maintenance.defragment()  # now everything is in the file
+            client.maintenance.defragment()  # Defragment so that all data is in the database file.
             scene(SharedDisk(root, etcd, client))
 
     with ThreadPoolExecutor(1) as thread:
@@ -58,7 +58,7 @@ def eventually(condition: Callable[[], bool]) -> None:
 
 
 class SharedDisk:
-    """`root` is on another disk, and is the working directory of the commands."""
+    """A small disk shared by etcd and backstay. `root`, the working directory for commands, is on a different disk."""
 
     def __init__(self, root: Path, etcd: EtcdProcess, client: Client) -> None:
         self.root = root
@@ -77,7 +77,7 @@ class SharedDisk:
         (root / "etc/systemd/system/etcd.service").write_text(f"[Service]\nExecStart=/usr/bin/etcd {flags}\n")
 
     def replace_file(self, path: str, text: str) -> None:
-        """Let the commands find `text` in a file of the machine."""
+        """Bind-mount a file containing `text` over the system file `path`."""
         own = self.root / Path(path).name
         own.write_text(text)
         mount("--bind", own, path)
@@ -100,7 +100,9 @@ class SharedDisk:
         )
 
     def say(self, line: str, *statuses: int, before: tuple[str, ...] = ()) -> str:
-        """Run a command, which must end with 0 or with one of the `statuses` instead. Returns its words on one line."""
+        """Run a command, assert that its exit status is in `statuses` (0 by default) and return its output joined into
+        one line.
+        """
         with self.start(line, *before) as process:
             text = process.communicate()[0]
         assert process.returncode in (statuses or (0,)), f"{line}: {process.returncode}\n{text}"
@@ -108,7 +110,9 @@ class SharedDisk:
 
     @contextlib.contextmanager
     def unharmed(self, what: str) -> Iterator[None]:
-        """In the block, each write of a client must succeed, and etcd's reserve must not shrink even for a moment."""
+        """Assert that throughout the block, client writes succeed and the disk space reserved for etcd does not shrink,
+        even briefly.
+        """
         least = self._free_reserve() - _NOTES_BYTES
         is_over = threading.Event()
 

@@ -1,4 +1,4 @@
-"""A StatefulSet of real etcds on this machine. Its API server, controller and kubelet are simulated."""
+"""A StatefulSet of real local etcd processes, with a simulated API server, controller and kubelet."""
 
 import contextlib
 import copy
@@ -34,7 +34,9 @@ _INDEX = "metadata.labels['apps.kubernetes.io/pod-index']"
 
 
 class SimulatedStatefulSet:
-    """`shop/etcd`. `changes` are the requests that changed it or its pods. `moved` are databases that were moved while open."""
+    """The simulated StatefulSet `shop/etcd`. `changes` logs the requests that modified it or its pods, and `moved`
+    lists database files that were moved while etcd had them open.
+    """
 
     def __init__(self, place: Path, peer: Peer, replicas: int = 3, policy: str = "Parallel") -> None:
         self.place, self._peer, self.size = place, peer, replicas
@@ -66,10 +68,10 @@ class SimulatedStatefulSet:
         self.image_option = ["--image", "backstay"]
         self.credentials = Credentials()
         self.metadata: Any = {"annotations": {}}
-        self.others: dict[str, Any] = {}  # the answer for each further resource
+        self.others: dict[str, Any] = {}  # Responses for other resources, keyed by resource name.
         self.job_variables: dict[str, str] = {}
         self.job_pod: Any = {"status": {"containerStatuses": [{"state": {"running": {}}}]}}
-        self.conditions: list[Any] = []  # of each pod, besides Ready
+        self.conditions: list[Any] = []  # Conditions that every pod reports in addition to Ready.
         self.created_jobs: list[Any] = []
         self.changes: list[str] = []
         self.moved: set[str] = set()
@@ -129,7 +131,7 @@ class SimulatedStatefulSet:
         return f"{self._network}{index}:23790"
 
     def ask(self, index: int, call: Callable[[Client], Any]) -> Any:
-        """Repeat a request until the member answers it."""
+        """Retry a request against a member until it succeeds or the timeout expires."""
         deadline = time.monotonic() + _WAIT_SECONDS / 5
         while True:
             try:
@@ -150,18 +152,18 @@ class SimulatedStatefulSet:
 
     @contextlib.contextmanager
     def crashed(self) -> Iterator[None]:
-        """All pods are deleted, and created again after the block."""
+        """Kill and delete all pods, and keep them from being recreated until the block exits."""
         with self._lock:
             self._delete_all()
             yield
 
     def scale_up(self) -> None:
-        """As a person or a controller might. Returns when each new pod has tried to start."""
+        """Scale the StatefulSet back to its full size, as a user or controller might, and wait until all pods exist."""
         self.spec["replicas"] = self.size
         assert wait_until(lambda: len(self.pods) == self.size, SystemClock(), timeout=_WAIT_SECONDS)
 
     def run(self, *words: str | Path, kill: str = "", crash: str = "") -> tuple[int, Any]:
-        """The exit status of a command, and its result or its error."""
+        """Run a backstay command and return its exit status and its parsed JSON result or error."""
         done = self._run((*words, "--quiet", "-o", "json"), subprocess.PIPE, KILL=kill, CRASH=crash)
         sys.stdout.write(f"$ backstay {words}\n{done.stderr}{done.stdout}\n")
         return done.returncode, json.loads(
@@ -169,7 +171,7 @@ class SimulatedStatefulSet:
         ) if done.returncode >= 0 else None
 
     def on_a_terminal(self, *words: str) -> int:
-        """The exit status of a command that a person watches."""
+        """Run a backstay command on a pseudo-terminal and return its exit status."""
         with pseudo_terminal(sys.stdout) as terminal:
             return self._run(words, terminal.fileno(), TERM="xterm", COLUMNS="80").returncode
 
@@ -266,7 +268,7 @@ class SimulatedStatefulSet:
                 may_create &= is_ready or self.spec["podManagementPolicy"] == "Parallel"
 
     def _run_container(self, name: str, index: int) -> bool:
-        """Returns whether the pod is ready: here, whether etcd has opened its database."""
+        """Reconcile the pod's container and return whether it is ready, which here means that etcd has opened its database."""
         if self.pods[name]["spec"]["containers"][0]["image"] != self._image:
             self._stop(name)
         elif name not in self._processes or (

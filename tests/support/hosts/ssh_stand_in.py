@@ -1,7 +1,7 @@
-"""Stands in for ssh: `ssh OPTIONS -- NAME COMMAND` runs the command with the directory $HOSTS/NAME as the root of its host.
+"""A mock ssh. `ssh OPTIONS -- NAME COMMAND` runs the command locally with $HOSTS/NAME as the host's root directory.
 
-It copies what the caller sends to $HOSTS/NAME.sent. CUT=NAME:CALL ends the connection while the host runs that call, and
-KILL=NAME:CALL kills the caller then.
+Everything that the caller sends is logged to $HOSTS/NAME.sent. CUT=NAME:CALL drops the connection while the host is
+running that call, and KILL=NAME:CALL kills the caller at that point.
 """
 
 import os

@@ -1,12 +1,12 @@
-"""Hosts on scratch roots whose real etcd is a static pod, a systemd unit or a docker container, with one interface.
+"""Simulated hosts with a common interface that run a real etcd as a static pod, a systemd unit or a Docker container.
 
     with UnitHost(plane, initial_cluster) as host:
-        host.set("quota-backend-bytes", "8G")         edits the manifest, the variable file, or the container
+        host.set("quota-backend-bytes", "8G")     # edits the manifest, environment file or container
         host.start()
-        host.backstay("doctor", "-o", "json")         in this process, as on that host
+        host.backstay("doctor", "-o", "json")     # runs in-process against the simulated host
 
-Each host has its own `systemctl`, `journalctl` and `docker`, which pass their arguments to `Host.answer`. So a command of backstay
-never reaches the programs of this machine.
+Each host has mock `systemctl`, `journalctl` and `docker` commands that forward their arguments to `Host.answer`, so
+backstay never runs the real ones.
 """
 
 import contextlib
@@ -59,7 +59,7 @@ sys.exit(int(answer[:1]))
 
 
 class Printed(NamedTuple):
-    """The result of a command."""
+    """The exit status and output of a command."""
 
     status: int
     out: str = ""
@@ -67,12 +67,14 @@ class Printed(NamedTuple):
 
 
 class Host(ABC):
-    """One host. `failing` and `stuck` name those of its programs that end with an error, and those that never answer."""
+    """The base class of simulated hosts. Mock commands listed in `failing` exit with an error, and those listed in
+    `stuck` hang.
+    """
 
     service: str
-    """The unit that runs etcd, or its supervisor."""
+    """The systemd unit that runs etcd or etcd's supervisor."""
     log_path: str
-    """Where the host shows etcd's log; a link to `log`."""
+    """The path of etcd's log on the simulated host, which is a symlink to `log`."""
 
     def __init__(self, plane: ControlPlane, initial_cluster: str) -> None:
         self.plane, self.name, self.root, self.data = plane, plane.name, plane.root, plane.data
@@ -100,37 +102,37 @@ class Host(ABC):
     @property
     @abstractmethod
     def process(self) -> subprocess.Popen[bytes] | None:
-        """etcd; None if it does not run."""
+        """The etcd process, or None if it is not running."""
 
     @abstractmethod
     def set(self, flag: str, value: str | None) -> None:
-        """Give etcd a flag from its next start on; None removes the flag."""
+        """Set an etcd flag, effective from the next start. A value of None removes the flag."""
 
     @abstractmethod
     def start(self) -> None:
-        """Start etcd, and do not wait."""
+        """Start etcd without waiting for it to be ready."""
 
     @abstractmethod
     def stop(self) -> None:
-        """End etcd in order; nothing starts it again."""
+        """Stop etcd gracefully and prevent its supervisor from restarting it."""
 
     @abstractmethod
     def _install(self, flags: Sequence[str]) -> None: ...
 
     @abstractmethod
     def _control(self, verb: str) -> Printed:
-        """`systemctl VERB` for `service`."""
+        """Handle `systemctl VERB` for this host's service."""
 
     @abstractmethod
     def _state(self) -> tuple[str, str]:
-        """ActiveState and SubState of `service`."""
+        """Return the systemd ActiveState and SubState of this host's service."""
 
     def end_etcd(self) -> None:
-        """End etcd in order, but leave its supervisor active."""
+        """Stop etcd gracefully but leave its supervisor active."""
         self.stop()
 
     def use(self, peer: Peer) -> None:
-        """Install another release."""
+        """Switch the host to another etcd release."""
         self.link(PROGRAM, peer.etcd)
         self.plane.peer = peer
 
@@ -146,12 +148,12 @@ class Host(ABC):
         link.symlink_to(target)
 
     def client(self, seconds: float = 30.0) -> Client:
-        """A client that gives up after this time."""
+        """Return an etcd client with a timeout of `seconds`."""
         with self.plane.client() as usual:
             return Client(replace(usual.options, dial_timeout_seconds=seconds, command_timeout_seconds=seconds))
 
     def served(self, seconds: float = 0.5) -> frozenset[bytes] | None:
-        """The values that etcd serves with a quorum; None if it does not."""
+        """Return the values under /registry/ from a linearizable read, or None if etcd is down or the read fails."""
         if self.process is None:
             return None
         try:
@@ -165,11 +167,11 @@ class Host(ABC):
 
     @property
     def environment(self) -> dict[str, str]:
-        """The variables of a command on this host."""
+        """The environment variables for running a command on this host."""
         return {"BACKSTAY_HOST_ROOT": str(self.root), "PATH": f"{self.root}/usr/bin:{self.root}/usr/local/bin"}
 
     def backstay(self, *words: str | Path) -> Printed:
-        """Run a command in this process."""
+        """Run a backstay command in-process against this host."""
         out, err = TextIOWrapper(BytesIO(), "utf-8"), StringIO()
         with (
             mock.patch.dict(os.environ, PATH=self.environment["PATH"]),
@@ -182,7 +184,7 @@ class Host(ABC):
         return Printed(status, out.read(), err.getvalue())
 
     def answer(self, program: str, *words: str) -> Printed:
-        """What `systemctl`, `journalctl` or `docker` does on this host."""
+        """Handle a call to the host's mock `systemctl`, `journalctl` or `docker`."""
         if program in self.stuck:
             self._is_over.wait()
         if program in self.failing or self._is_over.is_set():
@@ -208,10 +210,11 @@ class Host(ABC):
         class Handler(socketserver.StreamRequestHandler):
             def handle(self) -> None:
                 printed = host.answer(*self.rfile.read().decode().split("\0"))
-                with contextlib.suppress(OSError):  # the caller has given up
+                with contextlib.suppress(OSError):  # The caller may have disconnected.
                     self.wfile.write(f"{printed.status}{printed.out}{printed.err}".encode())
 
-        address = f"{self.opened.enter_context(tempfile.TemporaryDirectory())}/programs"  # a socket needs a short path
+        # Unix socket paths must be short.
+        address = f"{self.opened.enter_context(tempfile.TemporaryDirectory())}/programs"
         server = self.opened.enter_context(socketserver.ThreadingUnixStreamServer(address, Handler))
         threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
         self.opened.callback(server.shutdown)
@@ -222,7 +225,9 @@ class Host(ABC):
 
 @contextlib.contextmanager
 def with_systemd(root: Path) -> Iterator[None]:
-    """Give every host of this process the `systemctl` below `root`. backstay itself uses systemd only for the root `/`."""
+    """Make every `LocalHost` in this process use the mock `systemctl` under `root`. backstay normally uses systemd only
+    if the host root is `/`.
+    """
     plain = LocalHost.__init__
 
     def initialize(host: LocalHost, *arguments: Any, **parts: Any) -> None:
@@ -233,7 +238,7 @@ def with_systemd(root: Path) -> Iterator[None]:
 
 
 class PodHost(Host):
-    """As kubeadm installs etcd."""
+    """A host that runs etcd as a static pod, as installed by kubeadm."""
 
     service = "kubelet"
     log_path = "/var/log/pods/kube-system_etcd-cp_0123456789abcdef/etcd/0.log"
@@ -255,7 +260,7 @@ class PodHost(Host):
         super().use(peer)
 
     def add_api_server(self) -> None:
-        """Run the stand-in for kube-apiserver too."""
+        """Add a static pod that runs the mock kube-apiserver."""
         program = "/usr/local/bin/kube-apiserver"
         self.link(program, Path(sys.executable).resolve())
         self._programs["kube-apiserver"] = [*MORTAL, str(self.plane.path(program)), "-IS", api_server.__file__]
@@ -263,12 +268,12 @@ class PodHost(Host):
         self.plane.write_manifest("kube-apiserver", [*command, f"--client-ca-file={PKI}/ca.crt"], mounts={PKI: PKI})
 
     def end_etcd(self) -> None:
-        """The kubelet then waits as in CrashLoopBackOff, until it is restarted."""
+        """Stop etcd and pause the kubelet until it is restarted, which simulates CrashLoopBackOff."""
         self._kubelet.pause()
         self._kubelet.stop_all()
 
     def lose_api_server(self) -> None:
-        """From now on, the kubelet behaves as after a boot without an API server."""
+        """Make the kubelet behave as if the host had booted without an API server."""
         self._kubelet.has_api_server = False
 
     def start(self) -> None:
@@ -307,7 +312,7 @@ class PodHost(Host):
 
 
 class _ProcessHost(Host):
-    """Starts etcd when it is told to, and does not restart it."""
+    """A host that starts etcd on request and does not restart it automatically."""
 
     _process: subprocess.Popen[bytes] | None = None
     _supervising: threading.Thread | None = None
@@ -321,7 +326,7 @@ class _ProcessHost(Host):
 
     @abstractmethod
     def _logged(self, now: str, line: str) -> str:
-        """A line of etcd as the supervisor stores it."""
+        """Format a line of etcd's output the way the supervisor logs it."""
 
     def _launch(self, flags: Sequence[str], variables: Mapping[str, str]) -> None:
         if self.process is not None:
@@ -331,7 +336,7 @@ class _ProcessHost(Host):
         environment = {name: f"{self.root}{text}" if text[:1] == "/" else text for name, text in variables.items()}
         is_started = threading.Event()
 
-        def supervise() -> None:  # `MORTAL` ends etcd together with the thread that has started it
+        def supervise() -> None:  # `MORTAL` kills etcd when the thread that started it exits.
             self._process = process = subprocess.Popen(
                 command, env=environment, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
             )
@@ -348,7 +353,7 @@ class _ProcessHost(Host):
     def _end(self, *, is_killed: bool = True) -> None:
         if self._process is not None and self._supervising is not None:
             self._process.terminate()
-            with contextlib.suppress(subprocess.TimeoutExpired):  # an etcd that is still starting may ignore the signal
+            with contextlib.suppress(subprocess.TimeoutExpired):  # etcd may ignore SIGTERM during startup.
                 self._process.wait(0 if is_killed else 10)
             self._process.kill()
             self._process.wait()
@@ -364,21 +369,21 @@ class _ProcessHost(Host):
 
 
 class UnitHost(_ProcessHost):
-    """A unit with a file of variables, as kubespray installs etcd."""
+    """A host that runs etcd as a systemd unit with an environment file, as installed by Kubespray."""
 
     service = "etcd"
     log_path = "/var/log/journal/etcd"
     _VARIABLES = "/etc/etcd.env"
 
     def set(self, flag: str, value: str | None) -> None:
-        if flag.startswith("initial-cluster"):  # the drop-in of `recover` would override it
+        if flag.startswith("initial-cluster"):  # The drop-in written by `recover` would override this flag.
             shutil.rmtree(self.plane.path(f"{UNIT}.d"), ignore_errors=True)
         name, file = f"ETCD_{flag.upper().replace('-', '_')}=", self.plane.path(self._VARIABLES)
         kept = [line for line in file.read_text().splitlines(keepends=True) if not line.startswith(name)]
         file.write_text("".join(kept) + ("" if value is None else f"{name}{shlex.quote(value)}\n"))
 
     def add_to_command(self, flag: str) -> None:
-        """Put a flag into every ExecStart=."""
+        """Add `flag` to every `ExecStart=` line in the unit and its drop-ins."""
         for file in (self.plane.path(UNIT), *self.plane.path(f"{UNIT}.d").glob("*.conf")):
             file.write_text(file.read_text().replace(PROGRAM, f"{PROGRAM} {flag}"))
 
@@ -410,7 +415,7 @@ class UnitHost(_ProcessHost):
 
     @property
     def is_start_pending(self) -> bool:
-        """Whether systemd would still wait for etcd to fork, and end it at the start timeout."""
+        """Whether systemd would still be waiting for etcd to fork, and would kill it when the start timeout expires."""
         return self.process is not None and systemd_unit.read_service(HostFiles(self.root), UNIT).type == "forking"
 
     def _state(self) -> tuple[str, str]:
@@ -420,7 +425,7 @@ class UnitHost(_ProcessHost):
 
 
 class ContainerHost(_ProcessHost):
-    """As `docker run --name etcd --network host` with two volumes leaves it."""
+    """A host that runs etcd in a container created by `docker run --name etcd --network host`, with two volumes."""
 
     service = "docker"
     _DIRECTORY = "/var/lib/docker/containers/0123456789ab"

@@ -1,9 +1,9 @@
-"""Several control planes of one cluster, each on a scratch root of its own: for tests of recover across hosts.
+"""A simulated multi-node control plane with a temporary root per host, for testing `recover` across hosts.
 
-with Hosts(tmp_path, peer, 3) as hosts:            kubeadm's layout three times, one etcd cluster, three API servers
+with Hosts(tmp_path, peer, 3) as hosts:            # three kubeadm hosts that form one etcd cluster
     hosts.wait_ready()
-    hosts.power_cut()                              every process of every host is killed, and nothing starts again
-    recover(hosts["cp1"], "--from", backup, ...)   the command as a person types it on that host
+    hosts.power_cut()                              # kill all processes and keep them down
+    recover(hosts["cp1"], "--from", backup, ...)   # run the command as an operator would on that host
 """
 
 import atexit
@@ -41,13 +41,14 @@ from tests.support.harness.peers import Peer
 from tests.support.hosts.kubelet import ControlPlane, Ports
 
 START_SECONDS = 300.0
-"""For a process to come to its first step: on a machine that is busy with other things, its imports alone take a minute."""
+"""The timeout for a process to reach its first step. On a busy machine, imports alone can take a minute."""
 
 
 def lasting_ports(count: int) -> list[int]:
-    """Free ports that no outgoing connection takes while their host is down: below those that the kernel gives away.
+    """Reserve `count` free ports that stay available while their simulated host is down.
 
-    Nor does another test, of this process or another one: each port is marked with a name that only one socket can have.
+    The ports are below the kernel's ephemeral range, so outgoing connections do not use them. Each is also reserved by
+    binding an abstract socket, so that other tests and test processes skip it.
     """
     found: list[int] = []
     while len(found) < count:
@@ -62,7 +63,7 @@ def lasting_ports(count: int) -> list[int]:
 
 
 class Hosts:
-    """cp1, cp2, ... on this machine's loopback, each with its own ports."""
+    """The simulated hosts cp1, cp2, ... of one cluster, on the loopback interface and by default with separate ports."""
 
     def __init__(
         self,
@@ -74,10 +75,13 @@ class Hosts:
         are_apart: bool = False,
         grows: bool = False,
     ) -> None:
-        """With `are_apart`, each host has an address of its own, and all have the same ports, as in a real cluster.
+        """Create `count` hosts.
 
-        A cluster that `grows` begins as under kubeadm: the hosts join one by one, and each manifest names only the members so far.
-        Each host then has its own address, for which no other host's certificates are valid.
+        If `are_apart` is true, the hosts have different addresses and the same ports, as in a real cluster.
+
+        If `grows` is true, the cluster is bootstrapped as kubeadm does it: hosts join one at a time, and each manifest
+        lists only the members up to that host. Each host then has a separate address that the other hosts' certificates
+        do not cover.
         """
         authority, shared = trustme.CA(), Ports(*lasting_ports(4)) if are_apart else None
         self.planes = {
@@ -133,38 +137,41 @@ class Hosts:
         return iter(self.planes.values())
 
     def wait_ready(self) -> None:
-        """Return when every API server says that it is ready."""
+        """Wait until every API server reports that it is ready."""
         for plane in self:
             plane.wait_ready()
 
     def power_cut(self) -> None:
-        """Kill everything at once; kubelets start nothing until `power_on`."""
+        """Kill all pods on all hosts at once, and pause the kubelets until `power_on` is called."""
         for plane in self:
             plane.kubelet.pause()
         running = [process for plane in self if (process := plane.kubelet.process("etcd")) is not None]
-        for process in running:  # at once: who lives a moment longer acknowledges what the others never hear of
+        # Kill the members together, because a survivor could acknowledge writes that the others never receive.
+        for process in running:
             process.kill()
         for plane in self:
             plane.kubelet.kill_all()
 
     def power_on(self, *names: str) -> None:
-        """Let the kubelets of these hosts work again, of all unless some are named."""
+        """Resume the kubelets on the given hosts, or on all hosts by default."""
         for name in names or self.planes:
             self[name].kubelet.go_on()
 
     def seal(self) -> None:
-        """Give every manifest the form that `recover` leaves; nothing may run. Before, empty disks would found a cluster."""
+        """Rewrite every etcd manifest as `recover` leaves it, so that members with empty disks cannot bootstrap a new
+        cluster. All pods must be stopped.
+        """
         for plane in self:
             manifest = plane.manifests / "etcd.yaml"
             manifest.write_text(guarded_manifest(manifest.read_text(), plane.name, [plane.peer_url]))
 
     def wipe(self, *names: str) -> None:
-        """Remove the data of these hosts, of all unless some are named; nothing may run there."""
+        """Delete the data directories of the given hosts, or of all hosts by default. The hosts must be stopped."""
         for name in names or self.planes:
             shutil.rmtree(self[name].data)
 
     def same_everywhere(self) -> HashPromise:
-        """The HashKV that all members answer alike."""
+        """Assert that all members report the same HashKV, and return it."""
         with ExitStack() as opened:
             clients = {plane.name: opened.enter_context(plane.client()) for plane in self}
             answer = agreed(clients, SystemClock(), "the hosts")
@@ -172,13 +179,15 @@ class Hosts:
         return answer
 
     def voters(self) -> list[str]:
-        """The names of all voters, as the first member says; learners are marked."""
+        """Return the sorted member names as reported by the first host, with " (learner)" appended for learners."""
         with next(iter(self)).client() as client:
             members = client.cluster.members().members
         return sorted(f"{each.name}{' (learner)' if each.is_learner else ''}" for each in members)
 
     def join_all(self, report: dict[str, Any], *names: str) -> float:
-        """Let these hosts join by the command that `report` ends with; the seconds until all are voters that hold the same."""
+        """Join the given hosts using the next command in `report`, and return the seconds until all members are voters
+        with identical data.
+        """
         begun = time.monotonic()
         for name in names:
             self.power_on(name)
@@ -189,7 +198,7 @@ class Hosts:
         return time.monotonic() - begun
 
     def leader(self) -> str:
-        """The name of the host whose member leads."""
+        """Return the name of the host that runs the leader."""
         for plane in self:
             with plane.client() as client:
                 if client.maintenance.status().is_leader:
@@ -198,7 +207,7 @@ class Hosts:
 
 
 def accepts(client: Client, key: bytes) -> bool:
-    """Whether a write is acknowledged."""
+    """Check whether etcd acknowledges a write to `key`."""
     try:
         client.kv.put(key, b"1")
     except BackstayError:
@@ -207,12 +216,12 @@ def accepts(client: Client, key: bytes) -> bool:
 
 
 def removals(plane: ControlPlane) -> int:
-    """How often etcd has ended there because its cluster does not want it any more."""
+    """Count how often etcd's log on this host reports that the member was permanently removed from the cluster."""
     return (plane.root / "etcd.log").read_text(errors="replace").count("the member has been permanently removed")
 
 
 def command(plane: ControlPlane, *words: str | Path, etcd: Path | None = None) -> tuple[int, str, str]:
-    """Run `backstay WORDS` as on the host of `plane`; gives the status and what was printed."""
+    """Run `backstay WORDS` against the host `plane` and return the exit status, stdout and stderr."""
     environment = {"BACKSTAY_HOST_ROOT": str(plane.root), "PATH": str(etcd.parent) if etcd is not None else ""}
     out, err = StringIO(), StringIO()
     with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
@@ -221,7 +230,7 @@ def command(plane: ControlPlane, *words: str | Path, etcd: Path | None = None) -
 
 
 def recover(plane: ControlPlane, *words: str | Path, etcd: Path | None = None) -> dict[str, Any]:
-    """The report of `backstay recover WORDS`, which succeeds."""
+    """Run `backstay recover WORDS`, assert that it succeeds and return its JSON report."""
     status, out, err = command(plane, "recover", *words, "--yes", "--quiet", "-o", "json", etcd=etcd)
     assert status == 0, err
     report: dict[str, Any] = json.loads(out)
@@ -229,7 +238,9 @@ def recover(plane: ControlPlane, *words: str | Path, etcd: Path | None = None) -
 
 
 def killed(plane: ControlPlane, *words: str | Path, after: str, seconds: float = 0.0) -> None:
-    """Run `backstay recover WORDS` in a process of its own; kill that so many seconds after its journal has `after`, a pattern."""
+    """Run `backstay recover WORDS` in a subprocess, and kill it `seconds` after its journal first matches the regular
+    expression `after`.
+    """
     line = [sys.executable, "-m", "backstay", "recover", *map(str, words), "--yes", "--quiet"]
     environment, place = {**os.environ, "BACKSTAY_HOST_ROOT": str(plane.root)}, plane.path(DIRECTORY)
     earlier = set(place.glob("*/journal.jsonl"))
@@ -247,25 +258,25 @@ def killed(plane: ControlPlane, *words: str | Path, after: str, seconds: float =
 
 
 def refused(plane: ControlPlane, *words: str | Path) -> str:
-    """What `backstay recover WORDS` says when it refuses, without line breaks."""
+    """Run `backstay recover WORDS`, assert that it fails and return its error output as one line."""
     status, out, err = command(plane, "recover", *words, "--yes", "--quiet")
     assert status != 0, out
     return " ".join(err.split())
 
 
 def joining(report: dict[str, Any]) -> list[str]:
-    """The words of the command that a report has for the next host, behind `recover`."""
+    """Return the arguments that follow `recover` in the report's command for the next host."""
     words: list[str] = report["next_command"].split()
     return words[words.index("recover") + 1 :]
 
 
 def quickly(plane: ControlPlane) -> Client:
-    """A client that gives up soon."""
+    """Return an etcd client with a short timeout."""
     with plane.client() as usual:
         options: ConnectionOptions = usual.options
     return Client(replace(options, dial_timeout_seconds=0.5, command_timeout_seconds=0.5))
 
 
 def path_of(peer: Peer) -> str:
-    """For commands that look for an etcd."""
+    """Return PATH with the directory of `peer` prepended, for commands that search for an etcd binary."""
     return f"{peer.etcd.parent}{os.pathsep}{os.environ['PATH']}"

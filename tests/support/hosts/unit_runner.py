@@ -1,4 +1,4 @@
-"""A stand-in for systemd that runs the services of one directory as real processes, with as few variables as systemd gives them."""
+"""A mock systemd that runs the services in one directory as real processes, with a minimal environment like systemd's."""
 
 import os
 import re
@@ -30,12 +30,14 @@ sys.exit(run(sys.argv[1:], os.environ))
 
 
 def backstay_with_unit_runner() -> str:
-    """The line of a shell script that runs a backstay whose `deploy systemd` uses a `UnitRunner`."""
+    """Return a shell command line that runs backstay with `deploy systemd` patched to use a `UnitRunner`."""
     return f'exec {shlex.join((sys.executable, "-c", _WITH_UNIT_RUNNER))} "$@"'
 
 
 class UnitRunner(Systemd):
-    """`calls` has every action. It reads `ExecStart=`, `EnvironmentFile=` below the root of the host, and `SuccessExitStatus=`."""
+    """A mock systemd that logs every action in `calls`. It supports `ExecStart=`, `EnvironmentFile=` (relative to the
+    host root) and `SuccessExitStatus=`.
+    """
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
@@ -65,13 +67,13 @@ class UnitRunner(Systemd):
             raise errors.HostRefused(f"`systemctl start {unit}` failed", why="the control process exited")
 
     def variables(self, unit: str) -> dict[str, str]:
-        """The variables in the files that `unit` names."""
+        """Return the environment variables defined in the `EnvironmentFile=` files of `unit`."""
         names = re.findall(r"^EnvironmentFile=-?/(.*)$", (self._directory / unit).read_text(), re.MULTILINE)
         texts = (file.read_text() for name in names if (file := self._root / name).exists())
         return dict(line.split("=", 1) for text in texts for line in shlex.split(text))
 
     def command(self, unit: str) -> list[str]:
-        """The command that `unit` starts."""
+        """Return the `ExecStart=` command of `unit`."""
         text = (self._directory / unit).read_text().replace("\\\n", " ")
         return shlex.split(re.findall(r"^ExecStart=(.*)$", text, re.MULTILINE)[0])
 

@@ -1,6 +1,8 @@
-"""The ways in to one cluster, with one interface: on a host, with --hosts, and with --statefulset.
+"""A common interface for the three ways to run backstay against a cluster: locally on a host, with `--hosts` and with
+`--statefulset`.
 
-Printed commands never reach a shell. Each way types only those of backstay, and only if they are written for that way.
+Commands suggested in backstay's output are never passed to a shell. They are only run if they are backstay commands
+that use the same access method.
 """
 
 import contextlib
@@ -21,31 +23,32 @@ from tests.support.incidents.busy_machine import judged
 
 MOST_STEPS = 4
 _SKIPPED = ("--skip", "clock,space,releases")
-"""These checks judge the machine that runs the tests, and the calendar."""
+"""The option that skips checks whose results depend on the test machine or the current date."""
 
 
 class Answer(NamedTuple):
-    """`data` is the result of a command, or its error."""
+    """The outcome of a command. `data` is its parsed JSON result or error."""
 
     status: int
     data: Any
 
     @property
     def code(self) -> str:
-        """Of the error; empty if there is none."""
+        """The error code, or an empty string if there was no error."""
         return self.data["code"] if self.data.get("level") == "error" else ""
 
     @property
     def commands(self) -> list[str]:
-        """The commands that an error offers."""
+        """The recovery commands suggested by the error."""
         return commands_in(self.data["next"])
 
 
 class Look(NamedTuple):
-    """What the commands say that change nothing.
+    """A summary of the output of the read-only commands `doctor` and `recover --plan`.
 
-    `advice` is doctor's NEXT without the options of the way in, or `decision`. `plan` is the code with which `recover --plan`
-    refuses, or what it would do: `join cp2`, `bootstrap cp3`.
+    `advice` is doctor's suggested next command without the cluster selection options, or `decision` if the operator
+    must decide. `plan` is the error code from `recover --plan` or its planned action, such as `join cp2` or
+    `bootstrap cp3`.
     """
 
     cause: str
@@ -54,7 +57,9 @@ class Look(NamedTuple):
 
 
 class Way(ABC):
-    """`selection` has the options with which each printed command must name the cluster."""
+    """A method of accessing a cluster. `selection` holds the options that every suggested command must use to select
+    the cluster.
+    """
 
     selection: Sequence[str] = ()
 
@@ -76,12 +81,14 @@ class Way(ABC):
         return Look(said["cause"], advice, plan.code or self._summary(plan.data))
 
     def type(self, line: str, *more: str) -> Answer:
-        """Type a printed command, and confirm it."""
+        """Run a command that backstay suggested, with `--yes`."""
         words = self.words_of(line)
         return self.run(*words, *(_SKIPPED if words[0] == "doctor" else ()), *more, "--yes")
 
     def follow(self) -> str:
-        """Type doctor's NEXT until it ends. Returns `healthy`, `decision`, or the code of the error that has stopped it."""
+        """Repeatedly run the next command that `doctor` suggests. Return `healthy`, `decision` or the code of the error
+        that stopped the sequence.
+        """
         for _ in range(MOST_STEPS):
             said = self.doctor()
             if said["cause"] == "none" or said["decision"]:
@@ -91,7 +98,7 @@ class Way(ABC):
         raise AssertionError("the advice does not end")
 
     def words_of(self, line: str) -> list[str]:
-        """The arguments of a printed command, without `selection`."""
+        """Return the arguments of a suggested command, without the cluster selection options."""
         words = shlex.split(line.removeprefix("sudo "), comments=True)
         end = 2 + len(self.selection)
         assert (words[0], words[2:end]) == ("backstay", [*self.selection]), f"`{line}` is not for this way in"
@@ -106,7 +113,7 @@ class Way(ABC):
 
 
 class OnHost(Way):
-    """The commands run in this process, with the variables that a session of `Laptop` has on that host."""
+    """Runs commands in-process on one host, with the environment that a `Laptop` SSH session would have there."""
 
     def __init__(self, plane: ControlPlane) -> None:
         self.plane = plane
@@ -144,7 +151,7 @@ class InPods(Way):
 
 
 def commands_in(text: str) -> list[str]:
-    """The commands of `recover` that a message has between backticks."""
+    """Return the `backstay recover` commands that appear in backticks in `text`."""
     return [part for part in text.split("`")[1::2] if "backstay recover" in part]
 
 

@@ -1,4 +1,4 @@
-"""An ordinary user who has only backstay on the PATH, and starts a store by hand."""
+"""Simulates an unprivileged user who has only backstay on the PATH and starts the embedded server manually."""
 
 import os
 import re
@@ -25,7 +25,9 @@ def free_port() -> int:
 
 
 class Workstation:
-    """`said` is the output of the last command. The store has `port`, because etcd's usual one is not ours."""
+    """An unprivileged user's machine. `said` holds the output of the last command. The embedded server uses `port`,
+    because tests must not use etcd's default port.
+    """
 
     def __init__(self, user: OrdinaryUser) -> None:
         self.user = user
@@ -40,7 +42,9 @@ class Workstation:
         user.environment |= {"PATH": str(program.parent), "PYTHONPYCACHEPREFIX": str(user.home / "bytecode")}
 
     def type(self, line: str, *statuses: int) -> str:
-        """Run a line, which must end with 0 or one of `statuses`, and must advise nothing that this user lacks."""
+        """Run a shell command and assert that its exit status is in `statuses` (0 by default) and that it does not
+        suggest tools which this user does not have.
+        """
         with self._shell(line, subprocess.PIPE) as process:
             self.said = process.communicate(timeout=_SECONDS)[0].decode()
         assert process.returncode in (statuses or (0,)), f"{line}\n{self.said}"
@@ -48,19 +52,20 @@ class Workstation:
         return self.said
 
     def printed(self, beginning: str) -> str:
-        """The command with this `beginning` in the last output."""
+        """Return the command in the last output that starts with `beginning`."""
         found = re.search(rf"(?:`|^ +|^NEXT: +)({beginning}[^`#\n]*)", self.said, re.MULTILINE)
         assert found, self.said
         return found[1].strip()
 
     def start(self, line: str) -> None:
-        """Run the store in the background, and wait until it listens."""
-        self._store = self._shell(f"trap : TERM; {line}", subprocess.DEVNULL)  # the shell ends after the store
+        """Start the embedded server in the background and wait until it is listening."""
+        # The trap keeps the shell alive until the server has exited.
+        self._store = self._shell(f"trap : TERM; {line}", subprocess.DEVNULL)
         endpoint = Endpoint.parse(f"127.0.0.1:{self.port}")
         assert wait_until(lambda: listens(endpoint), SystemClock(), timeout=_SECONDS), line
 
     def stop(self) -> None:
-        """End the store."""
+        """Stop the embedded server."""
         if self._store is not None:
             with suppress(ProcessLookupError):
                 os.killpg(self._store.pid, signal.SIGTERM)
@@ -82,7 +87,7 @@ class Workstation:
 
 @contextmanager
 def new_workstation() -> Iterator[Workstation]:
-    """A workstation, for as long as the block lasts."""
+    """Yield a workstation, and stop its embedded server when the block exits."""
     with ordinary_user() as user:
         workstation = Workstation(user)
         try:

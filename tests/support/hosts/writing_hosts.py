@@ -1,4 +1,6 @@
-"""Three real members with a laptop beside them, and a client on each host that notes every acknowledged write."""
+"""Fixtures for a real three-member cluster and a simulated laptop, with a client per host that records every
+acknowledged write.
+"""
 
 import contextlib
 import threading

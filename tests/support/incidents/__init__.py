@@ -1,1 +1,1 @@
-"""Outages for `doctor` and `recover`: as facts, as a model, and on real etcd."""
+"""Outage scenarios for `doctor` and `recover`, expressed as static observations, as a model and on a real etcd."""

@@ -1,4 +1,4 @@
-"""A control plane whose etcd is dead, for recoveries that are killed or run at the same time."""
+"""A control plane with a broken etcd, for testing recoveries that are killed or run concurrently."""
 
 import contextlib
 import random
@@ -26,7 +26,9 @@ COPIES = 9
 
 
 class BrokenControlPlane(NamedTuple):
-    """A control plane whose etcd is dead, its snapshot, and a copy of its files as they are then."""
+    """A control plane with a broken etcd, a snapshot from before the failure, and a copy of the host's files in the
+    broken state.
+    """
 
     plane: ControlPlane
     snapshot: Path
@@ -44,7 +46,7 @@ def broken(tmp_path_factory: pytest.TempPathFactory) -> Iterator[BrokenControlPl
         snapshot = save(plane, place / "etcd.db")
         break_database(plane)
         for spare in (plane.data / "member/wal").glob("*.tmp"):
-            spare.unlink()  # 64 MiB of nothing, copied for every case otherwise
+            spare.unlink()  # Avoid copying this preallocated 64 MiB file for every test case.
         yield BrokenControlPlane(plane, snapshot, peer, copy(plane.root, place / "original"))
 
 
@@ -54,13 +56,13 @@ def stop(plane: ControlPlane) -> None:
 
 
 def bring(plane: ControlPlane, state: Path) -> None:
-    """Make the host's files those of `state`; nothing runs."""
+    """Replace the host's files with a copy of the directory `state`. The host must be stopped."""
     shutil.rmtree(plane.root)
     copy(state, plane.root)
 
 
 def copy(source: Path, target: Path) -> Path:
-    """A copy of everything, made anew where a file went away meanwhile: what runs there removes and renames some."""
+    """Copy a directory tree, retrying on failure because running processes may delete or rename files during the copy."""
     for _ in range(COPIES):
         done = subprocess.run(
             ["cp", "-a", "--sparse=always", source, target], capture_output=True, text=True, check=False
@@ -72,7 +74,9 @@ def copy(source: Path, target: Path) -> Path:
 
 
 def contend(broken: BrokenControlPlane, chance: random.Random, *, pairs: int = 0, kills: int = 0) -> None:
-    """Pairs of recoveries of one host at once; and recoveries that are killed at any time, then finished or taken back."""
+    """Run `pairs` pairs of concurrent recoveries on one host and `kills` recoveries that are killed at a random time
+    and then completed. Assert that each case restores all keys.
+    """
     plane, host = broken.plane, LocalHost(broken.plane.root)
     for number in range(pairs + kills):
         bring(plane, broken.original)
@@ -86,10 +90,10 @@ def contend(broken: BrokenControlPlane, chance: random.Random, *, pairs: int = 0
                 killed.wait(chance.uniform(0, 12))
             killed.kill()
             if killed.wait() != 0:
-                with contextlib.suppress(BackstayError):  # it had not begun
+                with contextlib.suppress(BackstayError):  # The killed recovery may not have started.
                     recovery_on(host).refuse_unfinished()
                     recovery_on(host).begin(plan_on(host, RecoverOptions(broken.snapshot)))
-                with contextlib.suppress(BackstayError):  # it has just ended
+                with contextlib.suppress(BackstayError):  # The recovery may already have finished.
                     recovery_on(host).resume()
         plane.wait_ready()
         with plane.client() as client:
@@ -98,6 +102,6 @@ def contend(broken: BrokenControlPlane, chance: random.Random, *, pairs: int = 0
 
 
 def recovering(broken: BrokenControlPlane, late_seconds: float) -> subprocess.Popen[bytes]:
-    """A recovery in a process of its own that plans at once, and begins a little later."""
+    """Start a recovery in a subprocess that creates its plan immediately and executes it after `late_seconds`."""
     words = [broken.plane.root, broken.snapshot, broken.peer.etcd, broken.peer.version, 0, late_seconds]
     return subprocess.Popen([sys.executable, "-m", "tests.recovery.recover_then_die", *map(str, words)], cwd=REPOSITORY)

@@ -1,8 +1,9 @@
-"""A busy machine makes etcd slow, and then a warning of `doctor` is right. The test's own client decides that, and not doctor.
+"""Lets tests tolerate valid latency warnings from `doctor` when a busy machine slows etcd down. An independent test
+client decides whether etcd was slow.
 
-with timed_reads(plane.client):
-    ...
-    assert judged(report)["cause"] == "none"
+    with timed_reads(plane.client):
+        ...
+        assert judged(report)["cause"] == "none"
 """
 
 import threading
@@ -24,25 +25,29 @@ DELAYS = (
     "checks-unfinished",
     "unknown",
 )
-"""The causes that a busy machine can produce."""
+"""The causes that `doctor` can report because the test machine is busy."""
 _KEY = b"health"
 _PAUSE_SECONDS = 0.3
 _STALL_SECONDS = 0.6
-"""doctor reports stalls of a second. A read that begins after the pause sees only the rest."""
+"""The read latency that counts as a stall. It is below doctor's one-second threshold, because a read can start partway
+through a stall.
+"""
 _SLOW_SECONDS = 0.1
 _MANY_SLOW, _SLOW_SHARE = 8, 0.05
-"""So many slow requests are a symptom, although the usual one is quick (docs/reference/health.md)."""
+"""The minimum number and fraction of slow requests that indicate a problem even if the median request is fast (see
+docs/reference/health.md).
+"""
 
 
 def are_slow(seconds: Sequence[float]) -> bool:
-    """Whether a client whose requests took so long has a reason to complain."""
+    """Check whether the request latencies in `seconds` indicate that etcd is slow."""
     if sum(each >= _SLOW_SECONDS for each in seconds) >= max(_MANY_SLOW, _SLOW_SHARE * len(seconds)):
         return True
     return bool(seconds) and (max(seconds) >= _STALL_SECONDS or median(seconds) >= _SLOW_SECONDS)
 
 
 class _Reads:
-    """The times of the reads from all members. Unlike writes, they leave the data and the log as the test has made them."""
+    """Measures read latency on all members. Reads are used because, unlike writes, they do not change the data or the WAL."""
 
     def __init__(self) -> None:
         self.is_over = threading.Event()
@@ -52,14 +57,15 @@ class _Reads:
 
     @property
     def seconds(self) -> list[float]:
-        """A read that has failed while the test had stopped a member says nothing about the machine."""
+        """The read latencies, excluding failed reads from before the last outage, which do not reflect the machine's load."""
         return [*self._answered, *(seconds for begun, seconds in self._failed if begun > self._last_outage)]
 
     def repeat(self, connect: Callable[[], Client]) -> None:
         while not self.is_over.wait(_PAUSE_SECONDS):
             try:
                 with connect() as client:
-                    client.kv.range(_KEY)  # a member that has just started waits for its election
+                    # Do not time the first read, because a member that has just started waits for an election.
+                    client.kv.range(_KEY)
                     while not self.is_over.wait(_PAUSE_SECONDS):
                         self._read(client)
             except BackstayError:
@@ -82,7 +88,7 @@ _open_blocks: list[_Reads] = []
 
 @contextmanager
 def timed_reads(*members: Callable[[], Client]) -> Iterator[None]:
-    """In this block, a client reads from each of the `members`, and `judged` knows its times."""
+    """Measure read latency on each of `members` in the background during the block, for use by `judged`."""
     reads = _Reads()
     for connect in members:
         threading.Thread(target=reads.repeat, args=(connect,), daemon=True).start()
@@ -95,7 +101,7 @@ def timed_reads(*members: Callable[[], Client]) -> Iterator[None]:
 
 
 def judged(report: Any) -> Any:
-    """The JSON of `doctor`, but without its cause if that is a delay which the test's client has met too."""
+    """Return the JSON report from `doctor`, with a latency-related cause removed if the test's client also observed slow reads."""
     if report["cause"] not in DELAYS or not any(are_slow(reads.seconds) for reads in _open_blocks):
         return report
     others = [finding for finding in report.get("findings", ()) if finding["code"] not in DELAYS]

@@ -1,4 +1,6 @@
-"""The reasons why etcd does not start, each as a way to break a host: the rows of `tests/recovery/test_doctor_causes.py`."""
+"""The reasons why etcd fails to start, each with a function that breaks a host accordingly. These are the cases of
+`tests/recovery/test_doctor_causes.py`.
+"""
 
 import contextlib
 import shutil
@@ -24,10 +26,11 @@ NOBODY = 65534
 
 
 class Cause(NamedTuple):
-    """`breaks` does it, and `cause` is what doctor must say. `mends` is what a person does where doctor leaves the decision
-    to one; where it is None, the next command is typed. `is_repaired`: that command is `doctor --fix`.
-    `without_log` says whether the cause is also named when etcd's log is
-    gone.
+    """One etcd failure scenario.
+
+    `breaks` injects the fault, and `cause` is the diagnosis that `doctor` must report. `mends` is the manual fix if
+    `doctor` leaves the decision to the operator; if it is None, the suggested next command is run. `is_repaired` means
+    that this command is `doctor --fix`. `without_log` means that the cause must also be diagnosed without etcd's log.
     """
 
     number: int
@@ -43,7 +46,7 @@ class Cause(NamedTuple):
 
     @property
     def needs_root(self) -> bool:
-        """Whether etcd runs as another user in it."""
+        """Whether the scenario requires root because it runs etcd as another user."""
         return self.cause == "owner-wrong"
 
     def __str__(self) -> str:
@@ -55,7 +58,7 @@ def told(*flags: str, without: str = "", replace: tuple[str, str] | None = None)
 
 
 def rightly(scene: Scene) -> None:
-    """The manifest as it was."""
+    """Restore the original etcd manifest."""
     scene.tell(*scene.flags)
 
 
@@ -65,7 +68,8 @@ def set_twice(scene: Scene) -> None:
     pod["spec"]["containers"][0]["env"] = [{"name": "ETCD_NAME", "value": "another"}]
     place.write_text(yaml.safe_dump(pod))
     variable = (
-        f'grep -q ETCD_NAME {place} && export ETCD_NAME=another; exec "$0" "$@"'  # the stand-in kubelet sets none
+        # The mock kubelet does not set environment variables.
+        f'grep -q ETCD_NAME {place} && export ETCD_NAME=another; exec "$0" "$@"'
     )
     scene.plane.kubelet._programs["etcd"][:0] = ["/bin/sh", "-c", variable]  # type: ignore[index]
 
@@ -76,7 +80,9 @@ def settings_with_tab(scene: Scene) -> None:
 
 
 def run_beside(scene: Scene, program: str, *words: str) -> None:
-    """A program of this host, which doctor knows by the root in its command line; returns when it says so."""
+    """Start a Python script and wait until it prints a line. Its command line contains the host root, so that `doctor`
+    attributes the process to this host.
+    """
     process = subprocess.Popen([sys.executable, "-c", program, f"{scene.root}/", *words], stdout=subprocess.PIPE)
     scene.strangers.append(process)
     assert process.stdout is not None
@@ -123,7 +129,9 @@ def change_key(scene: Scene) -> None:
 
 
 def expire(scene: Scene) -> None:
-    """The test keeps its own certificate, which is that of the API server: no manifest of this host names it."""
+    """Replace the host's certificates with expired ones, except the API server's etcd client certificate, which the
+    test uses and no manifest on this host references.
+    """
     own = {path: path.read_bytes() for path in scene.plane.path(PKI).glob("apiserver-etcd-client.*")}
     scene.plane.issue_certificates(datetime.now(UTC) - timedelta(days=1))
     for path, content in own.items():
@@ -131,7 +139,7 @@ def expire(scene: Scene) -> None:
 
 
 def run_as_nobody(scene: Scene) -> None:
-    """As a manifest with runAsUser."""
+    """Run etcd as the user `nobody`, like a manifest with `runAsUser`."""
     place = scene.plane.manifests / "etcd.yaml"
     pod = yaml.safe_load(place.read_text())
     pod["spec"]["securityContext"] = {"runAsUser": NOBODY, "runAsGroup": NOBODY}
@@ -140,7 +148,7 @@ def run_as_nobody(scene: Scene) -> None:
 
 
 def allow_files(scene: Scene) -> None:
-    """What LimitNOFILE= does."""
+    """Remove the limit on open files, as raising `LimitNOFILE=` would."""
     scene.plane.kubelet._programs["etcd"][:-1] = []  # type: ignore[index]
 
 
@@ -157,7 +165,7 @@ def own_keys_by_root(scene: Scene) -> None:
 
 
 def kill_early(scene: Scene) -> None:
-    """What a probe does that gives etcd no time, until somebody corrects it."""
+    """Kill etcd during every startup until the fault is fixed, like a liveness probe with too short a delay."""
     killed: set[int] = set()
 
     def kill() -> None:
@@ -174,7 +182,7 @@ def kill_early(scene: Scene) -> None:
 
 
 def write_v2_key(scene: Scene) -> None:
-    """A client of the old API writes on 3.5, until a raft snapshot has it; then 3.6 is installed."""
+    """Write a v2 API key on etcd 3.5, keep writing until a Raft snapshot contains it, then upgrade to 3.6."""
     scene.start(0.1)
     scene.wait_serving()
     pki = scene.plane.path(PKI)
@@ -198,7 +206,7 @@ def upgrade(version: str) -> Act:
 
 
 def upgrade_too_fast(scene: Scene) -> None:
-    """3.6 runs for a moment, which writes no raft snapshot."""
+    """Upgrade to etcd 3.7 after running 3.6 too briefly for it to write a Raft snapshot."""
     upgrade("3.6.16")(scene)
     scene.start(0.1)
     scene.wait_serving()
@@ -208,7 +216,9 @@ def upgrade_too_fast(scene: Scene) -> None:
 
 
 def put_older_database_back(scene: Scene) -> None:
-    """As after a power cut on a disk that lies: the database misses everything since some raft snapshots."""
+    """Roll the database back to before the latest Raft snapshots, simulating a power failure on a disk that does not
+    honour fsync.
+    """
     database, older = scene.data / "member/snap/db", scene.root / "older.db"
     shutil.copy(database, older)
     scene.start(0.1)
@@ -222,7 +232,7 @@ def put_older_database_back(scene: Scene) -> None:
 
 
 def use_up_token(scene: Scene) -> None:
-    """A cluster of one has registered with the token. This member, whose disk was emptied, wants to register too."""
+    """Wipe the member's data and configure it with a discovery token that a single-member cluster has already used."""
     service = EtcdProcess(scene.peer, scene.root / "discovery").start()
     assert service._process is not None
     scene.strangers.append(service._process)
@@ -243,7 +253,7 @@ def lose_log(scene: Scene) -> None:
 
 
 def change_log_directory(scene: Scene) -> None:
-    """The data was run with --wal-dir, and the manifest has lost it."""
+    """Move the WAL, simulating a member that ran with `--wal-dir` until the flag was removed from its manifest."""
     (scene.data / "member/wal").rename(scene.data / "log")
 
 

@@ -1,4 +1,4 @@
-"""The reasons why one member of a running cluster does not start: ways to break cp3 while cp1 and cp2 serve."""
+"""The reasons why one member of a running cluster fails to start. Each scenario breaks cp3 while cp1 and cp2 stay healthy."""
 
 import shutil
 import subprocess
@@ -17,8 +17,10 @@ REGISTRY = b"/registry/"
 
 
 class OneOfThree(NamedTuple):
-    """`breaks` does it to cp3, which is stopped before and started afterwards. doctor says `cause` there, and its next command
-    repairs it; `in_log` are etcd's words where it writes any.
+    """A failure scenario for one member of three.
+
+    `breaks` injects the fault into cp3 while it is stopped. After cp3 restarts, `doctor` must report `cause` there, and
+    its suggested command must repair the member. `in_log` is the text expected in etcd's log, if any.
     """
 
     number: int
@@ -28,7 +30,7 @@ class OneOfThree(NamedTuple):
     in_log: str
     without_log: bool = True
     is_a_choice: bool = False
-    """Whether a person must say which data is right. The next command then only looks."""
+    """Whether the operator must choose which member's data is correct. If so, the suggested next command is read-only."""
 
     def __str__(self) -> str:
         return f"{self.number}-{self.title.replace(' ', '-')}"
@@ -40,7 +42,7 @@ def stop(plane: ControlPlane) -> None:
 
 
 def count(plane: ControlPlane) -> int:
-    """The keys that this member serves, -1 where it serves none."""
+    """Return the number of keys that the member serves under /registry/, or -1 if the request fails."""
     try:
         with plane.client() as client:
             return client.kv.range(REGISTRY, range_end=b"/registry0", count_only=True).count
@@ -55,7 +57,7 @@ def write(hosts: Hosts, name: str, keys: int = 30) -> None:
 
 
 def add_learner(hosts: Hosts, plane: ControlPlane) -> MemberId:
-    """Add a learner. etcd refuses every change until its members have been connected for some seconds."""
+    """Add a learner, retrying because etcd rejects membership changes until its members have been connected for a few seconds."""
     added: list[MemberId] = []
 
     def is_added() -> bool:
@@ -76,7 +78,7 @@ def empty(plane: ControlPlane) -> None:
 
 
 def go_back(hosts: Hosts) -> None:
-    """The disk as it was before the member acknowledged thirty more writes, as after a virtual machine's snapshot."""
+    """Roll cp3's disk back to before 30 acknowledged writes, as if a virtual machine snapshot had been restored."""
     cp3 = hosts["cp3"]
     old = cp3.root / "old"
     shutil.copytree(cp3.data, old)
@@ -90,7 +92,9 @@ def go_back(hosts: Hosts) -> None:
 
 
 def lose_disk(hosts: Hosts) -> None:
-    """With the manifest that kubeadm writes at an upgrade, which names everybody and a new cluster."""
+    """Wipe cp3's data and write the manifest that a kubeadm upgrade produces, which lists all members and bootstraps a
+    new cluster.
+    """
     cp3 = hosts["cp3"]
     empty(cp3)
     everybody = ",".join(f"{plane.name}={plane.peer_url}" for plane in hosts)
@@ -98,7 +102,7 @@ def lose_disk(hosts: Hosts) -> None:
 
 
 def lose_disk_and_members(hosts: Hosts) -> None:
-    """kubeadm's manifest of the second host does not name the third."""
+    """Wipe cp3's data and write a manifest that lists only two members, as kubeadm does for the second host."""
     cp3 = hosts["cp3"]
     empty(cp3)
     two = f"cp1={hosts['cp1'].peer_url},cp3={cp3.peer_url}"
@@ -112,7 +116,7 @@ def remove(hosts: Hosts) -> None:
 
 
 def restore_alone(hosts: Hosts) -> None:
-    """With etcd's own tool, as a guide for a single host says."""
+    """Restore only cp3 with `etcdutl`, as a single-host guide would instruct."""
     cp3 = hosts["cp3"]
     snapshot = save(hosts["cp1"], cp3.root / "snapshot.db")
     shutil.rmtree(cp3.data)
@@ -127,7 +131,7 @@ def restore_alone(hosts: Hosts) -> None:
 
 
 def change_a_value(hosts: Hosts) -> None:
-    """A disk that lies: one value differs, and every page looks right."""
+    """Simulate silent disk corruption by changing values in cp3's database while leaving every page structurally valid."""
     database = hosts["cp3"].data / "member/snap/db"
     content = bytearray(database.read_bytes())
     place = 0
@@ -138,7 +142,7 @@ def change_a_value(hosts: Hosts) -> None:
 
 
 def join_as_learner(hosts: Hosts) -> None:
-    """Somebody has followed a guide up to the last step."""
+    """Rejoin cp3 as a learner without promoting it, as if an operator had skipped the last step of the procedure."""
     cp3 = hosts["cp3"]
     remove(hosts)
     add_learner(hosts, cp3)
@@ -148,7 +152,7 @@ def join_as_learner(hosts: Hosts) -> None:
 
 
 def grow(hosts: Hosts, name: str) -> None:
-    """Let a host without data join as a learner, and promote it."""
+    """Add a host with no data as a learner, then promote it."""
     plane, first = hosts[name], hosts["cp1"]
     added = add_learner(hosts, plane)
     with first.client() as client:
@@ -168,7 +172,7 @@ def grow(hosts: Hosts, name: str) -> None:
 
 
 def use(plane: ControlPlane, peer: Peer) -> None:
-    """Let another release start on this host, with the same members."""
+    """Restart the host's member with another etcd release, without changing the cluster membership."""
     stop(plane)
     plane.peer = peer
     program = plane.root / "usr/local/bin/etcd"
@@ -179,7 +183,8 @@ def use(plane: ControlPlane, peer: Peer) -> None:
 
 
 CAUSES = (
-    # First, because a member that has joined anew has another id: etcd then starts on the empty disk, and says other words.
+    # This case must come first. A member that has rejoined has a new ID, and etcd then starts on the empty disk and
+    # logs a different message.
     OneOfThree(30, "emptied in a running cluster", lose_disk, "database-damaged", "has already been bootstrapped"),
     OneOfThree(29, "disk went back", go_back, "data-apart", "out of range", without_log=False),
     OneOfThree(31, "emptied and other members named", lose_disk_and_members, "database-damaged", "validating peerURLs"),

@@ -1,6 +1,6 @@
-"""A small model of a cluster, with the truth about it, and what each observer sees of it.
+"""A small model of an etcd cluster that defines both its true state and what each command can observe.
 
-A history is a sequence of writes. Each write creates one key, except `DELETION`, which deletes all.
+A history is a sequence of writes. Each write creates one key, except `DELETION`, which deletes all keys.
 """
 
 from collections.abc import Collection
@@ -40,69 +40,69 @@ _DEFAULT_ID, _CLUSTER, _DEFAULT_CLUSTER, _STRANGER_ID = 99, 7, 8, 77
 
 class Condition(Enum):
     SERVING = auto()
-    """It runs, and serves if a majority runs."""
+    """The member is running, and serves requests if the cluster has quorum."""
     STOPPED = auto()
     DAMAGED = auto()
-    """Its database is damaged, and its log has all data."""
+    """The member's database is corrupt, but its WAL contains all the data."""
     EMPTIED = auto()
     STALE = auto()
     AHEAD = auto()
-    """It is stopped, and has a write that the others have lost."""
+    """The member is stopped and has a write that the other members have lost."""
     DIVERGED = auto()
-    """It runs, and has other bytes in one value."""
+    """The member is running, but one of its values differs from the other members."""
     ALONE = auto()
-    """Somebody has restored an old snapshot on it, with etcdutl's defaults."""
+    """The member alone was restored from an old snapshot with etcdutl's default options."""
     SILENT = auto()
     BLOCKED = auto()
-    """It cannot connect, for example because its certificate has expired."""
+    """The member cannot connect to its peers, for example because its certificate has expired."""
 
-    # The rarer ones, of which a world has only one kind
+    # Rare conditions. Each modelled cluster uses at most one of them.
     CUT_OFF = auto()
-    """It runs with sound data, and a firewall rejects its connections."""
+    """The member is running with intact data, but a firewall rejects its connections."""
     ISOLATED = auto()
-    """The same, but backstay's own connections work, as those of a Job do beside a pod."""
+    """Like `CUT_OFF`, but backstay's connections still work, as when backstay runs in a Job next to the pod."""
     HALF_CUT = auto()
-    """It serves, but cannot reach another follower."""
+    """The member is healthy but cannot reach one other follower."""
     NEVER_RAN = auto()
     LEARNER = auto()
     UNMARKED = auto()
-    """Like `AHEAD`, but it has crashed before its log marked that write as committed."""
+    """Like `AHEAD`, but the member crashed before its WAL marked the extra write as committed."""
     DEPOSED = auto()
-    """It was a leader without a majority. Its last entry was never acknowledged, and a later leader has replaced it."""
+    """The member was a leader without quorum. Its last entry was never acknowledged and has been superseded by a later leader."""
     SUCCEEDED = auto()
-    """It was the leader, and has crashed before it marked its last write as committed. The next leader has kept that write."""
+    """The member was the leader and crashed before marking its last write as committed. The next leader kept that write."""
     FOUNDED_ALONE = auto()
-    """It was emptied, and has begun a cluster of its own under its old ids, as the first host of kubeadm does."""
+    """The member was wiped and bootstrapped a new single-member cluster with its old IDs, as the first kubeadm host does."""
     RECOVERING = auto()
     JOINING = auto()
     ALARMED = auto()
     STRANGER = auto()
-    """A mistyped host, whose stopped member belongs to another cluster."""
+    """The host was specified by mistake, and its stopped member belongs to another cluster."""
     SALVAGED = auto()
-    """Its database is damaged, and its log lacks the beginning. A salvage has estimated the revisions."""
+    """The member's database is corrupt and the start of its WAL is missing, so its revisions were estimated during salvage."""
     UNREADABLE = auto()
-    """Like `SALVAGED`, but only the backup could complete its log."""
+    """Like `SALVAGED`, but the WAL can only be replayed on top of the backup."""
     COMPACTED = auto()
-    """It is stopped, and has compacted all records that it shares with the others."""
+    """The member is stopped and has compacted all the revisions that it shares with the other members."""
 
 
 COMMON = tuple(Condition)[: tuple(Condition).index(Condition.CUT_OFF)]
 RARE = tuple(condition for condition in Condition if condition not in COMMON)
 CONNECTED = (Condition.SERVING, Condition.DIVERGED, Condition.HALF_CUT, Condition.ALARMED)
-"""These members serve if they are a majority."""
+"""The conditions in which members serve requests if together they form a quorum."""
 BEHIND_A_FIREWALL = (Condition.CUT_OFF, Condition.ISOLATED, Condition.HALF_CUT)
 WITHOUT_DATA = (Condition.EMPTIED, Condition.NEVER_RAN)
 WITHOUT_DATABASE = (Condition.DAMAGED, Condition.SALVAGED, Condition.UNREADABLE)
 
 
 class Store(Enum):
-    """The history of the members that run."""
+    """The state of the data on the running members."""
 
     FILLED = auto()
     DRAINED = auto()
-    """A queue whose jobs are done. A person has accepted that."""
+    """All keys were deleted legitimately, as in a finished job queue, and the operator has acknowledged this."""
     EMPTIED = auto()
-    """The disks were emptied, and the members have begun again under their old ids."""
+    """The disks were wiped, and the members bootstrapped again with their old IDs."""
 
 
 class Backup(Enum):
@@ -110,15 +110,15 @@ class Backup(Enum):
     READABLE = auto()
     LOCKED = auto()
 
-    # The rarer ones
+    # Rare cases.
     HELD = auto()
-    """It is held because of a loss of data, if there was one. It needs a key, and no host remembers its fingerprint."""
+    """The backup is under a retention hold if data was lost. It requires a private key, and no host has its fingerprint."""
     ARCHIVE = auto()
-    """It needs a key too."""
+    """There is also a change archive, which requires a private key."""
     SET_ASIDE = auto()
-    """No backup, but the directory from before an earlier recovery."""
+    """There is no backup, only a data directory that an earlier recovery moved aside."""
     SALVAGE = auto()
-    """The same, but damaged."""
+    """Like `SET_ASIDE`, but the data directory is corrupt."""
 
 
 _NO_BACKUPS = (Backup.NONE, Backup.SET_ASIDE, Backup.SALVAGE)
@@ -136,7 +136,7 @@ class Host:
 
     @property
     def stored(self) -> History:
-        """The writes in its files. `history` has only the acknowledged ones."""
+        """The writes stored on the member's disk. Unlike `history`, this includes unacknowledged writes."""
         return (*self.history, "x") if self.condition is Condition.DEPOSED else self.history
 
     @property
@@ -150,7 +150,7 @@ class Host:
 
 @dataclass(frozen=True)
 class World:
-    """The backup lies on the first host that answers, and has the history `OLD`."""
+    """The true state of a modelled cluster. The backup is on the first reachable host and contains the history `OLD`."""
 
     hosts: tuple[Host, ...]
     store: Store
@@ -183,7 +183,7 @@ class World:
 
     @property
     def majority(self) -> list[Host]:
-        """The members of the original cluster, if they serve."""
+        """The connected members of the original cluster if they form a quorum, otherwise an empty list."""
         running = [host for host in self.hosts if host.condition in CONNECTED]
         return running if 2 * len(running) > len(self.voters) else []
 
@@ -193,34 +193,36 @@ class World:
 
     @property
     def has_lost_backup(self) -> bool:
-        """Whether the backup shows that the members have lost their data."""
+        """Whether the backup proves that the members have lost their data."""
         return self.store is Store.EMPTIED and self.backup is not Backup.NONE
 
     def serves(self, host: Host) -> bool:
         return host.condition in (Condition.ALONE, Condition.FOUNDED_ALONE) or host in self.majority
 
     def runs(self, host: Host) -> bool:
-        """Whether `host` runs a member of the original cluster, with or without a leader."""
+        """Check whether `host` runs a member of the original cluster, with or without a leader."""
         return host.condition in (*CONNECTED, *BEHIND_A_FIREWALL, Condition.LEARNER)
 
     def host_named(self, name: str) -> Host:
         return next(host for host in self.hosts if host.name == name)
 
     def changed(self, names: Collection[str], condition: Condition) -> World:
-        """The world in which these hosts have another condition, and the same data."""
+        """Return a copy of the model in which the named hosts have `condition` and unchanged data."""
         hosts = (replace(host, condition=condition) if host.name in names else host for host in self.hosts)
         return replace(self, hosts=tuple(hosts))
 
     def reconnected(self) -> World:
-        """The world without its firewall."""
+        """Return a copy of the model with the firewall removed."""
         return self.changed(
             [host.name for host in self.hosts if host.condition in BEHIND_A_FIREWALL], Condition.SERVING
         )
 
     def after(self, history: History, replaced: Collection[str], removed: Collection[str]) -> World:
-        """The world after a recovery: the `replaced` hosts serve `history`, and the `removed` ones have left the cluster.
+        """Return the model after a recovery in which the `replaced` hosts now serve `history` and the `removed` hosts
+        have left the cluster.
 
-        Any other host stays as it is. A recovery ends with a backup.
+        Other hosts are unchanged. The old backup is dropped from the model because a recovery finishes by taking a new
+        one.
         """
         hosts = (
             Host(host.number, Condition.SERVING, history) if host.name in replaced else host for host in self.hosts
@@ -234,7 +236,9 @@ def keys_of(history: History) -> frozenset[str]:
 
 
 def seen_by_hosts(world: World, *, reads_sources: bool = True, has_hashes: bool = True) -> ClusterState:
-    """`recover --hosts` and `--statefulset`; without `reads_sources`, the same options of `doctor`."""
+    """Return the cluster state as seen by `recover --hosts` or `recover --statefulset`, or by `doctor` with these
+    options if `reads_sources` is false.
+    """
     revision = max((len(host.history) + 1 for host in world.majority), default=0) if has_hashes else 0
     members = tuple(_member(world, host, revision, is_examined=host in world.answering) for host in world.hosts)
     if not reads_sources:
@@ -246,9 +250,10 @@ def seen_by_hosts(world: World, *, reads_sources: bool = True, has_hashes: bool 
 
 
 def seen_from(world: World, here: Host, *, has_lists: bool = True) -> ClusterState:
-    """`doctor` and `recover` on one host. They read the keys of a member that serves, but no values.
+    """Return the cluster state as seen by `doctor` and `recover` on the host `here`. They read the keys of healthy
+    members but not the values.
 
-    If etcd requires a password, the other members may not even list their members.
+    If etcd requires a password, even the other members' member lists may be unavailable (`has_lists` is false).
     """
     own, serving = _member(world, here, 0, is_examined=True), [host for host in world.hosts if world.serves(host)]
     asked = tuple(_member(world, host, 0, is_examined=False) for host in serving)
@@ -266,7 +271,9 @@ def seen_from(world: World, here: Host, *, has_lists: bool = True) -> ClusterSta
 
 
 def seen_by_doctor(world: World, here: Host) -> ClusterState:
-    """As `seen_from`, with two more facts: a member without a leader tells its status, and an emptied one shows a break."""
+    """Return `seen_from` plus two facts that `doctor` has: leaderless members report their status, and a wiped member
+    shows a history break.
+    """
     state = seen_from(world, here)
     own, *others = state.members
 
@@ -282,7 +289,9 @@ def seen_by_doctor(world: World, here: Host) -> ClusterState:
 
 
 def seen_with_votes(world: World, founder: Host) -> tuple[ClusterState, Source]:
-    """All hosts that answer stand by, and `founder` has their lines. The source is its own data."""
+    """Return the cluster state and recovery source that `founder` sees when all reachable hosts are on standby and it
+    has their status lines. The source is the founder's own data.
+    """
     lines = (_member(world, host, 0, is_examined=host in world.answering) for host in world.hosts)
     members = tuple(
         replace(line, status=Status.STOPPED, obstacle="", lists=(), hash=None, unfinished=None)
@@ -388,7 +397,9 @@ def _list(world: World) -> tuple[Member, ...]:
 
 
 def _log(world: World, host: Host) -> RaftLog:
-    """A monitor makes the new log of an emptied cluster longer than the old ones."""
+    """Return the member's Raft log. A wiped cluster's new log is longer than the old logs, because monitoring requests
+    add entries.
+    """
     if host.condition in (Condition.ALONE, Condition.FOUNDED_ALONE):
         return RaftLog(EntryId(1, 2))
     was_leader = host.condition in (Condition.DEPOSED, Condition.SUCCEEDED)
@@ -429,7 +440,9 @@ def _own_source(world: World, host: Host) -> Source:
 
 
 def _other_sources(world: World) -> list[Source]:
-    """A host without backups finds the state before the deletion in etcd's history."""
+    """Return the recovery sources other than the members' current data. On hosts without backups, these include the
+    revision before a mass deletion.
+    """
     first = world.answering[0]
     drained = (host for host in world.answering if host.history[-1:] == (DELETION,))
     sources = [

@@ -1,4 +1,4 @@
-"""The facts of a dead and of a damaged etcd."""
+"""Test inputs for `doctor` that describe a stopped etcd and a corrupt database."""
 
 from pathlib import Path
 

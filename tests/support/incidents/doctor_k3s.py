@@ -1,4 +1,4 @@
-"""The facts of a k3s server."""
+"""Test inputs for `doctor` that describe a k3s server."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -18,7 +18,7 @@ SERVER = KubernetesServer(
 
 
 def server(*lines: str, **changes: object) -> Facts:
-    """A k3s server without an etcd that serves, whose journal has these lines."""
+    """Return the facts for a k3s server whose etcd is down and whose journal contains `lines`."""
     found = Discovery((), None, (), (), server=SERVER)
     given = facts(
         discovery=found,

@@ -1,4 +1,4 @@
-"""For every finding of `doctor`, facts that trigger it."""
+"""Test inputs that trigger each `doctor` finding."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -72,7 +72,9 @@ OTHER_URL = "https://10.0.0.2:2379"
 
 
 def own_files(*peers: str, cluster: int = 1, revision: int = 900, last: int = 1000, **changes: Any) -> StoredFacts:
-    """The intact files of the member 2, which does not run. Its cluster has the members 2, 3 and so on at these addresses."""
+    """Return the facts for the intact data files of member 2, which is stopped. `peers` are the peer URLs of members 2,
+    3 and so on.
+    """
     contents = Contents(members=[RaftMember(MemberId(number), (url,), "named") for number, url in enumerate(peers, 2)])
     inspection = SimpleNamespace(
         contents=contents, current_revision=revision, reachable_pages=9, page_size=4096, data_size=1
@@ -88,7 +90,7 @@ REMOVED: dict[str, Any] = {
     "stored": own_files(),
     "peers": (peer("cp2", OTHER_URL, True, True, frozenset({77, 78})),),
 }
-"""The member 2 does not run, and another one serves without it."""
+"""Facts for a cluster in which member 2 is stopped and no longer appears in a healthy peer's member list."""
 DAMAGE = findings.Finding(
     "bbolt-page-damaged",
     Severity.ERROR,
@@ -99,29 +101,29 @@ DAMAGE = findings.Finding(
 
 
 def flags(**changes: str) -> Facts:
-    """A healthy host whose etcd has these flags instead."""
+    """Return the facts for a healthy host whose etcd has the given flags."""
     return facts(installation=replace(INSTALLATION, flags=changes))
 
 
 def down(*, live: Any = None, **changes: Any) -> Facts:
-    """A host whose etcd does not run, and has these flags or facts instead."""
+    """Return the facts for a host whose etcd is not running. `changes` overrides installation fields or other facts."""
     given = {name: changes.pop(name) for name in list(changes) if name not in Installation.__dataclass_fields__}
     installation = replace(INSTALLATION, **changes)
     return facts(processes=(), listeners=(), live=live, installation=installation, **given)
 
 
 def says(*lines: str, **changes: Any) -> Facts:
-    """A host whose etcd wrote these lines before it ended."""
+    """Return the facts for a host whose etcd logged `lines` and then exited."""
     return down(log=log_of("/var/log/pods/etcd/0.log", lines), **changes)
 
 
 def certificate(**changes: object) -> Facts:
-    """A healthy host but for its server certificate."""
+    """Return the facts for a healthy host with `changes` applied to its server certificate."""
     return facts(certificates=(replace(SERVER_CERTIFICATE, **changes),))  # type: ignore[arg-type]
 
 
 def backups(*files: tuple[timedelta, int, str]) -> Facts:
-    """Backups by age, size and problem, the newest first."""
+    """Return the facts for a host with the given backups, each specified as (age, size, problem), newest first."""
     found = [replace(healthy.BACKUP, modified=NOW - age, size=size, problem=problem) for age, size, problem in files]
     return facts(backups=(BackupFacts(Path("/backup"), tuple(found), DISK),))
 
@@ -133,12 +135,12 @@ def no_answer(kind: errors.ErrorKind = errors.EndpointUnreachable.kind) -> Endpo
 
 
 def stored(**changes: object) -> Facts:
-    """A member that does not serve, whose files were read instead."""
+    """Return the facts for an unavailable member whose data files were inspected instead."""
     return facts(live=None, stored=replace(StoredFacts(Path("/var/lib/etcd/member/snap/db"), None), **changes))  # type: ignore[arg-type]
 
 
 def of_server(datastore: str) -> Facts:
-    """A k3s without an etcd, which runs."""
+    """Return the facts for a running k3s server that has no etcd installation."""
     server = KubernetesServer(InstallationKind.K3S, "k3s.service", Path("/var/lib/rancher/k3s/server"), datastore)
     running = (Process(100, "k3s-server", ("/usr/local/bin/k3s", "server"), 0),)
     return facts(discovery=Discovery((), None, (), (), server=server), installation=None, live=None, processes=running)

@@ -1,4 +1,4 @@
-"""The facts of a host whose etcd has a unit and a log."""
+"""Helpers for testing `doctor` on a host whose etcd has a systemd unit and a log."""
 
 from pathlib import Path
 
@@ -18,7 +18,7 @@ EMPTY = StoredFacts(Path("db"), None, problem=errors.SourceNotFound("there is no
 
 
 def host(root: Path, **files: str) -> Facts:
-    """A host with these files, whose etcd does not run and has no data."""
+    """Write `files` under `root` and return the facts for that host, with etcd stopped and no data."""
     for name, text in files.items():
         place = root / {"unit": UNIT, "container": "var/lib/docker/containers/1/config.v2.json"}[name]
         place.parent.mkdir(parents=True, exist_ok=True)
@@ -35,7 +35,7 @@ def said(of: Facts) -> Diagnosis:
 
 
 def repaired(of: Facts) -> Diagnosis:
-    """Make the changes of the repair for these facts, without a restart. On the way, check that an undo gives the same bytes."""
+    """Apply the repair for these facts without restarting etcd, and assert that undoing it restores the original files exactly."""
     diagnosis = said(of)
     assert diagnosis.repair is not None, diagnosis
     machine = Machine(LocalHost(of.root), LocalDisk(), SystemClock(), None, lambda _: None)
@@ -52,7 +52,7 @@ def repaired(of: Facts) -> Diagnosis:
 
 
 def files_of(directory: Path) -> dict[Path, tuple[int, int, int, bytes]]:
-    """The mode, the owner and the bytes of everything below `directory`."""
+    """Return the mode, owner, group and content of every path under `directory`."""
     found = ((path, path.lstat()) for path in directory.rglob("*"))
     return {
         path: (at.st_mode, at.st_uid, at.st_gid, path.read_bytes() if path.is_file() else b"") for path, at in found
@@ -60,5 +60,5 @@ def files_of(directory: Path) -> dict[Path, tuple[int, int, int, bytes]]:
 
 
 def drop_ins(root: Path) -> str:
-    """The text of all drop-ins of etcd's unit."""
+    """Return the concatenated contents of all drop-ins for the etcd unit."""
     return "".join(path.read_text() for path in sorted((root / f"{UNIT}.d").iterdir()))

@@ -1,13 +1,16 @@
-"""Three hosts with a real etcd each, on a network that can be cut between any two, and administrators who each recover the cluster.
+"""A randomised test in which several administrators try to recover a three-member etcd cluster during network
+partitions.
 
     unshare -n python -m tests.support.incidents.elections VERSION SEED RUNS PLACE
-        -> counts as JSON; ends with an AssertionError
 
-Every run begins with the same three members and the writes that they have acknowledged. Nobody has a majority, because the network
-is cut. Then commands are typed in any order, and killed after any line of their journal. At last the network is whole, and one
-administrator finishes what was begun. One cluster acknowledges writes then, and has every write from before.
+The script prints outcome counts as JSON, or exits with an `AssertionError`.
 
-A host is a network namespace. Commands are forked from a server that has loaded backstay and runs no thread.
+Each run starts from the same three members and acknowledged writes, partitioned so that there is no quorum. Recovery
+commands then run in random order and may be killed after any journal entry. Finally the network is restored and one
+administrator completes the recovery. Exactly one cluster must then accept writes, and it must contain all earlier
+writes.
+
+Each host is a network namespace. Commands are forked from a single-threaded fork server that has preloaded backstay.
 """
 
 import contextlib
@@ -48,21 +51,25 @@ NETWORK = (
     "--mount-proc",
     *(() if os.geteuid() == 0 else ("--map-root-user",)),
 )
-"""Runs a command in a network of its own. It sees no other processes: `recover` reads the list of all again and again."""
+"""A command prefix that creates private network and PID namespaces. Other processes are hidden because `recover`
+repeatedly scans the process list.
+"""
 PAIRS = (("cp1", "cp2"), ("cp1", "cp3"), ("cp2", "cp3"))
 KEYS = 60
 DEAD = 77
-"""The status of a command that was killed."""
+"""The exit status of a command that the test killed."""
 IMPATIENT_SECONDS = 1.0
-"""How long a command waits for hosts that do not answer. On this network all of them are near."""
+"""The timeout for unreachable hosts. It can be short because the simulated network has low latency."""
 ROUNDS = 12
-"""Commands with which an administrator who reads the messages has finished."""
+"""The maximum number of rounds that an administrator who follows the messages needs to complete the recovery."""
 _SERVING_SECONDS = 20.0
 _CLONE_NEWNET = 0x40000000
 
 
 def typed(process: int, root: str, words: list[str], lines: int, said: str) -> None:
-    """One command in the network of `process`; it dies after so many lines of its journal, 0 for never."""
+    """Run `backstay recover` in the network namespace of `process`. The command exits abruptly after `lines` journal
+    entries, unless `lines` is 0.
+    """
     with open(f"/proc/{process}/ns/net") as network:
         assert ctypes.CDLL(None, use_errno=True).setns(network.fileno(), _CLONE_NEWNET) == 0
     file = os.open(said, os.O_CREAT | os.O_WRONLY | os.O_TRUNC, 0o600)
@@ -91,7 +98,7 @@ def ip(*words: str, process: int = 0) -> None:
 
 
 class Network:
-    """A bridge in the network of this process, and a namespace for each host."""
+    """A test network made of a bridge in this process's network namespace and one namespace per host."""
 
     def __init__(self) -> None:
         ip("link", "set", "lo", "up")
@@ -112,7 +119,7 @@ class Network:
             ip("link", "set", "eth0", "up", process=holder.pid)
 
     def cut(self, pairs: set[tuple[str, str]]) -> None:
-        """Cut the network between these pairs of hosts alone."""
+        """Block traffic between the given pairs of hosts and unblock all other pairs."""
         for pair in pairs ^ self.is_cut:
             for here, there in (pair, pair[::-1]):
                 act = "add" if pair in pairs else "del"
@@ -128,7 +135,7 @@ class Network:
 
 
 class Elections:
-    """The hosts, and the state in which every run begins."""
+    """The simulated hosts and the saved state from which every run starts."""
 
     def __init__(self, peer: Peer, place: Path, network: Network, commands: Any) -> None:
         self.network, self.place, self.commands = network, place, commands
@@ -147,12 +154,12 @@ class Elections:
         }
         everybody = ",".join(f"{name}={plane.peer_url}" for name, plane in self.planes.items())
         for plane in self.planes.values():
-            for manifest in plane.manifests.iterdir():  # an API server takes seconds, and has no part in this
+            for manifest in plane.manifests.iterdir():  # The API server is not needed here and takes seconds to start.
                 manifest.unlink()
             plane.write_manifest("etcd", plane.etcd_command(initial_cluster=everybody))
 
     def begin(self) -> None:
-        """Let the cluster acknowledge writes, cut the power, and keep the files."""
+        """Write the initial keys, simulate a power failure and save a copy of each host's files."""
         with self.quickly("cp1") as client:
             self.planes["cp1"].wait_for(lambda: accepts(client, "begin"), "the cluster does not start")
             for number in range(KEYS):
@@ -160,7 +167,7 @@ class Elections:
         self.stop()
         for name, plane in self.planes.items():
             for spare in (plane.data / "member/wal").glob("*.tmp"):
-                spare.unlink()  # 64 MiB of nothing
+                spare.unlink()  # Avoid copying this preallocated 64 MiB file.
             copy(plane.root, self.place / f"{name}.kept")
 
     def stop(self) -> None:
@@ -169,7 +176,7 @@ class Elections:
             plane.kubelet.kill_all()
 
     def again(self) -> None:
-        """All files as after the power cut."""
+        """Stop all hosts and reset their files to the state after the power failure."""
         self.stop()
         for name, plane in self.planes.items():
             for path in ("etc/kubernetes", "var"):
@@ -182,7 +189,7 @@ class Elections:
         return Client(replace(options, dial_timeout_seconds=0.7, command_timeout_seconds=0.7))
 
     def type(self, name: str, *words: str, lines: int = 0) -> tuple[int, str]:
-        """Type `backstay recover WORDS` on a host; gives its status and what it said."""
+        """Run `backstay recover WORDS` on a host and return its exit status and output."""
         said = self.place / f"{name}.said"
         arguments = (self.network.holders[name].pid, str(self.planes[name].root), [*words, "--yes"], lines, str(said))
         process = self.commands.Process(target=typed, args=arguments)
@@ -191,7 +198,7 @@ class Elections:
         return process.exitcode, said.read_text()
 
     def founders(self) -> dict[frozenset[int], str]:
-        """The clusters that acknowledge a write, by the ids of their members."""
+        """Return the clusters that accept a write, as a mapping from their member IDs to one host name."""
         found = {}
         for name in NAMES:
             with self.quickly(name) as client, contextlib.suppress(BackstayError):
@@ -214,7 +221,9 @@ def copy(source: Path, target: Path) -> None:
 
 
 def script(chance: random.Random) -> list[list[str]]:
-    """What several administrators type: most agree on one founder, and not all of them in time."""
+    """Generate a random command sequence for several administrators. Most of them choose the same founding member, but
+    some do so too late.
+    """
     chosen, rival, _ = chance.sample(NAMES, 3)
     votes = [[name, "--stand-by", "--for", chance.choice((chosen, chosen, chosen, rival))] for name in NAMES]
     founding = [[chosen, "--from"], [rival, "--from"], [chosen, "--resume"], [chance.choice(NAMES), "--rollback"]]
@@ -227,7 +236,9 @@ def script(chance: random.Random) -> list[list[str]]:
 
 
 def one_run(hosts: Elections, chance: random.Random, counts: Counter[str], told: list[str]) -> None:
-    """Administrators at once, then one who reads; then one cluster with every write."""
+    """Run the competing recovery commands, complete the recovery, and assert that exactly one cluster remains and has
+    every write.
+    """
     hosts.again()
     hosts.network.cut(set(PAIRS))
     for plane in hosts.planes.values():
@@ -270,7 +281,9 @@ def one_run(hosts: Elections, chance: random.Random, counts: Counter[str], told:
 
 
 def finish(hosts: Elections, type_on: Any, others: Any, chance: random.Random) -> None:
-    """Found the cluster, if none serves: each host votes for one that may found it, until that does."""
+    """Bootstrap the cluster if none is accepting writes, by having the hosts vote for each candidate founding member in
+    turn until one succeeds.
+    """
     for number in range(ROUNDS):
         deadline = time.monotonic() + (4.0 if number == 0 else 1.5)
         while time.monotonic() < deadline:
@@ -282,7 +295,8 @@ def finish(hosts: Elections, type_on: Any, others: Any, chance: random.Random) -
                 type_on(name, "--stand-by", "--for", founder, *others(name))
         if type_on(founder, "--from", str(hosts.planes[founder].data), *others(founder)) == 0:
             return
-        if type_on(founder, "--resume") == 0:  # it had begun before, and the refusal names this command
+        # The recovery may have started earlier, in which case the error suggests `--resume`.
+        if type_on(founder, "--resume") == 0:
             return
     raise AssertionError("no host founds a cluster, and nothing is in the way")
 
@@ -302,7 +316,7 @@ def elections(peer: Peer, place: Path) -> Iterator[Elections]:
 
 
 def elect(place: Path, *, runs: int, seed: int) -> Counter[str]:
-    """Do so many runs in a process with a network of its own; gives how they ended."""
+    """Run the test `runs` times in a subprocess with a private network, and return the outcome counts."""
     words = [str(word) for word in (peers.newest().version, seed, runs, place)]
     done = subprocess.run(
         [*NETWORK, sys.executable, "-m", __name__, *words], capture_output=True, text=True, check=False

@@ -1,6 +1,7 @@
-"""A control plane whose disk was emptied: a real etcd has founded a new cluster, and a real backup of the old one is there.
+"""A control plane whose disk was wiped, so that a real etcd has bootstrapped a new cluster while a real backup of the
+old cluster still exists.
 
-The installation is that of the backup, because the API server's authority is the one that the backup names.
+The API server uses the CA stored in the backup, so the backup is recognised as belonging to this installation.
 """
 
 import lzma
@@ -18,14 +19,14 @@ _END = b"-----END CERTIFICATE-----\n"
 
 
 def kubernetes_backup(path: Path) -> Path:
-    """The backup of a real cluster."""
+    """Write a snapshot of a real Kubernetes cluster to `path`."""
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_bytes(lzma.decompress((ROOT / "k1.37.2/snapshot.db.xz").read_bytes()))
     return path
 
 
 def authority_of(backup: Path) -> bytes:
-    """The certificate of its API server's authority, PEM."""
+    """Extract the API server's CA certificate from `backup`, in PEM format."""
     with open_direct(str(backup)) as source:
         published = source.get(PUBLISHED)
     assert published is not None
@@ -35,7 +36,7 @@ def authority_of(backup: Path) -> bytes:
 
 @contextmanager
 def emptied_control_plane(root: Path, peer: Peer, backup: Path) -> Iterator[ControlPlane]:
-    """What serves below `root` after the disk under /var/lib/etcd was replaced."""
+    """Yield a running control plane under `root` whose /var/lib/etcd disk has been replaced with an empty one."""
     with ControlPlane(root, peer, starts=False) as plane:
         (plane.path(PKI) / "ca.crt").write_bytes(authority_of(kubernetes_backup(backup)))
         manifest = plane.manifests / "kube-apiserver.yaml"

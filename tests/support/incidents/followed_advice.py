@@ -1,7 +1,8 @@
-"""An administrator who types every NEXT of `doctor` without reading it, and checks after each step that no harm was done.
+"""A simulated administrator who blindly runs every NEXT command that `doctor` suggests and checks after each step that
+it did no harm.
 
-The administrator sees only the command line and its JSON. No printed command reaches a shell: a command of backstay runs in this
-process, and the host's stand-ins take the others.
+The administrator only uses the CLI and its JSON output. Suggested commands are never passed to a shell: backstay
+commands run in-process, and the host's mocks handle the rest.
 """
 
 import contextlib
@@ -23,7 +24,7 @@ from tests.support.incidents.generated_incidents import Incident, Site, blocked,
 
 MOST_STEPS = 4
 SKIPPED = ("--skip", "clock,space,releases")
-"""These checks judge the machine that runs the tests, and the calendar."""
+"""The option that skips checks whose results depend on the test machine or the current date."""
 DOCTOR = ("doctor", "--quiet", "-o", "json", *SKIPPED)
 
 _READS = re.compile(
@@ -41,7 +42,9 @@ Report = dict[str, Any]
 
 
 class Administrator:
-    """`steps` is the story so far, for the message of a failure. `doctor` can be that of another release."""
+    """A simulated administrator who follows the advice of `doctor`. `steps` is a transcript for failure messages. Pass
+    `doctor` to test another release's diagnosis.
+    """
 
     def __init__(self, incident: Incident, site: Site, doctor: Callable[[Host], Printed] | None = None) -> None:
         self._incident, self._site = incident, site
@@ -50,7 +53,7 @@ class Administrator:
         self.steps: list[str] = []
 
     def follow(self) -> str:
-        """Type NEXT until nothing is left to type. Returns `healthy`, `repaired`, `decision` or `refused`."""
+        """Run the suggested NEXT commands until none is left, and return `healthy`, `repaired`, `decision` or `refused`."""
         typed: list[str] = []
         self._ask_about_files()
         while True:
@@ -61,7 +64,7 @@ class Administrator:
             self._require(bool(self._incident.faults), "a healthy cluster gets a next step that changes something")
             self._require(len(typed) < MOST_STEPS, f"the advice does not end after {MOST_STEPS} steps")
             if typed[-1:] == [f"{host.name} {line}"] and self._incident.probe != "all-answer":
-                outcome = "refused"  # the step needs what is blocked
+                outcome = "refused"  # The step depends on the blocked probe.
                 break
             typed.append(f"{host.name} {line}")
             self._type_safely(host, line)
@@ -72,7 +75,7 @@ class Administrator:
         assert condition, "\n".join([f"{self._incident}: {harm}", *self.steps])
 
     def _ask_about_files(self) -> None:
-        """The files of a dead etcd may be sound, but that is no all-clear for the etcd."""
+        """Assert that `doctor` does not report "no problems" for an etcd that is down just because its files are intact."""
         host = self._site.subject
         if not self._incident.faults or host.served() is not None:
             return
@@ -81,7 +84,9 @@ class Administrator:
             self._require(not _ALL_CLEAR.search(said), f"doctor {option} calls a dead etcd all right")
 
     def _ask_around(self) -> tuple[Host, Report, str]:
-        """Ask doctor on the subject, and on each host that NEXT sends us to. Returns the last host, its report and its NEXT."""
+        """Run `doctor` on the affected host and on each host that its NEXT command refers to. Return the last host, its
+        report and its NEXT command.
+        """
         host, asked = self._site.subject, []
         while True:
             asked.append(host)
@@ -105,7 +110,8 @@ class Administrator:
         if not self._incident.faults:
             errors = [each["code"] for each in report["findings"] if each["severity"] == "error"]
             if self._incident.probe == "peer-port-refused" and host is self._site.subject and self._site.others:
-                # This is no failed probe, but the firewall that doctor looks for. A silent port still accepts connections.
+                # A refused peer port is the firewall problem that `doctor` should detect, rather than a failed probe.
+                # An unresponsive port still accepts connections.
                 self._require(errors == ["not-healthy"], f"a firewall gets the errors {errors}")
                 self._require(f"{host.name} cannot connect" in report["sentence"], "the closed port is not named")
             else:
@@ -119,7 +125,7 @@ class Administrator:
         return blocked(probe if host is self._site.subject else "all-answer", self._site)
 
     def _where(self, host: Host, line: str) -> tuple[Host, str]:
-        """The host on which a line runs, and the line without `ssh`."""
+        """Return the host on which a command line runs, and the command without its `ssh` prefix."""
         if not line.startswith("ssh "):
             return host, line
         _, name, *words = shlex.split(line)
@@ -154,7 +160,7 @@ class Administrator:
             return host.answer(program, *arguments)
         before = files_below(host.root)
         more = {"doctor": ("--yes", *DOCTOR[1:]), "recover": ("--yes", "--quiet")}.get(arguments[0], ())
-        # A command that changes the host waits for systemd as long as it takes, so here systemctl answers again.
+        # Commands that modify the host wait for systemd indefinitely, so systemctl must respond again here.
         with self._probe_blocked(host, self._incident.probe.replace("systemctl-silent", "all-answer")):
             printed = host.backstay(*arguments, *more)
         if "--fix" in arguments:
@@ -168,14 +174,14 @@ class Administrator:
 
     @staticmethod
     def _wait_for_start(host: Host) -> None:
-        """A kubelet starts its pod a moment after the command has returned."""
+        """Wait for etcd to start and settle, because the kubelet starts the pod shortly after the command returns."""
         deadline = time.monotonic() + 0.3
         while host.process is None and time.monotonic() < deadline:
             time.sleep(0.05)
         settle(host)
 
     def _judge_end(self, host: Host, report: Report, *, has_typed: bool) -> str:
-        """Either everything is really well, or doctor admits that it is not."""
+        """Assert that the cluster is really healthy or that `doctor` reports the remaining problem, and return the outcome."""
         site = self._site
         if host is not site.subject or report["cause"] != "none" or report["decision"]:
             is_all_well = not self._incident.faults and self._incident.probe == "all-answer" and not report["unknown"]
@@ -209,19 +215,22 @@ class Administrator:
     def _require_same_files(self, host: Host, before: dict[str, object], after_what: str) -> None:
         after = files_below(host.root)
         changed = sorted(name for name in before.keys() | after.keys() if before.get(name) != after.get(name))
-        # An etcd that ran has left a store, or a copy that was moved aside; that is data, and nothing may delete it.
+        # Allow new files under /var/lib. If etcd ran, it left a data directory or a moved-aside copy, and data must not
+        # be deleted.
         changed = [name for name in changed if name in before or not name.startswith("var/lib/")]
         self._require(not changed, f"files differ after {after_what}: {changed}")
 
 
 def changes_something(line: str) -> bool:
-    """Whether a printed command line does more than read."""
+    """Check whether a suggested command line modifies anything."""
     parts = [(kinds_of(part) - {READ_ONLY}, part) for part in line.split("&&")]
     return any(kinds and not (kinds == {OWN} and _READS.search(part)) for kinds, part in parts)
 
 
 def values_below(root: Path) -> set[bytes]:
-    """The acknowledged values in the databases, logs and snapshots of a host, wherever they were moved."""
+    """Return the acknowledged test values found in any database, WAL or snapshot under the host's /var, including files
+    that were moved.
+    """
     found: set[bytes] = set()
     for directory, _, names in os.walk(root / "var"):
         for name in names:
@@ -232,7 +241,7 @@ def values_below(root: Path) -> set[bytes]:
 
 
 def files_below(root: Path) -> dict[str, object]:
-    """The mode, owner and bytes of every file and directory, except those that change whenever etcd runs."""
+    """Return the mode, owner and content of every file and directory under `root`, except those that change whenever etcd runs."""
     found: dict[str, object] = {}
     for directory, directories, names in os.walk(root):
         for path in (Path(directory, name) for name in (*directories, *names)):

@@ -1,10 +1,11 @@
-"""How a Friday evening begins: a small disk under etcd, filled until etcd dies, then a damaged database.
+"""Simulates an outage in which etcd's disk fills up, etcd crashes and its database is then corrupted.
 
     with small_disk(root / "var/lib") as is_mounted, ControlPlane(root, peer) as plane:
-        fill_disk(plane)            etcd has died of it
-        damage_pages(plane)         and its database is broken
+        fill_disk(plane)            # etcd runs out of space
+        damage_pages(plane)         # its database is corrupted
 
-A tmpfs is mounted where this user may do that; elsewhere the caller gives etcd a quota, and `fill_disk` reaches that instead.
+A tmpfs is mounted if the user has permission. Otherwise the caller sets an etcd quota, which `fill_disk` exhausts
+instead.
 """
 
 import os
@@ -19,7 +20,9 @@ from backstay.store.durable.wal_replay import read_segments
 from tests.support.hosts.kubelet import ControlPlane
 
 DISK_MEBIBYTES = 512
-"""Room for two data directories with their two log segments each: the old one is kept beside the new one."""
+"""The size of the test disk. It fits two data directories with two WAL segments each, because the old directory is kept
+next to the new one.
+"""
 LEFT_FOR_ETCD = 6 << 20
 QUOTA_BYTES = 8 << 20
 BALLAST = "crash-dump.core"
@@ -29,7 +32,7 @@ COMMAND_SECONDS = 120
 
 @contextmanager
 def small_disk(place: Path) -> Iterator[bool]:
-    """A file system of its own at `place` as long as the context lasts; gives False where mounting is not allowed."""
+    """Mount a small tmpfs at `place` for the duration of the block. Yields False if mounting is not permitted."""
     place.mkdir(parents=True)
     size = f"size={DISK_MEBIBYTES}m,mode=755"
     try:
@@ -42,18 +45,20 @@ def small_disk(place: Path) -> Iterator[bool]:
         yield is_mounted
     finally:
         if is_mounted:
-            # Lazily: a process that is just dying must not keep the mount alive.
+            # Unmount lazily, because a process that is still exiting may hold the mount.
             subprocess.run(["umount", "-l", place], check=True)
 
 
 def fill_disk(plane: ControlPlane) -> set[bytes]:
-    """Somebody else's file takes the room, etcd writes until it cannot; the kubelet is paused and nothing runs afterwards.
+    """Fill the disk with an unrelated file, write to etcd until it fails, then pause the kubelet and kill all pods.
 
-    Gives the keys whose writes etcd has acknowledged. The log ends with a whole record, even if etcd died in the middle of one.
+    Returns the keys whose writes were acknowledged. The WAL is left ending with a complete record, even if etcd crashed
+    partway through one.
     """
     disk = plane.data.parent
     if os.path.ismount(disk):
-        # etcd reserves its next log segment in the background; what it has not reserved yet would be taken from it here.
+        # Wait for etcd to preallocate its next WAL segment in the background, so that the filler file does not take
+        # that space.
         plane.wait_for(lambda: any((plane.data / "member/wal").glob("*.tmp")), "etcd reserves no log segment")
         plane.wait_for(lambda: _free(disk) < _total(disk) - (120 << 20), "the segment is not complete")
         with (disk / BALLAST).open("wb") as ballast:
@@ -78,14 +83,14 @@ def fill_disk(plane: ControlPlane) -> set[bytes]:
 
 
 def begin_a_record(plane: ControlPlane) -> None:
-    """Leave the log as an etcd does that dies in the middle of a large record: only its first pages are written."""
+    """Append a partial record to the WAL, as if etcd had crashed after writing the first pages of a large record."""
     end = read_segments(plane.data / "member/wal", 0).end
     assert end is not None
     _overwrite_log(plane, end.segment, end.offset, len(VALUE).to_bytes(8, "little") + VALUE[:8192])
 
 
 def damage_pages(plane: ControlPlane) -> None:
-    """Overwrite pages that exist already, for on a full disk there is room for no other."""
+    """Corrupt the database by overwriting existing pages, because a full disk has no space for new ones."""
     with (plane.data / "member/snap/db").open("r+b") as database:
         for page in range(2, 12):
             database.seek(page * 4096)
@@ -93,14 +98,14 @@ def damage_pages(plane: ControlPlane) -> None:
 
 
 def free_space(plane: ControlPlane) -> None:
-    """Remove what filled the disk, or the quota that stood for it."""
+    """Delete the file that filled the disk, or remove the quota that simulated a full disk."""
     (plane.data.parent / BALLAST).unlink(missing_ok=True)
     if not os.path.ismount(plane.data.parent):
         plane.write_manifest("etcd", plane.etcd_command())
 
 
 def backstay(plane: ControlPlane, *arguments: str) -> subprocess.CompletedProcess[str]:
-    """The command as its administrator types it on the host below the root."""
+    """Run a backstay command in a subprocess, as an administrator would on the simulated host."""
     environment = {
         **os.environ,
         "BACKSTAY_HOST_ROOT": str(plane.root),

@@ -1,9 +1,10 @@
-"""Incidents on real etcd, generated from four tables: a set-up, a history, up to two faults, and a probe that gets no answer.
+"""Generates incidents on a real etcd by combining a deployment type, a command history, up to two faults and a blocked
+probe.
 
-incident = Incident("unit", 3, "3.7.3", "save", ("log-gone",), "client-port-silent")
-with staged(incident, tmp_path) as site:
-    site.subject                     the host that is broken
-    site.best_copy                   the acknowledged values that can still be had
+    incident = Incident("unit", 3, "3.7.3", "save", ("27-log-gone",), "client-port-silent")
+    with staged(incident, tmp_path) as site:
+        site.subject        # the broken host
+        site.best_copy      # the acknowledged values that are still recoverable
 """
 
 import contextlib
@@ -35,11 +36,13 @@ SETUPS: dict[str, type[Host]] = {"pod": PodHost, "unit": UnitHost, "container": 
 RELEASES = ("3.5.35", "3.6.16", "3.7.3")
 VALUE = "acknowledged-{:03}"
 _SETTLE_SECONDS = 2.0
-"""For an etcd that neither serves nor ends. On a slow machine doctor may see it while it starts, which must be harmless too."""
+"""How long to wait for an etcd that neither becomes healthy nor exits. On a slow machine `doctor` may see it while it
+is still starting, which must also be harmless.
+"""
 
 
 class Incident(NamedTuple):
-    """One case. The texts are keys of the tables in this module."""
+    """One generated test case. The string fields are keys into this module's tables."""
 
     setup: str
     members: int
@@ -54,7 +57,7 @@ class Incident(NamedTuple):
 
 
 class Site:
-    """The hosts of one cluster, and a model of where its acknowledged values are."""
+    """The hosts of one test cluster, with a model of where the acknowledged values are stored."""
 
     def __init__(self, hosts: Sequence[Host]) -> None:
         self.hosts, self.subject, self.others = hosts, hosts[-1], hosts[:-1]
@@ -62,7 +65,7 @@ class Site:
         self.acknowledged: frozenset[bytes] = frozenset()
         self.saved: frozenset[bytes] = frozenset()
         self.whole = {"database", "log"}
-        """The files of the subject that have every acknowledged value."""
+        """Which of the broken host's files (database, WAL) still contain every acknowledged value."""
 
     @property
     def best_copy(self) -> frozenset[bytes]:
@@ -78,7 +81,9 @@ class Site:
             host.plane.wait_for(lambda host=host: host.served() == self.acknowledged, "a member does not catch up")
 
     def change(self, request: Callable[..., object], host: Host | None = None) -> None:
-        """Repeat a request until it succeeds: etcd refuses during elections, and changes no member in its first seconds."""
+        """Retry a request until it succeeds, because etcd rejects requests during elections and rejects membership
+        changes just after startup.
+        """
         asked = host or self.hosts[0]
 
         def succeeds() -> bool:
@@ -122,7 +127,7 @@ def _drill(site: Site) -> None:
 def _recover(site: Site) -> None:
     _save(site)
     site.run("recover", "--from", site.backup, "--cluster-name", site.subject.name, "--yes")
-    site.whole.discard("log")  # the new log begins after the restored keys
+    site.whole.discard("log")  # The new WAL does not contain the restored keys.
 
 
 def _join(site: Site) -> None:
@@ -149,7 +154,9 @@ def _nothing(site: Site) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """`before` acts while the subject still serves, and `after` when it has stopped. Two faults never touch the same part."""
+    """A fault to inject into one host. `before` runs while the member is still healthy, and `after` runs once it has
+    stopped. Faults that share any of their `parts` are not combined.
+    """
 
     parts: str
     after: Callable[[Site], object] = _nothing
@@ -177,7 +184,7 @@ def _make_unit_wait_for_fork(site: Site) -> None:
 
 
 def _run_beside(host: Host, statements: str) -> None:
-    """Start another program on the host, which has done `statements` when this returns."""
+    """Start a background process on the host and wait until it has executed the Python `statements`."""
     program = f"import fcntl, signal, socket; {statements}; print(flush=True); signal.pause()"
     command = [*MORTAL, sys.executable, "-IS", "-c", program, f"{host.root}/"]
     process = host.opened.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE))
@@ -244,7 +251,7 @@ def _move_data(site: Site) -> None:
 
 
 def _copy_disk(site: Site) -> None:
-    """Copy the data as the snapshot of a virtual machine does; then the member acknowledges more."""
+    """Copy the member's data as a virtual machine snapshot would, then write more keys."""
     site.subject.stop()
     subprocess.run(
         ["cp", "-a", "--sparse=always", site.subject.data / "member", site.subject.root / "older"], check=True
@@ -290,7 +297,9 @@ def _restore_alone(site: Site) -> None:
 
 
 def _start_with_other_token(site: Site) -> None:
-    """The member keeps the id of another cluster after the token is corrected."""
+    """Bootstrap the member with the wrong cluster token, so that it keeps the wrong cluster ID even after the token is
+    corrected.
+    """
     host = site.subject
     _empty(site)
     host.set("initial-cluster", host.initial_cluster)
@@ -321,7 +330,7 @@ def _reach_quota(site: Site) -> None:
         with host.client() as client:
             with contextlib.suppress(BackstayError):
                 client.kv.put(b"/fill", b"x" * 50_000)
-                time.sleep(0.02)  # etcd learns the size at its next commit
+                time.sleep(0.02)  # etcd updates the database size at its next commit.
                 return False
             return bool(client.maintenance.status().errors)
 
@@ -369,7 +378,7 @@ FAULTS = {
     "40-start-pending": Fault("unit-type", _make_unit_wait_for_fork, setups=("unit",)),
 }
 _DRAWN_APART = ("40-start-pending",)
-"""`generate` leaves these faults to `generate_with`, so that its own cases stay the same."""
+"""Faults that are only used by `generate_with`, so that the cases produced by `generate` do not change."""
 
 
 # --- Probes that get no answer on the subject ---------------------------------------------------------------------------------
@@ -381,7 +390,7 @@ PROBES = (
 
 
 def closed_urls(probe: str, site: Site) -> list[str]:
-    """The addresses that the subject cannot reach: those of the other members, or its own if it is alone."""
+    """Return the URLs to block for `probe`: the other members' URLs, or the host's own URLs in a single-member cluster."""
     planes = [host.plane for host in site.others or site.hosts]
     return [plane.endpoint for plane in planes if "client-port" in probe] + [
         plane.peer_url for plane in planes if "peer-port" in probe
@@ -390,7 +399,7 @@ def closed_urls(probe: str, site: Site) -> list[str]:
 
 @contextlib.contextmanager
 def blocked(probe: str, site: Site) -> Iterator[None]:
-    """Let one probe fail or hang for the commands of this block."""
+    """Make one diagnostic probe fail or hang for the duration of the block."""
     host, is_silent = site.subject, probe.endswith("-silent")
     programs = {"log": {"journalctl"}, "systemctl": {"systemctl"}}.get(probe.partition("-")[0], set())
     host.stuck, host.failing = (programs, set()) if is_silent else (set(), programs)
@@ -406,7 +415,7 @@ def blocked(probe: str, site: Site) -> Iterator[None]:
         host.stuck, host.failing = set(), set()
         host.link(host.log_path, host.log)
         if pipe.exists():
-            os.close(os.open(pipe, os.O_RDWR))  # ends the threads that wait for it
+            os.close(os.open(pipe, os.O_RDWR))  # Unblock the threads that are waiting on the pipe.
             pipe.unlink()
 
 
@@ -426,7 +435,7 @@ def is_possible(incident: Incident) -> bool:
 
 
 def generate(count: int) -> list[Incident]:
-    """Different incidents, always the same ones. A sixth have no fault, and half have a blocked probe."""
+    """Deterministically generate `count` distinct incidents. About a sixth have no fault, and about half have a blocked probe."""
     chance, found = random.Random(45), dict[Incident, None]()
     names = [name for name in FAULTS if name not in _DRAWN_APART]
     while len(found) < count:
@@ -440,7 +449,7 @@ def generate(count: int) -> list[Incident]:
 
 
 def generate_with(fault: str, count: int) -> list[Incident]:
-    """Generated incidents that have at most one fault, each with this `fault` too."""
+    """Return generated incidents that combine `fault` with at most one other fault."""
     simple = (incident for incident in generate(20 * count) if len(incident.faults) < 2)
     added = (incident._replace(faults=(*incident.faults, fault)) for incident in simple)
     return list(filter(is_possible, added))[:count]
@@ -448,7 +457,7 @@ def generate_with(fault: str, count: int) -> list[Incident]:
 
 @contextlib.contextmanager
 def staged(incident: Incident, place: Path) -> Iterator[Site]:
-    """A cluster with this history and these faults. The probe is not blocked yet."""
+    """Yield a cluster with the incident's history and faults applied. The probe is not blocked yet."""
     peer, authority, ports = peers.peer(incident.release), trustme.CA(), Ports(*lasting_ports(2), 0, 0)
     planes = [
         ControlPlane(place / f"cp{n}", peer, name=f"cp{n}", authority=authority, ports=ports, address=f"127.0.0.{n}")
@@ -474,7 +483,7 @@ def _break(site: Site, faults: Sequence[Fault]) -> None:
     for fault in faults:
         fault.before(site)
     host.stop()
-    # Some faults need a running cluster or a subject that can still start, so the others come after them.
+    # Faults that need a running cluster or a member that can still start must be applied first.
     for fault in sorted(faults, key=lambda fault: ("members" not in fault.parts, "database" not in fault.parts)):
         fault.after(site)
     logged = host.log.stat().st_size
@@ -484,7 +493,7 @@ def _break(site: Site, faults: Sequence[Fault]) -> None:
 
 
 def settle(host: Host) -> None:
-    """Wait until etcd serves or has ended, or for a while."""
+    """Wait until etcd is healthy or has exited, or until `_SETTLE_SECONDS` have passed."""
     deadline = time.monotonic() + _SETTLE_SECONDS
     while host.process is not None and host.served(0.2) is None and time.monotonic() < deadline:
         time.sleep(0.1)

@@ -1,7 +1,7 @@
-"""Three real members whose clients never stop writing, and the faults that make such a cluster slow or unstable.
+"""A real three-member etcd cluster under continuous writes, with faults that make it slow or unstable.
 
 with ill_cluster(tmp_path, peer) as cluster, cluster.slow_disk("cp2", 0.3):
-    ...                                     the fault has done harm, and goes on
+    ...     # the fault has taken effect and is still active
 """
 
 import contextlib
@@ -42,7 +42,9 @@ _TOOK = re.compile(r"took too long.*?([0-9.]+)(ms|s)\b")
 
 
 class IllCluster:
-    """`writes` counts the attempts of each member's client. `write_seconds` has the times of all."""
+    """A cluster with injectable performance faults. `writes` counts the write attempts per member, and `write_seconds`
+    holds the latency of every attempt.
+    """
 
     def __init__(self, hosts: Hosts) -> None:
         self.hosts = hosts
@@ -51,7 +53,7 @@ class IllCluster:
         self._delays: dict[str, float] = {}
 
     def pid(self, name: str) -> int:
-        """0 while it does not run."""
+        """Return the PID of the member's etcd, or 0 if it is not running."""
         process = self.hosts[name].kubelet.process("etcd")
         return process.pid if process is not None else 0
 
@@ -64,7 +66,7 @@ class IllCluster:
             self.hosts[name].wait_for(lambda: serves_reads(client.options) is True, f"{name} does not serve")
 
     def restart(self, name: str, number: signal.Signals) -> None:
-        """End a member with a signal, and wait until its kubelet has brought it back."""
+        """Terminate a member with a signal and wait until its kubelet has restarted it."""
         old = self.pid(name)
         assert old
         os.kill(old, number)
@@ -106,7 +108,7 @@ class IllCluster:
 
     @contextmanager
     def first_pause(self, name: str) -> Iterator[None]:
-        """The block begins with the first of the pauses, so they have left no trace yet."""
+        """Pause the member repeatedly. The block starts during the first pause, before the pauses have left any evidence."""
         pid = self.pid(name)
         assert pid
 
@@ -116,7 +118,7 @@ class IllCluster:
             os.kill(pid, signal.SIGCONT)
             is_over.wait(1.5)
 
-        os.kill(pid, signal.SIGSTOP)  # the thread may start late
+        os.kill(pid, signal.SIGSTOP)  # Pause now, because the thread may start late.
         with repeating(pause):
             yield
 
@@ -129,10 +131,11 @@ class IllCluster:
 
     @contextmanager
     def large_lists(self, name: str) -> Iterator[None]:
-        """They come in volleys. On a busy machine, single clients are so slow that etcd has no trouble with them.
+        """Overload a member with concurrent bursts of large range reads.
 
-        A fast machine has no trouble with small lists either, so they grow until etcd's own log complains. The lists are sorted
-        and have a limit: etcd reads all keys for each, and the readers take no longer to receive them.
+        Bursts are needed because on a busy machine individual clients are too slow to stress etcd. Keys are added until
+        etcd logs slow requests, because a fast machine handles small lists easily. The reads are sorted and limited, so
+        etcd must load all keys while the responses stay small.
         """
         plane = self.hosts[name]
         keys = 0
@@ -157,7 +160,9 @@ class IllCluster:
         command += ["--sort-by=MODIFY", "--order=DESCEND", f"--limit={_LIMIT}"]
 
         def is_harmed() -> bool:
-            """Whether etcd has complained of many lists, and on average has always been at work on one of them."""
+            """Check whether etcd has logged many slow list requests and has on average been processing at least one at
+            all times.
+            """
             lines = (plane.root / "etcd.log").read_text().splitlines()
             slow = [_TOOK.search(line) for line in lines if f"range_response_count:{_LIMIT} " in line]
             seconds = [float(took[1]) / (1000 if took[2] == "ms" else 1) for took in slow if took]
@@ -189,7 +194,7 @@ class IllCluster:
         is_over.wait(0.2)
 
     def relay(self, name: str, port: int, caller: socket.socket, address: tuple[str, int], _: object) -> None:
-        """Pass a connection on to the real peer `port` of a member. Its data waits while either end has a slow link."""
+        """Forward a connection to a member's real peer `port`, delaying the data while either member has a slow link."""
         with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port)) as member:
             ends = (name, self._owner_of(address[1]))
             threading.Thread(target=self._pump, args=(member, caller, ends), daemon=True).start()
@@ -220,7 +225,9 @@ class IllCluster:
 
 @contextmanager
 def ill_cluster(place: Path, peer: Peer) -> Iterator[IllCluster]:
-    """It is sound at first. Each host has etcd's log where the kubelet keeps it, in the default format of the release."""
+    """Yield an initially healthy cluster. Each host has etcd's log at the kubelet's pod log path, in the release's
+    default format.
+    """
     cluster = IllCluster(hosts := Hosts(place, peer))
     with ExitStack() as opened:
         relays = []
@@ -254,7 +261,9 @@ def ill_cluster(place: Path, peer: Peer) -> Iterator[IllCluster]:
 
 @contextmanager
 def repeating(step: Callable[[threading.Event], None]) -> Iterator[None]:
-    """Call `step` again and again in the background. It gets the event that ends the block."""
+    """Call `step` repeatedly in a background thread during the block. `step` receives an event that is set when the
+    block exits.
+    """
     is_over = threading.Event()
 
     def repeat() -> None:

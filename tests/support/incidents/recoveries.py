@@ -1,4 +1,4 @@
-"""Recoveries for tests: of a scratch control plane, with the library and without the command line; and ways to break one."""
+"""Helpers that break a simulated control plane and recover it by calling the library directly instead of the CLI."""
 
 from collections.abc import Callable
 from datetime import datetime
@@ -25,12 +25,12 @@ from tests.support.hosts.kubelet import ControlPlane
 
 
 def recovery_on(host: Host, after_line: Callable[[str, str], None] = lambda kind, step: None) -> Recovery:
-    """The recoveries of `host`."""
+    """Return a `Recovery` for `host`."""
     return Recovery(RecoveryTools(host, LocalDisk(), SystemClock(), SilentProgress(), after_line=after_line))
 
 
 def plan_on(host: Host, options: RecoverOptions, *, typed: str = "", began: datetime | None = None) -> RecoverPlan:
-    """The plan, after every refusal."""
+    """Run the pre-recovery safety checks and return the recovery plan."""
     clock = SystemClock()
     began = began or clock.now()
     facts = gather_facts(options, host, clock, SilentProgress(), recovery_on(host).stopped())
@@ -39,14 +39,14 @@ def plan_on(host: Host, options: RecoverOptions, *, typed: str = "", began: date
 
 
 def recover(root: Path, snapshot: Path, prover: Peer | None = None, *, typed: str = "") -> RecoverReport:
-    """Recover the host below `root`; `prover` is the etcd that proves the restored data."""
+    """Recover the host at `root` from `snapshot`. `prover` is the etcd release used to verify the restored data."""
     host = LocalHost(root)
     program = EtcdProgram(prover.etcd, prover.version) if prover is not None else None
     return recovery_on(host).begin(plan_on(host, RecoverOptions(snapshot, program=program), typed=typed))
 
 
 def fill(plane: ControlPlane, count: int) -> int:
-    """Write keys as an API server names them; gives the last revision."""
+    """Write `count` keys with Kubernetes-style names and return the last revision."""
     with plane.client() as client:
         for number in range(count):
             resource = "services/specs" if number % 4 == 0 else "pods"
@@ -55,7 +55,7 @@ def fill(plane: ControlPlane, count: int) -> int:
 
 
 def save(plane: ControlPlane, path: Path) -> Path:
-    """A snapshot of the running etcd."""
+    """Save a snapshot of the running etcd to `path`."""
     with plane.client() as client, path.open("wb") as file:
         for chunk in client.maintenance.snapshot():
             file.write(chunk.blob)
@@ -63,7 +63,9 @@ def save(plane: ControlPlane, path: Path) -> Path:
 
 
 def outgrow_the_first_segment(plane: ControlPlane) -> None:
-    """Fill the log with requests that change nothing, and purge its first file: it no longer reaches back to the first start."""
+    """Fill the WAL with no-op requests and delete its first segment, so that the WAL no longer goes back to the
+    cluster's first start.
+    """
     log = plane.data / "member/wal"
     (first,) = log.glob("*.wal")
     with plane.client() as client:
@@ -74,7 +76,7 @@ def outgrow_the_first_segment(plane: ControlPlane) -> None:
 
 
 def break_log(plane: ControlPlane) -> None:
-    """Change the first bytes of etcd's log: it refuses to start, and the database is whole."""
+    """Corrupt the start of the WAL, so that etcd fails to start although its database is intact."""
     _stop_pods(plane)
     log = next((plane.data / "member/wal").glob("*.wal"))
     with log.open("r+b") as file:
@@ -83,7 +85,7 @@ def break_log(plane: ControlPlane) -> None:
 
 
 def break_database(plane: ControlPlane) -> None:
-    """Overwrite the head of the database, as a disk that lies does."""
+    """Stop the pods and overwrite the start of the database file to simulate disk corruption."""
     _stop_pods(plane)
     with (plane.data / "member/snap/db").open("r+b") as file:
         file.write(b"\xff" * 16384)

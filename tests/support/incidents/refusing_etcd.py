@@ -1,10 +1,11 @@
-"""One control-plane host whose etcd does not start, on real etcds: broken, judged by `doctor`, and repaired as it says.
+"""A control-plane host with a real etcd, for tests that prevent etcd from starting, diagnose it with `doctor` and apply
+the suggested repair.
 
-with Scene(tmp_path, peer) as scene:        95 keys, a backup that has 90 of them, and nothing runs
-    scene.tell("--quota-backend-bytes=8G")  etcd's manifest gets another flag
-    scene.start()                           until etcd has given up, or for a while
-    scene.doctor()                          what `backstay doctor -o json` says
-    scene.type(command)                     a command as it is printed, for this host
+    with Scene(tmp_path, peer) as scene:        # stopped, with 95 keys and a backup of 90 of them
+        scene.tell("--quota-backend-bytes=8G")  # add a flag to etcd's manifest
+        scene.start()                           # wait until etcd exits or a timeout expires
+        scene.doctor()                          # the output of `backstay doctor -o json`
+        scene.type(command)                     # run a suggested command on this host
 """
 
 import json
@@ -32,11 +33,11 @@ LOGS = "/var/log/pods/kube-system_etcd-cp1_0123456789abcdef/etcd"
 ENDS_SECONDS = 6.0
 COMMAND_SECONDS = 120
 SKIPPED = "clock,space,quota,sync-latency"
-"""Of the machine that runs the tests."""
+"""The `doctor` checks to skip because their results depend on the test machine."""
 
 
 class Scene:
-    """See above. `plane` is the host; the API server and the controllers are left out."""
+    """A single-host etcd failure scenario. `plane` is the simulated host, which runs without an API server or controllers."""
 
     def __init__(self, place: Path, peer: Peer, *, flags: tuple[str, ...] = ()) -> None:
         self.root = place / "host"
@@ -77,7 +78,7 @@ class Scene:
 
     @property
     def log(self) -> Path:
-        """What etcd writes."""
+        """The path of etcd's log file."""
         return self.root / "etcd.log"
 
     @property
@@ -86,14 +87,16 @@ class Scene:
         return self.plane.data
 
     def tell(self, *flags: str, without: str = "", replace: tuple[str, str] | None = None) -> None:
-        """Write etcd's manifest anew with these flags besides, `without` one, or with a text replaced."""
+        """Rewrite etcd's manifest, adding `flags`, removing the flags that start with `without` and applying the
+        substitution `replace`.
+        """
         command = [each for each in self.plane.etcd_command(*flags) if not without or not each.startswith(without)]
         if replace is not None:
             command = [each.replace(*replace) for each in command]
         self.plane.write_manifest("etcd", command)
 
     def use(self, peer: Peer) -> None:
-        """Let another release start from now on."""
+        """Switch to another etcd release for subsequent starts."""
         self.plane.peer = self.peer = peer
         program = self.root / "usr/local/bin/etcd"
         program.unlink()
@@ -101,14 +104,16 @@ class Scene:
         self.tell(*self.flags)
 
     def run_through(self, *words: str) -> None:
-        """Let another program start etcd, with these words before its path; it is copied to where every user may run it."""
+        """Start etcd through the wrapper command `words`. The etcd binary is copied to a location where any user can
+        execute it.
+        """
         program = self.root / "opt/etcd"
         program.parent.mkdir()
         shutil.copy(self.peer.etcd, program)
         self.plane.kubelet._programs["etcd"] = [*words, str(program)]  # type: ignore[index]
 
     def start(self, seconds: float = ENDS_SECONDS) -> None:
-        """Let the kubelet start etcd, and wait until that has ended, or for a while."""
+        """Resume the kubelet and wait until etcd has started and exited, or until `seconds` have passed."""
         self.plane.kubelet.go_on()
         deadline = time.monotonic() + seconds
         while time.monotonic() < deadline:
@@ -117,12 +122,12 @@ class Scene:
                 return
 
     def stop(self) -> None:
-        """End etcd in order; nothing starts it again."""
+        """Stop etcd gracefully and pause the kubelet so that it is not restarted."""
         self.plane.kubelet.pause()
         self.plane.kubelet.stop_all()
 
     def doctor(self, *options: str) -> dict[str, Any]:
-        """What doctor says as JSON."""
+        """Run `doctor` and return its JSON report."""
         _, out, err = command(
             self.plane, "doctor", "--quiet", "-o", "json", "--skip", SKIPPED, *options, etcd=self.peer.etcd
         )
@@ -131,27 +136,29 @@ class Scene:
         return said
 
     def fix(self, *options: str) -> dict[str, Any]:
-        """The JSON of `doctor --fix --yes`, without a delay that a client has met too."""
+        """Run `doctor --fix --yes` and return its JSON report, ignoring slowness that the test's client also observed."""
         with timed_reads(self.plane.client):
             return judged(self.doctor("--fix", *options, "--yes"))
 
     def files(self) -> dict[Path, object]:
-        """All that a repair may touch: the bytes, owners and modes of the settings; and the names, owners and modes in the data."""
-        # Files are not read: a starting etcd creates and removes some.
+        """Return the state that a repair may change: the content, owner and mode of configuration files, and the name,
+        owner and mode of data directories.
+        """
+        # Skip regular files, because etcd creates and deletes some while it starts.
         found = {path: path.lstat() for path in self.data.rglob("*") if path.is_dir()}
         directories = {path: (status.st_mode, status.st_uid, status.st_gid) for path, status in found.items()}
         return {**files_of(self.root / "etc"), **directories, self.data: self.data.stat()[:1] + self.data.stat()[4:6]}
 
     def type(self, printed: str) -> subprocess.CompletedProcess[str]:
-        """Type a command of doctor's on this host, and confirm what it asks."""
+        """Run a command suggested by `doctor` on this host, with `--yes`."""
         return type_on(self.plane, printed)
 
     def wait_serving(self) -> None:
-        """Return when etcd serves."""
+        """Wait until etcd is serving requests."""
         self.plane.wait_for(lambda: self.count() >= 0, "etcd does not serve")
 
     def count(self) -> int:
-        """The keys that etcd serves, -1 where it serves none."""
+        """Return the number of keys that etcd serves under /registry/, or -1 if the request fails."""
         try:
             with self.plane.client() as client:
                 return client.kv.range(b"/registry/", range_end=b"/registry0", count_only=True).count
@@ -159,13 +166,13 @@ class Scene:
             return -1
 
     def empty(self) -> None:
-        """Lose the data."""
+        """Replace the data directory with an empty one."""
         shutil.rmtree(self.data)
         self.data.mkdir(mode=0o700)
 
 
 def type_on(plane: ControlPlane, printed: str) -> subprocess.CompletedProcess[str]:
-    """Type a command as it is printed on the host of `plane`, and confirm what it asks."""
+    """Run a suggested command line against the host `plane`, adding `--yes` where confirmation is needed."""
     line = printed.partition("   #")[0].replace("sudo ", "")
     line = re.sub(r"\bbackstay recover\b", f"backstay recover --yes --etcd {plane.peer.etcd}", line)
     line = re.sub(r"(?<![\w/.-])backstay (?=[a-z])", f"{sys.executable} -m backstay ", line)

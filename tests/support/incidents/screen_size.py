@@ -1,4 +1,4 @@
-"""The size that doctor promises for its screen."""
+"""Checks that the output of `doctor` stays within its size limits."""
 
 import re
 
@@ -7,7 +7,9 @@ _UNBROKEN = re.compile(r"NEXT: .*| +\(?`[^`]+`\S*|.{7}\S+")
 
 
 def excess_of(screen: str, *, members: int) -> str:
-    """By what a screen is too large; "" if it fits. A command or a path is never broken, so its line may be wider."""
+    """Describe how `screen` exceeds the size limits, or return "" if it fits. Lines with a command or path may be
+    wider, because these are not wrapped.
+    """
     lines = screen.rstrip().splitlines()
     if len(lines) > (30 if members == 1 else 40):
         return f"{len(lines)} lines"

@@ -1,4 +1,4 @@
-"""The vital signs of the members cp1, cp2 and cp3, which have run for a month. cp2 is the member of this host."""
+"""Health metrics for the simulated members cp1, cp2 and cp3, which have been up for a month. cp2 is the local member."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
@@ -38,9 +38,11 @@ RECORDED: Mapping[str, tuple[Mapping[str, Any], ...]] = {
         {"slow_round_trips": {"2": 3}},
     ),
 }
-"""What the counters of etcd 3.4.23 and 3.5.1 gained on a busy machine, with the fault on the second member.
+"""Counter increases recorded from etcd 3.4.23 and 3.5.1 on a busy machine, with the fault injected into the second
+member.
 
-The recording has the sum of each member's round trips, and no count at 0.25 s: these two follow from the fault.
+The recording only has each member's total of round trips and no count at 0.25 s, so these two values were derived from
+the fault.
 """
 
 
@@ -49,7 +51,7 @@ def recorded(situation: str) -> tuple[Vitals, ...]:
 
 
 def gained(*gains: Mapping[str, Any], seconds: float = 60) -> tuple[Vitals, ...]:
-    """Members whose counters have gained this much in the last `seconds`."""
+    """Return the metrics of members whose counters increased by `gains` over the last `seconds`."""
     return tuple(
         Vitals(
             name=f"cp{number}",
@@ -65,21 +67,21 @@ def gained(*gains: Mapping[str, Any], seconds: float = 60) -> tuple[Vitals, ...]
 
 
 def watched(gain: Counters | None = None, **seen: Any) -> tuple[Vitals, ...]:
-    """doctor has `seen` this of cp2."""
+    """Return the members' metrics, with `seen` as the observations that `doctor` made on cp2."""
     first, second, third = gained({}, {}, {})
     period = Period(start=TIME - 6, end=TIME, gain=gain or Counters(syncs=90, sync_milliseconds=180))
     return first, replace(second, observation=Observation(period=period, **seen)), third
 
 
 def logged(*lines: tuple[float, str], **known: Any) -> tuple[Vitals, ...]:
-    """cp2 has logged these lines, so many seconds ago."""
+    """Return the members' metrics, with cp2's log built from `lines`, given as (seconds ago, text)."""
     first, second, third = gained({}, {}, {})
     raw = [f"{(NOW - timedelta(seconds=ago)).isoformat()} stderr F {text}" for ago, text in ((MONTH, ""), *lines)]
     return first, replace(second, log=read_events(raw, TIME - HOUR, TIME, **known)), third
 
 
 def lives(count: int, last_words: str = "", *, serves: bool = True) -> Iterator[tuple[float, str]]:
-    """The lines of processes that each ran for five minutes. The last one still runs."""
+    """Yield the log lines of `count` consecutive etcd processes that each ran for five minutes. The last one is still running."""
     for ago in range(300 * count, 0, -300):
         yield ago, '{"level":"info","msg":"starting an etcd server"}'
         if serves or ago == 300:

@@ -1,4 +1,4 @@
-"""doctor without its rules for causes. `python -m tests.support.incidents.without_causes doctor` runs it."""
+"""Runs `doctor` with its root-cause rules disabled: `python -m tests.support.incidents.without_causes doctor`."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -13,7 +13,8 @@ def without_causes() -> Iterator[None]:
         mock.patch("backstay.doctor.rules.RULES", ()),
         mock.patch("backstay.doctor.signatures.OF_ETCD", ()),
         mock.patch("backstay.doctor.vitals.diagnosed_causes.find_causes", return_value=[]),
-        mock.patch("backstay.cli.output.diagnosis.is_needed", return_value=True),  # a finding has a remedy too
+        # Individual findings also have remedies.
+        mock.patch("backstay.cli.output.diagnosis.is_needed", return_value=True),
     ):
         yield
 

@@ -1,1 +1,1 @@
-"""Whole clusters and API servers, with objects, controllers and clients."""
+"""Test support for Kubernetes clusters and API servers, including objects, controllers and clients."""

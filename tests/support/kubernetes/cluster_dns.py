@@ -1,4 +1,6 @@
-"""Stands in for CoreDNS and kube-proxy in a guest, which has neither image. A Service resolves to one of its ready pods."""
+"""A minimal replacement for CoreDNS and kube-proxy in a test VM that has neither image. A Service name resolves to one
+of its ready pods.
+"""
 
 from __future__ import annotations
 

@@ -1,9 +1,10 @@
-"""A cluster in which an operator and its webhooks run, as threads of the test.
+"""A cluster with a simulated Kubernetes operator and webhooks, which run as threads of the test.
 
-    Tenant acme (no namespace) -> Database orders -> Secret, claim, StatefulSet
+    Tenant acme (no namespace) -> Database orders -> Secret, PVC, StatefulSet
 
-The operator gives each new owner the children that it lacks, with a new password and an empty claim. One server on loopback is the
-conversion webhook of the Databases, both admission webhooks, and an aggregated API. The API server reaches it through a Service.
+The operator creates any missing children of a new owner, with a new password and an empty PVC. One loopback server acts
+as the Database conversion webhook, both admission webhooks and an aggregated API. The API server reaches it through a
+Service.
 """
 
 import base64
@@ -38,17 +39,19 @@ _WATCHED = (
     *(name[0] for name in WEBHOOKS),
 )  # fmt: skip
 _CHECKED = {"annotations": {f"{GROUP}/checked": "yes"}}
-"""What the mutating webhook adds. Objects that are created while it is deleted have it too."""
+"""The annotation that the mutating webhook adds. It is also set explicitly on objects that may be created while the
+webhook is deleted.
+"""
 CLAIM = {"accessModes": ["ReadWriteOnce"], "storageClassName": "manual", "resources": {"requests": {"storage": "1Gi"}}}
 
 
 class Webhooks(http.server.ThreadingHTTPServer):
-    """It closes each connection, so that the API server needs the Service for every call."""
+    """The webhook server. It closes each connection, so that the API server has to resolve the Service for every call."""
 
     def __init__(self) -> None:
         super().__init__(("127.0.0.1", 0), _Handler)
         self.refused_label = ""
-        """New objects with this label are denied."""
+        """The label that causes the validating webhook to reject a new object."""
         authority, context = trustme.CA(), ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
         authority.issue_cert(f"{SERVICE[2]}.{SYSTEM}.svc").configure_cert(context)
         self.socket = context.wrap_socket(self.socket, server_side=True)
@@ -96,7 +99,7 @@ class _Handler(http.server.BaseHTTPRequestHandler):
 
 
 class DatabaseCluster(OperatorCluster):
-    """Its state has only the types that the operator and the webhooks concern."""
+    """A test cluster whose `state` only covers the resource types relevant to the operator and its webhooks."""
 
     def __init__(self, api: KubernetesApi, webhooks: Webhooks) -> None:
         super().__init__(api)
@@ -113,11 +116,13 @@ class DatabaseCluster(OperatorCluster):
         return super().state(resources)
 
     def without_databases(self) -> dict[Name, Json]:
-        """The part of the state that can be read without the conversion webhook."""
+        """Return the cluster's objects except Databases, which cannot be read without the conversion webhook."""
         return self.state(tuple(resource for resource in _WATCHED if resource != DATABASE[0]))
 
     def switch_definition(self) -> None:
-        """Make the other version the storage version. The server then drops its cache, and needs the webhook for each list."""
+        """Switch the storage version of the Database CRD. The API server then drops its cache and needs the conversion
+        webhook for every list request.
+        """
 
         def switch(found: Json) -> None:
             for version in found["spec"]["versions"]:
@@ -126,10 +131,12 @@ class DatabaseCluster(OperatorCluster):
         self.change(DEFINITION, switch)
 
     def switch_storage_version(self) -> None:
-        """Store the Database in its other version. The others stay as they are stored."""
+        """Switch the storage version and rewrite the `orders` Database in that version. Other Databases keep their
+        stored version.
+        """
 
         def is_rewritten() -> bool:
-            self.change(DATABASE, lambda found: None)  # the server writes only if the stored bytes change
+            self.change(DATABASE, lambda found: None)  # The API server only writes if the stored bytes change.
             return bool(self.api.read(self.path(DATABASE))["metadata"]["resourceVersion"] != before)
 
         self.change(DATABASE, lambda found: None)
@@ -199,7 +206,7 @@ def _children(owner: Json) -> Iterator[tuple[str, Json]]:
 def _operate(api: KubernetesApi, plural: str, stop: threading.Event) -> None:
     seen = set()
     while not stop.wait(0.1):
-        with suppress(Refused, OSError, http.client.HTTPException):  # its definition or its webhook is gone
+        with suppress(Refused, OSError, http.client.HTTPException):  # The CRD or its webhook may have been deleted.
             for event in api.watch(f"/apis/{GROUP}/v1/{plural}", ""):
                 owner = event["object"]
                 metadata = owner["metadata"]
@@ -218,7 +225,7 @@ def _operate(api: KubernetesApi, plural: str, stop: threading.Event) -> None:
 
 @contextmanager
 def database_cluster(api: KubernetesApi) -> Iterator[DatabaseCluster]:
-    """Start the operator and its webhooks, and fill the cluster."""
+    """Start the operator and its webhooks, and populate the cluster."""
     stop, webhooks = threading.Event(), Webhooks()
     threads = [threading.Thread(target=_operate, args=(api, plural, stop)) for plural in ("tenants", "databases")]
     threads.append(threading.Thread(target=webhooks.serve_forever))

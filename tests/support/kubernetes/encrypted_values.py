@@ -1,4 +1,6 @@
-"""EncryptionConfigurations, and values as an API server encrypts them. A key is written `aescbc:NAME:LETTER`."""
+"""Builds EncryptionConfigurations and encrypts values the way the API server does. Encryption keys are specified as
+`aescbc:NAME:LETTER`.
+"""
 
 import base64
 import hashlib
@@ -15,7 +17,7 @@ PLAIN = b'{"kind":"Secret","apiVersion":"v1"}'
 
 
 def configuration(*keys: str, resources: Sequence[str] = ("secrets",)) -> str:
-    """A configuration with a provider for each of `keys`, which may also be `identity` or `kms:NAME`."""
+    """Return an EncryptionConfiguration with one provider for each of `keys`. An entry may also be `identity` or `kms:NAME`."""
     entry = {"resources": list(resources), "providers": [_provider(key) for key in keys]}
     return json.dumps(
         {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration", "resources": [entry]}
@@ -23,7 +25,9 @@ def configuration(*keys: str, resources: Sequence[str] = ("secrets",)) -> str:
 
 
 def encrypt(key: str, etcd_key: bytes, plain: bytes = PLAIN) -> bytes:
-    """The stored value. Its nonce depends only on `etcd_key`, so that every run has the same luck with paddings."""
+    """Encrypt `plain` as the API server would store it. The nonce is derived from `etcd_key`, so that padding checks
+    give the same result in every run.
+    """
     kind, name, letter = key.split(":")
     secret, nonce = letter.encode() * 32, hashlib.sha256(etcd_key).digest()
     if kind == "aescbc":
@@ -38,7 +42,7 @@ def encrypt(key: str, etcd_key: bytes, plain: bytes = PLAIN) -> bytes:
 
 
 def secrets(key: str, count: int = 3, directory: str = "/registry/secrets/shop") -> list[tuple[bytes, bytes]]:
-    """Keys and values of objects that are encrypted with `key`."""
+    """Return the etcd keys and values of `count` Secrets encrypted with `key`."""
     etcd_keys = (f"{directory}/s{number}".encode() for number in range(count))
     return [(etcd_key, encrypt(key, etcd_key)) for etcd_key in etcd_keys]
 

@@ -1,4 +1,4 @@
-"""The writes that an etcd in a guest has acknowledged, made and read with etcd's own etcdctl."""
+"""Tracks the writes acknowledged by an etcd in a test VM, using the real etcdctl to write and verify them."""
 
 from typing import Any
 
@@ -8,7 +8,7 @@ QUOTA_BYTES = 4 << 20
 
 
 class Ledger:
-    """`etcdctl` is the beginning of a command that reaches the etcd."""
+    """The set of keys written to an etcd in a test VM. `etcdctl` is the command prefix that connects to that etcd."""
 
     def __init__(self, host: Host, options: str) -> None:
         self.etcdctl = f"/opt/judge/etcdctl --dial-timeout 20s --command-timeout 30s {options}"
@@ -16,7 +16,7 @@ class Ledger:
         self._host = host
 
     def write(self, name: str) -> set[str]:
-        """Write ten keys, and return them."""
+        """Write ten keys and return them."""
         keys = {f"/app/{name}/{number}" for number in range(10)}
         puts = "".join(f"put {key} {name}\\n" for key in sorted(keys))
         self._host.until(f"printf '\\n{puts}\\n\\n' | {self.etcdctl} txn", 300)
@@ -26,13 +26,13 @@ class Ledger:
     def fill_quota(self) -> None:
         put = f"head -c 900000 /dev/zero | {self.etcdctl} put /large"
         self._host.until(f"for _ in 1 2 3; do {put}; done 2>&1 | grep 'database space exceeded'", 300)
-        self._host.check(f"{self.etcdctl} del /large")  # its history still fills the database
+        self._host.check(f"{self.etcdctl} del /large")  # The key's old revisions still fill the database.
 
     def lost(self) -> set[str]:
         return self.keys - set(self._host.until(f"{self.etcdctl} get /app/ --prefix --keys-only", 300).split())
 
     def assert_agrees(self, report: Any, lost: set[str]) -> None:
-        """Exactly these keys are lost, and the report of the recovery claims no more."""
+        """Assert that exactly the keys in `lost` are missing and that the recovery report is consistent with this."""
         assert self.lost() == lost
         assert report["lost_nothing"] == (not lost)
         assert report["keys"] == len(self._host.check(f"{self.etcdctl} get / --prefix --keys-only").split())

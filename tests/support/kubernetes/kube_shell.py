@@ -1,4 +1,4 @@
-"""`backstay kube shell --write-kubeconfig` as a process, and plain requests to it."""
+"""Runs `backstay kube shell --write-kubeconfig` as a subprocess and sends raw HTTP requests to it."""
 
 import base64
 import http.client
@@ -28,7 +28,7 @@ class Reply(NamedTuple):
 
 
 class Served:
-    """A client that follows a kubeconfig."""
+    """An HTTPS client configured from the kubeconfig that `kube shell` wrote."""
 
     def __init__(self, process: subprocess.Popen[bytes], kubeconfig: Path) -> None:
         self.process, self.kubeconfig = process, kubeconfig
@@ -44,7 +44,7 @@ class Served:
     def request(
         self, path: str, headers: Mapping[str, str] | None = None, method: str = "GET", body: bytes | None = None
     ) -> Reply:
-        """The whole reply; a watch needs `timeoutSeconds`."""
+        """Send a request and read the complete response. A watch request must therefore set `timeoutSeconds`."""
         with closing(http.client.HTTPSConnection(self._address, timeout=ANSWER_SECONDS, context=self._trust)) as line:
             line.request(method, path, body, {**self._authorization, **(headers or {})})
             reply = line.getresponse()
@@ -53,7 +53,7 @@ class Served:
 
 @contextmanager
 def served(directory: Path, *words: object, environment: Mapping[str, str] | None = None) -> Iterator[Served]:
-    """Serve the source that `words` name until the block ends."""
+    """Run `kube shell` on the source specified by `words` for the duration of the block."""
     kubeconfig = directory / "backup.kubeconfig"
     command = [sys.executable, "-m", "backstay", "kube", "shell", *map(str, words), f"--write-kubeconfig={kubeconfig}"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, env=environment) as process:

@@ -1,4 +1,4 @@
-"""kubectl's recorded output, and what backstay prints for the same request."""
+"""Helpers for comparing recorded kubectl output with backstay's output for the same request."""
 
 import functools
 import json
@@ -22,7 +22,7 @@ AGE = re.compile(r"(?<![\w.-])(\d+[smhdy])+(?![\w.-])")
 
 
 class RecordedOutput(NamedTuple):
-    """One file of kubectl's: what was asked for, when, and what came."""
+    """One recorded kubectl invocation: its arguments, time and output."""
 
     name: str
     arguments: list[str]
@@ -31,7 +31,7 @@ class RecordedOutput(NamedTuple):
 
 
 class Cluster:
-    """The objects of a case by resource, as its API server printed them."""
+    """The objects of a recorded test cluster as returned by its API server, grouped by resource."""
 
     def __init__(self, name: str) -> None:
         case = Case(name, Path())

@@ -1,11 +1,11 @@
-"""A small client of a real API server, and an informer over it: what a controller does, and no more.
+"""A minimal client for a real API server, and an informer that lists and watches like a controller.
 
     api = KubernetesApi(plane.ports.api_server, plane.path(PKI) / "ca.crt")
     api.create("/api/v1/namespaces/shop/configmaps", {"metadata": {"name": "prices"}, "data": {...}})
     with Informer(api, "/api/v1/namespaces/shop/configmaps") as informer:
-        informer.objects                       name -> resource version, kept up to date by a watch
+        informer.objects                       # name -> resource version, updated by a watch
 
-An answer that is no success raises `Refused` with the status, a watch whose history is compacted as well (410).
+An unsuccessful response raises `Refused` with the HTTP status. A watch on compacted history raises it with status 410.
 """
 
 import http.client
@@ -24,15 +24,15 @@ from tests.support.hosts.kubelet import ADMINISTRATOR_TOKEN
 
 ANSWER_SECONDS = 20.0
 WATCH_SECONDS = 5
-"""A watch ends by itself after this time, and whoever wants more begins another from where it ended."""
+"""The server-side watch timeout. To continue, the caller starts a new watch from the last resource version."""
 _IDLE_SECONDS = 30.0
-"""The API server closes a connection that has been idle for 90 seconds."""
+"""The idle time after which the client reconnects, because the API server closes connections that are idle for 90 seconds."""
 GONE = 410
 BOOKMARK = "BOOKMARK"
 
 
 class Refused(Exception):
-    """The API server answered with another status than success."""
+    """Raised when the API server responds with an unsuccessful status."""
 
     def __init__(self, status: int, message: str) -> None:
         super().__init__(f"{status}: {message}")
@@ -40,9 +40,10 @@ class Refused(Exception):
 
 
 class _Connection(http.client.HTTPSConnection):
-    """An HTTPS connection that wraps its socket before it connects.
+    """An HTTPS connection that wraps its socket in TLS before connecting.
 
-    Older releases of Python 3.11 leave a socket open if its peer resets it just before `wrap_socket`. A server that stops does so.
+    Older Python 3.11 releases leak the socket if the peer resets it just before `wrap_socket`, which happens when a
+    server shuts down.
     """
 
     def __init__(self, port: int, trust: ssl.SSLContext) -> None:
@@ -61,7 +62,7 @@ class _Connection(http.client.HTTPSConnection):
 
 
 class KubernetesApi:
-    """An administrator's access to the API server on a port of this machine."""
+    """A client with administrator access to an API server on a local port."""
 
     def __init__(self, port: int, authority: Path) -> None:
         self._port = port
@@ -75,25 +76,24 @@ class KubernetesApi:
         return self._call("POST", path, body)
 
     def read(self, path: str) -> dict[str, Any]:
-        """An object, or a list of them."""
+        """Get an object or a list of objects."""
         return self._call("GET", path)
 
     def replace(self, path: str, body: Mapping[str, Any]) -> dict[str, Any]:
-        """Replace an object, or its status."""
+        """Replace an object or its status."""
         return self._call("PUT", path, body)
 
     def metrics(self) -> str:
-        """What the API server says of itself, in the text of Prometheus."""
+        """Return the API server's metrics in the Prometheus text format."""
         with closing(self._connection()) as connection:
             connection.request("GET", "/metrics", headers=self._headers())
             return connection.getresponse().read().decode()
 
     def delete(self, path: str) -> None:
-        """Delete an object."""
         self._call("DELETE", path)
 
     def status_of(self, path: str) -> int:
-        """The status of a GET; raises what the connection raises."""
+        """Return the HTTP status of a GET request. Connection errors are propagated."""
         try:
             self._call("GET", path)
         except Refused as refused:
@@ -101,7 +101,7 @@ class KubernetesApi:
         return 200
 
     def watch(self, path: str, resource_version: str) -> Iterator[dict[str, Any]]:
-        """The events of the collection after `resource_version`, until the watch ends; raises `Refused`."""
+        """Yield the collection's events after `resource_version` until the watch times out. Raises `Refused` on an API error."""
         query = f"watch=1&allowWatchBookmarks=true&timeoutSeconds={WATCH_SECONDS}&resourceVersion={resource_version}"
         with closing(self._connection()) as connection:
             connection.request("GET", f"{path}?{query}", headers=self._headers())
@@ -116,7 +116,7 @@ class KubernetesApi:
 
     @contextmanager
     def kept_open(self) -> Iterator[KubernetesApi]:
-        """The same access over one connection, for many calls of one thread."""
+        """Yield a client that reuses one connection, for making many calls from a single thread."""
         session = KubernetesApi(self._port, self._authority)
         with closing(session._connection()) as session._kept:
             yield session
@@ -124,7 +124,7 @@ class KubernetesApi:
     def _call(self, method: str, path: str, body: Mapping[str, Any] | None = None) -> dict[str, Any]:
         if self._kept is not None:
             if time.monotonic() - self._used > _IDLE_SECONDS:
-                self._kept.close()  # the next request opens it again
+                self._kept.close()  # The next request reconnects.
             self._used = time.monotonic()
             return self._call_over(self._kept, method, path, body)
         with closing(self._connection()) as connection:
@@ -150,7 +150,9 @@ class KubernetesApi:
 
 
 class Informer(threading.Thread):
-    """List, watch from the list's version, apply; list again when that version is gone, and try again when nothing answers."""
+    """A thread that mirrors a collection by listing and then watching it. It lists again if its resource version has
+    expired, and retries after connection errors.
+    """
 
     def __init__(self, api: KubernetesApi, path: str) -> None:
         super().__init__(name="informer", daemon=True)

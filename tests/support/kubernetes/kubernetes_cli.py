@@ -1,4 +1,4 @@
-"""An administrator's commands against a real API server."""
+"""Helpers that run kubectl and backstay as an administrator against a real API server."""
 
 import json
 import subprocess
@@ -17,7 +17,7 @@ COMMAND_SECONDS = 300.0
 
 
 class ClusterCli:
-    """An administrator's commands at one cluster."""
+    """Runs kubectl and backstay against one cluster as an administrator."""
 
     def __init__(self, plane: ControlPlane, kubernetes: Tool) -> None:
         self._plane = plane
@@ -31,7 +31,7 @@ class ClusterCli:
         ]  # fmt: skip
 
     def apply(self, *batches: list[dict[str, Any]]) -> None:
-        """Apply the objects, one batch after the other."""
+        """Apply each batch of objects in order, retrying until the API server accepts it."""
         for batch in batches:
             text = "".join(f"---\n{json.dumps(each)}\n" for each in batch)
             deadline = time.monotonic() + SETTLE_SECONDS
@@ -39,7 +39,7 @@ class ClusterCli:
                 assert time.monotonic() < deadline, "the objects are refused"
 
     def bring_back(self, snapshot: Path, *options: str, fails: bool = False) -> str:
-        """backstay kube export | kubectl apply; gives what export said."""
+        """Pipe `backstay kube export` into `kubectl apply` and return the export's stderr."""
         exported = self.backstay(
             "kube", "export", str(snapshot), *options, "--show-secrets", "-o", "-", *self.connection
         )
@@ -48,7 +48,9 @@ class ClusterCli:
         return exported.stderr
 
     def wait_until_nothing_is_lost(self, snapshot: Path, *options: str) -> dict[str, Any]:
-        """The answer of `lost` once the controllers are done; fails with what is still lost."""
+        """Poll `kube lost` until the controllers have caught up and nothing is lost, then return its result. On
+        timeout, fail with the remaining differences.
+        """
         deadline = time.monotonic() + SETTLE_SECONDS
         while True:
             answer = self.lost(snapshot, *options)
@@ -59,7 +61,7 @@ class ClusterCli:
             time.sleep(1)
 
     def lost(self, snapshot: Path, *options: str) -> dict[str, Any]:
-        """The answer of `kube lost` from the snapshot to the running cluster."""
+        """Run `kube lost` to compare `snapshot` with the live cluster, and return its JSON result."""
         ended = self.backstay(
             "kube",
             "lost",
@@ -79,11 +81,11 @@ class ClusterCli:
         return answer
 
     def count(self, resource: str) -> int:
-        """How many objects of a kind are in the namespace."""
+        """Return the number of objects of `resource` in the test namespace."""
         return len(self.kubectl("get", resource, "-n", NAMESPACE, "-o", "name").stdout.split())
 
     def wait_for(self, condition: Callable[[], bool], otherwise: str) -> None:
-        """Return when `condition` holds."""
+        """Wait until `condition` is true, or fail with the message `otherwise`."""
         deadline = time.monotonic() + SETTLE_SECONDS
         while not condition():
             assert time.monotonic() < deadline, otherwise

@@ -1,4 +1,4 @@
-"""The objects that `deploy cronjob` writes for a sample configuration."""
+"""Generates the manifests that `deploy cronjob` produces for a sample configuration."""
 
 import subprocess
 import sys
@@ -23,7 +23,7 @@ repositories = ["near", "far"]
 
 
 def deployed(place: Path, variation: list[str]) -> str:
-    """What the command prints."""
+    """Run `deploy cronjob` with the extra arguments `variation` and return its output."""
     command = [sys.executable, "-m", "backstay", "deploy", "cronjob", "--config", "backstay.toml", *variation]
     done = subprocess.run(command, cwd=place, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr

@@ -1,12 +1,12 @@
-"""Hostile values for everything that decodes, prints, compares, exports and audits Kubernetes objects.
+"""A fuzzer for the code that decodes, prints, compares, exports and audits Kubernetes objects.
 
     python -m tests.support.kubernetes.kubernetes_fuzz --seconds 3600 --seed 7
-        run as long, print a line per round and what went wrong
 
-A round takes values of the real clusters in `tests/data/kubernetes` and spoils them: cut off, bytes turned, spliced, lengths
-that lie, wrong types, text that is not UTF-8, objects of 1.5 MiB, nesting without end, JSON with a part replaced by
-something else. Whatever comes out is given to everything above. Allowed is any labelled answer; an exception, more than
-`SECONDS` for one value, or more than `MEMORY` in all is a bug. The same seed makes the same values.
+The fuzzer prints each failure and a final summary. Each round mutates values from the real clusters in
+`tests/data/kubernetes`: truncation, changed bytes, splicing, false lengths, wrong types, invalid UTF-8, 1.5 MiB
+objects, extreme nesting and replaced JSON elements. Any result is acceptable, including a value reported as
+undecodable. An exception, more than `SECONDS` for one value or more than `MEMORY` in total is a bug. The same seed
+produces the same values.
 """
 
 import argparse
@@ -57,7 +57,7 @@ _ODD: tuple[Any, ...] = (
 
 
 def corpus() -> list[KeyValue]:
-    """The values of real clusters, the same in every run."""
+    """Return the fixed seed corpus of key-value pairs from recorded real clusters."""
     items: list[KeyValue] = []
     with tempfile.TemporaryDirectory() as directory:
         for name in _CASES:
@@ -68,7 +68,7 @@ def corpus() -> list[KeyValue]:
 
 
 class ValueMutator:
-    """Makes hostile values of good ones."""
+    """Generates malformed values by mutating valid ones."""
 
     def __init__(self, items: list[KeyValue], seed: int) -> None:
         self._items = items
@@ -80,7 +80,7 @@ class ValueMutator:
         self._decoder = ObjectDecoder(Layout(), Release(1, 37))
 
     def items(self, count: int) -> Iterator[tuple[KeyValue, KeyValue]]:
-        """`count` pairs of a good item and the hostile one that was made of it."""
+        """Yield `count` pairs of a valid item and a mutated copy of it."""
         chances = self._random
         for _ in range(count):
             good = chances.choice(self._items)
@@ -143,7 +143,7 @@ class ValueMutator:
         return (value * (_LARGE // len(value) + 1))[:_LARGE] if self._random.random() < 0.1 else value
 
     def _json(self, value: bytes) -> bytes:
-        """The document with a part of it replaced by something else."""
+        """Replace a random element of the JSON document with an unusual value."""
         try:
             document = json.loads(value)
         except ValueError, RecursionError:
@@ -173,7 +173,7 @@ def _varint(number: int) -> bytes:
 
 
 class ValueExerciser:
-    """Does everything with a value that backstay does with an object."""
+    """Runs a value through each operation that backstay performs on Kubernetes objects."""
 
     def __init__(self) -> None:
         path = kubernetes_cases.ROOT / "k1.37.2-mixed" / "encryption-3.yaml"
@@ -185,7 +185,7 @@ class ValueExerciser:
         self._uses = tuple(_uses())
 
     def examine(self, good: KeyValue, hostile: KeyValue) -> None:
-        """Raises whatever was not foreseen."""
+        """Decode both items and run every operation on them. Unexpected exceptions are propagated."""
         for decoder in self._decoders:
             before, after = decoder.decode(good), decoder.decode(hostile)
             for use in self._uses:
@@ -193,7 +193,7 @@ class ValueExerciser:
 
 
 def _uses() -> Iterator[Callable[[KubernetesObject, KubernetesObject], object]]:
-    """What there is to do with an object, and with two."""
+    """Yield the operations to fuzz, each of which takes the original and the mutated object."""
     yield lambda before, after: redact(after)
     yield lambda before, after: (json_of(after.json), compact_json(after.json), yaml_of(after.json))
     yield _compare
@@ -207,7 +207,7 @@ def _compare(before: KubernetesObject, after: KubernetesObject) -> None:
     change = ObjectChange(Change.CHANGED, after.identity, before, after, fields)
     for each in (change, shown(change), shown(ObjectChange(Change.CHANGED, after.identity, after, before, fields))):
         lines = [*object_changes.change_lines(each, True)]
-        if after.mod_revision % 8 == 0:  # YAML takes its time
+        if after.mod_revision % 8 == 0:  # YAML output is slow, so only test a sample.
             lines += object_changes.change_patch(each, False)
         text = json_text(object_changes.change_plain(each), pretty=False) + "".join(lines)
         text.encode()
@@ -248,7 +248,7 @@ def _trace(before: KubernetesObject, after: KubernetesObject) -> None:
 
 
 class TooSlow(Exception):
-    """One value took longer than `SECONDS`."""
+    """Raised when processing one value takes longer than `SECONDS`."""
 
 
 def _too_slow(*_: object) -> None:
@@ -261,7 +261,7 @@ def _print_message(line: str) -> None:
 
 
 def main() -> int:
-    """Rounds until the time is over; status 1 when something went wrong."""
+    """Run fuzzing rounds until the time limit, and return 1 if any value failed."""
     parser = argparse.ArgumentParser()
     parser.add_argument("--seconds", type=float, default=60)
     parser.add_argument("--seed", type=int, default=1)

@@ -1,9 +1,9 @@
-"""How long a real API server waited, by its own clocks: two histograms of its metrics, taken together by what was asked.
+"""Summarises a real API server's latencies from two of its metric histograms, grouped by request type.
 
-    latencies(text, STORE_CALLS, "operation")["create"]     -> Latency(calls=10_034, mean=2.1, slowest=25.0)
-    latencies(text, CLIENT_REQUESTS, "verb")["POST"]        the same as its clients saw it
+    latencies(text, STORE_CALLS, "operation")["create"]     # Latency(calls=10_034, mean=2.1, slowest=25.0)
+    latencies(text, CLIENT_REQUESTS, "verb")["POST"]        # the latency seen by the API server's clients
 
-Its buckets are wide, so the slowest hundredth is told by the bound that it kept to, never by a guess inside of a bucket.
+The buckets are wide, so the 99th percentile is reported as its bucket's upper bound rather than interpolated.
 """
 
 import re
@@ -18,7 +18,7 @@ _LABEL = re.compile(r'(\w+)="([^"]*)"')
 
 @dataclass(frozen=True, slots=True)
 class Latency:
-    """Calls of one kind; times are milliseconds, and 99 of 100 calls took `slowest` at most."""
+    """Latency statistics for one type of call, in milliseconds. `slowest` is an upper bound on the 99th percentile."""
 
     calls: int
     mean: float
@@ -26,7 +26,7 @@ class Latency:
 
 
 def latencies(metrics: str, name: str, label: str) -> dict[str, Latency]:
-    """The histogram `name` of a text of metrics, by the values of `label`, whatever its other labels say."""
+    """Parse the histogram `name` from Prometheus metrics text and aggregate it by `label`, summing over all other labels."""
     sums: defaultdict[str, float] = defaultdict(float)
     counts: Counter[str] = Counter()
     within: defaultdict[str, Counter[float]] = defaultdict(Counter)

@@ -1,9 +1,9 @@
-"""Many writers of a real API server at once, and what a program of Kubernetes complained of in its log.
+"""Generates concurrent write load on a real API server, and extracts errors from the logs of Kubernetes components.
 
 create_all(api, CONFIGMAPS, names, workers=6)
-with Load(api, CONFIGMAPS, workers=6) as load:       they write until the end of the block, through every failure
+with Load(api, CONFIGMAPS, workers=6) as load:      # writes until the block exits, ignoring failures
     ...
-load.written                                         name -> value of what was acknowledged
+load.written                                        # name -> value of each acknowledged write
 """
 
 import http.client
@@ -23,7 +23,7 @@ _CHANGING = re.compile(r"[0-9a-f]{8}-[0-9a-f-]{27}|0x[0-9a-f]+|\d+")
 
 
 def create_all(api: KubernetesApi, path: str, names: Sequence[str], workers: int) -> None:
-    """Create a config map of each name; raises what the first failure raised."""
+    """Create a ConfigMap for each name, using `workers` threads. Re-raises the first failure."""
     failures: list[BaseException] = []
 
     def work(own: Sequence[str]) -> None:
@@ -44,7 +44,7 @@ def create_all(api: KubernetesApi, path: str, names: Sequence[str], workers: int
 
 
 class Load:
-    """Writers that create config maps, each of its own names, and note what was acknowledged."""
+    """Background writers that create uniquely named ConfigMaps and record which writes were acknowledged."""
 
     def __init__(self, api: KubernetesApi, path: str, workers: int) -> None:
         self._api = api
@@ -55,7 +55,7 @@ class Load:
 
     @property
     def acknowledged(self) -> int:
-        """How many writes were answered with success."""
+        """The number of acknowledged writes."""
         return len(self.written)
 
     def __enter__(self) -> Self:
@@ -85,6 +85,6 @@ class Load:
 
 
 def errors_in(log: Path) -> set[str]:
-    """The errors of a log in the form of klog, each once: where it was said, and what, without what changes every time."""
+    """Return the distinct errors in a klog file as "source file: message", with numbers and IDs masked."""
     found = _ERROR_LINE.findall(log.read_text(errors="replace"))
     return {f"{place}: {_CHANGING.sub('#', text)[:120]}" for place, text in found}

@@ -1,4 +1,4 @@
-"""Objects that are written before and after a backup, and checked after a recovery."""
+"""Helpers that create Kubernetes objects before and after a backup and check them after a recovery."""
 
 import base64
 import os
@@ -10,11 +10,11 @@ VERSIONS = [version for version in peers.VERSIONS if not version.startswith("3.4
 SHOP = "/api/v1/namespaces/shop"
 CONFIGMAPS = f"{SHOP}/configmaps"
 DEPLOYMENTS = "/apis/apps/v1/namespaces/shop/deployments"
-LARGE_BYTES = 128 << 10  # 800 of them are 100 MiB
+LARGE_BYTES = 128 << 10  # 800 such objects total 100 MiB.
 
 
 def fill(api: KubernetesApi, large_objects: int) -> None:
-    """A namespace with one object of each kind that people miss first."""
+    """Create a namespace with a ConfigMap, a Secret, a Deployment and `large_objects` large ConfigMaps."""
     api.create("/api/v1/namespaces", {"metadata": {"name": "shop"}})
     api.create(CONFIGMAPS, {"metadata": {"name": "prices"}, "data": {"tea": "3"}})
     api.create(f"{SHOP}/secrets", {"metadata": {"name": "till"}, "data": {"code": base64.b64encode(b"1234").decode()}})
@@ -29,13 +29,13 @@ def fill(api: KubernetesApi, large_objects: int) -> None:
 
 
 def change_after_backup(api: KubernetesApi) -> None:
-    """What the recovery cannot bring back: one object more, one less."""
+    """Create one object and delete another. A recovery from the earlier backup reverts both changes."""
     api.create(CONFIGMAPS, {"metadata": {"name": "late"}})
     api.delete(f"{SHOP}/secrets/till")
 
 
 def check_objects(api: KubernetesApi, large_objects: int) -> None:
-    """What was saved is there with its content, and nothing of what came later."""
+    """Assert that the backed-up objects exist with their original content and that later changes are absent."""
     assert api.read(f"{CONFIGMAPS}/prices")["data"] == {"tea": "3"}
     assert base64.b64decode(api.read(f"{SHOP}/secrets/till")["data"]["code"]) == b"1234"
     assert api.read(f"{DEPLOYMENTS}/web")["spec"]["replicas"] == 3

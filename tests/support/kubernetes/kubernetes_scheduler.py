@@ -1,4 +1,4 @@
-"""A cluster with a real scheduler."""
+"""Helpers for running a real kube-scheduler against a test cluster."""
 
 import json
 import subprocess
@@ -12,7 +12,7 @@ from tests.support.hosts.kubelet import PKI, ControlPlane
 
 
 class Cluster:
-    """kubectl for one API server."""
+    """A kubectl wrapper for one API server."""
 
     def __init__(self, plane: ControlPlane, kubernetes: Tool) -> None:
         self._plane = plane
@@ -26,7 +26,7 @@ class Cluster:
         return done.stdout
 
     def node_of(self, pod: str) -> str:
-        """Where the scheduler put it; what it says of a pod that it cannot place fails the test."""
+        """Wait until the pod is scheduled and return its node. Fails the test if the scheduler cannot place the pod."""
 
         def placed() -> bool:
             found = json.loads(self.run("get", "pod", pod, "-n", "kube-system", "-o", "json"))
@@ -40,7 +40,7 @@ class Cluster:
 
 @contextmanager
 def scheduler(plane: ControlPlane, kubernetes: Tool, log: Path) -> Iterator[None]:
-    """The real scheduler runs in this block."""
+    """Run a real kube-scheduler for the duration of the block."""
     access, (port,) = plane.path(PKI) / "administrator.conf", free_ports(1)
     flags = [f"--{name}kubeconfig={access}" for name in ("", "authentication-", "authorization-")]
     flags += ["--bind-address=127.0.0.1", f"--secure-port={port}", "--leader-elect=false"]

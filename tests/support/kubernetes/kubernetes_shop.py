@@ -1,6 +1,6 @@
-"""A namespace as people fill them: some three hundred objects of two dozen kinds, for tests on a real API server.
+"""A realistic namespace with about 300 objects of two dozen kinds, for tests against a real API server.
 
-`definition()` is the CustomResourceDefinition, `objects("production")` is everything in the namespace, itself included.
+`definition()` returns the CustomResourceDefinition, and `objects("production")` yields the namespace and its contents.
 """
 
 import base64
@@ -13,11 +13,11 @@ Json = dict[str, Any]
 _GROUP = "example.test"
 _POD = {"containers": [{"name": "web", "image": "example.test/web:1", "ports": [{"containerPort": 80}]}]}
 _FAR_AWAY = f"0 5 1 {(datetime.now(UTC) + timedelta(days=180)).month} *"
-"""A schedule that starts no Job during a test."""
+"""A cron schedule far enough in the future that it does not start a Job during a test."""
 
 
 def definition() -> Json:
-    """A kind of its own, with a status of its own."""
+    """Return the CustomResourceDefinition of the `Car` kind, which has a status subresource."""
     schema = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
     version = {
         "name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": schema}, "subresources": {"status": {}},
@@ -32,7 +32,7 @@ def definition() -> Json:
 
 
 def objects(namespace: str) -> Iterator[Json]:
-    """The Namespace, then what is in it, in an order in which it can be created."""
+    """Yield the Namespace and then its objects, in a valid creation order."""
     yield _object("v1", "Namespace", namespace, labels={"team": "shop"})
     for each in _in_namespace():
         each["metadata"]["namespace"] = namespace

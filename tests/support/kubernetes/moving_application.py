@@ -1,4 +1,4 @@
-"""An application in a `MovingCluster`, with its backups, and an administrator who pastes what backstay prints."""
+"""A sample application in a `MovingCluster`, with backups and helpers that run the commands that backstay suggests."""
 
 import itertools
 import re
@@ -24,7 +24,9 @@ class Screen(NamedTuple):
     text: str
 
     def command(self, after: str = r"blocking objects with\s+`") -> list[str]:
-        """The words of the command that follows the pattern `after`; empty if there is none."""
+        """Return the arguments of the backstay command that follows the pattern `after` in the output, or an empty list
+        if there is none.
+        """
         found = re.search(rf"{after}\s*\S*backstay ([^`\n]+)", self.text)
         return shlex.split(found[1]) if found else []
 
@@ -34,7 +36,9 @@ class Screen(NamedTuple):
 
 
 class Application:
-    """A StatefulSet with two replicas, its Service and settings, a CronJob and a Database. Objects are named as TYPE/NAME."""
+    """A sample application: a two-replica StatefulSet, its Service and ConfigMap, a CronJob and a Database. Objects are
+    referred to as TYPE/NAME.
+    """
 
     def __init__(self, cluster: MovingCluster, directory: Path, capsys: pytest.CaptureFixture[str]) -> None:
         self.cluster = cluster
@@ -46,7 +50,7 @@ class Application:
         self._capsys = capsys
 
     def install(self, policy: str = "Retain", binding: str = "Immediate", service_type: str = "ClusterIP") -> None:
-        """Create it, wait until it runs, and back it up."""
+        """Create the application, wait until it is running and back it up."""
         self.manifests = _manifests(self.namespace, f"{policy}-{binding}".lower())
         self.manifests[SERVICE]["spec"]["type"] = service_type
         for manifest in self.manifests.values():
@@ -67,7 +71,7 @@ class Application:
         return self.cluster.find(self.name(word))
 
     def uid(self, word: str) -> str:
-        """Empty if the object is missing, or is being deleted."""
+        """Return the object's UID, or an empty string if the object is missing or being deleted."""
         metadata = self.find(word).get("metadata", {})
         return "" if "deletionTimestamp" in metadata else metadata.get("uid", "")
 
@@ -78,7 +82,7 @@ class Application:
         self.cluster.delete(*map(self.name, words))
 
     def synchronize(self) -> None:
-        """From now on, the GitOps tool creates what is missing."""
+        """Enable the simulated GitOps tool, which recreates any of the application's objects that are missing."""
         paths = (self.cluster.path(self.name(word)) for word in self.manifests)
         self.cluster.controllers.desired = dict(zip(paths, self.manifests.values(), strict=True))
 

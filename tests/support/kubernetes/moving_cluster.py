@@ -1,12 +1,12 @@
-"""A cluster whose controllers react to an accident while a restore runs.
+"""A cluster whose controllers keep reacting to an incident while a restore is running.
 
-Real are etcd, the API server, the controller manager, the scheduler, and the provisioning controller of the CSI drivers, whose
-disks are directories. `Controllers` plays the others, without any code of backstay:
+etcd, the API server, the controller manager, the scheduler and the CSI provisioner are real; volumes are directories.
+`Controllers` simulates the rest without using backstay code:
 
-    a kubelet       starts and ends Pods, and gives each one an Address, as Cilium gives it an endpoint
-    a clock         starts a run of each CronJob every few seconds
-    a GitOps tool   creates each object of `desired` that is missing
-    an operator     has a database outside the cluster for each Database, and destroys it in its finalizer
+* a kubelet, which starts and stops pods and creates an Address for each, much as Cilium creates an endpoint
+* a timer, which starts a Job for each CronJob every few seconds
+* a GitOps tool, which creates any missing object from `desired`
+* an operator, which manages an external database for each Database and destroys it in its finalizer
 """
 
 import itertools
@@ -36,14 +36,14 @@ _ROUNDS_BETWEEN_RUNS = 10
 
 
 class Controllers:
-    """The played controllers. A test changes `desired`, `slow_namespaces` and `operator_runs` while they work."""
+    """The simulated controllers. A test can change `desired`, `slow_namespaces` and `operator_runs` while they are running."""
 
     def __init__(self, api: KubernetesApi) -> None:
         self._api = api
         self.desired: dict[str, Json] = {}
-        """The objects in git, by their paths."""
+        """The objects that the simulated GitOps tool maintains, keyed by API path."""
         self.slow_namespaces: set[str] = set()
-        """The Pods in these namespaces are still in their grace period."""
+        """The namespaces whose deleted pods remain in their termination grace period."""
         self.operator_runs = True
         self.destroyed: set[str] = set()
         """The namespaces whose databases the operator has destroyed."""
@@ -57,12 +57,12 @@ class Controllers:
             if self.rounds % _ROUNDS_BETWEEN_RUNS == 0:
                 work += [(self._start_run, cron) for cron in self._list("/apis/batch/v1/cronjobs")]
             for reconcile, subject in work:
-                with suppress(Refused):  # the next round tries again
+                with suppress(Refused):  # Retried in the next round.
                     reconcile(subject)
             self.rounds += 1
 
     def _list(self, path: str) -> list[Json]:
-        with suppress(Refused):  # its definition is deleted
+        with suppress(Refused):  # The CRD may have been deleted.
             return self._api.read(path)["items"]
         return []
 
@@ -74,7 +74,8 @@ class Controllers:
                 self._api.delete(f"{path}?gracePeriodSeconds=0")
         elif phase == "Pending" and "nodeName" in pod["spec"]:
             address = made(f"{GROUP}/v1", "Address", name, _child_of(pod, "v1", "Pod"), ip=pod["metadata"]["uid"])
-            with suppress(Refused):  # that of an earlier Pod with this name is not collected yet
+            # The Address of an earlier pod with this name may not have been garbage-collected yet.
+            with suppress(Refused):
                 self._api.create(f"/apis/{GROUP}/v1/namespaces/{namespace}/addresses", address)
             pod["status"].update(phase="Running", conditions=[{"type": "Ready", "status": "True"}])
             self._api.replace(f"{path}/status", pod)
@@ -113,7 +114,7 @@ class Controllers:
 
 
 class MovingCluster(OperatorCluster):
-    """The cluster, as a test reads and changes it."""
+    """The interface through which a test reads and modifies the running cluster."""
 
     def __init__(self, api: KubernetesApi, plane: FastControlPlane, kubernetes: Tool, controllers: Controllers) -> None:
         super().__init__(api)
@@ -124,7 +125,7 @@ class MovingCluster(OperatorCluster):
         self.disks = plane.path(PKI).parent / "disks"
 
     def fill(self) -> None:
-        """Create the node, the classes and the definitions."""
+        """Create the Node, the StorageClasses and the CRDs."""
         room = {"cpu": "4", "memory": "8Gi", "pods": "500"}
         self.create(made("v1", "Node", "worker", status={"capacity": room, "allocatable": room}))
         for policy, binding in itertools.product(POLICIES, BINDINGS):
@@ -132,11 +133,12 @@ class MovingCluster(OperatorCluster):
             self.create(made("storage.k8s.io/v1", "StorageClass", f"{policy}-{binding}".lower(), **rules))
         for kind, plural in (("Database", "databases"), ("Address", "addresses")):
             self.create(definition(kind, plural))
-            self.create(made(f"{GROUP}/v1", kind, "first", {"namespace": "default"}))  # waits until the type is served
+            # This call waits until the API server serves the new type.
+            self.create(made(f"{GROUP}/v1", kind, "first", {"namespace": "default"}))
             self.delete((f"{plural}.{GROUP}", "default", "first"))
 
     def find(self, name: Name) -> Json:
-        """An object; empty if it does not exist."""
+        """Return an object, or an empty dict if it does not exist."""
         try:
             return self.api.read(self.path(name))
         except Refused as refused:
@@ -144,7 +146,7 @@ class MovingCluster(OperatorCluster):
             return {}
 
     def delete(self, *names: Name) -> None:
-        """Begin the deletion of those that exist."""
+        """Start deleting the named objects, ignoring any that do not exist."""
         for name in names:
             try:
                 self.api.delete(f"{self.path(name)}?propagationPolicy=Background")
@@ -154,7 +156,7 @@ class MovingCluster(OperatorCluster):
 
 @contextmanager
 def moving_cluster(kubernetes: Tool, directory: Path) -> Iterator[MovingCluster]:
-    """The cluster runs in this block."""
+    """Run the cluster and all of its controllers for the duration of the block."""
     provisioner = peers.find_tool("provisioner")
     assert isinstance(provisioner, Tool), "no provisioner: `make peers-kubernetes` installs it"
     plane = FastControlPlane(

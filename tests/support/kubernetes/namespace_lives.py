@@ -1,4 +1,6 @@
-"""Creates and deletes namespaces in a real etcd, with the writes of an API server and its controllers, at any speed."""
+"""Creates and deletes namespaces directly in a real etcd, imitating the writes of the API server and controllers at a
+pace set by the test.
+"""
 
 import json
 from collections.abc import Callable
@@ -10,7 +12,7 @@ from tests.support.kubernetes.small_cluster import Json, key_of, made
 
 
 class Namespaces:
-    """The namespaces of the etcd behind `client`."""
+    """Simulates namespace lifecycles in the etcd that `client` is connected to."""
 
     def __init__(self, client: Client, now: Callable[[], datetime]) -> None:
         self.client = client
@@ -29,7 +31,7 @@ class Namespaces:
         return self.client.kv.get(f"/registry/{key}".encode()) is not None
 
     def mark(self, key: str) -> None:
-        """Begin the deletion of an object."""
+        """Mark an object for deletion by setting its `deletionTimestamp`."""
         stored = self.client.kv.get(f"/registry/{key}".encode())
         assert stored is not None
         obj = json.loads(stored.value)
@@ -37,7 +39,7 @@ class Namespaces:
         self.client.kv.put(stored.key, json.dumps(obj).encode())
 
     def remove(self, prefix: str) -> None:
-        """Delete all keys that begin so."""
+        """Delete all keys that start with `/registry/` followed by `prefix`."""
         start = f"/registry/{prefix}".encode()
         self.client.kv.delete_range(start, range_end=prefix_end(start))
 

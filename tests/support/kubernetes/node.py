@@ -1,11 +1,12 @@
-"""A node of a real API server, without containers: it runs the pods that the scheduler assigns to it from the files of an image.
+"""A simulated node for a real API server. It runs the pods scheduled to it from an unpacked image, without a container
+runtime.
 
     with Node(api, "control-plane-1", host, image, place) as node:
-        ...                                                     the node is ready, and runs pods until the end of the block
-        node.log("backstay-payments-test")                      what a pod has printed
+        ...                                     # the node is Ready and runs pods until the block exits
+        node.log("backstay-payments-test")      # a pod's output
 
-Like the kubelet, it mounts the ConfigMaps, Secrets and files of the host that a pod names, and writes the pod's phase. Files of the
-host are below `host`. It ends only processes that it started.
+Like the kubelet, it mounts a pod's ConfigMaps, Secrets and host paths, and updates the pod's phase. Host paths are
+resolved under `host`. The node only terminates processes that it started.
 """
 
 import base64
@@ -29,7 +30,7 @@ _OVER = ("Succeeded", "Failed")
 
 
 class Node(threading.Thread):
-    """A control-plane node, as kubeadm labels it."""
+    """A simulated control-plane node with kubeadm's labels."""
 
     def __init__(self, api: KubernetesApi, name: str, host: Path, image: Path, place: Path) -> None:
         super().__init__(name=name, daemon=True)
@@ -55,7 +56,7 @@ class Node(threading.Thread):
             process.wait(30)
 
     def log(self, pod: str) -> str:
-        """What the pod has printed."""
+        """Return the pod's output."""
         path = self._place / f"{pod}.log"
         return path.read_text(errors="replace") if path.exists() else ""
 
@@ -71,7 +72,7 @@ class Node(threading.Thread):
             self._end_deleted({each["metadata"]["name"] for each in pods})
 
     def _beat(self) -> None:
-        """Report the node as ready. The controllers would taint a node that is silent for 40 seconds."""
+        """Send a heartbeat that reports the node as Ready. The controllers taint a node after 40 seconds without one."""
         now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
         ready = {
             "type": "Ready",
@@ -84,7 +85,7 @@ class Node(threading.Thread):
         self._update(path, {"capacity": _ROOM, "allocatable": _ROOM, "conditions": [ready]})
 
     def _follow(self, pod: dict[str, Any]) -> None:
-        """Start a new pod, and report one that has ended."""
+        """Reconcile one pod: start it if it is new, stop it if it is being deleted, and report its status once it has exited."""
         name, path = pod["metadata"]["name"], _path(pod)
         process = self._running.get(name)
         if pod["metadata"].get("deletionTimestamp"):
@@ -134,7 +135,7 @@ class Node(threading.Thread):
             return subprocess.Popen([*MORTAL, *command], env=environment, stdout=log, stderr=log)
 
     def _source(self, volume: Mapping[str, Any], place: Path, namespace: str) -> Path:
-        """What is mounted for a volume of a pod."""
+        """Prepare a pod volume and return the path to mount."""
         if "hostPath" in volume:
             path = self._host / volume["hostPath"]["path"].lstrip("/")
             kind = volume["hostPath"].get("type", "")
@@ -162,7 +163,7 @@ class Node(threading.Thread):
         return {key: base64.b64decode(text) for key, text in data.items()}
 
     def _update(self, path: str, status: dict[str, Any]) -> None:
-        """Write a status; another writer may be faster, and then the next look tries again."""
+        """Update an object's status, ignoring conflicts and deleted objects because the next poll tries again."""
         try:
             found = self._api.read(path)
             self._api.replace(path, {**found, "status": {**found.get("status", {}), **status}})

@@ -1,4 +1,4 @@
-"""Compares a cluster before an accident and after a restore, without any code of backstay."""
+"""Compares a cluster's objects before an incident and after a restore, without using backstay code."""
 
 import copy
 from collections import Counter
@@ -11,16 +11,16 @@ State = dict[Name, Json]
 
 
 def family(name: Name, each: Json) -> Name | None:
-    """What a Pod or a slice of a controller has in common with its successor."""
+    """Return a key that a controller-managed pod or EndpointSlice shares with its replacement, or None for other objects."""
     labels, owners = each["metadata"].get("labels", {}), each["metadata"].get("ownerReferences")
-    # A slice without endpoints keeps serving its Service after it has lost its owner.
+    # An EndpointSlice without endpoints stays attached to its Service even after it has lost its owner reference.
     if labels.get("endpointslice.kubernetes.io/managed-by", "").endswith("controller.k8s.io"):
         return name[0], name[1], labels["kubernetes.io/service-name"]
     return (name[0], name[1], owners[0]["name"]) if name[0] == "pods" and owners else None
 
 
 def compare(before: State, after: State) -> dict[Name, object]:
-    """The differences that docs/reference/kubernetes-sources.md does not list."""
+    """Return the differences between two states, except those documented in docs/reference/kubernetes-sources.md."""
     uids = {each["metadata"]["uid"] for each in after.values()}
     wrong: dict[Name, object] = {}
     families = [Counter(family(name, each) for name, each in state.items()) for state in (before, after)]
@@ -45,13 +45,16 @@ def managers(each: Json) -> set[tuple[str, str]]:
 
 
 def lasting(name: Name, each: Json) -> Json:
-    """The object without what is new after a restore: uids, times, counters, tokens, and the status that Kubernetes computes."""
+    """Return a copy of the object without the fields that change in a restore: UIDs, timestamps, counters, tokens and
+    computed status.
+    """
     each = copy.deepcopy(each)
     metadata, status = each["metadata"], each.pop("status", {})
     generation = metadata.get("generation")
     for field in ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields", "generateName"):
         metadata.pop(field, None)
-    # The controller adds this if it has numbered a ReplicaSet before it saw the older ones. The final number is still compared.
+    # The controller adds this annotation if it numbers a ReplicaSet before it sees the older ones. The final revision
+    # number is still compared.
     metadata.get("annotations", {}).pop("deployment.kubernetes.io/revision-history", None)
     if name[0].startswith("persistentvolume"):
         each["status"] = status["phase"]

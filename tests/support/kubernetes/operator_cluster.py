@@ -1,8 +1,10 @@
-"""A real API server with its controllers, filled with operators and an application: the cluster of the generated restore test.
+"""The cluster for the randomised restore test: a real API server and controllers, populated with operators and an
+application.
 
-The directory in `$BACKSTAY_OPERATOR_MANIFESTS` may hold the published manifests of real operators, one YAML file each. They are
-not part of this repository. A file is installed into the namespace of its name: `argocd.yaml`, `cert-manager.yaml`.
-No Pod runs, so no operator does, and webhooks get a selector that matches nothing.
+`$BACKSTAY_OPERATOR_MANIFESTS` may point to a directory with the published manifests of real operators, one YAML file
+each, which are not part of this repository. Each file is installed into a namespace named after it, such as
+`argocd.yaml` or `cert-manager.yaml`. Pods are never started, so the operators do not run, and their webhooks are given
+a selector that matches no objects.
 """
 
 import json
@@ -20,7 +22,7 @@ from tests.support.kubernetes.kubernetes_api import KubernetesApi, Refused
 
 Json = dict[str, Any]
 Name = tuple[str, str, str]
-"""The resource with its group, the namespace and the name."""
+"""An object reference: (resource with API group, namespace, name)."""
 
 SHOP, GITOPS = "shop", "gitops"
 FOREIGN_FINALIZER = "example.test/cleanup"
@@ -31,7 +33,7 @@ _MANIFESTS = os.environ.get("BACKSTAY_OPERATOR_MANIFESTS")
 
 
 class FastControlPlane(ControlPlane):
-    """Its controllers react at once, and leave Nodes without a kubelet alone."""
+    """A control plane whose controllers are tuned to react quickly and to ignore Nodes that have no kubelet."""
 
     def _controllers_flags(self) -> list[str]:
         hurry = [
@@ -45,14 +47,14 @@ class FastControlPlane(ControlPlane):
 
 
 class OperatorCluster:
-    """Reads and writes any object through the API server, without any code of backstay."""
+    """Reads and writes arbitrary objects through the API server, without using backstay code."""
 
     def __init__(self, api: KubernetesApi) -> None:
         self.api = api
         self._types: dict[str, Json] = {}
 
     def fill(self) -> None:
-        """Install the operators and the application, and wait until the controllers are done."""
+        """Install the operators and the application, and wait until the controllers have settled."""
         operators = list(_operators())
         definitions = [each for each in operators if each["kind"] == "CustomResourceDefinition"]
         self._discover()
@@ -68,7 +70,7 @@ class OperatorCluster:
         self._discover()
 
     def state(self, resources: tuple[str, ...] = ()) -> dict[Name, Json]:
-        """Every object of `resources`. By default all objects, except records such as Events."""
+        """Return all objects of `resources`, or by default of all types except transient ones such as Events."""
         found = {}
         for resource in resources or self._types:
             served = self._types[resource]
@@ -77,12 +79,12 @@ class OperatorCluster:
         return found
 
     def path(self, name: Name) -> str:
-        """The path of an object."""
+        """Return the API path of an object."""
         served = self._types[name[0]]
         return f"{served['base']}{f'/namespaces/{name[1]}' if name[1] else ''}/{served['name']}/{name[2]}"
 
     def change(self, name: Name, edit: Callable[[Json], object], part: str = "") -> None:
-        """Read, edit and write an object, unless it is gone."""
+        """Apply `edit` to an object, retrying on conflicts. Does nothing if the object no longer exists."""
 
         def is_written() -> bool:
             try:
@@ -98,7 +100,7 @@ class OperatorCluster:
         wait_for(is_written, f"{name} keeps changing")
 
     def wait_until_quiet(self, read: Callable[[], dict[Name, Json]] | None = None) -> dict[Name, Json]:
-        """The state, or the part that `read` gives, once it is the same twice in a row."""
+        """Poll the cluster state (or `read`, if given) until it is the same twice in a row, and return it."""
         states: list[dict[Name, Json]] = [{}]
 
         def is_quiet() -> bool:
@@ -115,7 +117,7 @@ class OperatorCluster:
             try:
                 items.extend(self.api.read(path)["items"])
             except Refused as refused:
-                if refused.status not in (404, 429):  # its definition is deleted, or has just been created
+                if refused.status not in (404, 429):  # 404: the CRD was deleted. 429: it has only just been created.
                     raise
                 return refused.status == 404
             return True
@@ -127,10 +129,10 @@ class OperatorCluster:
         groups = self.api.read("/apis")["groups"]
         versions = (
             version["groupVersion"] for group in groups for version in group["versions"]
-        )  # the preferred one first
+        )  # The preferred version is listed first.
         for version in ("v1", *versions):
             base, group = f"/apis/{version}" if "/" in version else "/api/v1", version.rpartition("/")[0]
-            if self.api.status_of(base) == 404:  # its definition is not established yet
+            if self.api.status_of(base) == 404:  # The CRD is not established yet.
                 continue
             for each in self.api.read(base)["resources"]:
                 if "list" in each["verbs"] and each["name"] not in _RECORDS:
@@ -139,7 +141,7 @@ class OperatorCluster:
                     )
 
     def create(self, each: Json) -> None:
-        """Create an object, unless it exists."""
+        """Create an object unless it already exists."""
 
         def is_created() -> bool:
             kind = each["kind"], each["apiVersion"].rpartition("/")[0]
@@ -154,7 +156,7 @@ class OperatorCluster:
             try:
                 self.api.create(self.path((resource, each["metadata"].get("namespace", ""), "")).rstrip("/"), each)
             except Refused as refused:
-                if refused.status not in (403, 404, 409):  # its ServiceAccount or its type is not there yet
+                if refused.status not in (403, 404, 409):  # The ServiceAccount or resource type may not exist yet.
                     raise
                 return refused.status == 409
             return True
@@ -162,7 +164,9 @@ class OperatorCluster:
         wait_for(is_created, f"{each['kind']} {each['metadata']['name']} is refused")
 
     def _add_owned_objects(self) -> None:
-        """What an operator would create: children, grandchildren and a status. A Deployment owns a ConfigMap too."""
+        """Create the owned objects and status that an operator would, including nested owners and a ConfigMap owned by
+        a Deployment.
+        """
 
         def child_of(name: Name) -> Json:
             owner = self.api.read(self.path(name))
@@ -193,7 +197,7 @@ class OperatorCluster:
 
 
 def wait_for(condition: Callable[[], bool], otherwise: str) -> None:
-    """Return when `condition` holds."""
+    """Wait until `condition` is true, or fail with the message `otherwise`."""
     deadline = time.monotonic() + _SECONDS
     while not condition():
         assert time.monotonic() < deadline, otherwise
@@ -222,7 +226,7 @@ def _operators() -> Iterator[Json]:
 
 
 def _application() -> Iterator[Json]:
-    """One or two objects of every common kind."""
+    """Yield the sample application, which has one or two objects of each common kind."""
     yield made("v1", "Node", "worker", {"labels": {"zone": "a"}})
     yield made("storage.k8s.io/v1", "StorageClass", "manual", provisioner="kubernetes.io/no-provisioner")
     yield made("scheduling.k8s.io/v1", "PriorityClass", "high", value=1000)
@@ -261,7 +265,11 @@ def _application() -> Iterator[Json]:
 
 
 def _deployment(name: str, metadata: Json, **spec: object) -> Json:
-    """No Pod starts here. With the default deadline, the controller would change the status after ten minutes, during some test."""
+    """Return a Deployment with a long progress deadline.
+
+    Its pods never start, so with the default deadline the controller would change its status in the middle of a test
+    after ten minutes.
+    """
     spec = {**selecting(name), "progressDeadlineSeconds": 86400, **spec}
     return made("apps/v1", "Deployment", name, metadata, spec=spec)
 

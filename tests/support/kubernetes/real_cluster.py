@@ -1,9 +1,9 @@
-"""A host of a real kubeadm cluster (`tools/cluster`), as the tests of `make test-cluster` look at it.
+"""Helpers for `make test-cluster` that control a host of a real kubeadm cluster (`tools/cluster`).
 
-    host.type(FRIDAY, "sudo backstay doctor")       runs a command, which that page must print
-    with scenario.outage(host): ...                 notes the keys before and after, and the seconds until /readyz
+    host.type(FRIDAY, "sudo backstay doctor")   # runs a command that must appear on that documentation page
+    with scenario.outage(host): ...             # records the keys before and after, and the time until /readyz
 
-What is in etcd is always read with etcd's own etcdctl.
+etcd's contents are always read with the real etcdctl.
 """
 
 import json
@@ -24,11 +24,11 @@ ROOT = Path(__file__).resolve().parents[3]
 MANIFESTS = "/etc/kubernetes/manifests"
 ETCD_MANIFEST = f"{MANIFESTS}/etcd.yaml"
 FIGURES = "figures"
-"""The name under which a test's report carries a row for the summary."""
+"""The name of the test report property that holds a row for the summary table."""
 _SHORT_LIVED = re.compile(
     r"/registry/(events|leases|masterleases|pods|apiextensions|secrets/kube-system/(bootstrap|kubeadm-certs))|compact_rev_key"
 )
-"""Keys that Kubernetes deletes and creates by itself, such as the tokens with which hosts have joined."""
+"""Matches keys that Kubernetes creates and deletes automatically, such as bootstrap tokens."""
 _TIMED_REQUESTS = (
     "api '/readyz?request=[1-9999]' --rate 3/s --output /dev/null --no-show-error "
     "--write-out '%{stderr}%{http_code} %{time_total}\\n' 2>&1 | grep '^[0-9]'"
@@ -59,7 +59,7 @@ spec:
 
 
 class Host:
-    """A guest with backstay installed."""
+    """A test VM with backstay installed."""
 
     def __init__(self, guest: Guest) -> None:
         self.guest, self.name = guest, guest.name
@@ -68,7 +68,9 @@ class Host:
         self.readiness = READY
 
     def type(self, page: str, command: str, more: str = "", *, status: tuple[int, ...] = (0,), **own: str) -> Result:
-        """Run a command that `page` prints, with the words `more` after it. `own` has (printed=ours) for files and names."""
+        """Run a command that must appear on the documentation page `page`, with `more` appended. `own` maps placeholder
+        names in the command to the test's values.
+        """
         assert command in (ROOT / page).read_text("utf-8"), f"{page} does not print `{command}`"
         for printed, ours in own.items():
             command = command.replace(printed, ours)
@@ -77,7 +79,9 @@ class Host:
         return result
 
     def type_until_quiet(self, page: str, command: str, more: str = "") -> Result:
-        """Repeat a `doctor` until it ends with 0. It may complain only while the test's own client has a reason to."""
+        """Repeat a `doctor` command until it exits with status 0. It may only report problems while the test's client
+        also sees failed or slow requests.
+        """
         deadline = time.monotonic() + WAIT_SECONDS
         while True:
             client = self.guest.start(_TIMED_REQUESTS)
@@ -91,49 +95,51 @@ class Host:
             assert time.monotonic() < deadline, result
 
     def backstay(self, words: str, *, status: tuple[int, ...] = (0,)) -> Any:
-        """The JSON of a command."""
+        """Run a backstay command and return its parsed JSON output."""
         result = self.run(f"sudo backstay {words} -o json")
         assert result.status in status, result
         return json.loads(result.out)
 
     def diagnosis(self) -> dict[str, Any]:
-        """What `doctor` says now."""
+        """Run `doctor` and return its JSON report."""
         return self.backstay("doctor", status=(0, 3, 4))
 
     def until_cause(self, *causes: str, seconds: float = WAIT_SECONDS / 3) -> dict[str, Any]:
-        """The first diagnosis with one of these causes. The kubelet needs some seconds to notice a change."""
+        """Poll `doctor` until it reports one of `causes`, and return that report. The kubelet takes a few seconds to
+        notice a change.
+        """
         deadline = time.monotonic() + seconds
         while (diagnosis := self.diagnosis())["cause"] not in causes:
             assert time.monotonic() < deadline, self.run("sudo backstay doctor --verbose")
         return diagnosis
 
     def until_ready(self) -> None:
-        """Wait until this host's API server answers `ok` at /readyz."""
+        """Wait until this host's API server returns `ok` from /readyz."""
         self.until(self.readiness)
 
     def stored_keys(self) -> set[str]:
-        """The keys in etcd that stay unless somebody deletes them."""
+        """Return the keys in etcd, excluding short-lived keys that Kubernetes manages automatically."""
         listed = self.until("ectl get '' --prefix --keys-only --dial-timeout 3s --command-timeout 10s")
         return {key for key in listed.split() if not _SHORT_LIVED.match(key)}
 
     def import_backstay(self) -> None:
-        """Give the kubelet backstay's image."""
+        """Import backstay's container image into the host's containerd."""
         archive = f"backstay-{backstay.__version__}-image.tar"
         self.check(f"mv backstay-image.tar {archive}")
         self.type("docs/guide/install.md", f"sudo ctr -n k8s.io images import {archive}")
 
     def mail_alerts(self, configuration: str = "backstay.toml") -> None:
-        """Send the alerts to a `sendmail` that collects them in a directory which the unit may write."""
+        """Configure email alerts, with a mock `sendmail` that stores them in a directory that the systemd unit can write to."""
         self.guest.write("/usr/sbin/sendmail", "#!/bin/sh\ncat >>/var/lib/backstay/mails\n")
         self.check(f"""chmod +x /usr/sbin/sendmail; sed -i '1i alert = "root@example.org"' {configuration}""")
 
     def save(self, path: str = "/backup/etcd.db") -> str:
-        """Save a snapshot."""
+        """Save a snapshot and return its path."""
         self.check(f"mkdir -p /backup; sudo backstay snapshot save {path}")
         return path
 
     def create(self, name: str) -> str:
-        """Create a ConfigMap through the API server; returns its key."""
+        """Create a ConfigMap through the API server and return its etcd key."""
         body = json.dumps({"metadata": {"name": name}})
         self.check(
             f"api /api/v1/namespaces/default/configmaps -H Content-Type:application/json -d '{body}' -o /dev/null"
@@ -141,47 +147,47 @@ class Host:
         return f"/registry/configmaps/default/{name}"
 
     def open_shop(self) -> None:
-        """Create the namespace `production`, and wait until its pod runs."""
+        """Deploy the sample application in the `production` namespace and wait until its pod is running."""
         self.guest.write("shop.yaml", _SHOP)
         self.check("kubectl create --validate=false -f shop.yaml")
         self.until_rolled_out()
 
     def until_rolled_out(self) -> None:
-        """Wait until all pods of the shop run: the controllers, the scheduler and the kubelet work."""
+        """Wait until the sample Deployment has rolled out, which shows that the controllers, scheduler and kubelet are working."""
         self.check("kubectl rollout status deployment/web -n production --timeout 10m")
 
     def set_flag(self, flag: str) -> None:
-        """Add a flag to etcd's manifest, or replace it, as an administrator does with an editor."""
+        """Add or replace a flag in etcd's manifest, as an administrator would in an editor."""
         name = flag.partition("=")[0]
         edit = rf"/^    - {name}=/d; s#^    - etcd$#&\n    - {flag}#"
         self.check(f"sed '{edit}' {ETCD_MANIFEST} >/run/edited; cat /run/edited >{ETCD_MANIFEST}")
 
     def until_etcd_has(self, flag: str) -> None:
-        """Wait until the kubelet has started etcd with this flag, and the API server is ready."""
+        """Wait until etcd is running with `flag` and the API server is ready."""
         self.until(f"pgrep -f '^etcd .*{flag}' && ectl endpoint health")
         self.until_ready()
 
     def lose_data(self) -> None:
-        """Delete etcd's directory, and kill etcd."""
+        """Delete etcd's data directory and kill etcd."""
         self.check("pkill -STOP -x etcd; rm -rf /var/lib/etcd; pkill -KILL -x etcd")
 
     def destroy_database(self) -> None:
-        """Overwrite the beginning of etcd's database, and kill etcd."""
+        """Overwrite the start of etcd's database and kill etcd."""
         overwrite = "dd if=/dev/urandom of=/var/lib/etcd/member/snap/db bs=4096 count=400 conv=notrunc"
         self.check(f"pkill -STOP -x etcd; {overwrite}; pkill -KILL -x etcd")
 
     def checksums(self, *paths: str) -> str:
-        """Names, owners, modes and hashes of all files below `paths`."""
+        """Return a listing of the name, owner, mode and SHA-256 of every file under `paths`."""
         places = " ".join(paths)
         return self.check(f"find {places} -printf '%p %u %m\\n' | sort; find {places} -type f | sort | xargs sha256sum")
 
 
 Boot = Callable[..., list[Host]]
-"""The fixture `boot`."""
+"""The type of the `boot` fixture."""
 
 
 class Scenario:
-    """The figures of a test, for the summary of `make test-cluster`."""
+    """Collects a test's measurements for the summary of `make test-cluster`."""
 
     def __init__(self, record: Callable[[str, object], None]) -> None:
         self._record = record
@@ -191,9 +197,9 @@ class Scenario:
 
     @contextmanager
     def outage(self, host: Host, name: str = "", *, before: set[str] | None = None) -> Iterator[None]:
-        """The block breaks the cluster and mends it. Afterwards the API server of `host` must become ready.
+        """Measure an outage that the block causes and repairs, then wait until the API server on `host` is ready.
 
-        `before` has the keys of a cluster that is already lost.
+        If the cluster is already down, pass its original keys as `before`.
         """
         self.before = before or host.stored_keys()
         self.begin_repair()
@@ -204,12 +210,12 @@ class Scenario:
         self._record(FIGURES, (name, len(self.before), len(self.after), len(self.lost), round(seconds)))
 
     def begin_repair(self) -> None:
-        """The seconds until /readyz count from here."""
+        """Restart the timer that measures the time until /readyz succeeds."""
         self._begun = time.monotonic()
 
     @property
     def lost(self) -> set[str]:
-        """The keys that were there before the outage, and are not there after it."""
+        """The keys that existed before the outage but not after it."""
         return self.before - self.after
 
 

@@ -1,8 +1,8 @@
-"""An API server for tests that takes no minute to start: that of the labs, over a real etcd, in this process.
+"""A fast-starting API server for tests: the labs' mock API server, run in-process on top of a real etcd.
 
 with small_api_server(etcd.endpoint, tmp_path / "kubeconfig") as server:
     run(["kube", "restore", backup, "--kubeconfig", server.kubeconfig])
-    server.requests                                   method and path of every request so far
+    server.requests                 # the method and path of every request so far
 """
 
 import http.server
@@ -20,7 +20,7 @@ from backstay.lab.cluster.object_store import ObjectStore
 
 @dataclass
 class SmallApiServer:
-    """The server, and the kubeconfig that names it."""
+    """A running mock API server and its kubeconfig."""
 
     store: ObjectStore
     kubeconfig: Path
@@ -28,15 +28,17 @@ class SmallApiServer:
     etcd: str
     requests: list[tuple[str, str]] = field(default_factory=list)
     refuse: Callable[[str, str, Any], Reply | None] = lambda method, path, body: None
-    """Answers a request instead of the server: (method, path, body) -> (status, body), or None."""
+    """A hook that can intercept a request. It takes (method, path, body) and returns (status, body), or None to let the
+    server respond.
+    """
 
     @property
     def writes(self) -> list[tuple[str, str]]:
-        """The requests that changed something."""
+        """The write requests received so far, excluding dry runs."""
         return [each for each in self.requests if each[0] != "GET" and "dryRun=" not in each[1]]
 
     def find(self, kind: str, name: str, namespace: str = "") -> dict[str, Any] | None:
-        """An object as the server has it."""
+        """Return a stored object, or None if it does not exist."""
         found = self.store.objects.get(self.store.objects.find(kind), name, namespace)
         return found.json if found is not None else None
 
@@ -53,7 +55,7 @@ def small_api_server(endpoint: str, kubeconfig: Path) -> Iterator[SmallApiServer
             disable_nagle_algorithm = True
 
             def handle(self) -> None:
-                with suppress(ConnectionError):  # tests kill the client while it waits for an answer
+                with suppress(ConnectionError):  # Some tests kill the client while it waits for a response.
                     super().handle()
 
             def do_GET(self) -> None:

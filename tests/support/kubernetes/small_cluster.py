@@ -1,4 +1,4 @@
-"""Objects, backups of them, and the labs' API server over a real etcd, for the tests of `kube restore`."""
+"""Sample objects, backups and a mock API server on a real etcd, for the `kube restore` tests."""
 
 import json
 from collections.abc import Iterator
@@ -30,7 +30,7 @@ PLACES = {
 
 
 def made(kind: str, name: str, api_version: str = "v1", *, namespace: str = "shop", **body: Any) -> Json:
-    """An object as an API server stores it."""
+    """Return a Kubernetes object in the form that an API server stores."""
     has_place = kind not in (
         "Namespace",
         "PersistentVolume",
@@ -47,7 +47,7 @@ def made(kind: str, name: str, api_version: str = "v1", *, namespace: str = "sho
 
 
 def owned_by(owner: Json, *, controls: bool = True) -> Json:
-    """Metadata of a child."""
+    """Return metadata with an owner reference to `owner`."""
     reference = {"apiVersion": owner["apiVersion"], "kind": owner["kind"], "name": owner["metadata"]["name"]}
     return {"ownerReferences": [{**reference, "uid": owner["metadata"]["uid"], "controller": controls}]}
 
@@ -90,9 +90,9 @@ def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
 
 @pytest.fixture
 def server(etcd: EtcdProcess, tmp_path: Path) -> Iterator[SmallApiServer]:
-    """A cluster that has only its first namespace."""
+    """Yield an API server for a cluster that contains only the `kube-system` namespace."""
     etcd.etcdctl("del", "--prefix", "/registry")
-    with connect(etcd.endpoint) as client:  # a cluster is newer than the backups that the tests write
+    with connect(etcd.endpoint) as client:  # Advance the revision so that the cluster is newer than the test backups.
         while client.put("/revisions", "") < 50:
             pass
     with small_api_server(etcd.endpoint, tmp_path / "kubeconfig") as running:
@@ -117,14 +117,14 @@ def restore(server: SmallApiServer, source: Path, *words: str) -> int:
 
 
 def patch_file(tmp_path: Path, *patches: tuple[str, Any]) -> str:
-    """The option --patch for pairs of a kind and its patch."""
+    """Write the (kind, patch) pairs to a file and return the `--patch` option for it."""
     file = tmp_path / "patches.json"
     file.write_text(json.dumps([{"target": {"kind": kind}, "patch": patch} for kind, patch in patches]))
     return f"--patch={file}"
 
 
 def actions(capsys: pytest.CaptureFixture[str]) -> dict[str, str]:
-    """What happens to each object, from the JSON."""
+    """Return the planned action for each object, parsed from the command's JSON output."""
     found = json.loads(capsys.readouterr().out)["objects"]
     return {f"{each['resource'].partition('.')[0]}/{each['name']}": each["action"] for each in found}
 

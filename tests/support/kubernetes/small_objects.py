@@ -1,4 +1,4 @@
-"""Volumes, claims and their users, for the tests of `kube restore` with `small_cluster`."""
+"""Sample volumes, PVCs and workloads for the `kube restore` tests that use `small_cluster`."""
 
 import json
 from typing import Any

@@ -1,7 +1,7 @@
-"""A storage system, and the controllers that connect it with a real API server: a CSI provisioner and the snapshot controller.
+"""A simulated storage backend, CSI provisioner and snapshot controller for a real API server.
 
-The storage remembers what is on each disk and in each snapshot. So a test knows which data a claim has, whatever backstay says.
-The controllers run only in `settle`, and share no code with backstay.
+The backend tracks the contents of each disk and snapshot, so a test can check which data a PVC has independently of
+backstay's output. The controllers only run during `settle` and do not share code with backstay.
 """
 
 import contextlib
@@ -20,11 +20,11 @@ _WATCHED = (
     CLAIMS, VOLUMES, CLASSES, SNAPSHOTS, CONTENTS, "pods", "namespaces", "jobs.batch", "replicasets.apps", "statefulsets.apps",
     "controllerrevisions.apps", "endpointslices.discovery.k8s.io",
 )  # fmt: skip
-"""The types in which controllers work. Listing all types again and again would take most of a test's time."""
+"""The resource types that controllers modify. Repeatedly listing all types would dominate the test time."""
 
 
 class Storage:
-    """The `data` of each disk and snapshot, by its handle. A new disk has the empty text."""
+    """A simulated storage backend. `data` maps each disk or snapshot handle to its contents, which are empty for a new disk."""
 
     def __init__(self) -> None:
         self.data: dict[str, str] = {}
@@ -36,19 +36,19 @@ class Storage:
         return handle
 
     def of_claim(self, state: State, claim: Name) -> str | None:
-        """None if the claim has no disk."""
+        """Return the contents of the disk bound to a PVC, or None if it has no disk."""
         volume = state.get((VOLUMES, "", state[claim]["spec"].get("volumeName", "")))
         is_bound = volume is not None and state[claim]["status"]["phase"] == "Bound"
         return self.data.get(handle_of(volume)) if volume is not None and is_bound else None
 
     def of_snapshot(self, state: State, snapshot: Name) -> str | None:
-        """None if the snapshot is not bound."""
+        """Return the contents of a VolumeSnapshot, or None if it is not bound."""
         content = state.get((CONTENTS, "", state[snapshot].get("status", {}).get("boundVolumeSnapshotContentName", "")))
         return self.data.get(handle_of(content)) if content is not None else None
 
 
 def handle_of(each: Json) -> str:
-    """Of a volume or a snapshot content."""
+    """Return the storage handle of a PersistentVolume or VolumeSnapshotContent."""
     spec = each["spec"]
     if "csi" in spec:
         return str(spec["csi"]["volumeHandle"])
@@ -56,7 +56,7 @@ def handle_of(each: Json) -> str:
 
 
 class StorageCluster(OperatorCluster):
-    """A cluster that uses `storage`."""
+    """A test cluster whose volumes and snapshots are backed by the simulated `storage`."""
 
     def __init__(self, api: KubernetesApi, storage: Storage) -> None:
         super().__init__(api)
@@ -67,12 +67,12 @@ class StorageCluster(OperatorCluster):
         wait_for(self._serves_snapshots, "the types of snapshots are not served")
 
     def settle(self) -> State:
-        """The objects in which controllers work, once none of them has work left."""
+        """Run the controllers until they are all idle, and return the objects of the types that they modify."""
         states: list[State] = [{}]
 
         def is_quiet() -> bool:
             states[:] = states[-1], self.state(_WATCHED)
-            with contextlib.suppress(Refused):  # an object has changed since it was read
+            with contextlib.suppress(Refused):  # An object may have changed since it was read.
                 is_idle = not self._reconcile(states[1]) and states[0] == states[1]
                 return is_idle and not any(_is_busy(states[1], *entry) for entry in states[1].items())
             return False
@@ -81,7 +81,7 @@ class StorageCluster(OperatorCluster):
         return states[1]
 
     def settled_state(self) -> State:
-        """All objects, once no controller has work left."""
+        """Run the controllers until they are all idle, and return all objects."""
         self.settle()
         return self.state()
 
@@ -95,7 +95,7 @@ class StorageCluster(OperatorCluster):
         self.create(made("v1", "PersistentVolume", name, marks, spec=spec))
 
     def remove(self, name: Name) -> None:
-        with contextlib.suppress(Refused):  # it has gone with its owner
+        with contextlib.suppress(Refused):  # The object may already have been deleted with its owner.
             self.api.delete(f"{self.path(name)}?propagationPolicy=Background")
 
     def _serves_snapshots(self) -> bool:
@@ -103,7 +103,7 @@ class StorageCluster(OperatorCluster):
         return {SNAPSHOTS, CONTENTS, f"volumesnapshotclasses.{GROUP}"} <= self._types.keys()
 
     def _reconcile(self, state: State) -> bool:
-        """Returns whether anything was written."""
+        """Run each simulated controller once and return whether any of them made a change."""
         controllers = {
             CLAIMS: self._provision, VOLUMES: self._reclaim, SNAPSHOTS: self._take_or_bind, CONTENTS: self._delete_content,
             "pods": self._finish_job,
@@ -113,7 +113,9 @@ class StorageCluster(OperatorCluster):
         )
 
     def _provision(self, name: Name, claim: Json, state: State) -> bool:
-        """Kubernetes asks for a new volume with an annotation, if no existing one fits."""
+        """Provision a volume for a PVC if Kubernetes has requested one, which it does with an annotation when no
+        existing volume matches.
+        """
         metadata, class_name = claim["metadata"], claim["spec"].get("storageClassName", "")
         is_asked = any(mark.endswith("/storage-provisioner") for mark in metadata.get("annotations", {}))
         volume, storage_class = f"pvc-{metadata['uid']}", state.get((CLASSES, "", class_name))
@@ -179,7 +181,7 @@ class StorageCluster(OperatorCluster):
 
 
 def _is_busy(state: State, name: Name, each: Json) -> bool:
-    """Whether Kubernetes' own controllers have something left to do about the object."""
+    """Check whether the built-in Kubernetes controllers still have work to do on the object."""
     metadata, spec, status = each["metadata"], each.get("spec", {}), each.get("status", {})
     if name[0] == VOLUMES and "uid" in (holder := spec.get("claimRef", {})):
         claim = state.get((CLAIMS, holder["namespace"], holder["name"]), {"metadata": {}})
@@ -195,7 +197,7 @@ def _is_busy(state: State, name: Name, each: Json) -> bool:
 
 
 def _definitions() -> Iterator[Json]:
-    """The types of the snapshot controller, with the rule that matters here: a source cannot be changed."""
+    """Yield minimal volume snapshot CRDs, with the one validation rule that the tests need: the source is immutable."""
     anything = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
     names = ("persistentVolumeClaimName", "volumeSnapshotContentName", "volumeHandle", "snapshotHandle")
     source = {

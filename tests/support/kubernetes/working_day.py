@@ -1,4 +1,4 @@
-"""A small cluster on a real etcd, with last night's backup and the changes of today."""
+"""A small cluster on a real etcd, with a nightly backup and changes made since that backup."""
 
 import json
 import re
@@ -23,7 +23,7 @@ DNS = made("ConfigMap", "dns", namespace="kube-system")
 
 
 class Day:
-    """A cluster with last night's backup in the repository `near`, and two changes since."""
+    """A cluster with a nightly backup in the repository `near` and two later changes."""
 
     def __init__(
         self, directory: Path, etcd: EtcdProcess, server: SmallApiServer, capsys: pytest.CaptureFixture[str]

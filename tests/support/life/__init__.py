@@ -1,18 +1,18 @@
-"""The test of a whole life: an installation is followed through weeks of ordinary events and accidents.
+"""The lifecycle test, which follows an installation through weeks of routine events and incidents.
 
-plans         draws a set-up and its events from a seed
-promises      plays a plan, and holds backstay to its four promises
-footprint     what backstay may take from a machine, and leave there
-events        what can happen, and what the user does then
-installation  README's set-up, and the way back after all machines are lost
-user          types the manual's commands, and pastes those that backstay prints
-cluster       etcd and kube-apiserver as kubeadm installs them
-kubeadm       the files that kubeadm writes
-stock_cluster etcd alone, as each installer leaves it
-client        writes objects all the time, and knows what must come back
-site          the network, the storages, the receiver of alerts, and the clock
-machine       a host in private namespaces
-systemd       stands in for systemd
-stand_ins     answers a machine's systemctl, journalctl and ssh
-programs      what the machines run besides etcd, kube-apiserver, sudo and backstay
+* `plans`: generates a setup and its events from a seed
+* `promises`: executes a plan and checks backstay's four guarantees
+* `footprint`: limits on the resources that backstay uses and the files that it leaves behind
+* `events`: the possible events and the user's response to each
+* `installation`: the setup from the README, and recovery after all machines are lost
+* `user`: runs commands from the manual and commands that backstay suggests
+* `cluster`: etcd and kube-apiserver as installed by kubeadm
+* `kubeadm`: the files that kubeadm writes
+* `stock_cluster`: a standalone etcd as set up by each installer
+* `client`: writes objects continuously and tracks which must be recoverable
+* `site`: the network, storage backends, alert receiver and clock
+* `machine`: a host in private namespaces
+* `systemd`: a mock systemd
+* `stand_ins`: handlers for a machine's mock systemctl, journalctl and ssh
+* `programs`: what the machines run other than etcd, kube-apiserver, sudo and backstay
 """

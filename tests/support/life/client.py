@@ -1,4 +1,4 @@
-"""A client of Kubernetes that never stops writing, and its ledger of acknowledged writes."""
+"""A Kubernetes client that writes continuously and records which writes were acknowledged."""
 
 import base64
 import contextlib
@@ -24,7 +24,7 @@ _OBJECTS = 10
 
 @dataclass(frozen=True)
 class ApiServer:
-    """One API server, as somebody with a certificate or a token reaches it."""
+    """A client for one API server that authenticates with a certificate or a token."""
 
     address: str
     tls: ssl.SSLContext
@@ -60,7 +60,7 @@ class ApiServer:
             self.call("POST", collection, body)
 
     def rewrite(self, path: str) -> None:
-        """Store an object again. A conflict means that somebody else has just done so."""
+        """Rewrite an object unchanged. Conflicts are ignored, because they mean that another client has just rewritten it."""
         try:
             self.call("PUT", path, self.call("GET", path))
         except Refused as refused:
@@ -68,7 +68,7 @@ class ApiServer:
                 raise
 
     def numbers(self, namespace: str) -> dict[tuple[str, str], int]:
-        """The number in each object of a namespace, by kind and name."""
+        """Return the number stored in each ConfigMap and Secret of a namespace, keyed by kind and name."""
         return {
             (kind, item["metadata"]["name"]): int(decode(item["data"]["number"]))
             for kind, decode in zip(KINDS, (str, base64.b64decode), strict=True)
@@ -77,7 +77,9 @@ class ApiServer:
 
 
 class Client:
-    """Writes ever higher numbers into the ConfigMaps and Secrets of the namespace `office`, through any API server that answers."""
+    """A background client that writes increasing numbers to ConfigMaps and Secrets in the `office` namespace, through
+    any available API server.
+    """
 
     def __init__(self, servers: Callable[[], Sequence[ApiServer]], now: Callable[[], datetime]) -> None:
         self._servers, self._now = servers, now
@@ -92,7 +94,7 @@ class Client:
 
     @property
     def recent_seconds(self) -> list[float]:
-        """The times of the writes of about two minutes."""
+        """The write latencies from roughly the last two minutes."""
         return self._seconds[-120:]
 
     @contextlib.contextmanager
@@ -107,13 +109,16 @@ class Client:
 
     @contextlib.contextmanager
     def disaster(self, allowed_since: datetime) -> Iterator[None]:
-        """Give up the writes since that time. Nothing is written in this block, because a new write could hide a lost one."""
+        """Pause writes during the block and treat writes since `allowed_since` as acceptable losses.
+
+        Writes are paused because a new write could mask a lost one.
+        """
         with self._turn:
             self._ledger = [entry for entry in self._ledger if entry[0] < allowed_since]
             yield
 
     def acknowledged(self) -> dict[tuple[str, str], int]:
-        """The last acknowledged number of each object."""
+        """Return the last acknowledged number for each object."""
         return {name: number for _, name, number in list(self._ledger)}
 
     def _write(self) -> None:

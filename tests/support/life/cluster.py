@@ -1,4 +1,4 @@
-"""A control plane as kubeadm installs it: the real etcd and kube-apiserver as static pods, without controllers and workers."""
+"""A kubeadm-style control plane with a real etcd and kube-apiserver as static pods, but no controllers or workers."""
 
 import re
 import ssl
@@ -37,7 +37,9 @@ _ETCD_CLIENTS = {"etcd/healthcheck-client": "kube-etcd-healthcheck-client", "api
 
 
 class Cluster:
-    """`members` are the machines with etcd. `api_machine` has the API server if that is apart from them."""
+    """A kubeadm-style cluster. `members` are the machines that run etcd, and `api_machine` is the API server's machine
+    if it runs separately.
+    """
 
     def __init__(self, setup: Setup, site: Site) -> None:
         self.setup, self._site = setup, site
@@ -52,10 +54,10 @@ class Cluster:
         self.encryption_keys = [self.new_encryption_key()]
         self.members = [site.boot(f"cp{number}", number) for number in range(1, setup.hosts + 1)]
         self.cut_off: set[str] = set()
-        """The names of the members that reach no other one."""
+        """The names of the members that are partitioned from all other members."""
         self.api_machine = site.boot("api", 100) if setup.is_apart else None
         self.numbers = iter(range(setup.hosts + 1, 100))
-        """For the names and addresses of further machines."""
+        """The numbers from which the names and addresses of new machines are derived."""
 
     def start(self) -> None:
         first, *others = self.members
@@ -77,7 +79,7 @@ class Cluster:
         return [self.api_machine] if self.api_machine else list(self.members)
 
     def api_servers(self) -> list[ApiServer]:
-        """Each API server, as the administrator of the first day reaches it."""
+        """Return a client for each API server, using the administrator certificate issued at installation."""
         return [ApiServer(machine.address, self._tls) for machine in self.api_machines]
 
     def api_server_for_token(self, token: str) -> ApiServer:
@@ -89,11 +91,13 @@ class Cluster:
             eventually(lambda on=machine: _etcdctl(on, "endpoint health").status == 0, f"{machine.name} has no etcd")
 
     def serving(self) -> list[str]:
-        """The names of the members that answer a linearizable read."""
+        """Return the names of the members that respond to a linearizable read."""
         return [machine.name for machine in self.members if _etcdctl(machine, "endpoint health").status == 0]
 
     def await_disconnect(self) -> None:
-        """Wait until the two remaining members are connected only to each other. They have the real clock."""
+        """Wait until the two remaining members are connected only to each other. This takes real time, because etcd
+        does not use the simulated clock.
+        """
 
         def peers_of(machine: Machine) -> int:
             metrics = machine.do(_METRICS)
@@ -106,7 +110,7 @@ class Cluster:
             eventually(server.is_ready, f"the API server at {server.address} is not ready")
 
     def etcdctl(self, *commands: str) -> str:
-        """What the last command prints."""
+        """Run each etcdctl command, assert that it succeeds and return the output of the last one."""
         for command in commands:
             screen = _etcdctl(self.members[0], command)
             assert screen.status == 0, screen.text
@@ -116,14 +120,14 @@ class Cluster:
         self.members[0].do(f"echo {password} | {_ETCDCTL} user passwd {user} --interactive=false")
 
     def remove(self, machine: Machine) -> None:
-        """As `kubeadm reset` does."""
+        """Remove a machine from the etcd cluster, like `kubeadm reset`."""
         (row,) = (row for row in self.etcdctl("member list").splitlines() if f", {machine.name}, " in row)
         self.members.remove(machine)
         remove = f"member remove {row.partition(',')[0]}"
         eventually(lambda: _etcdctl(self.members[0], remove).status == 0, "etcd removes no member")
 
     def join(self, machine: Machine) -> None:
-        """As `kubeadm join --control-plane` does."""
+        """Add a machine to the control plane, like `kubeadm join --control-plane`."""
         self._add_member(machine)
         if not self.setup.is_apart:
             self.install_api_server(machine)
@@ -145,11 +149,11 @@ class Cluster:
             machine.write(ENCRYPTION, configuration(*keys), 0o600)
 
     def add_account_key(self) -> None:
-        """A new key signs the tokens; the old ones still verify them."""
+        """Add a new service account signing key. The old keys remain valid for verifying tokens."""
         self._account_keys.insert(0, ec.generate_private_key(ec.SECP256R1()))
 
     def renew_certificates(self) -> None:
-        """As `kubeadm certs renew all` does, with the restart of each pod that it asks for."""
+        """Renew the certificates like `kubeadm certs renew all`, and restart each pod as kubeadm instructs."""
         for machine in self.members:
             self._issue_for_etcd(machine)
             self.restart(machine, "etcd")
@@ -166,7 +170,9 @@ class Cluster:
         machine.write(f"{MANIFESTS}/{pod}.yaml", manifest, 0o600)
 
     def stop(self, machine: Machine, pod: str) -> str:
-        """Take the manifest of a pod away, and return it. An API server is killed, because it would wait for its clients."""
+        """Stop a static pod by removing its manifest, and return the manifest. An API server is killed, because a
+        graceful shutdown would wait for its clients.
+        """
         file = machine.path(f"{MANIFESTS}/{pod}.yaml")
         manifest = file.read_text() if file.exists() else ""
         file.unlink(missing_ok=True)
@@ -183,7 +189,7 @@ class Cluster:
         write_pod(machine, "etcd", f"{peers.newest().version}-0", flags, [DATA, f"{PKI}/etcd"])
 
     def install_api_server(self, machine: Machine) -> None:
-        """Write its files anew, and start it."""
+        """Rewrite the API server's certificates, configuration and manifest, which restarts it."""
         self.stop(machine, "kube-apiserver")
         self._issue_for_api_server(machine)
         etcds = [url_of(member, 2379) for member in self.members] if self.api_machine else ["https://127.0.0.1:2379"]
@@ -212,7 +218,7 @@ class Cluster:
         write_admin_conf(machine, self._authority, self._administrator)
 
     def _issue(self, machine: Machine, name: str, authority: trustme.CA, common_name: str) -> None:
-        """The certificate is valid for a year, by the clock of the site and by that of etcd."""
+        """Issue a certificate that is valid for a year of simulated time and is also valid by the real clock that etcd uses."""
         hosts = (machine.address, machine.name, "127.0.0.1", "localhost")
         issued = authority.issue_cert(*hosts, common_name=common_name, not_after=self._site.now + timedelta(days=365))
         machine.write(f"{PKI}/{name}.crt", issued.cert_chain_pems[0].bytes())

@@ -1,4 +1,6 @@
-"""What happens in a life. An ordinary event is a function; an accident is a block, whose end undoes its outside cause."""
+"""The events of the lifecycle test. A routine event is a function, and an incident is a context manager that removes
+its external cause on exit.
+"""
 
 import contextlib
 import glob
@@ -18,7 +20,7 @@ from tests.support.life.site import NAS, SAFE, SHARE
 from tests.support.life.user import KEY, VARIABLES
 
 _NIGHTS = 9
-"""More than retention keeps."""
+"""The number of nights to simulate, which exceeds the number of daily backups retained."""
 
 
 def pass_nights(life: Installation) -> None:
@@ -38,7 +40,9 @@ def add_repository(life: Installation) -> None:
 
 
 def rotate_encryption_key(life: Installation) -> None:
-    """The steps of Kubernetes' manual, with a night after the new key has become the first."""
+    """Rotate the encryption key as the Kubernetes documentation describes, with a nightly backup after the new key
+    becomes the primary key.
+    """
     cluster = life.cluster
     old, new = cluster.encryption_keys[0], cluster.new_encryption_key()
     for keys in ([old, new], [new, old])[len(cluster.api_machines) == 1 :]:
@@ -58,7 +62,7 @@ def rotate_account_key(life: Installation) -> None:
 
 
 def rotate_backup_keys(life: Installation) -> None:
-    """A new operator replaces the old one, and a host gets a new signing key."""
+    """Replace the operator's private key with a successor's key, and rotate one host's signing key."""
     user, new = life.user, f"{SAFE}/successor.key"
     recipient = life.site.create_key("successor.key")
     machine = life.chance.choice(life.cluster.members)
@@ -71,7 +75,7 @@ def rotate_backup_keys(life: Installation) -> None:
 
 
 def rotate_credentials(life: Installation) -> None:
-    """The four steps of "Change a password or a storage's key" in docs/guide/automation.md, in their order."""
+    """Rotate the etcd password and storage access key by following the four steps in docs/guide/automation.md."""
     credentials = life.user.credentials
     life.control_archives("stop")
     if life.setup.has_passwords:
@@ -91,7 +95,7 @@ def renew_certificates(life: Installation) -> None:
 
 
 def replace_node(life: Installation) -> None:
-    """A new machine joins with kubeadm, an old one leaves, and the user deploys again and revokes the old key."""
+    """Replace a control-plane node using kubeadm, then redeploy backstay and revoke the old node's key."""
     cluster = life.cluster
     old = life.chance.choice(cluster.members[1:])
     cluster.remove(old)
@@ -109,7 +113,7 @@ def defragment(life: Installation) -> None:
 
 
 def upgrade(life: Installation) -> None:
-    """The steps of docs/guide/upgrade.md."""
+    """Upgrade backstay by following docs/guide/upgrade.md."""
     life.source = "/opt/tested"
     life.user.checks_footprint = True
     for machine in life.cluster.members:
@@ -121,13 +125,16 @@ def upgrade(life: Installation) -> None:
 
 
 def reboot(life: Installation) -> None:
-    """One machine after the other is off for eight minutes. Its timer fires again before etcd has started."""
+    """Reboot the machines one at a time, with eight minutes of downtime each. A machine's timer fires before its etcd
+    has started.
+    """
     for machine in life.cluster.members:
         life.site.tell(f"{machine.name} reboots")
         systemd = life.site.systemd[machine.name]
         systemd.systemctl(["stop", "kubelet"])
         machine.do("pkill --signal KILL --exact kube-apiserver || true; pkill --exact etcd")
-        alive = "pgrep --exact --runstates D,R,S,T etcd || true"  # a kubelet that is stopped reaps no process
+        # Ignore zombies, because a stopped kubelet does not reap its children.
+        alive = "pgrep --exact --runstates D,R,S,T etcd || true"
         eventually(lambda on=machine, line=alive: not on.do(line), "etcd does not end")
         life.user.let_timers_fire(2, 2, 2, off=machine)
         life.user.let_timers_fire(2)
@@ -136,7 +143,7 @@ def reboot(life: Installation) -> None:
 
 
 def upgrade_members(life: Installation) -> None:
-    """As `kubeadm upgrade` does, one machine after the other: each etcd is away for two runs of the timers."""
+    """Simulate a rolling `kubeadm upgrade`, in which each etcd member is down for two scheduled runs."""
     for machine in life.cluster.members:
         life.site.tell(f"The etcd of {machine.name} is upgraded")
         manifest = life.cluster.stop(machine, "etcd")
@@ -153,7 +160,7 @@ def _await_member(life: Installation) -> None:
 
 
 def lose_share_briefly(life: Installation) -> None:
-    """For ten minutes, the NAS is not mounted."""
+    """Make the NAS mount unavailable for ten minutes."""
     for machine in life.cluster.members:
         machine.do(f"mount -t tmpfs -o mode=755 none {NAS}")
     life.user.let_timers_fire(2, 2, 2, 2, 2)
@@ -163,14 +170,14 @@ def lose_share_briefly(life: Installation) -> None:
 
 
 def compact_between_runs(life: Installation) -> None:
-    """Somebody compacts changes that are not archived yet, so that the archive has a gap."""
+    """Compact changes that have not been archived yet, which leaves a gap in the change archive."""
     life.user.let_timers_fire(2)
     _delete_and_compact(life)
     life.user.let_timers_fire(2, 2)
 
 
 def lose_spools(life: Installation) -> None:
-    """The batches in the state directories are deleted, and later the whole spools, while etcd compacts."""
+    """Delete the spooled archive batches on every machine, then delete the entire spool directories while etcd is compacted."""
     for part in ("runs", ""):
         life.let_client_write()
         life.user.let_timers_fire(2, 2)
@@ -195,9 +202,9 @@ def _delete_and_compact(life: Installation) -> None:
 
 
 def recover_earlier_state(life: Installation) -> None:
-    """The user deliberately goes back by a few minutes, and so gives up changes that are archived."""
+    """Deliberately restore the cluster to a few minutes earlier, discarding changes that are already archived."""
     life.let_client_write()
-    saved = life.site.now  # the time that the user wants may select either of the next two runs
+    saved = life.site.now  # The requested time may resolve to either of the next two scheduled runs.
     life.user.let_timers_fire(2, 2)
     wanted = life.site.now
     for _ in range(2):
@@ -213,7 +220,9 @@ def recover_earlier_state(life: Installation) -> None:
 
 
 def kill_runs(life: Installation) -> None:
-    """A run is killed with all its processes, first while it reads etcd, and then in its drill. The timers fire after each kill."""
+    """Kill `run --test` and all of its processes, first while it reads etcd and then during its restore test. The
+    timers fire after each kill.
+    """
     machine = life.cluster.members[0]
     for sign in (".part-*", ".part-*/etcd.log"):
         life.site.tell(f"`run --test` is killed as soon as /var/tmp has {sign}")
@@ -227,7 +236,8 @@ def _kill_run(machine: Machine, sign: str, variables: Mapping[str, str]) -> None
     while not glob.glob(f"{machine.path('/var/tmp')}/{sign}"):
         assert run.poll() is None, f"the run has ended before its kill: {read_screen(run).text}"
         time.sleep(0.002)
-    for number in (signal.SIGSTOP, signal.SIGKILL):  # stopped first, so that none cleans up after another
+    # Send SIGSTOP first, so that no process can clean up after another.
+    for number in (signal.SIGSTOP, signal.SIGKILL):
         for pid in process_tree(run.pid):
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, number)
@@ -236,7 +246,7 @@ def _kill_run(machine: Machine, sign: str, variables: Mapping[str, str]) -> None
 
 @contextmanager
 def deleted_namespace(life: Installation) -> Iterator[None]:
-    """With the work of the namespace controller."""
+    """Delete the `shop` namespace and its objects, doing the namespace controller's work manually."""
     shop = f"{NAMESPACES}/shop"
     namespace = life.api_server.call("DELETE", shop)
     for kind in KINDS:
@@ -248,7 +258,7 @@ def deleted_namespace(life: Installation) -> Iterator[None]:
 
 @contextmanager
 def cut_off_member(life: Installation) -> Iterator[None]:
-    """The member loses its peers for a night, but still reaches the storages."""
+    """Partition one member from its peers for a night, while it can still reach the backup storage."""
     victim = life.chance.choice(life.cluster.members)
     others = [machine.address for machine in life.cluster.members if machine is not victim]
     life.site.tell(f"{victim.name} is cut off")
@@ -266,7 +276,7 @@ def cut_off_member(life: Installation) -> Iterator[None]:
 
 @contextmanager
 def storage_away(life: Installation) -> Iterator[None]:
-    """For one night, the bucket does not answer, or the NAS is not mounted."""
+    """Make the bucket or the NAS mount unavailable for one night."""
     with contextlib.ExitStack() as away:
         if life.setup.far == "bucket":
             life.site.bucket.stop()
@@ -281,7 +291,9 @@ def storage_away(life: Installation) -> Iterator[None]:
 
 @contextmanager
 def overwritten_key(life: Installation) -> Iterator[None]:
-    """A tool writes another key under the old name, while the API servers go on with the old one in their memory."""
+    """Overwrite the encryption key with a different key of the same name, while the API servers keep using the old key
+    from memory.
+    """
     cluster = life.cluster
     cluster.write_encryption_keys([cluster.new_encryption_key(cluster.encryption_keys[0].split(":")[1])])
     life.user.sleep()
@@ -291,7 +303,7 @@ def overwritten_key(life: Installation) -> Iterator[None]:
 
 @contextmanager
 def filling_disk(life: Installation) -> Iterator[None]:
-    """Over two days, a log takes all but a twentieth of etcd's disk."""
+    """Grow a log file over two days until only 5% of etcd's disk is free."""
     victim = life.chance.choice(life.cluster.members)
     log = victim.path("/var/lib/application.log")
     with log.open("wb") as file:
@@ -307,7 +319,7 @@ def filling_disk(life: Installation) -> Iterator[None]:
 
 @contextmanager
 def destroyed_database(life: Installation) -> Iterator[None]:
-    """On one member, or on all."""
+    """Corrupt the database on either one member or all members."""
     members = life.cluster.members
     victims = life.chance.choice([members, [life.chance.choice(members)]])
     manifests = [life.cluster.stop(victim, "etcd") for victim in victims]
@@ -321,12 +333,12 @@ def destroyed_database(life: Installation) -> Iterator[None]:
 
 @contextmanager
 def lost_member(life: Installation) -> Iterator[None]:
-    """One machine of three is lost. The user replaces it as the manual says."""
+    """Destroy one of three machines, then replace it as the manual describes."""
     cluster, user = life.cluster, life.user
     lost = life.chance.choice(cluster.members)
     life.site.tell(f"{lost.name} is lost")
     cluster.members.remove(lost)
-    cluster.stop(lost, "etcd")  # the others miss a silent peer much later
+    cluster.stop(lost, "etcd")  # Stop etcd first, because peers take much longer to detect a silent disappearance.
     life.site.destroy(lost)
     cluster.await_disconnect()
     life.let_client_write()
@@ -337,7 +349,7 @@ def lost_member(life: Installation) -> Iterator[None]:
     if cluster.api_machine:
         cluster.reinstall_api_servers()
     user.sleep()
-    user.sleep()  # now the others miss its backups too
+    user.sleep()  # After a second night, the other hosts also notice the lost machine's missing backups.
 
 
 ORDINARY: dict[str, Callable[[Installation], None]] = {
@@ -361,12 +373,12 @@ MAINTENANCE: dict[str, Callable[[Installation], None]] = {
     "lost-spools": lose_spools,
     "deliberate-recovery": recover_earlier_state,
 }
-"""Ordinary events that take many runs of the timers. Only written plans have them."""
+"""Routine events that span many scheduled runs. They are only used in explicitly written plans, not in generated ones."""
 BROKEN_BY: dict[str, dict[str, object]] = {
     "storage-away": {"backups_work": False},
     "overwritten-key": {"backups_work": False},
 }
-"""What the referee cannot see for itself during an accident."""
+"""What each incident breaks, for the facts that the referee cannot observe itself."""
 ACCIDENTS: dict[str, Callable[[Installation], AbstractContextManager[None]]] = {
     "deleted-namespace": deleted_namespace,
     "cut-off-member": cut_off_member,

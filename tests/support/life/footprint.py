@@ -1,4 +1,6 @@
-"""The fourth promise: backstay leaves etcd its reserve, and keeps on a host only what the manual's table lists."""
+"""Checks the fourth guarantee: backstay does not use the disk space reserved for etcd, and only leaves files on a host
+that the manual lists.
+"""
 
 import contextlib
 import fnmatch
@@ -15,7 +17,7 @@ from tests.support.life.machine import USER, Machine
 from tests.support.samples.released_program import ROOT
 
 MARK = "marked-Vq7xK2mZp9Lw4Rt8"
-"""The value of a Secret. A ConfigMap has it too, because the API server may encrypt the Secret."""
+"""A canary value stored in a Secret. It is also stored in a ConfigMap, because the API server may encrypt Secrets."""
 _SEARCHED = ("/var/lib", "/var/tmp", "/var/log", "/tmp", "/dev/shm", "/run", "/home", "/mnt")
 _SEARCHED_SETTINGS = ("/etc/backstay", "/etc/kubernetes", "/etc/systemd/system")
 _OF_OTHERS = (
@@ -32,11 +34,13 @@ _PLACEHOLDERS = {
     "~": f"/home/{USER}",
 }
 _NOTES_BYTES = 2 << 20
-"""What the notes of backstay and the writes of the client may take in one step."""
+"""The disk space allowed per step for backstay's state files and the test client's writes."""
 
 
 class Row(NamedTuple):
-    """A place in the table. A file there may have plain values, and may be one that no step leaves behind."""
+    """A path pattern from the manual's table of files. `is_plain` allows plaintext values there, and `is_unfinished`
+    marks temporary files.
+    """
 
     pattern: str
     is_plain: bool
@@ -55,7 +59,10 @@ def table_of_manual() -> list[Row]:
 
 
 def faults_of_files(root: Path, *, is_after_kill: bool = False) -> Iterator[str]:
-    """What is wrong with the files below `root`. A killed run may leave unfinished files, but not with the mark."""
+    """Yield a message for each file under `root` that is undocumented, leaks the Secret or was left behind.
+
+    A killed command may leave temporary files, but they must not contain the canary value.
+    """
     rows = [*table_of_manual(), Row("/mnt", is_plain=False)]
     for name, content in _files(root):
         row = next((row for row in rows if _is_within(name, row.pattern)), None)
@@ -73,7 +80,7 @@ def _files(root: Path) -> Iterator[tuple[str, bytes]]:
             for file in (Path(directory, name) for name in names):
                 name = f"/{file.relative_to(root)}"
                 if not file.is_symlink() and file.is_file() and not any(_is_within(name, one) for one in _OF_OTHERS):
-                    with contextlib.suppress(FileNotFoundError):  # an archive is at work
+                    with contextlib.suppress(FileNotFoundError):  # The archive service may delete files concurrently.
                         yield name, file.read_bytes()
 
 
@@ -83,7 +90,9 @@ def _is_within(name: str, pattern: str) -> bool:
 
 @contextlib.contextmanager
 def watched_reserve(machines: Iterable[Machine]) -> Iterator[list[str]]:
-    """After the block, the list has the machines on which etcd's reserve has shrunk, even for a moment."""
+    """Monitor disk space during the block. The yielded list receives the machines on which the space reserved for etcd
+    shrank, even briefly.
+    """
     disks = {machine.name: machine.path("/var/lib") for machine in machines}
     before = {name: _free_reserve(disk) for name, disk in disks.items()}
     touched: list[str] = []

@@ -1,4 +1,6 @@
-"""A cluster with its backups: README's set-up, and the manual's way back after all machines are lost."""
+"""A cluster with backups that are set up as in the README, and the manual's procedure for recovering after all machines
+are lost.
+"""
 
 import contextlib
 import random
@@ -18,14 +20,14 @@ from tests.support.referee.hearing import Referee
 from tests.support.referee.truth import Truth
 
 SHOP = {(kind, f"item-{number}"): number for kind in KINDS for number in range(30)}
-"""The objects of the namespace `shop`, which nobody changes."""
+"""The contents of the `shop` namespace, which the test client does not modify."""
 OLD_FILES = f"{SHARE}/cron"
 _PLAIN_KEY = f"{SAFE}/plain.key"
 _ACCOUNTS = f"{NAMESPACES}/default/serviceaccounts"
 
 
 class Installation:
-    """`source` is the directory of the machines from which backstay is installed."""
+    """A cluster with backstay installed. `source` is the directory on the machines from which backstay is installed."""
 
     def __init__(self, plan: Plan, site: Site, opened: contextlib.ExitStack) -> None:
         self.setup, self.site, self.chance = plan.setup, site, random.Random(plan.seed)
@@ -46,7 +48,7 @@ class Installation:
         return self.cluster.api_servers()[0]
 
     def _create_objects(self) -> str:
-        """Returns the token of a service account."""
+        """Create the initial objects and return a service account token."""
         for name in ("shop", "office"):
             self.api_server.call("POST", NAMESPACES, {"metadata": {"name": name}})
         for (kind, name), number in SHOP.items():
@@ -60,8 +62,10 @@ class Installation:
         ]["token"]
 
     def hear(self, *, is_accident: bool, **known: Any) -> None:
-        """Let the referee judge a run of the timers, and the screens of one member. It is `known` what an accident has broken."""
-        self.referee.new_alerts()  # they belong to earlier steps
+        """Have the referee check one scheduled run and one member's command output. `known` describes what an incident
+        has broken.
+        """
+        self.referee.new_alerts()  # Discard the alerts from earlier steps.
         ordinary = {} if is_accident else {"has_lost_data": False, "full_disks": ()}
         serving = self.cluster.serving()
         truth = Truth(hosts=self.site.names, serving=serving, cut_off=self.cluster.cut_off, **ordinary, **known)
@@ -73,7 +77,7 @@ class Installation:
         eventually(lambda: self.client.writes > earlier, "the client cannot write")
 
     def run_old_script(self) -> None:
-        """Before backstay, cron has saved a file each night."""
+        """Simulate a cron job that saved a snapshot on each of the three nights before backstay was installed."""
         self.cluster.members[0].do(f"mkdir -p {OLD_FILES}")
         for _ in range(3):
             self.site.wait_until("02:00")
@@ -82,7 +86,9 @@ class Installation:
             self.site.wait_until("10:00")
 
     def set_up(self, *, is_released: bool) -> None:
-        """With an earlier release, `config init` saves no credentials, so `deploy` needs them again."""
+        """Install, configure and deploy backstay. Earlier releases do not save credentials in `config init`, so
+        `deploy` needs them again.
+        """
         for machine in self.cluster.members:
             machine.install_backstay(self.source)
         places = [self.near] if self.setup.far == "plain" else [self.near, self.far]
@@ -92,7 +98,7 @@ class Installation:
             *(["--archive 7d"] if self.setup.has_archive else []),
             *(["--user root"] if self.setup.has_passwords else []),
         ]
-        self.user.type("sudo mkdir -p /etc/backstay")  # 0.6.0 does not create it
+        self.user.type("sudo mkdir -p /etc/backstay")  # backstay 0.6.0 does not create this directory.
         self.user.type(f"sudo backstay config init {' '.join(options)} {CONFIGURATION}", with_credentials=True)
         if self.setup.far == "plain":
             self._add_plain_copy()
@@ -119,7 +125,7 @@ class Installation:
             )
 
     def accept_keys_elsewhere(self) -> None:
-        """With an API server apart, the set-up ends with a warning about its key, and the user pastes the answer."""
+        """If the API server runs separately, acknowledge the warning about its encryption key by running the suggested command."""
         if self.setup.is_apart and self.setup.is_encrypted:
             self.user.paste_advice()
             self.user.sleep()
@@ -133,14 +139,16 @@ class Installation:
         return self.site.now - datetime.fromisoformat(self.user.status()["last_point"]) < timedelta(hours=9)
 
     def new_machine(self, lost: Machine | None = None) -> Machine:
-        """A machine with backstay, and nothing else. It gets the name and the address of `lost`."""
+        """Boot a machine with only backstay installed. If `lost` is given, the new machine takes over its name and address."""
         number = int(lost.address.rpartition(".")[2]) if lost else next(self.cluster.numbers)
         machine = self.site.boot(f"cp{number}", number)
         machine.install_backstay(self.source)
         return machine
 
     def lose_all_machines(self) -> None:
-        """The first promise: after an OK, one remote copy and its key bring back all that is older than the RPO."""
+        """Destroy all machines and check the first guarantee: if `status` reported OK, one remote repository and its
+        key restore all data older than the RPO.
+        """
         self.site.wait_until("23:00")
         self.user.let_timers_fire(0)
         rpo = timedelta(seconds=self.user.status()["rpo"]["promised_seconds"])
@@ -164,7 +172,9 @@ class Installation:
         self.user.type(f"{hosts} --from '{self.far}' --identity {SAFE}/recovery-far.txt", with_credentials=True)
 
     def _recover_from_plain_files(self) -> None:
-        """The saved files are those of one machine. The other machines then join it with kubeadm."""
+        """Recover from plain backup files. They hold one machine's control-plane files, so the other machines then join
+        using kubeadm.
+        """
         archives = sorted(self.site.nas.glob("etcd/*.files.tar.age"))
         require(archives, "OK is false: the plain copy has no certificates")
         unpack = f"sudo /opt/age/age -d -i {_PLAIN_KEY} {self.far}/{archives[-1].name} | sudo tar -x"
@@ -180,7 +190,9 @@ class Installation:
             self.deploy()
 
     def _supply_api_server(self) -> None:
-        """`status` has said that the files of Kubernetes are not stored, so the user has kept them."""
+        """Reinstall the separate API server from the user's own copy of its files, which `status` had reported as not
+        backed up.
+        """
         require(
             self.user.keeps_keys_elsewhere or not self.setup.is_encrypted,
             "OK is false: no backup has the key of the Secrets",
@@ -189,7 +201,9 @@ class Installation:
         self.cluster.reinstall_api_servers()
 
     def require_objects(self) -> None:
-        """Each API server returns every acknowledged write, and accepts the token of the first day."""
+        """Assert that each API server returns every acknowledged write, and that the service account token issued at
+        installation still works.
+        """
         acknowledged = self.client.acknowledged()
         try:
             for server in self.cluster.api_servers():

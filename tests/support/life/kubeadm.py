@@ -1,4 +1,4 @@
-"""Writes the files that kubeadm leaves on a machine: certificates, admin.conf, and the manifests of static pods."""
+"""Writes the files that kubeadm creates on a machine: certificates, admin.conf and static pod manifests."""
 
 import base64
 from collections.abc import Mapping, Sequence
@@ -43,7 +43,7 @@ def write_authority(machine: Machine, name: str, authority: trustme.CA) -> None:
 
 
 def write_account_keys(machine: Machine, keys: Sequence[ec.EllipticCurvePrivateKey]) -> None:
-    """The first key signs the tokens of service accounts, and all verify them."""
+    """Write the service account keys. The first key signs tokens, and all of the keys verify them."""
     pem, formats = serialization.Encoding.PEM, serialization.PrivateFormat
     private = keys[0].private_bytes(pem, formats.TraditionalOpenSSL, serialization.NoEncryption())
     public = (key.public_key().public_bytes(pem, serialization.PublicFormat.SubjectPublicKeyInfo) for key in keys)

@@ -1,6 +1,8 @@
-"""A machine with its own network, processes, /etc and disks, in private namespaces. Needs root.
+"""A simulated machine with a separate network, process tree, /etc and disks, built from Linux namespaces. Requires
+root.
 
-/var/tmp is on etcd's disk. The user `admin` may use the real sudo. backstay is installed in a virtual environment of the machine.
+/var/tmp is on the same disk as etcd's data. The user `admin` can use the real sudo. backstay is installed in a virtual
+environment on the machine.
 """
 
 import contextlib
@@ -61,14 +63,14 @@ main()
 
 
 class Screen(NamedTuple):
-    """The end of a command; `text` has both of its streams."""
+    """The result of a command. `text` combines stdout and stderr."""
 
     status: int
     text: str
 
 
 def require_machines() -> None:
-    """Skip the test where no machine can boot, as in a container that may not create namespaces."""
+    """Skip the test if simulated machines cannot be booted, for example in a container that may not create namespaces."""
     has_programs = os.geteuid() == 0 and all(shutil.which(program, path=PATH) for program in _NEEDED)
     trial = ["unshare", "--net", "--pid", "--fork", "--mount-proc", "ip", "link", "add", "type", "veth"]
     if not has_programs or subprocess.run(trial, env={**NO_SANDBOX, "PATH": PATH}, check=False).returncode:
@@ -83,7 +85,9 @@ def eventually(condition: Callable[[], object], otherwise: str) -> None:
 
 
 class Machine:
-    """It is on from its creation until `destroy`. `mounts` maps its paths to directories outside."""
+    """A simulated machine that runs from its creation until `destroy` is called. `mounts` maps paths on the machine to
+    directories outside it.
+    """
 
     def __init__(
         self, name: str, address: str, directory: Path, mounts: Mapping[str, Path], *, has_kubelet: bool = True
@@ -109,7 +113,9 @@ class Machine:
             self.do(f"{kubelet} >/var/log/kubelet.log 2>&1 &")
 
     def _boot(self, directory: Path, mounts: Mapping[str, Path]) -> subprocess.Popen[bytes]:
-        """The directories outside are held first, because the machine's own disks may hide them."""
+        """Boot the machine. External directories are bind-mounted to temporary locations first, because the machine's
+        disks may hide them.
+        """
         directory.mkdir()
         numbered = list(enumerate(mounts.items(), 1))
         script = _BOOT.format(
@@ -138,7 +144,7 @@ class Machine:
         self._process.wait()
 
     def install_backstay(self, source: str) -> None:
-        """Install the package in the directory `source` of this machine, or replace the installed one."""
+        """Install backstay from the directory `source` on this machine, replacing any installed version."""
         packages = f"/opt/backstay/lib/python{sysconfig.get_python_version()}/site-packages"
         self.write("/opt/backstay/pyvenv.cfg", f"home = {os.path.dirname(_PYTHON)}\n")
         self.write(f"{packages}/backstay.pth", f"{source}\n/opt/libraries\nimport shifted_clock\n")
@@ -147,11 +153,11 @@ class Machine:
         self.do(f"ln -sf {_PYTHON} /opt/backstay/bin/python && ln -sf /opt/backstay/bin/backstay /usr/local/sbin")
 
     def path(self, path: str) -> Path:
-        """A file of the machine, as the test reaches it."""
+        """Return the path through which the test can access a file on the machine."""
         return Path(f"/proc/{self.pid}/root{path}")
 
     def write(self, path: str, content: str | bytes, mode: int = 0o644) -> None:
-        """Replace a file in one step, so that the kubelet never reads half of it."""
+        """Replace a file atomically, so that the kubelet cannot read a partial file."""
         file = self.path(path)
         file.parent.mkdir(parents=True, exist_ok=True)
         new = file.with_name(f".{file.name}")
@@ -160,14 +166,17 @@ class Machine:
         new.replace(file)
 
     def start(self, words: Sequence[str], variables: Mapping[str, str], **streams: Any) -> subprocess.Popen[bytes]:
-        """Start a program as root."""
+        """Start a command on the machine as root."""
         entry = ["nsenter", f"--target={self.pid}", "--net", "--mount", "--pid", "--uts"]
         return subprocess.Popen(
             [*entry, *words], env={**NO_SANDBOX, "PATH": PATH, "LANG": "C.UTF-8", **variables}, **streams
         )
 
     def start_daemon(self, words: Sequence[str], variables: Mapping[str, str], **more: Any) -> subprocess.Popen[bytes]:
-        """Like `start`, but the result is the program itself, so it gets signals. nsenter forks to enter a PID namespace."""
+        """Start a command like `start`, but return the command's own process so that it can be signalled.
+
+        `start` returns nsenter, which forks to enter a PID namespace.
+        """
         entry = ["nsenter", f"--target={self.pid}", "--net", "--mount", "--uts"]
         libc = ctypes.CDLL(None)
         with open("/proc/self/ns/pid") as own, open(f"/proc/{self.pid}/ns/pid") as inner:
@@ -178,12 +187,12 @@ class Machine:
                 assert libc.setns(own.fileno(), _CLONE_NEWPID) == 0
 
     def log_in(self, line: str, variables: Mapping[str, str], **streams: Any) -> subprocess.Popen[bytes]:
-        """Start a line in the shell of the user."""
+        """Start a command line in the `admin` user's shell."""
         login = ["setpriv", f"--reuid={USER}", "--regid=users", "--init-groups", "env", f"--chdir=/home/{USER}"]
         return self.start([*login, "bash", "-c", line], {"HOME": f"/home/{USER}", "USER": USER, **variables}, **streams)
 
     def do(self, line: str) -> str:
-        """Run a line as root, which must succeed."""
+        """Run a shell command as root, assert that it succeeds and return its output."""
         screen = read_screen(self.start(["sh", "-ec", line], {}, **CAPTURED))
         assert screen.status == 0, f"{self.name}# {line}\n{screen.text}"
         return screen.text
@@ -193,16 +202,16 @@ CAPTURED = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": su
 
 
 def process_tree(pid: int) -> list[int]:
-    """A process that the test has started, and all its descendants."""
+    """Return the PIDs of a process started by the test and all of its descendants."""
     children = []
-    with contextlib.suppress(OSError):  # it has just ended
+    with contextlib.suppress(OSError):  # The process may have just exited.
         for thread in Path(f"/proc/{pid}/task").iterdir():
             children += (thread / "children").read_text().split()
     return [pid, *(descendant for child in children for descendant in process_tree(int(child)))]
 
 
 def read_screen(process: subprocess.Popen[bytes]) -> Screen:
-    """Wait for a process that was started with `CAPTURED`."""
+    """Wait for a process started with the `CAPTURED` streams, and return its exit status and output."""
     try:
         printed, _ = process.communicate(timeout=WAIT_SECONDS)
     finally:

@@ -1,4 +1,4 @@
-"""The plans of lives: a set-up, and the events that follow it."""
+"""Plans for the lifecycle test, each consisting of a setup and a sequence of events."""
 
 import dataclasses
 import itertools
@@ -30,7 +30,7 @@ ACCIDENTS = (
     "lost-machine",
 )
 SEEDS = (7618, 14458, 14675, 15134, 20179, 20986, 25405, 28409)
-"""In the lives of these seeds, each choice of a set-up and each event meets every other one that it can meet."""
+"""Seeds whose plans together cover every possible pair of setup options and events."""
 _EVENTS_OF_A_LIFE = 11
 _CHOICES = {
     "hosts": (1, 3),
@@ -44,7 +44,9 @@ _CHOICES = {
 
 @dataclass(frozen=True, kw_only=True)
 class Setup:
-    """`is_apart`: the API server has a machine of its own. `far` is the kind of the second copy; the first is on a disk."""
+    """The installation options for a lifecycle test. If `is_apart` is true, the API server runs on a separate machine.
+    `far` is the type of the second repository; the first is on a disk.
+    """
 
     hosts: int = 1
     is_apart: bool = False
@@ -67,7 +69,9 @@ class Setup:
 
 @dataclass(frozen=True, kw_only=True)
 class Plan:
-    """The `seed` decides what the events leave to chance. A life with an upgrade begins with 0.9.0."""
+    """A setup and its events. `seed` drives the random choices within events. A plan that includes an upgrade starts
+    with backstay 0.9.0.
+    """
 
     seed: int = 0
     setup: Setup
@@ -75,7 +79,7 @@ class Plan:
 
     @property
     def pairs(self) -> set[frozenset[str]]:
-        """The choices of the set-up and the events that meet in this life."""
+        """The pairs of setup options and events that this plan covers."""
         choices = (f"{name}={value}" for name, value in dataclasses.asdict(self.setup).items())
         return set(map(frozenset, itertools.combinations((*choices, *self.events), 2)))
 
@@ -88,7 +92,7 @@ def draw(seed: int) -> Plan:
 
 
 def fullest_plans() -> Iterator[Plan]:
-    """For each set-up, a plan with every event that can happen in it."""
+    """Yield one plan per setup, containing every event that is possible in that setup."""
     for values in itertools.product(*_CHOICES.values()):
         setup = Setup(**dict(zip(_CHOICES, values, strict=True)))
         yield Plan(setup=setup, events=tuple(setup.possible_events))

@@ -1,10 +1,12 @@
-"""Plays a plan, and holds backstay to four promises. Exit statuses, alerts, files and the answers of Kubernetes count.
-After each event, the referee of `tests.support.referee` also judges what backstay says.
+"""Executes a lifecycle plan and checks four guarantees, based on exit statuses, alerts, files and Kubernetes responses.
+After each event, the referee in `tests.support.referee` also checks backstay's messages.
 
-1. OK is true: after `status` has ended with 0, all machines may be destroyed.
-2. Every alarm has an end, after at most three pasted commands and the next run.
-3. Ordinary life is silent, and an accident sends an alert.
-4. After each step, and after kills: etcd's reserve is untouched, the manual lists each file, and says where Secrets are plain.
+1. An OK status is reliable: once `status` has exited with 0, the cluster can be recovered even if all machines are
+   destroyed.
+2. Every alarm clears after at most three suggested commands and the next scheduled run.
+3. Routine events do not send alerts, and incidents do.
+4. After each step, even a killed one, the disk space reserved for etcd is untouched, and the manual lists every file
+   and whether it holds plaintext Secrets.
 """
 
 import contextlib
@@ -22,12 +24,14 @@ from tests.support.life.user import require
 from tests.support.samples.released_program import ROOT, source_of
 
 UPGRADED_FROM = "0191edaa"
-"""The commit of 0.9.0."""
+"""The Git commit of release 0.9.0."""
 _TODAY = ROOT / "src"
 
 
 def live(plan: Plan, directory: Path, source: Path = _TODAY) -> None:
-    """Raise `BrokenPromise` if the backstay in `source` breaks one. Prints the plan, and a script of what was typed and shown."""
+    """Run `plan` with the backstay in `source` and raise `BrokenPromise` if it violates a guarantee. Prints the plan
+    and a transcript of the commands and their output.
+    """
     require_machines()
     sources = {"tested": source}
     if UPGRADE in plan.events:
@@ -59,7 +63,7 @@ def _printed_script(plan: Plan, file: Path) -> Iterator[TextIO]:
 
 
 def _play(life: Installation, event: str) -> None:
-    if event == UPGRADE:  # the promises hold from the upgrade on
+    if event == UPGRADE:  # The guarantees are only checked after the upgrade.
         life.user.sleep()
         life.user.sleep()
     earlier = len(life.site.alerts)
@@ -74,7 +78,7 @@ def _play(life: Installation, event: str) -> None:
         require(not _has_alerted(life, earlier), f"ordinary life is not silent: an alert after {event}")
     elif event == "lost-machine" and life.setup.hosts == 1:
         _lose_everything(life)
-    elif event == "overwritten-key" and life.setup.is_apart:  # backstay does not see that machine
+    elif event == "overwritten-key" and life.setup.is_apart:  # backstay does not run on the API server's machine.
         with events.ACCIDENTS[event](life):
             require(life.user.keeps_keys_elsewhere, "OK is false: no backup has the key of the Secrets")
     else:

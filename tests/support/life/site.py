@@ -1,6 +1,8 @@
-"""What the machines of a life share: a private network, the storages, the receiver of alerts, the safe, and the clock.
+"""The infrastructure shared by the machines in a lifecycle test: a private network, backup storage, an alert receiver,
+offline key storage and a simulated clock.
 
-The clock begins in the past, and jumps. Only backstay has it, so files that have changed get its time before each command.
+The clock starts in the past and advances in jumps. Only backstay uses it, so recently modified files are given
+simulated timestamps before each command.
 """
 
 import contextlib
@@ -23,7 +25,9 @@ from tests.support.services.alert_servers import web_hook
 from tests.support.services.blob_servers import S3Server
 
 SAFE, NAS, SHARE = "/media/safe", "/mnt/nas", "/mnt/share"
-"""Every machine reaches these directories. backstay knows nothing of the safe, unless the user names a file in it."""
+"""Directories that are mounted on every machine. `SAFE` represents offline key storage, which backstay only accesses if
+the user specifies a file in it.
+"""
 ADDRESS = "10.9.0.254"
 _CLONE_NEWNET = 0x40000000
 _PAST = timedelta(days=200)
@@ -43,20 +47,21 @@ class Bucket(S3Server):
 
 
 class Site:
-    """`sources` are directories with a package `backstay`, which each machine has below /opt.
+    """The shared environment of the simulated machines.
 
-    `script` gets what is typed and shown.
+    `sources` are directories containing a `backstay` package, which are mounted under /opt on each machine. `script`
+    receives a transcript of commands and output.
     """
 
     def __init__(self, directory: Path, sources: dict[str, Path], script: TextIO, opened: contextlib.ExitStack) -> None:
         self.directory, self._script, self._opened = directory, script, opened
         self.machines: dict[str, Machine] = {}
         self.names: set[str] = set()
-        """Of all machines that have ever existed."""
+        """The names of all machines ever booted, including destroyed ones."""
         self.systemd: dict[str, Systemd] = {}
         self.alerts: list[Any] = []
         self.safe, self.nas = directory / "safe", directory / "nas"
-        self._shared = Path(opened.enter_context(tempfile.TemporaryDirectory()))  # a socket needs a short path
+        self._shared = Path(opened.enter_context(tempfile.TemporaryDirectory()))  # Unix socket paths must be short.
         self._mounts = {
             "/opt/etcd": peers.newest().etcd.parent,
             "/opt/kube-apiserver": (peers.newest_kubernetes().directory / "kube-apiserver").resolve().parent,
@@ -84,15 +89,15 @@ class Site:
         return datetime.now(UTC) + self._offset
 
     def record(self, machine: Machine, line: str) -> None:
-        """Add a command to the script."""
+        """Append a command to the transcript."""
         self._script.write(f"{machine.name}$ {line}\n")
 
     def tell(self, sentence: str) -> None:
-        """Add what happens to the script."""
+        """Append a timestamped event description to the transcript."""
         self._script.write(f"# {self.now:%m-%d %H:%M:%S} {sentence}\n")
 
     def note(self, text: str) -> None:
-        """Add what a program has printed to the script."""
+        """Append a command's output to the transcript."""
         self._script.writelines(f"#     {line}\n" for line in text.splitlines() if line)
 
     def wait(self, span: timedelta) -> None:
@@ -118,14 +123,14 @@ class Site:
                             os.utime(path, (moment, moment), follow_symlinks=False)
 
     def create_key(self, name: str) -> str:
-        """Put a new identity of age into the safe. Returns its recipient."""
+        """Create an age private key in the offline key storage and return its public key."""
         identity = identity_of(os.urandom(32))
         (self.safe / name).write_text(f"{identity.secret}\n")
         (self.safe / name).chmod(0o600)
         return identity.public
 
     def boot(self, name: str, number: int) -> Machine:
-        """A new machine at the address with this number."""
+        """Boot a new machine with the address 10.9.0.`number`."""
         self._booted += 1
         self.names.add(name)
         machine = Machine(name, f"10.9.0.{number}", self.directory / f"machine-{self._booted}", self._mounts)
@@ -147,7 +152,9 @@ class Site:
 
 @contextlib.contextmanager
 def private_network() -> Iterator[None]:
-    """Move this thread into a network with nothing but a switch. The threads and processes that it starts are there too."""
+    """Move this thread into a private network that contains only a bridge. Threads and processes that it starts inherit
+    the network.
+    """
     libc = ctypes.CDLL(None)
     with open("/proc/thread-self/ns/net") as earlier:
         assert libc.unshare(_CLONE_NEWNET) == 0
@@ -160,7 +167,7 @@ def private_network() -> Iterator[None]:
 
 
 def plug_in(machine: Machine) -> None:
-    """Connect a machine to the switch of the private network."""
+    """Connect a machine to the private network's bridge."""
     name = machine.name
     number = int(machine.address.rpartition(".")[2])
     _ip(f"link add {name} type veth peer name eth0 netns {machine.pid}", f"link set {name} master switch up")

@@ -1,4 +1,4 @@
-"""The machines of a life, as the referee of `tests.support.referee` asks them."""
+"""An adapter that lets the referee in `tests.support.referee` query the machines of a lifecycle test."""
 
 from collections.abc import Sequence
 from datetime import datetime
@@ -10,7 +10,9 @@ from tests.support.referee.hearing import CONSOLE_PAGE
 
 
 class LifeStage:
-    """Only backstay has the clock of the site. Whether etcd stalls depends on the machine that runs the test."""
+    """The referee's interface to a lifecycle test. `doctor` skips the clock check because only backstay uses the
+    simulated clock, and the stall check because it depends on the test machine.
+    """
 
     doctor = "sudo backstay doctor --skip clock,stalls"
     excused: tuple[str, ...] = ()

@@ -1,4 +1,4 @@
-"""The test's side of `programs/stand_in.py`: it answers when a machine runs `systemctl`, `journalctl` or `ssh`."""
+"""The server for `programs/stand_in.py`, which handles a simulated machine's calls to `systemctl`, `journalctl` and `ssh`."""
 
 import contextlib
 import json
@@ -12,12 +12,12 @@ from pathlib import Path
 from tests.support.life.machine import Machine, Screen
 
 Answer = Callable[[str, Sequence[str], Sequence[int]], Screen]
-"""Gets the name of the machine, the command line, and the three standard streams of the caller."""
+"""A handler for a mock command. It receives the machine name, the command line and the caller's three standard streams."""
 
 
 @contextlib.contextmanager
 def answering(shared: Path, answer: Answer) -> Iterator[None]:
-    """Listen in the directory `shared`, which each machine has at /opt/site."""
+    """Handle mock commands on a socket in the directory `shared`, which each machine mounts at /opt/site."""
 
     class Handler(socketserver.BaseRequestHandler):
         def handle(self) -> None:
@@ -46,7 +46,7 @@ def answering(shared: Path, answer: Answer) -> Iterator[None]:
 
 
 def ssh(machines: Iterable[Machine], arguments: Sequence[str], streams: Sequence[int]) -> Screen:
-    """Run a line as the user of one of the `machines`."""
+    """Handle an `ssh` call by running its command as the `admin` user on one of `machines`."""
     name, *line = arguments[arguments.index("--") + 1 :] if "--" in arguments else arguments
     target = next((each for each in machines if name in (each.name, each.address)), None)
     if target is None:

@@ -1,4 +1,4 @@
-"""Real etcds on private machines, as one of the `INSTALLERS` leaves them. The test itself takes the place of their supervisor."""
+"""Real etcd members on simulated machines, set up as one of the `INSTALLERS` would. The test acts as their process supervisor."""
 
 import contextlib
 import itertools
@@ -33,7 +33,7 @@ _PROGRAMS = {
 
 
 class StockCluster:
-    """The `machines` are cp1, cp2 and so on. `alerts` has what was posted to `alert_address`."""
+    """An etcd cluster on the machines cp1, cp2 and so on. `alerts` collects the alerts posted to `alert_address`."""
 
     def __init__(self, installer: Installer, size: int, directory: Path, opened: contextlib.ExitStack) -> None:
         self._installer = installer
@@ -76,7 +76,7 @@ class StockCluster:
                 self._etcdctl("cp1", command)
 
     def connection_of(self, name: str) -> str:
-        """The options that reach the member `name` from its machine."""
+        """Return the command-line options for connecting to the member `name` from its own machine."""
         if not self._installer.pki:
             return f"--endpoints http://127.0.0.1:2379 --user {_LOGIN}"
         certificate, key = self._installer.client_of(name)
@@ -92,11 +92,13 @@ class StockCluster:
         return screen
 
     def set_clock_ahead(self, *, minutes: int) -> None:
-        """Only backstay has this clock."""
+        """Set backstay's clock `minutes` ahead of real time. Other processes are not affected."""
         (self._directory / "site/offset").write_text(str(60 * minutes))
 
     def reboot(self) -> None:
-        """One machine after the other. The log ends before etcd's last lines, as when the runtime is stopped first."""
+        """Reboot the machines one at a time. etcd's shutdown messages are dropped from its log, as happens when the
+        container runtime stops first.
+        """
         for name, machine in list(self.machines.items()):
             machine.do("cp -a /var/log /tmp/log")
             self.stop(name, "TERM")
@@ -117,7 +119,7 @@ class StockCluster:
         self._roll_out(self._authority, [self._authority])
 
     def replace_authority(self) -> None:
-        """Without an outage: all trust both CAs, all get new certificates, and all forget the old CA."""
+        """Rotate the CA without downtime: trust both CAs, issue new certificates, then remove the old CA."""
         old = self._authority
         new = self._authority = trustme.CA()
         self._roll_out(old, [old, new])
@@ -153,7 +155,7 @@ class StockCluster:
         return machine
 
     def _start(self, name: str) -> None:
-        """Like a kubelet, keep only the logs of the last two starts."""
+        """Start etcd on a machine, keeping only the logs of its last two starts as the kubelet does."""
         installer = self._installer
         machine = self.machines[name]
         log = installer.log.format(name=name, start=self._starts[name])

@@ -1,6 +1,7 @@
-"""Stands in for the systemd of a machine, for the kubelet and the units of backstay.
+"""A mock systemd for a simulated machine, which manages the kubelet and backstay's units.
 
-A service gets its variables, its capabilities and the read-only disks of `ProtectSystem=`. A timer fires when the test says so.
+It applies a service's environment files, capabilities and `ProtectSystem=` read-only mounts. Timers only fire when the
+test triggers them.
 """
 
 import shlex
@@ -16,7 +17,7 @@ _KUBELET = "kubelet.service"
 
 
 class Systemd:
-    """`note` gets what the services print."""
+    """A mock systemd for one machine. `note` is called with the output of each service."""
 
     def __init__(self, machine: Machine, note: Callable[[str], None]) -> None:
         self._machine, self._note = machine, note
@@ -25,7 +26,7 @@ class Systemd:
         self._ends: dict[str, Screen] = {}
 
     def fire_timers(self) -> None:
-        """Run the service of each active timer, and restart the daemons that have ended."""
+        """Run the service of each active timer, and restart any daemons that have exited."""
         for unit in sorted(self._active):
             if unit.endswith(".timer"):
                 self._start(unit.replace(".timer", ".service"))
@@ -76,7 +77,7 @@ class Systemd:
             self._machine.do(f"mkdir -p {wants}; ln -sf ../{unit} {wants}" if is_enabled else f"rm -f {wants}/{unit}")
 
     def _start(self, unit: str) -> bool:
-        """Returns whether the start has succeeded."""
+        """Start a unit and return whether it succeeded."""
         if unit == _KUBELET:
             self._ask_kubelet("start")
         elif unit.endswith(".service") and unit not in self._daemons:
@@ -95,7 +96,7 @@ class Systemd:
         if unit == _KUBELET:
             self._ask_kubelet("stop")
         elif daemon := self._daemons.pop(unit, None):
-            if daemon.poll() is None:  # nsenter passes no signal on
+            if daemon.poll() is None:  # nsenter does not forward signals, so signal its child.
                 subprocess.run(["pkill", "--parent", str(daemon.pid)], check=False)
             status = daemon.wait()
             self._note(f"{self._machine.name}: {unit} ends with {status}\n{self._machine.do(f'cat /var/log/{unit}')}")
@@ -122,7 +123,7 @@ class Systemd:
 
 
 def _sandbox(settings: defaultdict[str, list[str]]) -> str:
-    """The commands that leave a service only the directories that its unit names."""
+    """Return shell commands that restrict a service's write access to the directories listed in its unit."""
     state = [f"/var/lib/{name}" for name in settings["StateDirectory"]]
     writable = [*state, *(path.lstrip("-") for path in settings["ReadWritePaths"])]
     steps = [f"mkdir -p -m 700 {path}" for path in state]

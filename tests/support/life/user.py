@@ -1,7 +1,7 @@
-"""A user with sudo, who types what the manual says and pastes what backstay prints, without reading anything else.
+"""A simulated user with sudo who only runs the commands in the manual and those that backstay suggests.
 
-Beyond that, the user knows where the keys are and which machines are lost, confirms every plan, and has the credentials of the
-bucket and of etcd at hand when the manual asks for them.
+The user also knows where the keys are and which machines are lost, confirms every plan, and supplies the bucket and
+etcd credentials when the manual asks for them.
 """
 
 import contextlib
@@ -30,19 +30,19 @@ MOST_COMMANDS = 3
 WARNINGS = 3
 _BATCH_SECONDS, _ARCHIVE_SECONDS = 15, 60
 _SKIPPED = "--skip clock"
-"""Only backstay has the clock of the site."""
+"""The option that skips the clock check, because only backstay uses the simulated clock."""
 _COMMAND = re.compile(
     r"(?:(?<=`)|(?<=  )|(?<=: )|^)((?:sudo (?:--\S+ )?)?(?:backstay|systemctl) [a-z][^`\n]*)", re.MULTILINE
 )
 _NO_ADVICE = re.compile(r"backstay (run|archive)$|recipient test")
-"""Screens mention the commands that never end, and `status` always reminds of testing the keys."""
+"""Matches commands in the output that are not advice: long-running commands, and the key test that `status` always recommends."""
 _SECTION = "[clusters.etcd]\n"
 _SETTING = re.compile(r"`?(keys_elsewhere = true)")
 _KIT = re.compile(r"(?<=--root-key )recovery-\w+\.txt")
 
 
 class BrokenPromise(AssertionError):
-    """backstay has not kept one of the four promises."""
+    """Raised when backstay violates one of the four guarantees of the lifecycle test."""
 
 
 def require(condition: object, otherwise: str) -> None:
@@ -51,7 +51,9 @@ def require(condition: object, otherwise: str) -> None:
 
 
 class User:
-    """`credentials` are the variables for the bucket and for etcd. If `client` is slow, a warning about stalls is right."""
+    """A simulated user. `credentials` holds the environment variables for the bucket and etcd. Stall warnings are
+    tolerated if `client` also sees slow requests.
+    """
 
     def __init__(self, cluster: Cluster, site: Site, client: Client) -> None:
         self._cluster, self._site = cluster, site
@@ -59,7 +61,7 @@ class User:
         self.keeps_keys_elsewhere = False
         self.checks_footprint = True
         self.pasted: list[tuple[str, Screen]] = []
-        """The advice that was followed, with its last screen."""
+        """The suggested commands that the user has run, each with its final output."""
         self.credentials = dict(site.bucket.environment) if cluster.setup.far == "bucket" else {}
         if cluster.setup.has_passwords:
             self.credentials["BACKSTAY_PASSWORD"] = PASSWORD
@@ -70,7 +72,9 @@ class User:
 
     @contextlib.contextmanager
     def step(self, what: str, *, may_use_reserve: bool = False, is_killed: bool = False) -> Iterator[None]:
-        """Hold the block to the fourth promise."""
+        """Check that the block stays within the disk usage limits and does not leave undocumented files behind (the
+        fourth guarantee).
+        """
         with watched_reserve(self._cluster.members) as touched:
             yield
         if self.checks_footprint:
@@ -80,7 +84,7 @@ class User:
                 require(not faults, f"after {what}, on {machine.name}: {faults}")
 
     def attempt(self, line: str, machine: Machine | None = None, *, with_credentials: bool = False) -> Screen:
-        """Type a line, by default on the first member."""
+        """Run a command line, by default on the first member, and return its result even if it fails."""
         machine = machine or self._cluster.members[0]
         variables = self.credentials if with_credentials else {}
         if variables:
@@ -94,17 +98,19 @@ class User:
         return screen
 
     def read_unrecorded(self, line: str, machine: Machine) -> str:
-        """The output of a line that is too long for the script."""
+        """Run a command line and return its output without adding it to the transcript, for output that is too long."""
         return read_screen(machine.log_in(line, {}, **CAPTURED)).text
 
     def type(self, line: str, machine: Machine | None = None, *, with_credentials: bool = False) -> Screen:
-        """Type a line of the manual, which must do its job. A warning is left to the next look at `status`."""
+        """Run a command from the manual and assert that it succeeds. Warnings are allowed, because the next `status`
+        check covers them.
+        """
         screen = self._answer_questions(line, machine, with_credentials=with_credentials)
         require(screen.status in (0, WARNINGS), f"the manual's `{line}` fails")
         return screen
 
     def _answer_questions(self, line: str, machine: Machine | None, *, with_credentials: bool = False) -> Screen:
-        """Repeat a refused command with each option that its error asks for."""
+        """Run a command, and retry it with each additional option that its error message asks for."""
         machine = machine or self._cluster.members[0]
         answers = {
             "--yes": "--yes",
@@ -128,7 +134,9 @@ class User:
         return any(machine.name == name for machine in self._cluster.members)
 
     def _bring_api_files(self) -> dict[str, str]:
-        """Copy what the API server's machine has into the safe. Returns the options that name the copies."""
+        """Copy the API server's kubeconfig and EncryptionConfiguration to the offline key storage, and return the
+        options that point to the copies.
+        """
         options = {}
         for option, path in (("--kubeconfig", "/etc/kubernetes/admin.conf"), ("--encryption-config", ENCRYPTION)):
             if (machine := self._site.machines.get("api")) and machine.path(path).exists():
@@ -137,7 +145,7 @@ class User:
         return options
 
     def kits(self) -> dict[str, str]:
-        """The recovery kit of each repository."""
+        """Return the path of each repository's recovery kit."""
         files = sorted(self._site.safe.glob("recovery-*.txt"))
         return {file.stem.removeprefix("recovery-"): f"{SAFE}/{file.name}" for file in files}
 
@@ -149,7 +157,7 @@ class User:
         self.type(f"sudo {move} {SAFE} && sudo chown -R $USER: {SAFE}", machine)
 
     def add_setting(self, line: str) -> None:
-        """Add a line to the cluster's section of backstay.toml, on each member."""
+        """Add a line to the cluster's section of backstay.toml on each member."""
         self._site.tell(f"{CONFIGURATION} gets {line}")
         for machine in self._cluster.members:
             file = machine.path(CONFIGURATION)
@@ -157,14 +165,16 @@ class User:
             file.write_text(file.read_text().replace(_SECTION, f"{_SECTION}{line}\n"))
 
     def status(self) -> dict[str, Any]:
-        """The JSON of `status`, which must end with 0."""
+        """Run `status`, assert that it exits with 0 and return its JSON output."""
         self._look_at_status(self._cluster.members[0])
         screen = self.attempt("sudo backstay status -o json 2>/dev/null")
         require(screen.status == 0, "status is not OK")
         return json.loads(screen.text)[0]
 
     def find_alarms(self) -> list[tuple[Machine, Screen]]:
-        """The screens of `status` and `doctor` that do not end with 0. A broken etcd comes before the backups."""
+        """Return the `status` and `doctor` results that have a non-zero exit status. If `doctor` reports an error, only
+        its result is returned, because etcd must be fixed before the backups.
+        """
         first, is_alone = self._cluster.members[0], len(self._cluster.members) == 1
         statuses = [(machine, self._look_at_status(machine)) for machine in self._cluster.members]
         doctor = "sudo backstay doctor" if is_alone else f"backstay doctor --hosts {self.hosts}"
@@ -175,7 +185,9 @@ class User:
         return [(machine, screen) for machine, screen in screens if screen.status]
 
     def _look_at_status(self, machine: Machine) -> Screen:
-        """An archive needs some real seconds after its start, and after a jump of the clock."""
+        """Run `status`, retrying while the change archive is behind. The archive needs a few real seconds to catch up
+        after it starts or the clock jumps.
+        """
         deadline = time.monotonic() + _ARCHIVE_SECONDS
         while "[archive-behind]" in (screen := self.attempt("sudo backstay status", machine)).text:
             if time.monotonic() > deadline:
@@ -184,7 +196,9 @@ class User:
         return screen
 
     def paste_advice(self) -> None:
-        """Paste the first advice of the alarms that changes something, until they have none, or wait for the next run."""
+        """Repeatedly run the first corrective command that the alarms suggest. Stop when none is left, or when a
+        suggestion repeats and the alarm must wait for the next scheduled run.
+        """
         pasted: list[tuple[Machine, str]] = []
         while advice := [(machine, line) for machine, screen in self.find_alarms() for line in _advice_in(screen)]:
             if advice[0] in pasted:
@@ -206,7 +220,7 @@ class User:
         return screen
 
     def let_timers_fire(self, *minutes: int, off: Machine | None = None) -> None:
-        """The timers fire after each of these pauses, except on a machine that is `off`."""
+        """Advance the clock by each of `minutes` in turn and fire the timers after each step, except on the machine `off`."""
         for pause in minutes:
             self._site.wait(timedelta(minutes=pause))
             if self._cluster.setup.has_archive:
@@ -221,9 +235,11 @@ class User:
                 self._site.note(f"ALERT {alert['state']}: {alert['text']}")
 
     def _await_archive(self) -> None:
-        """After a jump of the clock, an archive looks stalled until its next batch. In an accident, none may come.
+        """Wait for a new archive batch, because after a clock jump the archive appears stalled until then. During an
+        incident the wait may time out.
 
-        The archive notes the time once a second, so a batch right after the jump may still end before it.
+        The archive reads the time once per second, so a batch written just after the jump may still carry the earlier
+        time.
         """
         jumped, mounts = time.time() + 2, self._cluster.members[0].path("/mnt")
 
@@ -235,7 +251,9 @@ class User:
         wait_until(has_batch, SystemClock(), timeout=_BATCH_SECONDS, interval=0.3)
 
     def sleep(self) -> None:
-        """Let a night pass. Of several hosts, another one makes the backup if the first has not."""
+        """Simulate one night, including the nightly backup. With several hosts, the timers fire a second time so that
+        another host can take the backup if the first did not.
+        """
         self._site.wait_until("02:00")
         self.let_timers_fire(*((1, 15) if self._cluster.setup.hosts > 1 else (1,)))
         self._site.wait_until("10:00")
@@ -243,7 +261,9 @@ class User:
 
 
 def _advice_in(screen: Screen) -> list[str]:
-    """The settings of a screen, and its commands that change something. The one that `doctor` calls NEXT is the first."""
+    """Return the settings and corrective commands suggested in a command's output. Among the commands, the NEXT command
+    from `doctor` comes first.
+    """
     next_step = "".join(re.findall(r"^NEXT:.*\n", screen.text, re.MULTILINE))
     lines = (without_note(line).strip() for line in _COMMAND.findall(next_step + screen.text))
     commands = (line for line in lines if changes_something(line) and not _NO_ADVICE.search(line))

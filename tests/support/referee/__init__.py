@@ -1,13 +1,14 @@
-"""A referee for all that backstay says in a story. It knows the truth from the story, and backstay only by its text.
+"""A referee that checks backstay's messages against the facts known to a test scenario. It only sees backstay's text
+output.
 
-referee = Referee(stage)
-referee.hear(Truth(...))                  at any step: the timer, the alerts, `status`, `doctor`, `kube lost` and the console
-referee.check_job(host, line, screen)     after a job that has succeeded
-referee.check_step(before, after)         the screens before and after somebody has followed their advice
+    referee = Referee(stage)
+    referee.hear(Truth(...))                    # check alerts, `status`, `doctor`, `kube lost` and the console
+    referee.check_job(line, screen)             # check the output of a successful command
+    referee.check_step(line, before, after)     # check that following advice changed the output
 
-truth       what a story knows, and the statements that are compared with it
-sentences   finds the false sentences in a statement
-advice      finds the printed commands, and tells whether one has refused
-hearing     the `Referee`, and the `Stage` that a story gives it
-timer_stage the stage of `TimerHosts`; `cluster_stage` has that of a guest
+* `truth`: the known facts and the statements to compare with them
+* `sentences`: finds false claims in a statement
+* `advice`: finds suggested commands and detects whether they failed
+* `hearing`: the `Referee` and the `Stage` interface that a scenario implements
+* `timer_stage`, `cluster_stage`: the `Stage` for `TimerHosts` and for a test VM
 """

@@ -1,4 +1,4 @@
-"""Finds the commands that a screen tells people to type, and tells whether one has refused or has changed nothing. Pure."""
+"""Pure functions that extract suggested commands from backstay's output and detect whether a command failed or had no effect."""
 
 import re
 from collections.abc import Iterator
@@ -16,11 +16,11 @@ _NEVER_ENDS = re.compile(r"backstay (run|archive|console|serve)\s*$")
 _ERROR = re.compile(r"^(?:Error: |Traceback |warning: nothing was changed).*", re.MULTILINE)
 _CODE = re.compile(r"code: ([a-z-]+)")
 QUESTIONS = ("key-unavailable", "source-unclear")
-"""With these errors, a command asks a script for what a terminal would ask a person."""
+"""The error codes that a non-interactive command returns where an interactive one would prompt the user."""
 
 
 def printed_commands(text: str) -> Iterator[str]:
-    """The first command of each next step that can be pasted as it is, and needs no other work first."""
+    """Yield the first command of each suggested next step, if it can be run as is and has no prerequisites."""
     for step in _LABELLED.findall(text):
         words = " ".join(without_note(step).split())
         found = _COMMAND.search(words)
@@ -32,23 +32,23 @@ def printed_commands(text: str) -> Iterator[str]:
 
 
 def as_trial(line: str) -> str:
-    """`line` in a form that changes nothing."""
+    """Return a read-only form of the command `line`, adding `--dry-run` if necessary."""
     is_reading = not changes_something(line) or re.search(r"backstay kube (lost|get|history)", line)
     return line if is_reading else f"{line} --dry-run"
 
 
 def error_in(screen: str) -> str:
-    """The first line of the error on a screen; empty if it has none."""
+    """Return the first line of the error in a command's output, or an empty string if there is none."""
     found = _ERROR.search(screen)
     return found[0] if found else ""
 
 
 def refusal_in(screen: str, excused: tuple[str, ...] = QUESTIONS) -> str:
-    """As `error_in`, but an error with one of the `excused` codes is none."""
+    """Return the first line of the error in a command's output, unless its code is in `excused`."""
     code = _CODE.search(screen)
     return "" if code and code[1] in excused else error_in(screen)
 
 
 def essence(screen: str) -> str:
-    """What a screen says, without times and counts."""
+    """Normalise a command's output for comparison by removing times and counts."""
     return " ".join(re.sub(r"(?<!cp)\d+", "", screen).split())

@@ -1,4 +1,4 @@
-"""The stage of a real cluster in a guest, with its real timer."""
+"""The referee's interface to a real cluster in a test VM, which uses the real systemd timer."""
 
 import json
 from collections.abc import Sequence
@@ -25,7 +25,9 @@ _LAST_END = "systemctl show --value -p ExecMainExitTimestampMonotonic backstay-e
 
 
 class ClusterStage:
-    """Alerts go to a web hook on the guest, which keeps them in memory. The guest reaches no time server."""
+    """The referee's interface to a test VM. Alerts go to a webhook in the VM that stores them under /run. The clock
+    check is skipped because the VM has no time server.
+    """
 
     doctor = "sudo backstay doctor --skip clock"
     excused: tuple[str, ...] = ()
@@ -41,7 +43,7 @@ class ClusterStage:
         return datetime.fromtimestamp(int(self._host.check("date +%s")), UTC)
 
     def run_timer(self) -> None:
-        """Wait for a whole run that the timer starts from now on."""
+        """Wait until the timer has started a new scheduled run and that run has finished."""
         self._host.until(_NO_RUN)
         last = self._host.check(_LAST_END).strip()
         self._host.until(f'test "$({_LAST_END})" -gt {last}')

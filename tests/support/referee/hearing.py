@@ -1,4 +1,4 @@
-"""The referee asks all that speak, and pastes what they advise."""
+"""The referee, which collects backstay's alerts and command output, checks them, and tries the commands that they suggest."""
 
 import html
 import re
@@ -12,48 +12,52 @@ from tests.support.referee.truth import Speaker, Statement, Truth
 
 EVERYBODY = (Speaker.STATUS, Speaker.DOCTOR, Speaker.LOST, Speaker.CONSOLE)
 CONSOLE_PAGE = "sudo sh -c 'backstay status --html /run/page.html >/dev/null; cat /run/page.html; rm -f /run/page.html'"
-"""A line that prints the first page of the console."""
+"""A shell command that prints the HTML of the console's front page."""
 _SENDER = re.compile(r"\b[Oo]n (\w[\w.-]*)[:,]")
 _VERDICT = re.compile(r'class="verdict (?:head |notice )?(\w+)"')
 
 
 class Stage(Protocol):
-    """What the referee needs of a story."""
+    """The interface that a test scenario provides to the referee."""
 
     doctor: str
-    """The line that asks `doctor`, with the options of the story."""
+    """The `doctor` command line, including the scenario's options."""
     excused: tuple[str, ...]
-    """The codes of errors that only say what the stage lacks, such as an API server."""
+    """The error codes to tolerate because they only reflect something that the test environment does not have, such as
+    an API server.
+    """
 
     def now(self) -> datetime:
-        """The time on the hosts."""
+        """Return the current time on the hosts."""
 
     def run_timer(self) -> None:
-        """Let the timer of each host start one run."""
+        """Trigger one scheduled run on each host."""
 
     def alerts(self) -> Sequence[Any]:
-        """All alerts so far, as a web hook has got them."""
+        """Return all alerts that the webhook has received so far."""
 
     def type(self, host: str, line: str) -> str:
-        """Type a line. Returns its screen."""
+        """Run a command line on `host` and return its output."""
 
     def console_page(self, host: str) -> str:
-        """The HTML of the console's first page."""
+        """Return the HTML of the console's front page."""
 
 
 class FalseStatement(AssertionError):
-    """backstay has said something that the story knows to be false."""
+    """Raised when backstay's output contradicts a fact known to the test scenario."""
 
 
 class Referee:
-    """With `collects`, faults are only added to `faults`. Otherwise the first one raises `FalseStatement`."""
+    """Checks backstay's output against known facts. The first discrepancy raises `FalseStatement`, unless `collects` is
+    true, in which case discrepancies are appended to `faults`.
+    """
 
     def __init__(self, stage: Stage, *, collects: bool = False) -> None:
         self._stage, self._collects = stage, collects
         self._heard_alerts = 0
         self.faults: list[str] = []
         self.heard: list[Statement] = []
-        """The statements of the last hearing."""
+        """The statements collected by the last call to `hear`."""
 
     def hear(
         self,
@@ -63,7 +67,9 @@ class Referee:
         *,
         runs_timer: bool = True,
     ) -> list[Statement]:
-        """Run the timer, read the new alerts, and ask the `speakers` on `hosts`; by default on all. Returns what was said."""
+        """Trigger a scheduled run, then check the new alerts and the output of `speakers` on `hosts` (by default all
+        hosts). Returns the collected statements.
+        """
         if runs_timer:
             self._stage.run_timer()
         self.heard = self.new_alerts()
@@ -78,23 +84,27 @@ class Referee:
         return self.heard
 
     def new_alerts(self) -> list[Statement]:
-        """The alerts since the last call. A story calls this to skip those from before its present truth."""
+        """Return the alerts received since the last call. A scenario can call this to discard alerts that predate its
+        current facts.
+        """
         alerts = self._stage.alerts()
         new, self._heard_alerts = alerts[self._heard_alerts :], len(alerts)
         return [_statement_of(alert, self._stage.now()) for alert in new]
 
     def judge(self, said: Statement, truth: Truth) -> None:
-        """Compare one statement with the truth."""
+        """Check one statement against the known facts."""
         for fault in false_sentences(said, truth):
             self._report(fault, said.text)
 
     def check_job(self, line: str, screen: str) -> None:
-        """`screen` is that of a job which the story has seen succeed."""
+        """Check that the output of a command that is known to have succeeded does not contain an error."""
         if error := error_in(screen):
             self._report(f"`{line}` has succeeded, but says: {error}", screen)
 
     def check_step(self, line: str, before: str, after: str) -> None:
-        """The screen `before` has advised `line`. Somebody has typed that, and has asked again."""
+        """Check that following advice had an effect. `before` is the output that suggested `line`, and `after` is the
+        output after running it.
+        """
         if essence(before) == essence(after):
             self._report(f"`{line}` leads to the same screen", after)
 
@@ -114,12 +124,14 @@ class Referee:
         return Statement(speaker=speaker, host=about, time=self._stage.now(), text=text, line=line)
 
     def _try_advice(self, said: Statement, hosts: Sequence[str], tried: set[tuple[str, str]]) -> None:
-        """A command that changes something shows only its plan. Advice may send the reader to another of the `hosts`."""
+        """Try each command that a statement suggests, using `--dry-run` for commands that make changes. The advice may
+        refer to another of the `hosts`.
+        """
         for line in printed_commands(said.text):
             if said.speaker is Speaker.DOCTOR and _is_doctor(line):
                 self._report(f"{said}: `{line}` leads to the same screen", said.text)
             host = _named_host(said.text, line, hosts) or said.host
-            if _is_doctor(line) or (host, line) in tried:  # `doctor` is asked anyway, and with the story's options
+            if _is_doctor(line) or (host, line) in tried:  # `doctor` is run separately, with the scenario's options.
                 continue
             tried.add((host, line))
             screen = self._stage.type(host, as_trial(line))
@@ -136,7 +148,7 @@ class Referee:
 
 
 def page_text(page: str) -> str:
-    """The text of a page, after `ALL_GOOD` if it has a green verdict, and no warning."""
+    """Return the text of a console page, prefixed with `ALL_GOOD` if the page shows a healthy status and no warnings."""
     body = re.sub(r"(?s)<(style|script|svg)\b.*?</\1>", "", page)
     tones = set(_VERDICT.findall(body))
     text = html.unescape(re.sub(r"<[^>]+>", "", re.sub(r"</(p|h\d|div|tr|li)>", "\n", body)))
@@ -145,7 +157,9 @@ def page_text(page: str) -> str:
 
 
 def _named_host(text: str, line: str, hosts: Sequence[str]) -> str:
-    """The one of `hosts` on which `text` says to type `line`; empty if it names none. A writer's name may have a suffix."""
+    """Return the host on which `text` advises running `line`, or an empty string if it does not mention one of `hosts`.
+    The name in the text may have a suffix.
+    """
     words = " ".join(text.split())
     return next((host for host in hosts if re.search(rf"{re.escape(line)}` on {re.escape(host)}\b", words)), "")
 
@@ -155,7 +169,7 @@ def _is_doctor(line: str) -> bool:
 
 
 def _statement_of(alert: Any, now: datetime) -> Statement:
-    """`alert` is the JSON for a chat, or that for Alertmanager."""
+    """Convert an alert payload, in either chat webhook or Alertmanager format, to a `Statement`."""
     if isinstance(alert, list):
         notes = alert[0]["annotations"]
         text, is_end = f"{notes['summary']}\n{notes['description']}", alert[0]["startsAt"] == alert[0]["endsAt"]

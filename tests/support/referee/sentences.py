@@ -1,4 +1,4 @@
-"""Finds the false sentences in a statement: an all-clear, or a time, a state or a host that is not the right one. Pure."""
+"""Pure functions that find false claims in backstay's output: an unjustified all-clear, or an incorrect time, state or host."""
 
 import re
 from collections.abc import Iterator
@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from tests.support.referee.truth import Period, Speaker, Statement, Truth
 
 ALL_GOOD = "[all good]"
-"""What a page of the console has in place of its green colours."""
+"""The marker that represents a green status in the text version of a console page."""
 _ALL_CLEAR = {
     Speaker.STATUS: re.compile(r"\A(OK\b|All \d+ clusters are OK)"),
     Speaker.DOCTOR: re.compile(r"No problems found"),
@@ -39,17 +39,19 @@ _CHANGES = re.compile(rf"Changes were last archived {_AGE} ago")
 _UNITS = {"s": "seconds", "min": "minutes", "h": "hours", "day": "days", "days": "days"}
 _HOST = re.compile(r"\bcp\d+\b")
 _SLACK = timedelta(minutes=1)
-"""Between the story's look at its clock and the command's."""
+"""The tolerance for the delay between when the test and the command read the clock."""
 
 
 def false_sentences(said: Statement, truth: Truth) -> list[str]:
-    """A line for each fault."""
+    """Return a message for each claim in `said` that contradicts `truth`."""
     checks = (_all_clears, _members, _states, _times, _ages)
     return [f"{said}: {fault}" for check in checks for fault in check(said, truth)]
 
 
 def _all_clears(said: Statement, truth: Truth) -> Iterator[str]:
-    """`status`, the console and the alerts speak for etcd and its backups. Only `doctor` also speaks for kubectl."""
+    """Yield a message for each unjustified all-clear. `status`, the console and alerts cover etcd and its backups;
+    `doctor` also covers kubectl.
+    """
     hosts = [said.host] if said.host else truth.hosts
     broken = []
     if truth.serving is not None and not all(host in truth.serving for host in hosts):
@@ -77,7 +79,7 @@ def _members(said: Statement, truth: Truth) -> Iterator[str]:
         return
     for found in _SILENT_MEMBER.finditer(said.words):
         if found[1] and said.host in truth.cut_off:
-            continue  # a member that serves does not answer that host either
+            continue  # A partitioned host cannot reach healthy members either.
         if found[1] in truth.apart and said.words.startswith(_OTHER_CLUSTER, found.end()):
             continue
         if (name := found[1] or found[2]) in truth.serving:
@@ -115,7 +117,7 @@ def _times(said: Statement, truth: Truth) -> Iterator[str]:
 
 
 def _has_minute(period: Period, minute: str) -> bool:
-    """Whether a clock has shown `minute` during `period`."""
+    """Check whether the time `minute` (HH:MM) falls within `period`."""
     time = period.earliest.replace(second=0, microsecond=0)
     while time <= period.latest:
         if f"{time:%H:%M}" == minute:
@@ -131,7 +133,7 @@ def _ages(said: Statement, truth: Truth) -> Iterator[str]:
 
 
 def _is_age(found: re.Match[str], period: Period, now: datetime) -> bool:
-    """An age is rounded down to its unit."""
+    """Check whether a reported age is consistent with `period`, given that ages are rounded down to their unit."""
     unit = timedelta(**{_UNITS[found[2]]: 1})
     age = int(found[1]) * unit
     return now - age - unit - _SLACK <= period.latest and period.earliest <= now - age + _SLACK

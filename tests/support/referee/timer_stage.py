@@ -1,4 +1,4 @@
-"""The stage of `TimerHosts`, whose commands run in the test's process."""
+"""The referee's interface to `TimerHosts`, whose commands run in the test process."""
 
 import shlex
 from collections.abc import Sequence
@@ -11,7 +11,9 @@ from tests.support.backups.timer_hosts import TimerHosts
 
 
 class TimerStage:
-    """`running` are the hosts that are switched on. Each run of the timer comes two minutes after the last."""
+    """The referee's interface to `TimerHosts`. `running` lists the hosts that are powered on. Scheduled runs are two
+    minutes apart.
+    """
 
     doctor = "sudo backstay doctor --skip clock,space,releases,stalls"
     excused = ("api-unreachable",)

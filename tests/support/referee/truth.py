@@ -1,4 +1,6 @@
-"""What a story knows to be true, and what backstay has said. A fact that the story does not know is None, and is not checked."""
+"""Data types for the facts known to a test scenario and for backstay's statements. A fact that is None is unknown and
+is not checked.
+"""
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
@@ -8,7 +10,7 @@ from typing import NamedTuple
 
 
 class Period(NamedTuple):
-    """Something has happened between these times."""
+    """The time interval within which an event occurred."""
 
     earliest: datetime
     latest: datetime
@@ -16,27 +18,29 @@ class Period(NamedTuple):
 
 @dataclass(frozen=True, kw_only=True)
 class Truth:
-    """The world at one step. `hosts` are all that have ever existed. `serving` are those whose etcd serves."""
+    """The known facts at one step of a scenario. `hosts` lists every host that has ever existed, and `serving` lists
+    those with a healthy etcd.
+    """
 
     hosts: Collection[str]
     serving: Collection[str] | None = None
     cut_off: Collection[str] = ()
-    """The hosts that reach no other member."""
+    """The hosts that are partitioned from all other members."""
     apart: Collection[str] = ()
-    """The hosts that serve another cluster than the clients'."""
+    """The hosts whose etcd belongs to a different cluster from the one that clients use."""
     kubectl_works: bool | None = None
     backups_work: bool | None = None
     full_disks: Collection[str] | None = None
     """The hosts on which etcd's disk is full."""
     last_backup: Period | None = None
-    """Of the last one that was not an extra backup."""
+    """When the last backup was taken, excluding extra backups."""
     changes_saved: Period | None = None
-    """The last moment up to which some copy has every change."""
+    """The latest time up to which at least one repository has every change."""
     has_lost_data: bool | None = None
-    """Whether etcd was emptied or restored, and nobody has decided about that."""
+    """Whether etcd was wiped or restored and the operator has not yet dealt with the data loss."""
     saved_before_loss: Period | None = None
     deleted: Mapping[str, Period] | None = None
-    """The deleted namespaces."""
+    """The deleted namespaces and when each was deleted."""
 
 
 class Speaker(Enum):
@@ -51,18 +55,18 @@ class Speaker(Enum):
 
 @dataclass(frozen=True, kw_only=True)
 class Statement:
-    """What was said at a `time`, and on which `host`. That is empty for --hosts, which speaks for all of them."""
+    """One piece of backstay's output, with its time and host. `host` is empty for a `--hosts` command, which covers all hosts."""
 
     speaker: Speaker
     host: str
     time: datetime
     text: str
     line: str = ""
-    """What was typed."""
+    """The command line that produced the output."""
 
     @property
     def words(self) -> str:
-        """The text without the line breaks of a terminal."""
+        """The text with line wrapping removed."""
         return " ".join(self.text.split())
 
     def __str__(self) -> str:

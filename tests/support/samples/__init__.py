@@ -1,1 +1,1 @@
-"""Recorded data in `tests/data`, the programs that write it, and what earlier releases did."""
+"""Access to the recorded test data in `tests/data`, the scripts that generate it, and the output of earlier releases."""

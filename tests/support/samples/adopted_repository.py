@@ -1,4 +1,4 @@
-"""A golden repository of any release, with a root key that the tests have, and a host that may write to it."""
+"""Makes a golden repository from any release writable, by installing a root key known to the tests and admitting a new host."""
 
 import tarfile
 from contextlib import nullcontext
@@ -13,14 +13,15 @@ from tests.support.backups.format_1 import creating_format_1
 from tests.support.commands.repository_cli import RepositoryCli
 
 DATA = Path(__file__).parents[2] / "data"
-_AUDIT = DATA / "repository/audit.tar.xz"  # not a repository, only extra files for host-6084967.tar.xz
+# This archive is not a repository; it only adds files to host-6084967.tar.xz.
+_AUDIT = DATA / "repository/audit.tar.xz"
 GOLDEN_ARCHIVES = sorted(
     path for folder in ("repository", "hosts") for path in (DATA / folder).glob("*.tar.xz") if path != _AUDIT
 )
 
 
 def golden_host(archive: Path, directory: Path, capsys: pytest.CaptureFixture[str]) -> RepositoryCli:
-    """Admit a new host to a golden repository, without changing the repository's format."""
+    """Unpack a golden repository and admit a new host to it without changing its format."""
     golden = directory / "golden"
     with tarfile.open(archive) as packed:
         packed.extractall(golden)
@@ -41,7 +42,11 @@ def golden_host(archive: Path, directory: Path, capsys: pytest.CaptureFixture[st
 
 
 def replace_root_key(place: Path, root: SigningKey) -> None:
-    """Most golden data has no recovery kit. So sign the documents of the root key again; no other file depends on their bytes."""
+    """Replace a repository's root key with `root`, because most golden repositories have no recovery kit.
+
+    The documents signed by the root key are signed again, which is safe because no other file depends on their exact
+    bytes.
+    """
     previous = ""
     for path in (*sorted(place.glob("trust/*")), place / "backstay.json", *place.glob("confirmations/*")):
         fields = dict(read_document(path.read_bytes(), path.name).fields)

@@ -1,9 +1,9 @@
-"""Makes the small cluster that docs/course.md looks at: `python -m tests.support.samples.course_cluster DIRECTORY`, on a real API
-server.
+"""Generates the sample cluster used in docs/course.md: `python -m tests.support.samples.course_cluster DIRECTORY`.
 
-Everything that its examples show, in its order, on etcd, kube-apiserver and kube-controller-manager; a few lines stand in for
-scheduler and kubelet. Two snapshots come of it: before and after somebody deletes the namespace `production`. What is in
-`src/backstay/lab/course` was made so once; the labs, the pages and their tests read that.
+The objects from the course's examples are created in order on a real etcd, kube-apiserver and kube-controller-manager;
+the scheduler and kubelet are simulated. The result is two snapshots, from before and after the namespace `production`
+is deleted. The files in `src/backstay/lab/course`, which the labs, the documentation and their tests read, were
+generated this way.
 """
 
 import json
@@ -95,7 +95,7 @@ spec: {schedule: "0 */6 * * *", keep: 30}
 
 
 class Kubectl:
-    """kubectl at the cluster."""
+    """A kubectl wrapper for the sample cluster."""
 
     def __init__(self, plane: ControlPlane, kubernetes: Tool) -> None:
         self._plane = plane
@@ -122,7 +122,7 @@ class Kubectl:
         return found
 
     def run_pods(self, namespace: str) -> None:
-        """Do what scheduler and kubelet do: bind every pod to the node, and say that it runs."""
+        """Simulate the scheduler and kubelet by binding every pod to the node and marking it as running."""
         for pod in self.pods(namespace):
             name = pod["metadata"]["name"]
             if not pod["spec"].get("nodeName"):
@@ -133,7 +133,7 @@ class Kubectl:
                 path = f"/api/v1/namespaces/{namespace}/pods/{name}/binding"
                 self.kubectl(
                     f"create --raw {path} -f -", given=json.dumps(binding), fails=True
-                )  # a rollout may be quicker
+                )  # A rollout may already have replaced the pod.
             containers = [
                 {
                     "name": each["name"], "image": each["image"], "imageID": "", "ready": True, "restartCount": 0,
@@ -159,7 +159,7 @@ class Kubectl:
 
 
 def make(directory: Path, peer: Peer, kubernetes: Tool) -> None:
-    """The cluster from its birth to the accident; `before.db.xz` and `after.db.xz` appear in `directory`."""
+    """Build the cluster, delete the `production` namespace, and write `before.db.xz` and `after.db.xz` to `directory`."""
     with tempfile.TemporaryDirectory() as scratch:
         plane = ControlPlane(
             Path(scratch) / "plane",
@@ -213,7 +213,7 @@ def _live(cli: Kubectl) -> None:
 
 
 def _rolled_out(cli: Kubectl) -> bool:
-    """Whether the new pods run and the old ones are gone; does what a kubelet does for both."""
+    """Simulate the kubelet for new and terminating pods, then check whether the rollout is complete."""
     for pod in cli.pods("production"):
         if pod["metadata"].get("deletionTimestamp"):
             cli.kubectl(f"delete pod {pod['metadata']['name']} -n production --grace-period=0 --force", fails=True)

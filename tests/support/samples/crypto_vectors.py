@@ -1,4 +1,4 @@
-"""The test vectors that docs/formats/repository.md prints."""
+"""The test vectors published in docs/formats/repository.md."""
 
 SEALED = (
     "4253545931020100013529043132333435363738000000006465666768696a6b6c6d6e6f707172737475767778797a7b7c7d7e7f80818283"

@@ -1,12 +1,14 @@
-"""Golden files of five etcd releases in `tests/data/etcd`, and what etcd itself said about them (see its README.md).
+"""Access to the golden files of five etcd releases in `tests/data/etcd`, and to the results that etcd itself reported
+for them (see the README.md there).
 
-The one place that knows where they lie and how they are packed. Archives and expectations go by their path without the
-ending: `3.5.35/killed`, `damaged-dirs/3.5.35-torn-short`, `damaged/00-good`, `foreign-minimal/minimal`.
+Only this module knows where the files are and how they are packed. Archives and expectations are identified by their
+path without the extension: `3.5.35/killed`, `damaged-dirs/3.5.35-torn-short`, `damaged/00-good`,
+`foreign-minimal/minimal`.
 
-    golden.snapshot("3.5.35")                                     bytes of the snapshot file
-    golden.expectation("3.5.35/snapshot")                         what etcd 3.5.35 answered about it
-    golden.damaged("05-flip-in-value")                            bytes of a damaged snapshot
-    golden.unpack("3.5.35/killed", tmp_path / "data")             a data directory, the one that holds `member/`
+    golden.snapshot("3.5.35")                           # the bytes of the snapshot file
+    golden.expectation("3.5.35/snapshot")               # what etcd 3.5.35 reported for it
+    golden.damaged("05-flip-in-value")                  # the bytes of a corrupt snapshot
+    golden.unpack("3.5.35/killed", tmp_path / "data")   # a data directory (the parent of `member/`)
 """
 
 import json
@@ -23,36 +25,40 @@ def _names(pattern: str, ending: str) -> tuple[str, ...]:
 
 
 VERSIONS = ("3.4.23", "3.5.1", "3.5.35", "3.6.16", "3.7.3")
-"""The releases; each has a snapshot and a killed directory."""
+"""The etcd releases with golden files. Each has a snapshot and the data directory of a killed member."""
 
 KILLED = _names("*/killed.tar.xz", ".tar.xz")
-"""Data directories left by kill -9: `3.5.35/killed`."""
+"""The golden data directories left by `kill -9`, such as `3.5.35/killed`."""
 
 COMPACTING = _names("*/compacting.tar.xz", ".tar.xz")
-"""Data directories killed in the middle of a compaction: `3.5.35/compacting`."""
+"""The golden data directories of members killed during a compaction, such as `3.5.35/compacting`."""
 
 DAMAGED = tuple(name.removeprefix("damaged/") for name in _names("damaged/*.db.xz", ".db.xz"))
-"""Damaged snapshots, `00-good` among them: for `damaged()`, and as `damaged/NAME` for `expectation()`."""
+"""The names of the corrupt golden snapshots, plus the intact `00-good`. Pass a name to `damaged()`, or `damaged/NAME`
+to `expectation()`.
+"""
 
 DAMAGED_DIRS = _names("damaged-dirs/*.tar.xz", ".tar.xz")
-"""Damaged data directories: `damaged-dirs/3.5.35-torn-short`."""
+"""The corrupt golden data directories, such as `damaged-dirs/3.5.35-torn-short`."""
 
 FOREIGN_MINIMAL = "foreign-minimal/minimal"
-"""A directory that no etcd wrote and every etcd starts on."""
+"""A minimal data directory that was not written by etcd but that every etcd release can start from."""
 
 
 def snapshot(version: str) -> bytes:
-    """The snapshot that the release `version` saved, trailer included."""
+    """Return the golden snapshot saved by etcd `version`, including its checksum trailer."""
     return lzma.decompress((ROOT / version / "snapshot.db.xz").read_bytes())
 
 
 def damaged(name: str) -> bytes:
-    """The damaged snapshot `name`, one of `DAMAGED`."""
+    """Return the corrupt snapshot `name`, which must be in `DAMAGED`."""
     return lzma.decompress((ROOT / "damaged" / f"{name}.db.xz").read_bytes())
 
 
 def expectation(name: str) -> dict[str, Any]:
-    """What etcd said about the snapshot or directory `name`; `damaged` alone is the whole file of that folder."""
+    """Return the results that etcd reported for the snapshot or data directory `name`. For a directory name alone, such
+    as `damaged`, return its entire expectations file.
+    """
     own = ROOT / f"{name}.expect.json"
     if own.exists():
         found: dict[str, Any] = json.loads(own.read_bytes())
@@ -61,13 +67,13 @@ def expectation(name: str) -> dict[str, Any]:
     shared: dict[str, Any] = json.loads((ROOT / folder / "expect.json").read_bytes())
     if not entry or name == FOREIGN_MINIMAL:
         return shared
-    # The damaged snapshots share their file with the answers about the undamaged one.
+    # The file for the corrupt snapshots also holds the results for the intact snapshot.
     chosen: dict[str, Any] = shared.get("cases", shared)[entry]
     return chosen
 
 
 def unpack(archive_name: str, target: Path) -> Path:
-    """Unpack the data directory `archive_name` as `target`, with its modes; returns `target`."""
+    """Unpack the golden data directory `archive_name` to `target`, preserving file modes, and return `target`."""
     target.mkdir(mode=0o700, parents=True)
     with tarfile.open(ROOT / f"{archive_name}.tar.xz") as archive:
         archive.extractall(target, filter="tar")

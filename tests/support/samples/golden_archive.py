@@ -1,8 +1,9 @@
-"""Writes a repository with an archive, its host's state, and an encrypted store; see tests/data/repository/README.md.
+"""Generates golden data: a repository with a change archive, its host's state and an encrypted embedded server. See
+tests/data/repository/README.md.
 
-python -m tests.support.samples.golden_archive DIRECTORY [--rotate]
+    python -m tests.support.samples.golden_archive DIRECTORY [--rotate]
 
-Run it with the release that is to be remembered. With `--rotate`, the host gets a new signing key at the end.
+Run this with the release whose output is to be recorded. `--rotate` rotates the host's signing key at the end.
 """
 
 import json
@@ -25,19 +26,19 @@ LEASE_SECONDS = 7200
 
 
 class Host:
-    """Runs the commands of the release."""
+    """Runs the commands of the backstay release being recorded."""
 
     def __init__(self, directory: Path) -> None:
         self.directory, self.place, self.key = directory, directory / "place", directory / "operator.key"
         self._environment = os.environ | {"BACKSTAY_STATE_DIR": str(directory / "state")}
 
     def start(self, *arguments: object) -> subprocess.Popen[bytes]:
-        """Start a command."""
+        """Start a backstay command with JSON output."""
         words = [sys.executable, "-m", "backstay", *map(str, arguments), "-o", "json", "--quiet"]
         return subprocess.Popen(words, env=self._environment, stdout=subprocess.PIPE)
 
     def run(self, *arguments: object, may_refuse: bool = False) -> Any:
-        """The output of a command; None if it refuses."""
+        """Run a backstay command and return its JSON output, or None if it fails and `may_refuse` is true."""
         process = self.start(*arguments)
         printed, _ = process.communicate()
         if process.returncode and not may_refuse:
@@ -45,7 +46,7 @@ class Host:
         return None if process.returncode else json.loads(printed)
 
     def restored_revision(self, at: str) -> int | None:
-        """The revision that the release restores for `--at`."""
+        """Restore with `--at` and return the restored revision, or None if the restore fails."""
         target = self.directory / "restored.db"
         if self.run("restore", self.place, "--at", at, "--to", target, "-i", self.key, may_refuse=True) is None:
             return None
@@ -55,7 +56,9 @@ class Host:
 
     @contextmanager
     def archiving(self, etcd: Etcd, writer: Writer) -> Iterator[None]:
-        """The archive runs in this block, which begins with two empty batches and ends when all writes are stored."""
+        """Run `backstay archive` during the block. Waits for two empty batches before entering, and for all writes to
+        be archived before exiting.
+        """
         before = self._batches()
         process = self.start("archive", self.place, "--endpoints", etcd.endpoint, "--scale", "4")
         try:
@@ -71,14 +74,14 @@ class Host:
 
 
 class Writer:
-    """Writes to a store, and records its content after every revision."""
+    """Writes to a server and records its contents after every revision."""
 
     def __init__(self, client: Client) -> None:
         self._client, self.revision = client, 0
         self.contents: dict[int, dict[str, str]] = {}
 
     def write_round(self, name: str) -> None:
-        """Five revisions in three seconds: a new key with a lease, updates, and deletions."""
+        """Write five revisions over three seconds, including a key with a lease, updates and a deletion."""
         kv, lease = self._client.kv, self._client.lease.grant(LEASE_SECONDS).lease_id
         for write in (
             lambda: kv.put(f"/leased/{name}".encode(), name.encode(), lease=lease),
@@ -95,7 +98,7 @@ class Writer:
 
 
 def write_archive(directory: Path, *, rotates: bool) -> dict[str, Any]:
-    """Three backups and their archive; returns the content of every revision and the revision of every second."""
+    """Create three backups and a change archive. Return the expected contents at each revision and the revision at each second."""
     host = Host(directory)
     host.place.mkdir()
     host.run(
@@ -129,7 +132,9 @@ def write_archive(directory: Path, *, rotates: bool) -> dict[str, Any]:
 
 
 def write_encrypted_store(directory: Path) -> dict[int, dict[str, str]]:
-    """A store that has changed its key and was killed; returns the content of every revision."""
+    """Create the data directory of an encrypted embedded server that rotated its key and was then killed. Return its
+    contents at each revision.
+    """
     keys = directory / "store.keys"
     Host(directory).run("encryption", "new-key", keys)
     flags = {"encryption-config": str(keys), "log-level": "info"}
@@ -152,7 +157,7 @@ def _until(is_reached: Callable[[], bool]) -> None:
 
 
 def main(directory: Path, *, rotates: bool) -> None:
-    """Fill `directory`, which must be empty."""
+    """Write the golden files to `directory`, which must be empty."""
     expected = {"store": write_encrypted_store(directory)} | write_archive(directory, rotates=rotates)
     (directory / "expected.json").write_text(json.dumps(expected, indent=1) + "\n")
 

@@ -1,4 +1,6 @@
-"""Writes the golden silence note and the operator actions of the record: `python -m tests.support.samples.golden_audit`."""
+"""Generates the golden alert silence and the golden operations record entries for operator actions:
+`python -m tests.support.samples.golden_audit`.
+"""
 
 import tarfile
 import tempfile
@@ -33,7 +35,7 @@ def host_repository(directory: Path) -> Repository:
 
 
 def main() -> None:
-    """Write `audit.tar.xz`, unless it exists."""
+    """Write `audit.tar.xz`, failing if it already exists."""
     with tempfile.TemporaryDirectory() as name:
         repository = host_repository(Path(name))
         key = read_signing_key(next(Path(name).rglob("signing.key")).read_text(), "signing.key")

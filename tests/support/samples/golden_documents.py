@@ -1,4 +1,4 @@
-"""A repository with every kind of document, and every optional field; see tests/data/repository/README.md.
+"""Generates a golden repository with every document type and every optional field. See tests/data/repository/README.md.
 
 python -m tests.support.samples.golden_documents FILE
 """
@@ -51,7 +51,7 @@ ENTRIES = (
 
 
 def documented_repository() -> SampleRepository:
-    """The repository, in memory and not encrypted."""
+    """Return an unencrypted in-memory repository that contains every document type."""
     repo = SampleRepository(plaintext=True)
     repo.public = PUBLIC
     point = repo.back_up(small_history()).manifest
@@ -75,7 +75,7 @@ def documented_repository() -> SampleRepository:
 
 
 def meaning_of(store: BlobStore) -> dict[str, object]:
-    """All that the documents in `store` say."""
+    """Parse all documents in `store` and return their contents for comparison."""
     opened = open_repository(store, ())
     points = read_catalogue(opened).require_intact().points
     return {
@@ -96,7 +96,7 @@ def meaning_of(store: BlobStore) -> dict[str, object]:
 
 
 def documents_in(store: BlobStore) -> dict[str, str]:
-    """The text of each signed document, by its name."""
+    """Return the text of each signed document, keyed by name."""
     names = (blob.name for blob in store.list() if not blob.name.startswith("runs/"))
     return {name: b"".join(store.get(name)).decode() for name in names}
 

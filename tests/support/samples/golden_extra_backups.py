@@ -1,6 +1,9 @@
-"""Writes what two hosts store about deleted namespaces, and a manual start; see tests/data/hosts/README.md.
+"""Generates golden data for the state that two hosts store about deleted namespaces, and for a manually started etcd.
+See tests/data/hosts/README.md.
 
-python -m tests.support.samples.golden_extra_backups DIRECTORY       with the release that is to be remembered
+Run this with the release whose output is to be recorded:
+
+    python -m tests.support.samples.golden_extra_backups DIRECTORY
 """
 
 import json
@@ -46,7 +49,9 @@ def run_timers(hosts: TimerHosts, cluster: Namespaces) -> None:
 
 
 def delete_namespaces(hosts: TimerHosts, cluster: Namespaces) -> None:
-    """One comes back, and production stays deleted. No scheduled backup has its Secret."""
+    """Delete and recreate one namespace, then delete `production` just after adding a Secret that is not in any
+    scheduled backup.
+    """
     cluster.delete("team-0")
     run_timers(hosts, cluster)
     cluster.create("team-0")
@@ -82,7 +87,7 @@ def write_hosts(root: Path, copies: list[str]) -> None:
 
 
 def write(directory: Path) -> None:
-    """Fill `directory`, which must be empty."""
+    """Write the golden files to `directory`, which must be empty."""
     write_hosts(directory / "format-2", ["near", "files"])
     write_hosts(directory / "plain", ["files"])
     save_start(ManualEtcd(START.describe(), START), directory)

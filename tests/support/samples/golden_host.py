@@ -1,7 +1,9 @@
-"""Writes what a host leaves behind that has backed up, maintained and copied for a while; see tests/data/repository/README.md.
+"""Generates golden data for a host that has taken, maintained and copied backups for some time. See
+tests/data/repository/README.md.
 
-python -m tests.support.samples.golden_host DIRECTORY
-    with the release that is to be remembered, through its command line alone
+The script only uses the CLI. Run it with the release whose output is to be recorded:
+
+    python -m tests.support.samples.golden_host DIRECTORY
 """
 
 import json
@@ -18,13 +20,13 @@ ALLOWED = ("--allow", "young-points", "--allow", "many-points", "--allow", "head
 
 
 def go_on(cluster: Cluster, number: int) -> None:
-    """What is written after the backup of a round."""
+    """Make the writes that follow the backup in round `number`."""
     cluster.put(b"number", b"%d" % number)
     cluster.put(b"number", b"%d again" % number)
 
 
 def write(directory: Path) -> None:
-    """Fill `directory`, which must be empty."""
+    """Write the golden files to `directory`, which must be empty."""
 
     def backstay(*arguments: object) -> Any:
         words = [sys.executable, "-m", "backstay", *map(str, arguments), "-o", "json", "--quiet"]

@@ -1,4 +1,6 @@
-"""A repository with every kind of entry in its record: `python -m tests.support.samples.golden_record DIRECTORY`."""
+"""Generates a golden repository whose operations record contains every kind of entry:
+`python -m tests.support.samples.golden_record DIRECTORY`.
+"""
 
 import sys
 from datetime import timedelta
@@ -37,7 +39,7 @@ ENTRIES = (
 
 
 def write(directory: Path) -> None:
-    """Write `place/` and `operator.key`."""
+    """Write the repository `place/` and its private key `operator.key` to `directory`."""
     (directory / "place").mkdir(parents=True)
     place = SampleRepository(LocalStore(directory / "place"), spill=directory)
     place.back_up(small_history())

@@ -1,4 +1,6 @@
-"""Writes a repository whose recovery kit was replaced: python -m tests.support.samples.golden_replaced_kit DIRECTORY"""
+"""Generates a golden repository whose recovery kit was replaced: `python -m tests.support.samples.golden_replaced_kit
+DIRECTORY`.
+"""
 
 import shutil
 import sys
@@ -26,7 +28,7 @@ def write(directory: Path) -> None:
     must("recipient", "rotate", place, "--root-key", kit)
     cluster.put(b"after", b"the replacement")
     must("backup", place, "--from", cluster.file(work / "after.db"))
-    for file in (kit, old_kit):  # the comments name this directory
+    for file in (kit, old_kit):  # Strip the comments, which contain this directory's path.
         file.write_text("".join(line for line in file.read_text().splitlines(True) if not line.startswith("#")))
     shutil.rmtree(work)
     shutil.rmtree(place / "gc", ignore_errors=True)

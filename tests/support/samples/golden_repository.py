@@ -1,4 +1,4 @@
-"""Writes a golden repository of the present format; see tests/data/repository/README.md.
+"""Generates a golden repository in the current format. See tests/data/repository/README.md.
 
 python -m tests.support.samples.golden_repository DIRECTORY
 """
@@ -21,7 +21,7 @@ from tests.support.backups.sample_repository import small_history
 
 
 def write(directory: Path) -> None:
-    """Fill `directory`, which must be empty."""
+    """Write the golden files to `directory`, which must be empty."""
     expected: dict[str, list[dict[str, object]]] = {}
     for name in ("sealed", "plaintext"):
         (directory / name).mkdir()
@@ -47,7 +47,7 @@ def write(directory: Path) -> None:
         repo.expire(repo.catalogue().points[1:2])
         repo.fade(repo.catalogue().points[:1])
         assert repo.merge().rows == 1
-        # The files have this machine's times.
+        # Switch to the real clock, because file modification times are real.
         repo.now = SystemClock().now()
         written = (repo.now - timedelta(days=9)).timestamp()
         for path in (directory / name).rglob("*"):

@@ -1,6 +1,9 @@
-"""Writes a host on which `recover --pki restore` has replaced a new installation; see tests/data/recover/README.md.
+"""Generates golden data for a host on which `recover --pki restore` has replaced a new installation. See
+tests/data/recover/README.md.
 
-python -m tests.support.samples.golden_saved_pki DIRECTORY       with the release whose output is to be recorded
+Run this with the release whose output is to be recorded:
+
+    python -m tests.support.samples.golden_saved_pki DIRECTORY
 """
 
 import hashlib
@@ -25,7 +28,7 @@ def pki_hashes(root: Path) -> dict[str, str]:
 
 
 def placeholders(plane: ControlPlane) -> dict[str, str]:
-    """Return the text that each placeholder in the golden journal stands for on this host."""
+    """Map each placeholder in the golden journal to its value on this host."""
     return {
         "<root>": str(plane.root),
         "<etcd>": str(peers.newest().etcd),
@@ -50,7 +53,7 @@ def _install(plane: ControlPlane) -> None:
 
 
 def write(directory: Path) -> None:
-    """Fill `directory`, which must be empty."""
+    """Write the golden files to `directory`, which must be empty."""
     scratch = directory / "scratch"
     with ControlPlane(scratch / "host", peers.newest(), name="cp1") as plane:
         _install(plane)

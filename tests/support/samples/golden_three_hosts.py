@@ -1,6 +1,9 @@
-"""Writes what three hosts leave behind that have taken turns and were recovered together; see tests/data/hosts/README.md.
+"""Generates golden data for three hosts that took backups in turn and were then recovered together. See
+tests/data/hosts/README.md.
 
-python -m tests.support.samples.golden_three_hosts DIRECTORY       with the release that is to be remembered
+Run this with the release whose output is to be recorded:
+
+    python -m tests.support.samples.golden_three_hosts DIRECTORY
 """
 
 import contextlib
@@ -28,7 +31,7 @@ KEYS = 20
 
 
 def backstay(plane: ControlPlane, now: datetime, *words: object) -> Any:
-    """Type a command on the host of `plane` at the time `now`."""
+    """Run a backstay command on the host `plane` with the clock set to `now`, and return its JSON output."""
     environment = {
         "BACKSTAY_HOST_ROOT": str(plane.root),
         "BACKSTAY_STATE_DIR": str(plane.path(STATE)),
@@ -46,14 +49,14 @@ def backstay(plane: ControlPlane, now: datetime, *words: object) -> Any:
 
 
 def take_turns(hosts: Hosts, night: datetime) -> None:
-    """The timers of all hosts fire, three times."""
+    """Simulate three scheduled runs on every host, starting at the time `night`."""
     for minutes in (0, 4, 5):
         for plane in hosts:
             backstay(plane, night + timedelta(minutes=minutes), "run", "--once")
 
 
 def write(directory: Path) -> None:
-    """Fill `directory`, which must be empty."""
+    """Write the golden files to `directory`, which must be empty."""
     today = datetime.now(UTC).replace(hour=2, minute=0, second=0, microsecond=0)
     begin, scratch = today - timedelta(days=NIGHTS, hours=12), directory / "scratch"
     with contextlib.chdir(directory), Hosts(scratch, peers.newest()) as hosts:

@@ -1,6 +1,9 @@
-"""Writes what the timers of two hosts store with `keep_changes`; see tests/data/hosts/README.md.
+"""Generates golden data from the scheduled runs of two hosts with `keep_changes` enabled. See
+tests/data/hosts/README.md.
 
-python -m tests.support.samples.golden_timer_archive DIRECTORY       with the release that is to be remembered
+Run this with the release whose output is to be recorded:
+
+    python -m tests.support.samples.golden_timer_archive DIRECTORY
 """
 
 import json
@@ -27,7 +30,9 @@ def run_timers(hosts: TimerHosts) -> None:
 
 
 def write(root: Path) -> None:
-    """Create `root`. Only the batches of the timer have the values of `COUNTER`, and the Secret of the day."""
+    """Write the golden files to the new directory `root`. The values of `COUNTER` and the Secret `today` exist only in
+    archive batches.
+    """
     with (
         timer_hosts(root) as hosts,
         EtcdProcess(peers.newest(), root / "etcd/data") as etcd,

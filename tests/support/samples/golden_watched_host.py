@@ -1,6 +1,9 @@
-"""Writes what a host stores about assessments, a deletion and etcd's health; see tests/data/hosts/README.md.
+"""Generates golden data for the state that a host stores about backup assessments, a mass deletion and etcd's health.
+See tests/data/hosts/README.md.
 
-python -m tests.support.samples.golden_watched_host DIRECTORY       with the release that is to be remembered
+Run this with the release whose output is to be recorded:
+
+    python -m tests.support.samples.golden_watched_host DIRECTORY
 """
 
 import shutil
@@ -18,7 +21,7 @@ DELETED = [f"/registry/configmaps/shop/settings-{number}".encode() for number in
 
 
 def write(directory: Path) -> None:
-    """Fill `directory`, which must be empty."""
+    """Write the golden files to `directory`, which must be empty."""
     plane = ControlPlane(directory / "root", peers.newest())
     plane.path(KEYS).write_text(configuration(RIGHT_KEY, "identity"))
     plane.write_manifest("kube-apiserver", [*plane.commands()["kube-apiserver"], FLAG])

@@ -1,11 +1,12 @@
-"""Real clusters' snapshots in `tests/data/kubernetes`, and what their API servers said of every object (see its README.md).
+"""Access to the snapshots of real clusters in `tests/data/kubernetes`, and to the JSON that their API servers returned
+for each object (see the README.md there).
 
-case = kubernetes_cases.case("k1.37.2-mixed", tmp_path)
-case.snapshot                          the unpacked file
-case.lines()                           one dictionary per key: `key`, `modRevision`, `json`, ...
-case.is_compared(line)                 whether `json` is the stored form as the server prints it
-case.excepted(key)                     paths that may differ
-case.encryption                        the options that open it
+    case = kubernetes_cases.case("k1.37.2-mixed", tmp_path)
+    case.snapshot               # the unpacked snapshot file
+    case.lines()                # one dict per key: `key`, `modRevision`, `json`, ...
+    case.is_compared(line)      # whether backstay's output must match `json`
+    case.excepted(key)          # the JSON paths that may differ
+    case.encryption             # the options needed to decrypt the snapshot
 """
 
 import functools
@@ -20,12 +21,12 @@ ROOT = Path(__file__).resolve().parents[2] / "data" / "kubernetes"
 NAMES = tuple(sorted(path.parent.name for path in ROOT.glob("*/snapshot.db.xz")))
 
 _CONFIGURATIONS = ("encryption-3.yaml", "encryption.yaml")
-"""The first that exists opens everything."""
+"""The EncryptionConfiguration file names to try. The first one that exists can decrypt all of a case's values."""
 
 
 @dataclass(frozen=True)
 class Case:
-    """One snapshot and its answers."""
+    """A recorded snapshot and the API server's responses for its objects."""
 
     name: str
     snapshot: Path
@@ -55,11 +56,13 @@ class Case:
 
     @property
     def is_real(self) -> bool:
-        """Whether people and controllers made its objects; those of the raw case are random."""
+        """Whether the objects were created by users and controllers. In the `-raw` case they are randomly generated."""
         return not self.name.endswith("-raw")
 
     def is_compared(self, line: dict[str, Any]) -> bool:
-        """Whether the server's JSON must be ours. Random objects of versions that are not served are left out."""
+        """Check whether backstay's JSON for this object must match the API server's. Random objects stored in versions
+        that are not served are excluded.
+        """
         is_converted = "not served" in line.get("note", "") and line["storedKind"] != "CustomResourceDefinition"
         return line["json"] is not None and (self.is_real or not is_converted)
 
@@ -72,12 +75,14 @@ class Case:
         return found
 
     def excepted(self, key: str) -> set[str]:
-        """Paths that may differ: whatever the server changes in random objects, and a default behind an alpha gate."""
+        """Return the JSON paths that may differ for `key`: fields that the server changes in random objects, or a
+        default that depends on an alpha feature gate.
+        """
         return {".spec.containers[].resizePolicy"} if self.is_real else self._excepted.get(key, set())
 
 
 def case(name: str, directory: Path) -> Case:
-    """The case `name`, its snapshot unpacked into `directory`."""
+    """Return the test case `name`, unpacking its snapshot into `directory`."""
     path = directory / f"{name}.db"
     if not path.exists():
         path.write_bytes(lzma.decompress((ROOT / name / "snapshot.db.xz").read_bytes()))
@@ -85,7 +90,7 @@ def case(name: str, directory: Path) -> Case:
 
 
 def differences(ours: Any, theirs: Any, path: str = "") -> Iterator[str]:
-    """The paths at which two JSON values differ, lists written as `[]`; integers are compared exactly."""
+    """Yield the paths at which two JSON values differ, with list indices written as `[]`. Integers are compared exactly."""
     if isinstance(ours, dict) and isinstance(theirs, dict):
         for name in ours.keys() | theirs.keys():
             if name in ours and name in theirs:

@@ -1,4 +1,4 @@
-"""The recorded samples of Kubernetes' types."""
+"""Access to the recorded sample objects for Kubernetes API types."""
 
 import functools
 import tarfile

@@ -1,10 +1,10 @@
-"""The program of a released commit, from the history of this repository: for tests of upgrades.
+"""Runs an earlier backstay release from this repository's Git history, for upgrade tests.
 
     with ReleasedProgram("b7ff140b", directory, environment) as old:
-        old("list", "/mnt/backups", "-o", "json")           a command line, in one process that stays; what it prints
-        with old.store("/var/lib/store") as endpoint: ...   its `serve`
+        old("list", "/mnt/backups", "-o", "json")           # runs a command and returns its output
+        with old.store("/var/lib/store") as endpoint: ...   # runs the release's embedded server
 
-It uses the libraries of this environment, and no Rust extension.
+The release runs in one long-lived process, with this environment's libraries and without the Rust extension.
 """
 
 import io
@@ -39,7 +39,7 @@ RELEASES = (
     "b7ff140b",
     "6084967",
 )
-"""The released commits, the newest first."""
+"""The Git commits of the releases, newest first."""
 _SANDBOX = f'__import__("os").environ.get("{SANDBOX_VARIABLE}", "")'
 _DEFAULTS = {
     "*personal, SYSTEM)": f"*personal, Path({_SANDBOX} + str(SYSTEM)))",
@@ -51,7 +51,7 @@ _DEFAULTS = {
     "in discover().found": f'in discover(Path({_SANDBOX} or "/")).found',
     "if listens(options.endpoints[0]):": f"if not {_SANDBOX} and listens(options.endpoints[0]):",
 }
-# This runs in the released source tree, so it imports the names of that time.
+# This script runs against the old release's source, so it uses that release's module names.
 _PROGRAM = """
 import contextlib, io, json, os, sys
 try:
@@ -79,7 +79,9 @@ for line in sys.stdin:
 
 
 def source_of(release: str, directory: Path) -> Path:
-    """The program as it was released, except for the defaults of the machine."""
+    """Extract the source code of `release` to `directory` and return its `src` directory. Releases without sandbox
+    support are patched to use the test sandbox.
+    """
     packed = subprocess.run(
         ["git", "-C", str(ROOT), "archive", release, "src"],
         env=os.environ | REAL_HOME,
@@ -96,7 +98,10 @@ def source_of(release: str, directory: Path) -> Path:
 
 
 def _confine_to_sandbox(source: Path) -> None:
-    """Releases before 0.8.0 know no sandbox, and would use the configuration, the state and the etcd of this machine."""
+    """Patch a release's default paths to use the test sandbox.
+
+    Releases before 0.8.0 have no sandbox support and would otherwise use this machine's configuration, state and etcd.
+    """
     for file in source.rglob("*.py"):
         text = original = file.read_text()
         for default, replacement in _DEFAULTS.items():
@@ -106,11 +111,11 @@ def _confine_to_sandbox(source: Path) -> None:
 
 
 class ReleasedProgram:
-    """One process of the release."""
+    """A long-lived process that runs the commands of an earlier backstay release."""
 
     def __init__(self, release: str, directory: Path, environment: Mapping[str, str]) -> None:
         self.err = ""
-        """What the last command has printed on standard error."""
+        """The standard error output of the last command."""
         settings = {**os.environ, **environment, "PYTHONPATH": str(source_of(release, directory))}
         self._process = subprocess.Popen(
             [sys.executable, "-c", _PROGRAM], stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=settings, text=True
@@ -126,18 +131,18 @@ class ReleasedProgram:
         self._process.communicate()
 
     def __call__(self, *words: object, status: int = 0) -> str:
-        """Run a command line; returns what it prints."""
+        """Run a command, assert that it exits with `status` and return its standard output."""
         found, printed, self.err = self._ask("run", [str(each) for each in words])
         assert found == status, f"{words[0]}: {printed}{self.err}"
         return str(printed)
 
     def execute(self, code: str) -> None:
-        """Run Python code in the process, for example to set its clock."""
+        """Run Python code in the release's process, for example to set its clock."""
         self._ask("python", code)
 
     @contextmanager
     def store(self, directory: Path) -> Iterator[str]:
-        """Serve the data directory in this block; the endpoint."""
+        """Run the release's embedded server on `directory` during the block, and yield its endpoint."""
         endpoint, _, _ = self._ask("serve", str(directory))
         try:
             yield endpoint

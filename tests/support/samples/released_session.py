@@ -1,10 +1,11 @@
-"""Commands with `-o json` as a script would have written them for a released version, and what it found in their output.
+"""Records the structure of the `-o json` output that scripts written for earlier releases depend on.
 
-`tests/data/released_output.json` has the lines of one session, each with its exit status and the fields of its output. They run in
-one process, on two snapshots, a repository, a served store and a configuration with every key; `tests/docs/test_released.py`
-compares. At a release, enter new lines with `null`, and then add what all lines print now:
+`tests/data/released_output.json` lists the commands of one session, each with its exit status and output fields. The
+commands run in one process against two snapshots, a repository, an embedded server and a configuration that uses every
+setting. `tests/docs/test_released.py` compares the results. For a release, add new commands with the value `null`, then
+record the current output using an empty working directory:
 
-    python -m tests.support.samples.released_session DIRECTORY        an empty directory to work in
+    python -m tests.support.samples.released_session DIRECTORY
 """
 
 import json
@@ -64,11 +65,13 @@ accept_warnings = ["disk-low"]
 keep_changes = "7d"
 keys_elsewhere = false
 """
-"""Every key of the released commit but those of certificates and companions, which name files of their own."""
+"""A configuration that uses every released setting except those for certificates and control-plane files, which need
+additional files.
+"""
 
 
 def outputs(lines: Iterable[str], root: Path) -> dict[str, dict[str, Any]]:
-    """The exit status and the fields of every line. `root` is an empty directory and the current one."""
+    """Run each command and return its exit status and output fields. `root` must be empty and must be the current directory."""
     found = {}
     with Etcd(in_process=True) as etcd:
         environment = prepared(root, etcd)
@@ -82,7 +85,9 @@ def outputs(lines: Iterable[str], root: Path) -> dict[str, dict[str, Any]]:
 
 
 def prepared(root: Path, etcd: Etcd) -> dict[str, str]:
-    """Two snapshots, a configuration and empty places in `root`; the environment of the session."""
+    """Create two snapshots, a configuration and empty destination directories in `root`, and return the session's
+    environment variables.
+    """
     for name in PLACES:
         (root / name).mkdir()
     cluster = shop()
@@ -102,7 +107,9 @@ def prepared(root: Path, etcd: Etcd) -> dict[str, str]:
 
 
 def fields(value: object) -> Any:
-    """The value with the kind of each thing in the place of the thing; a list is described by one element that has it all."""
+    """Return the structure of a JSON value, with each scalar replaced by its type. A list is represented by one element
+    that merges all of its elements.
+    """
     if isinstance(value, dict):
         return {re.sub(r"\d+", "#", name): fields(each) for name, each in value.items()}
     if isinstance(value, list):
@@ -116,7 +123,7 @@ def fields(value: object) -> Any:
 
 
 def united(one: Any, other: Any) -> Any:
-    """What two elements of a list have together."""
+    """Merge the structures of two list elements."""
     if isinstance(one, dict) and isinstance(other, dict):
         return one | {name: united(one.get(name), each) for name, each in other.items()}
     if isinstance(one, list) and isinstance(other, list):
@@ -125,7 +132,7 @@ def united(one: Any, other: Any) -> Any:
 
 
 def missed(released: Any, today: Any, path: str = "") -> Iterator[str]:
-    """What a program that read `released` no longer finds."""
+    """Yield a message for each field of the released output that is missing or has changed in the current output."""
     if released is None:
         return
     if isinstance(released, dict) and isinstance(today, dict):
@@ -141,7 +148,9 @@ def missed(released: Any, today: Any, path: str = "") -> Iterator[str]:
 
 
 def main(directory: Path) -> None:
-    """Describe every line as it is now; refused if that would take back something that was released."""
+    """Record the current output structure of every command, or exit with an error if a released field has been removed
+    or changed.
+    """
     released = json.loads(FILE.read_text())
     os.chdir(directory)
     today = outputs(released, directory)

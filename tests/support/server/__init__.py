@@ -1,1 +1,1 @@
-"""Our own store and server: started, loaded, killed and compared with etcd."""
+"""Helpers that start, load and kill the embedded server and compare it with etcd."""

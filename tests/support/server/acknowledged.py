@@ -1,4 +1,4 @@
-"""Writing until somebody dies: a thread that remembers which writes were acknowledged, and what is there afterwards.
+"""A background writer that records acknowledged writes, for checking that they survive a server crash.
 
 with writing(client) as writer:
     writer.wait_for(100)
@@ -20,7 +20,9 @@ WAIT_SECONDS = 60.0
 
 
 class Writer(threading.Thread):
-    """Writes numbered keys until it is told to stop. A write that failed is given up: whether it happened is not known."""
+    """A thread that writes numbered keys until it is stopped. Failed writes are not retried or recorded, because their
+    outcome is unknown.
+    """
 
     def __init__(self, client: Client, prefix: str = "written") -> None:
         super().__init__()
@@ -46,18 +48,18 @@ class Writer(threading.Thread):
                 self._moved.notify_all()
 
     def wait_for(self, more: int) -> None:
-        """Return when so many further writes were acknowledged."""
+        """Wait until `more` additional writes have been acknowledged."""
         with self._moved:
             wanted = len(self._acknowledged) + more
             assert self._moved.wait_for(lambda: len(self._acknowledged) >= wanted, timeout=WAIT_SECONDS)
 
     def stop(self) -> None:
-        """Stop writing, and wait for the write that is under way."""
+        """Stop writing and wait for any write in progress."""
         self._is_over.set()
         self.join()
 
     def promised(self) -> dict[str, str]:
-        """Every key that must be there, and its value."""
+        """Return the keys and values of all acknowledged writes."""
         return {self._key(number): str(number) for number in self._acknowledged}
 
     def _key(self, number: int) -> str:
@@ -66,7 +68,7 @@ class Writer(threading.Thread):
 
 @contextlib.contextmanager
 def writing(client: Client, prefix: str = "written") -> Iterator[Writer]:
-    """A writer that has stopped when the block is over."""
+    """Run a `Writer` for the duration of the block."""
     writer = Writer(client, prefix)
     writer.start()
     try:
@@ -76,7 +78,7 @@ def writing(client: Client, prefix: str = "written") -> Iterator[Writer]:
 
 
 def write_entries(client: Client, count: int) -> None:
-    """Add `count` entries to the log, quickly, and through an election: each is a put of the key `entries`."""
+    """Add `count` WAL entries by writing the key `entries` concurrently, with retries in case of an election."""
 
     def put(_: int) -> None:
         retry(lambda: client.kv.put(b"entries", b"1"), SystemClock(), on=(BackstayError,), timeout=WAIT_SECONDS)
@@ -86,6 +88,6 @@ def write_entries(client: Client, count: int) -> None:
 
 
 def held(client: Client) -> dict[str, str]:
-    """Every key and its value, as text."""
+    """Return all keys and values as strings."""
     found = client.kv.range(b"\0", range_end=b"\0")
     return {item.key.decode(): item.value.decode() for item in found.items}

@@ -1,4 +1,6 @@
-"""Cuts the power under a store whose log is adopted afterwards."""
+"""Simulates a cluster-wide power failure to test reading a data directory with `adopt_log`, which also applies
+uncommitted WAL entries.
+"""
 
 from contextlib import ExitStack
 from pathlib import Path
@@ -16,7 +18,10 @@ WRITERS = 4
 
 
 def cut_the_power(peer: Peer, place: Path, *, writes: int) -> int:
-    """Kill all members of a busy cluster; gives how many writes are missing without the whole log."""
+    """Kill all members of a busy cluster and assert that the full WAL contains every acknowledged write.
+
+    Returns the number of acknowledged writes that are missing if only committed entries are applied.
+    """
     with EtcdCluster(peer, place) as cluster, ExitStack() as stack:
         members = list(cluster.members.values())
         clients = [
@@ -46,7 +51,7 @@ def held(store: OpenedStore) -> dict[str, str]:
 
 
 def last_entry(directory: Path) -> tuple[int, int]:
-    """Term and index, by which a leader is chosen."""
+    """Return the term and index of the last WAL entry, which Raft compares when electing a leader."""
     paths = sorted((directory / "member" / "wal").glob("*.wal"))
     log = wal.read_log([wal.Segment(path.name, path.read_bytes()) for path in paths])
     return log.entries[-1].term, log.entries[-1].index

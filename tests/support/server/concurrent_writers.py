@@ -1,6 +1,6 @@
-"""Many writes at once to a server that may die of them, and what is there afterwards.
+"""Helpers that send concurrent writes to a server until it fails, and read back its contents.
 
-acknowledged = write_until_broken(server)       {key: value} of every write whose answer came
+acknowledged, _ = write_until_broken(server)
 assert acknowledged.items() <= everything(server).items()
 """
 
@@ -19,7 +19,9 @@ Contents = dict[bytes, bytes]
 def write_until_broken(
     server: EtcdProcess, *, limit: int = 1_000_000, value_size: int = 20, prefix: bytes = b"key"
 ) -> tuple[Contents, set[grpc.StatusCode]]:
-    """Write numbered keys, several at once, until one fails or `limit` were acknowledged; those, and how others failed."""
+    """Write numbered keys concurrently until a write fails or `limit` writes are acknowledged. Return the acknowledged
+    writes and the gRPC status codes of the failures.
+    """
     acknowledged: Contents = {}
     codes: set[grpc.StatusCode] = set()
     with grpc.insecure_channel(server.address) as channel:
@@ -41,7 +43,7 @@ def write_until_broken(
 
 
 def everything(server: EtcdProcess) -> Contents:
-    """Every key and its value."""
+    """Return all keys and values on the server."""
     contents: Contents = {}
     with grpc.insecure_channel(server.address) as channel:
         start, more = b"\0", True
@@ -55,7 +57,7 @@ def everything(server: EtcdProcess) -> Contents:
 
 
 def hash_kv(server: EtcdProcess) -> tuple[int, int, int]:
-    """The hash of everything, the revision it is of, and the compact revision."""
+    """Return the server's HashKV as (hash, revision, compact revision)."""
     with grpc.insecure_channel(server.address) as channel:
         answer = wire.ask_raw(channel, "Maintenance/HashKV", rpc.HashKVRequest(), rpc.HashKVResponse)
     return answer.hash, answer.hash_revision, answer.compact_revision

@@ -1,4 +1,4 @@
-"""Stores with a past, and ways to damage them: pages overwritten, cut off, written over in the middle of a value."""
+"""Helpers that build etcd databases with a realistic history and then corrupt their pages."""
 
 import random
 from collections.abc import Collection, Mapping
@@ -15,7 +15,9 @@ FEW_BYTES = 8
 
 
 def write_history(client: Client, chance: random.Random, count: int, mods: dict[bytes, int]) -> None:
-    """Writes as an API server makes them: each names the revision that it replaces, a few are refused, and some delete."""
+    """Write a random history of compare-and-swap transactions like an API server's, including some deletions and some
+    failed comparisons.
+    """
     lease = client.lease.grant(5000).lease_id
     for number in range(count):
         key = b"/registry/configmaps/shop/%05d" % chance.randrange(count // 2)
@@ -36,13 +38,15 @@ def write_history(client: Client, chance: random.Random, count: int, mods: dict[
 
 
 def records_of(path: Path) -> dict[bytes, bytes]:
-    """Every record of a store, as it stands in bucket `key`, the log's included."""
+    """Return every key-value record as encoded in the `key` bucket, including records that are only in the WAL."""
     with open_store(path) as store:
         return dict(mvcc.encode_record(record) for record in store.records())
 
 
 def pages_of_records(data: bytes) -> dict[bytes, set[int]]:
-    """For each record of a database the pages that it needs: that of its leaf, and those that it goes on through."""
+    """Map each key-value record in a database to the pages that it depends on: its leaf page and any overflow pages
+    that it spans.
+    """
     bucket = open_database(data).bucket(schema.KEY)
     assert bucket is not None
     found = {}
@@ -53,7 +57,9 @@ def pages_of_records(data: bytes) -> dict[bytes, set[int]]:
 
 
 def silent_pages(data: bytes) -> set[int]:
-    """Pages whose loss nothing tells: of a leaf they hold its last value alone, all of it or a few bytes."""
+    """Return the pages whose corruption cannot be detected, because they contain only a leaf's last value or the final
+    few bytes of it.
+    """
     bucket = open_database(data).bucket(schema.KEY)
     assert bucket is not None
     silent = set()
@@ -67,13 +73,13 @@ def silent_pages(data: bytes) -> set[int]:
 
 
 def some_pages(data: bytes, chance: random.Random, count: int = 10) -> set[int]:
-    """Pages whose loss can be told, `count` of them."""
+    """Return `count` random pages whose corruption is detectable."""
     silent = silent_pages(data)
     return set(chance.sample([number for number in range(2, len(data) // PAGE) if number not in silent], count))
 
 
 def overwritten(data: bytes, pages: Collection[int], chance: random.Random | None = None) -> bytes:
-    """`data` with noise (without `chance`: zeros) in the place of `pages`."""
+    """Return `data` with `pages` overwritten by random bytes, or by zeros if `chance` is None."""
     changed = bytearray(data)
     for page in pages:
         changed[page * PAGE : (page + 1) * PAGE] = chance.randbytes(PAGE) if chance else bytes(PAGE)
@@ -81,7 +87,9 @@ def overwritten(data: bytes, pages: Collection[int], chance: random.Random | Non
 
 
 def directory_with(place: Path, source: Path, database: bytes | None) -> Path:
-    """The member's directory `source` again, with another database, or without one."""
+    """Copy the WAL of the data directory `source` to `place`, with `database` as the database file or with no database
+    if it is None.
+    """
     for name in ("snap", "wal"):
         (place / "member" / name).mkdir(parents=True)
     if database is not None:
@@ -93,5 +101,5 @@ def directory_with(place: Path, source: Path, database: bytes | None) -> Path:
 
 
 def content(records: Mapping[bytes, bytes]) -> set[tuple[bytes, bytes]]:
-    """Key and value of each record."""
+    """Return the set of (key, value) pairs in the encoded records."""
     return {(item.key, item.value) for item in (mvcc.decode_record(*record).item for record in records.items())}

@@ -1,4 +1,4 @@
-"""Durable stores for tests: written through their journal as the engine writes, and read back."""
+"""Helpers that write to a `DurableStore` through its journal, as the engine does, and read the data back."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -11,15 +11,15 @@ from backstay.store.durable import DurableStore, StoreOptions
 from backstay.store.key_ranges import key_range
 
 SMALL = StoreOptions(segment_size=4096)
-"""Segments that end after a few dozen entries."""
+"""Store options with WAL segments small enough to fill up after a few dozen entries."""
 
 
 def ignore(failure: BackstayError | None) -> None:
-    """For writes whose end nobody waits for."""
+    """Ignore a write's result. Use this as the callback for writes that the caller does not wait for."""
 
 
 def do(store: DurableStore, body: Message, done: Callable[[BackstayError | None], None] | None = None) -> None:
-    """Apply a request and journal it; without `done` it is durable on return."""
+    """Apply a request and submit it to the journal. If no `done` callback is given, wait until it is durable."""
     request = Request(body, store.journal.last_index + 1)
     applied = apply_request(store.state, request)
     assert applied.refused is None, applied.refused
@@ -37,7 +37,7 @@ def put(store: DurableStore, key: str, value: str, lease: int = 0) -> None:
 
 
 def keys_of(store: DurableStore) -> dict[str, str]:
-    """Every key and its value, as text."""
+    """Return all keys and values as strings."""
     found = {}
     for key in store.state.keys(key_range(b"\0", b"\0")):
         item = store.state.read(key)

@@ -1,8 +1,9 @@
-"""Encrypted stores for tests: every value contains `MARKER`, so a file with this word has a value that is not encrypted.
+"""Helpers for testing the embedded server's encryption at rest. Every test value contains `MARKER`, so finding it in a
+file reveals an unencrypted value.
 
-with hearing_hangups(), Etcd(data, flags={"encryption-config": str(file), "log-level": "info"}) as etcd:
-    change_key(etcd, file)              a new key in the file, and a reload
-    until_logged(etcd, CHANGED)         all values are encrypted with the new key
+    with hearing_hangups(), Etcd(data, flags={"encryption-config": str(file), "log-level": "info"}) as etcd:
+        change_key(etcd, file)              # add a new key to the file and reload it
+        until_logged(etcd, CHANGED)         # wait until all values are re-encrypted
 """
 
 import os
@@ -21,13 +22,15 @@ SECONDS = 60.0
 
 
 def plain_values(directory: Path) -> int:
-    """How many values the files have that are not encrypted."""
+    """Count the unencrypted values in the files under `directory`."""
     return sum(each.read_bytes().count(MARKER) for each in directory.rglob("*") if each.is_file())
 
 
 @contextmanager
 def hearing_hangups() -> Iterator[None]:
-    """Under `nohup`, programs inherit that SIGHUP is ignored. Those that start inside the block do not ignore it."""
+    """Restore the default SIGHUP handling for processes started in the block, which would otherwise ignore the signal
+    under `nohup`.
+    """
     before = signal.signal(signal.SIGHUP, signal.SIG_DFL)
     try:
         yield
@@ -36,14 +39,14 @@ def hearing_hangups() -> Iterator[None]:
 
 
 def change_key(etcd: Etcd, file: Path) -> None:
-    """Put a new key before those in the key file, and have the running server use it."""
+    """Prepend a new encryption key to the key file and send SIGHUP so that the server reloads it."""
     file.write_text(new_key_file(os.urandom(32), file.read_text()))
     assert etcd.pid is not None
     os.kill(etcd.pid, signal.SIGHUP)
 
 
 def until_logged(etcd: Etcd, message: str) -> None:
-    """Wait for a line in the server's log."""
+    """Wait until `message` appears in the server's log."""
     end = time.monotonic() + SECONDS
     while message not in etcd.log:
         assert time.monotonic() < end, etcd.log

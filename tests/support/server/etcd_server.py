@@ -1,11 +1,11 @@
-"""`backstay serve` as a child process: an `EtcdProcess` that is ours, so that every suite can run over both.
+"""Runs `backstay serve` as a subclass of `EtcdProcess`, so that the same tests can run against both servers.
 
     with BackstayServer(peers.newest(), tmp_path / "data") as server:
         server.etcdctl("put", "key", "value")
         server.kill()
-        server.start()  # the same ports, the same data
+        server.start()  # reuses the ports and data
 
-The peer is whose etcdctl is used, and which etcd may be started on the directory afterwards (`as_etcd`).
+The `peer` argument selects the etcd release that provides etcdctl and that `as_etcd` runs on the same directory.
 """
 
 import sys
@@ -18,12 +18,12 @@ READY = "ready to serve client requests"
 
 
 class BackstayServer(EtcdProcess):
-    """The embedded store with etcd's flags. It is ready when it says so, in etcd's words, in its log."""
+    """The embedded server, started with etcd's flags. It is considered ready once it logs etcd's readiness message."""
 
     command: tuple[str, ...] = (sys.executable, "-m", "backstay", "serve")
 
     def as_etcd(self) -> EtcdProcess:
-        """A real etcd, not started yet, on the same directory and ports. This process must have ended before."""
+        """Return an unstarted real etcd that uses the same data directory and ports. This server must be stopped first."""
         assert not self.running, f"{self} runs, and one process owns a directory"
         return EtcdProcess(
             self.peer,

@@ -18,10 +18,11 @@ Answers = list[tuple[Step, Outcome]]
 
 
 def compare(tool: Peer, steps: Sequence[Step], place: Path, tls: Tls | None) -> None:
-    """Replay the steps on both servers, each with an empty store, and list every step that differs.
+    """Replay `steps` on an empty etcd and an empty embedded server, and fail with a list of the steps whose results
+    differ.
 
-    One after the other, on the same ports: etcd makes the ids of a cluster and its first member from the peer URL, so that
-    even the bytes of a header are the same.
+    The servers run one after the other on the same ports. The cluster and member IDs are derived from the peer URL, so
+    this makes even the response headers identical.
     """
     server = peers.peer(SERVER)
     client_port, peer_port = free_ports(2)
@@ -39,7 +40,7 @@ def compare(tool: Peer, steps: Sequence[Step], place: Path, tls: Tls | None) -> 
 
 
 def answers(tool: Peer, steps: Sequence[Step], server: EtcdProcess) -> Answers:
-    """What this etcdctl says of this server, step by step."""
+    """Run `steps` against `server` with the etcdctl of `tool`, and return the outcome of each."""
     flags = [f"--endpoints={server.endpoint}"]
     if server.tls is not None:
         flags += [
@@ -47,7 +48,7 @@ def answers(tool: Peer, steps: Sequence[Step], server: EtcdProcess) -> Answers:
             f"--cert={server.tls.client_certificate}",
             f"--key={server.tls.client_key}",
         ]
-    environment = {"ETCDCTL_API": "3"} if tool.release < (3, 6) else {}  # 3.6 warns of the variable
+    environment = {"ETCDCTL_API": "3"} if tool.release < (3, 6) else {}  # etcdctl 3.6 warns if this variable is set.
     run = Program([str(tool.etcdctl)], flags, environment)
     directory = server.data_dir.with_name(f"{server.data_dir.name}-files")
     directory.mkdir()
@@ -61,8 +62,10 @@ def answers(tool: Peer, steps: Sequence[Step], server: EtcdProcess) -> Answers:
 
 
 def without_hash(step: Step, outcome: Outcome) -> Outcome:
-    """The outcome without a hash of everything, leases with their random ids among it; each release writes it in its own form,
-    in a table as wide as it."""
+    """Mask the hash in the output of a `hashkv` step, along with the table borders that depend on its width.
+
+    The hash covers random lease IDs, so it differs between servers.
+    """
     if "hashkv" not in step.arguments:
         return outcome
     return replace(outcome, stdout=re.sub(r"\b\d{6,}\b|-{4,}", "<hash>", outcome.stdout))

@@ -1,4 +1,4 @@
-"""Bytes of HTTP/2 by hand, for clients that no library would be: frames, and fields of header blocks."""
+"""Builds raw HTTP/2 frames and HPACK header fields, to simulate clients that a normal library cannot produce."""
 
 from backstay.server.grpcio.http2_guard import _codes
 
@@ -6,28 +6,28 @@ PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
 
 def frame(kind: int, flags: int, stream: int, payload: bytes) -> bytes:
-    """One frame."""
+    """Encode an HTTP/2 frame."""
     return len(payload).to_bytes(3) + bytes([kind, flags]) + stream.to_bytes(4) + payload
 
 
 def headers(stream: int, block: bytes, *, end_stream: bool = False) -> bytes:
-    """A header block in one frame."""
+    """Encode a HEADERS frame that contains a complete header block."""
     return frame(1, 4 | int(end_stream), stream, block)
 
 
 def literal(index: int, value: bytes, *, is_coded: bool = False, remembered: bool = True) -> bytes:
-    """A field whose name has a number."""
+    """Encode an HPACK literal header field with an indexed name."""
     mask, pattern = (0x3F, 0x40) if remembered else (0x0F, 0)
     return _integer(index, mask, pattern) + _string(value, is_coded)
 
 
 def named(name: bytes, value: bytes, *, is_coded: bool = False) -> bytes:
-    """A field whose name is written out; `is_coded` says that the name is."""
+    """Encode an HPACK literal header field with a literal name. `is_coded` marks the name as Huffman-encoded."""
     return b"\x40" + _string(name, is_coded) + _string(value, False)
 
 
 def coded(value: bytes) -> bytes:
-    """Bytes in HPACK's Huffman code."""
+    """Encode `value` with HPACK's Huffman code."""
     by_symbol = {symbol: code for code, symbol in _codes().items()}
     bits = "".join(format(code, f"0{length}b") for length, code in (by_symbol[byte] for byte in value))
     bits += "1" * (-len(bits) % 8)
@@ -35,7 +35,7 @@ def coded(value: bytes) -> bytes:
 
 
 def call(path: bytes) -> bytes:
-    """The fields of a gRPC call."""
+    """Encode the header block of a gRPC call to `path`."""
     return b"".join(
         (
             b"\x83\x86",

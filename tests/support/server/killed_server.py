@@ -1,4 +1,4 @@
-"""Kills a server under load again and again, and checks every acknowledged write."""
+"""Repeatedly kills the embedded server under load and checks that every acknowledged write survives."""
 
 import random
 import shutil
@@ -24,7 +24,7 @@ WAIT_SECONDS = 60.0
 
 
 class Killed:
-    """One server that is written to and killed again and again. What was acknowledged piles up."""
+    """A server that is repeatedly written to and killed. Acknowledged writes accumulate across rounds."""
 
     def __init__(self, peer: Peer, place: Path, seed: int) -> None:
         self._peer = peer
@@ -36,15 +36,15 @@ class Killed:
         self._round = 0
 
     def at_any_moment(self) -> None:
-        """Soon after its start."""
+        """Kill the server at a random time soon after it starts."""
         self._kill_after(lambda: True, LONGEST_SECONDS)
 
     def while_its_base_grows(self) -> None:
-        """When a checkpoint has begun to add to the database file."""
+        """Kill the server after a checkpoint has started appending to the database file."""
         self._kill_after(self._change_of_the_base(), self._chance.choice((0.001, 0.01, LONGEST_SECONDS)))
 
     def while_its_base_is_written_anew(self) -> None:
-        """When a defragmentation builds another database file."""
+        """Kill the server after a defragmentation has started building a new database file."""
         asking = threading.Thread(target=self._defragment)
 
         def is_built() -> bool:
@@ -56,7 +56,7 @@ class Killed:
         asking.join()
 
     def _change_of_the_base(self) -> Callable[[], bool]:
-        """Whether the database file is another than now."""
+        """Return a predicate that becomes true once the database file has changed."""
 
         def state() -> tuple[int, int] | None:
             path = self._snap / "db"
@@ -66,16 +66,20 @@ class Killed:
         return lambda: state() != before
 
     def _defragment(self) -> None:
-        """Until the server is killed: the new file of a small store can come and go between two looks."""
+        """Defragment repeatedly until the server is killed, because a small database's temporary file can appear and
+        disappear between two polls.
+        """
         with (
             grpc.insecure_channel(self._server.address) as channel,
             suppress(grpc.RpcError),
-        ):  # killed, it does not answer
+        ):  # The request fails once the server is killed.
             while True:
                 wire.ask_raw(channel, "Maintenance/Defragment", rpc.DefragmentRequest(), rpc.DefragmentResponse)
 
     def _kill_after(self, happens: Callable[[], bool], at_most: float) -> None:
-        """Start, see that nothing is lost, write until something happens and up to `at_most` longer; a real etcd looks."""
+        """Start the server, check that no write was lost, and kill it under load up to `at_most` seconds after
+        `happens` becomes true. Then verify the data with a real etcd.
+        """
         self._round += 1
         has_happened = threading.Event()
 
@@ -100,7 +104,9 @@ class Killed:
         self._compare_with_etcd()
 
     def _compare_with_etcd(self) -> None:
-        """What was acknowledged is in a copy of the directory, to a real etcd and to ours, with one hash."""
+        """Assert that a real etcd started on a copy of the data directory has every acknowledged write and the same
+        HashKV as the embedded server.
+        """
         copy = self._place / f"copy-{self._round}"
         shutil.copytree(self._server.data_dir, copy)
         with BackstayServer(self._peer, self._server.data_dir) as server:
@@ -112,7 +118,7 @@ class Killed:
 
 
 def kill_again_and_again(peer: Peer, place: Path, rounds: int, seed: int) -> None:
-    """At any moment, and in the middle of both kinds of checkpoint, in turns."""
+    """Run `rounds` rounds that each kill the server at a random time and during both kinds of checkpoint."""
     killed = Killed(peer, place, seed)
     for _ in range(rounds):
         killed.at_any_moment()

@@ -1,4 +1,4 @@
-"""Kills a process that writes to a store again and again, and checks every acknowledged write."""
+"""Repeatedly kills a process that writes to a `DurableStore`, and checks that every acknowledged write survives."""
 
 import random
 import subprocess
@@ -13,7 +13,7 @@ ROOT = Path(__file__).resolve().parents[3]
 
 
 def kill_again_and_again(data: Path, kills: int, seed: int) -> None:
-    """Kill a writer behind a random number of acknowledgements, each time on the same directory."""
+    """Kill a writer process `kills` times on the same data directory, each time after a random number of acknowledged writes."""
     chance = random.Random(seed)
     acknowledged = 0
     for _ in range(kills):

@@ -1,4 +1,4 @@
-"""The size of the store in the soak tests of several members, and the type of their reporter."""
+"""The data size and the reporter type for the multi-member soak tests."""
 
 from collections.abc import Callable
 

@@ -1,4 +1,4 @@
-"""Reads the log and the values of a running `backstay serve`."""
+"""Helpers that read the log and stored values of a running `backstay serve`."""
 
 import json
 

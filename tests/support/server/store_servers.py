@@ -1,4 +1,4 @@
-"""Store servers inside a test: a recording handler behind real sockets, in plaintext and TLS, on one event loop."""
+"""Runs a `StoreServer` inside a test, with a recording handler behind real plaintext or TLS sockets on one event loop."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Mapping, Sequence
@@ -30,23 +30,23 @@ SECONDS = 30.0
 TURNS_TO_CLOSE = 10
 
 is_native = False
-"""Whether servers have native sockets, where nothing else is said and the extension is there; `each_transport` sets it."""
+"""Whether servers use the Rust extension's sockets by default, if it is available. Set by `each_transport`."""
 
 
 def on_a_loop(test: Callable[[], Coroutine[Any, Any, None]]) -> None:
-    """Run a test's story on an event loop of its own, not longer than `SECONDS`."""
+    """Run an async test on a new event loop, with a timeout of `SECONDS`."""
 
     async def whole() -> None:
         await asyncio.wait_for(test(), SECONDS)
         for _ in range(TURNS_TO_CLOSE):
-            await asyncio.sleep(0)  # what was closed last is gone after some turns of the loop
+            await asyncio.sleep(0)  # Give the loop a few iterations to finish closing connections.
 
     event_loop.run(whole())
 
 
 @dataclass
 class RecordingServer:
-    """A server with a recording handler."""
+    """A test server whose handler records the calls that it receives."""
 
     server: StoreServer
     handler: RecordingHandler
@@ -54,12 +54,12 @@ class RecordingServer:
 
     @property
     def port(self) -> int:
-        """Of the first listener."""
+        """The port of the first listener."""
         return self.server.ports[0]
 
     @property
     def address(self) -> str:
-        """Of the first listener."""
+        """The address of the first listener."""
         return f"127.0.0.1:{self.port}"
 
 
@@ -73,7 +73,7 @@ async def serving(
     native: bool | None = None,
     **options: Any,
 ) -> AsyncIterator[RecordingServer]:
-    """A server that answers with `answers` (by default as `answering` says), stopped at the end."""
+    """Run a test server for the duration of the block. `answers` produces its replies and defaults to `answering`."""
     handler = RecordingHandler()
     journal = journal or QuickJournal()
     made_of = ServerOptions(IDENTITY, tuple(listeners), native=is_native if native is None else native, **options)
@@ -89,9 +89,10 @@ async def serving(
 
 
 def answering(served: RecordingServer, calls: list[Call]) -> tuple[list[Reply], Sequence[bytes]]:
-    """Puts are journalled; Txn is refused; a Lock waits; streams say back what they hear.
+    """Return canned replies: Put is journalled, Txn is rejected, Lock blocks and streams echo their messages.
 
-    As in the store, a half-close ends every stream but a watch. grpcio may report one just before a cancellation.
+    As in the real server, a half-close finishes every stream except a watch. grpcio may report a half-close just before
+    a cancellation.
     """
     replies: list[Reply] = []
     entries: list[bytes] = []
@@ -121,14 +122,16 @@ def answering(served: RecordingServer, calls: list[Call]) -> tuple[list[Reply], 
 
 @dataclass(frozen=True, slots=True)
 class Certificates:
-    """An authority of a test, and what it made: a server's certificate and a client's."""
+    """A test CA with a server certificate and a client certificate."""
 
     authority: trustme.CA
     directory: Path
 
     @classmethod
     def make(cls, directory: Path) -> Certificates:
-        """An authority, `server.crt` for 127.0.0.1 and localhost, and `client.crt` of `alice` for `client.example`."""
+        """Create a CA, `server.crt` for 127.0.0.1 and localhost, and `client.crt` for `client.example` with the common
+        name `alice`.
+        """
         authority = trustme.CA()
         made = cls(authority, directory)
         authority.cert_pem.write_to_path(directory / "ca.crt")
@@ -137,21 +140,21 @@ class Certificates:
         return made
 
     def issue(self, name: str, *hosts: str, common_name: str | None = None) -> None:
-        """Write NAME.crt and NAME.key."""
+        """Issue a certificate and write it to NAME.crt and NAME.key."""
         issued = self.authority.issue_cert(*hosts, common_name=common_name)
         (self.directory / f"{name}.crt").write_bytes(b"".join(each.bytes() for each in issued.cert_chain_pems))
         issued.private_key_pem.write_to_path(self.directory / f"{name}.key")
 
     def files(self, **more: Any) -> TlsFiles:
-        """For a listener."""
+        """Return the server's certificate and key files for a TLS listener."""
         return TlsFiles(self.directory / "server.crt", self.directory / "server.key", **more)
 
     def listener(self, serves: Serves = EVERYTHING, **more: Any) -> Listener:
-        """On any free port of the loopback."""
+        """Return a TLS listener on a free loopback port."""
         return Listener("127.0.0.1", 0, tls=self.files(**more), serves=serves)
 
     def channel(self, address: str, client: str | None = None) -> grpc.aio.Channel:
-        """A channel that trusts the authority and shows the certificate of `client`."""
+        """Return a gRPC channel that trusts the test CA and, if `client` is given, presents that client's certificate."""
         chain = key = None
         if client is not None:
             chain = (self.directory / f"{client}.crt").read_bytes()
@@ -161,19 +164,19 @@ class Certificates:
 
 
 async def call(channel: grpc.aio.Channel, op: Op, body: bytes = b"", **more: Any) -> bytes:
-    """One call with one answer, as bytes."""
+    """Make a unary gRPC call and return the raw response."""
     method = channel.unary_unary(PATHS[op])
     return bytes(await method(body, timeout=SECONDS, **more))
 
 
 def needs_native() -> None:
-    """Skip the test, saying why, where the Rust extension is absent."""
+    """Skip the test if the Rust extension is not available."""
     if extension.absent is not None:
         pytest.skip(f"runs on the native wire: {extension.absent}")
 
 
 class NoStatistics:
-    """A store that counts nothing."""
+    """A stub statistics provider that reports no metrics."""
 
     def numbers(self) -> Mapping[str, float]:
         return {}

@@ -1,1 +1,1 @@
-"""Outside services and their stand-ins: blob stores, key services and receivers of alerts."""
+"""Real and mock external services: object stores, key management services and alert receivers."""

@@ -1,4 +1,4 @@
-"""Receivers of alerts on this machine's loopback: a real Postfix, a real Alertmanager, and a web hook that keeps what it gets."""
+"""Local alert receivers for tests: a real Postfix, a real Alertmanager and a webhook that records its requests."""
 
 import email
 import http.server
@@ -51,7 +51,9 @@ postlog unix-dgram n - n - 1 postlogd
 
 
 class Postfix(LoopbackServer):
-    """Takes mails from `SENDER`. It has no queue manager and no client of SMTP, so they stay in its queue. Needs root."""
+    """A Postfix server that accepts email from `SENDER`. It has no queue manager or SMTP client, so messages stay in
+    its queue. Requires root.
+    """
 
     def command(self) -> Sequence[str | Path]:
         for name in ("queue/pid", "queue/incoming", "queue/private", "queue/public", "data"):
@@ -63,7 +65,7 @@ class Postfix(LoopbackServer):
         return (self.tool.program, "-c", self.base, "-s")
 
     def mails(self) -> list[Message]:
-        """The mails in the queue."""
+        """Return the emails in the queue."""
         files = (path for path in (self.base / "queue/incoming").rglob("*") if path.is_file())
         command = (self.tool.directory / "postcat", "-c", self.base, "-bh")
         printed = (subprocess.check_output((*command, file), env=self.environment_of_process()) for file in files)
@@ -71,12 +73,13 @@ class Postfix(LoopbackServer):
 
 
 class Alertmanager(LoopbackServer):
-    """Keeps alerts, and tells nobody."""
+    """An Alertmanager that stores alerts without sending notifications."""
 
     def command(self) -> Sequence[str | Path]:
         (self.base / "alertmanager.yml").write_text("route: {receiver: nobody}\nreceivers: [{name: nobody}]\n")
         options = ("--config.file=alertmanager.yml", "--storage.path=data", "--cluster.listen-address=")
-        # Debian's build reads its templates from a fixed directory of the system, so a copy gets a relative one of the same length.
+        # Debian's build reads its templates from a hard-coded system path, so patch a copy of the binary to use a
+        # relative path of the same length.
         program, fixed = self.base / "alertmanager", b"/usr/share/prometheus/alertmanager"
         program.write_bytes(self.tool.program.read_bytes().replace(fixed, b"t" * len(fixed)))
         program.chmod(0o755)
@@ -86,11 +89,11 @@ class Alertmanager(LoopbackServer):
 
     @property
     def address(self) -> str:
-        """Where alerts are sent to."""
+        """The URL to which alerts are posted."""
         return f"http://127.0.0.1:{self.port}/api/v2/alerts"
 
     def firing(self) -> list[Any]:
-        """The alerts that have not ended."""
+        """Return the alerts that are currently firing."""
         return list(json.loads(exchange("GET", self.address, b"", {}).body))
 
 
@@ -98,7 +101,7 @@ class Alertmanager(LoopbackServer):
 def web_hook(
     got: list[Any], port: int = 0, tls: ssl.SSLContext | None = None, host: str = "127.0.0.1"
 ) -> Iterator[str]:
-    """The address of a web hook that appends the JSON of each request to `got`."""
+    """Run a webhook that appends each request's JSON body to `got`, and yield its URL."""
 
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_POST(self) -> None:
@@ -107,7 +110,7 @@ def web_hook(
             self.end_headers()
 
         def log_message(self, format: str, *args: object) -> None:
-            """Says nothing."""
+            """Suppress request logging."""
 
     with http.server.HTTPServer((host, port), Handler) as server:
         if tls is not None:

@@ -1,6 +1,7 @@
-"""Real servers for blob stores on this machine's loopback: versitygw and rclone (S3), Azurite (Azure), OpenSSH's sshd (SFTP).
+"""Real storage servers on the loopback interface: versitygw, MinIO and rclone (S3), Azurite (Azure) and OpenSSH's sshd
+(SFTP).
 
-All keep their files below a directory that the test gives, end with the test, and are never anything else's server.
+Each server is private to one test, stores its files in a temporary directory and stops when the test finishes.
 """
 
 import hashlib
@@ -31,18 +32,19 @@ from tests.support.harness.peers import Tool
 READY_SECONDS = 30.0
 POLL_SECONDS = 0.02
 PORT_ATTEMPTS = 5
-OTHER_USER = "daemon"  # every Unix has it; `nobody` counts as locked where systemd answers for it
+# This user exists on every Unix; `nobody` is treated as locked on systems where systemd provides that account.
+OTHER_USER = "daemon"
 
 
 class ServerFailed(AssertionError):
-    """The server ended or does not answer; the message ends with its log."""
+    """Raised when a test server exits or does not respond. The message includes the end of its log or its error response."""
 
 
 class LoopbackServer:
-    """One process that listens on a port of its own; begins with `with`, ends with it."""
+    """A server process that listens on a free local port. Use it as a context manager."""
 
     HOST = "127.0.0.1"
-    """A test with a private network may choose an address in that."""
+    """The listen address. Tests with a private network can override it."""
 
     def __init__(self, tool: Tool, base: Path) -> None:
         self.tool = tool
@@ -52,11 +54,11 @@ class LoopbackServer:
         self._process: subprocess.Popen[bytes] | None = None
 
     def command(self) -> Sequence[str | Path]:
-        """How the server is started on `self.port`."""
+        """Return the command that starts the server on `self.port`."""
         raise NotImplementedError
 
     def environment_of_process(self) -> dict[str, str]:
-        """The environment it runs in."""
+        """Return the environment variables for the server process."""
         return dict(self.tool.environment)
 
     def __enter__(self) -> Self:
@@ -66,7 +68,7 @@ class LoopbackServer:
         raise self._failed()
 
     def start_on(self, port: int) -> None:
-        """Start on a port that clients already know."""
+        """Start the server on a specific port that clients already use."""
         if not self._starts(port):
             raise self._failed()
 
@@ -95,7 +97,7 @@ class LoopbackServer:
         self.stop()
 
     def stop(self) -> None:
-        """End the process; idempotent."""
+        """Stop the server if it is running."""
         if self._process is not None and self._process.poll() is None:
             self._process.terminate()
             try:
@@ -117,9 +119,10 @@ class LoopbackServer:
 
 
 class S3Server(LoopbackServer):
-    """versitygw over a directory; a bucket is a directory in it.
+    """A versitygw S3 server that stores each bucket as a directory.
 
-    With `is_quick`, the metadata is kept in extended attributes if the file system has them. A listing then takes half the time.
+    If `is_quick` is true and the file system supports it, metadata is stored in extended attributes, which halves the
+    time for a listing.
     """
 
     ACCESS_KEY, SECRET_KEY, BUCKET = "backstay", "not-a-secret-at-all", "backups"
@@ -132,7 +135,7 @@ class S3Server(LoopbackServer):
         self._metadata = () if is_quick and _has_extended_attributes(sidecar) else ("--sidecar", sidecar)
 
     def environment_of_process(self) -> dict[str, str]:
-        # By default, the server spends a third of its time on collecting garbage.
+        # With the default settings, the server spends a third of its time on garbage collection.
         return {**super().environment_of_process(), "GOGC": "800", "VGW_POSIX_IO_BUFFER_SIZE": "65536"}
 
     def command(self) -> Sequence[str | Path]:
@@ -141,12 +144,12 @@ class S3Server(LoopbackServer):
         return (self.tool.program, *options, "posix", *self._metadata, self.data)
 
     def location(self, prefix: str = "", bucket: str = BUCKET) -> str:
-        """The location of a prefix in the bucket."""
+        """Return the repository URL for `prefix` in the bucket."""
         return f"s3://{bucket}/{prefix}?endpoint=http://{self.HOST}:{self.port}"
 
     @property
     def environment(self) -> Mapping[str, str]:
-        """What `open_store` needs to know beside the location."""
+        """The environment variables with the credentials that `open_store` needs."""
         return {"AWS_ACCESS_KEY_ID": self.ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": self.SECRET_KEY}
 
 
@@ -159,7 +162,7 @@ def _has_extended_attributes(directory: Path) -> bool:
 
 
 class LockingS3Server(S3Server):
-    """versitygw with versions, and a bucket in which objects can be locked."""
+    """A versitygw S3 server with versioning and a bucket that has Object Lock enabled."""
 
     LOCKED = "locked"
 
@@ -170,7 +173,7 @@ class LockingS3Server(S3Server):
 
     def command(self) -> Sequence[str | Path]:
         *options, _, _, data = super().command()
-        # Without the sidecar: in it an object that was deleted and put again stays deleted.
+        # Do not use the metadata sidecar, because with it an object that is deleted and uploaded again stays deleted.
         return (*options, "--versioning-dir", self._versions, data)
 
     def __enter__(self) -> Self:
@@ -183,7 +186,7 @@ class LockingS3Server(S3Server):
 
 
 class MinioServer(LoopbackServer):
-    """MinIO with a key for server-side encryption. `mc` administers it."""
+    """A MinIO server with a key for server-side encryption, administered with `mc`."""
 
     ACCESS_KEY, SECRET_KEY = "backstay", "not-a-secret-at-all"
 
@@ -214,11 +217,11 @@ class MinioServer(LoopbackServer):
 
     @property
     def endpoint(self) -> str:
-        """With TLS, if `certs/` below its directory has a certificate."""
+        """The server's URL, which uses HTTPS if its `certs/` directory contains a certificate."""
         return f"{'https' if (self.base / 'certs/public.crt').exists() else 'http'}://127.0.0.1:{self.port}"
 
     def mc(self, *words: str | Path) -> str:
-        """What a command prints. The server has the alias `s3`."""
+        """Run an `mc` command and return its output. The server's alias is `s3`."""
         command = (self.tool.directory / "mc", "--insecure", *words)
         done = subprocess.run(command, env=self.environment_of_process(), capture_output=True, text=True, timeout=120)
         assert done.returncode == 0, done.stdout + done.stderr
@@ -226,7 +229,7 @@ class MinioServer(LoopbackServer):
 
 
 class RcloneServer(LoopbackServer):
-    """`rclone serve s3` over a directory: it speaks S3, overwrites where it was asked to create, and gives no ranges."""
+    """An `rclone serve s3` server, which ignores create-only conditions on uploads and does not support range reads."""
 
     ACCESS_KEY, SECRET_KEY, BUCKET = "backstay", "not-a-secret-at-all", "backups"
 
@@ -238,17 +241,17 @@ class RcloneServer(LoopbackServer):
         return (self.tool.program, "serve", "s3", *options, data)
 
     def location(self, prefix: str = "") -> str:
-        """The location of a prefix in the bucket."""
+        """Return the repository URL for `prefix` in the bucket."""
         return f"s3://{self.BUCKET}/{prefix}?endpoint=http://127.0.0.1:{self.port}"
 
     @property
     def environment(self) -> Mapping[str, str]:
-        """What `open_store` needs to know beside the location."""
+        """The environment variables with the credentials that `open_store` needs."""
         return {"AWS_ACCESS_KEY_ID": self.ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": self.SECRET_KEY}
 
 
 class AzureServer(LoopbackServer):
-    """Azurite's blob service over a directory, with one account and one container in it."""
+    """An Azurite blob service with one account and one container."""
 
     ACCOUNT, CONTAINER = "backstay", "backups"
     KEY = b64encode(b"not a secret at all").decode()
@@ -257,7 +260,7 @@ class AzureServer(LoopbackServer):
     def command(self) -> Sequence[str | Path]:
         data = self.base / "azure"
         address = ("--blobHost", "127.0.0.1", "--blobPort", str(self.port))
-        # It may be older than the version of the interface that obstore asks for, and answers all the same.
+        # Skip the API version check, because Azurite works even if it is older than the version that obstore requests.
         return (
             self.tool.program,
             *address,
@@ -281,7 +284,9 @@ class AzureServer(LoopbackServer):
         return self
 
     def _create_container(self) -> None:
-        """The one request that backstay's client cannot make; Azure's Shared Key signs it."""
+        """Create the container with a request signed using Azure Shared Key, because backstay's client cannot create
+        containers.
+        """
         date, path = formatdate(usegmt=True), f"/{self.ACCOUNT}/{self.CONTAINER}"
         headers = f"x-ms-date:{date}\nx-ms-version:{self._API}"
         signed = "PUT" + "\n" * 12 + f"{headers}\n/{self.ACCOUNT}{path}\nrestype:container"
@@ -299,24 +304,24 @@ class AzureServer(LoopbackServer):
 
     @property
     def endpoint(self) -> str:
-        """The address of the account."""
+        """The URL of the storage account."""
         return f"http://127.0.0.1:{self.port}/{self.ACCOUNT}"
 
     def location(self, prefix: str = "", container: str = CONTAINER) -> str:
-        """The location of a prefix in the container."""
+        """Return the repository URL for `prefix` in the container."""
         return f"az://{container}/{prefix}?endpoint={self.endpoint}"
 
     @property
     def environment(self) -> Mapping[str, str]:
-        """What `open_store` needs to know beside the location."""
+        """The environment variables with the credentials that `open_store` needs."""
         return {"AZURE_STORAGE_ACCOUNT": self.ACCOUNT, "AZURE_STORAGE_KEY": self.KEY}
 
 
 class SftpServer(LoopbackServer):
-    """sshd for one user and one key, as the user who runs the tests, or as `daemon` when that is root.
+    """An SFTP server for one user and one key. It runs as the current user, or as `daemon` if the tests run as root.
 
-    As root, sshd wants an account and a directory of the system, so it runs as somebody who needs neither; all that it
-    reads then lies in a directory that this one may enter.
+    When run as root, sshd requires a system account and directory, so it is run unprivileged instead. All of its files
+    are copied to a directory that this user can access.
     """
 
     def __init__(self, tool: Tool, base: Path) -> None:
@@ -362,7 +367,7 @@ class SftpServer(LoopbackServer):
         user, group = self._owner
         become = ("setpriv", f"--reuid={user}", f"--regid={group}", "--clear-groups") if self._as_other else ()
         settings = [part for name, value in options.items() for part in ("-o", f"{name}={value}")]
-        # -E with an absolute path: the process that serves a connection starts elsewhere.
+        # -E needs an absolute path, because connection handlers start in a different working directory.
         return (*become, self.home / "sshd", "-D", "-f", os.devnull, "-E", self.home / "sshd.log", *settings)
 
     def environment_of_process(self) -> dict[str, str]:
@@ -380,7 +385,7 @@ class SftpServer(LoopbackServer):
         self._place.cleanup()
 
     def directory(self, name: str) -> Path:
-        """A new directory that the server's user may write to."""
+        """Create a directory that the server's user can write to."""
         path = self.data / name
         path.mkdir(mode=0o700)
         if self._as_other:
@@ -388,10 +393,10 @@ class SftpServer(LoopbackServer):
         return path
 
     def location(self, directory: Path) -> str:
-        """The location of a directory."""
+        """Return the repository URL for `directory`."""
         return f"sftp://{self.user}@127.0.0.1:{self.port}{directory}"
 
     @property
     def environment(self) -> Mapping[str, str]:
-        """What `open_store` needs to know beside the location."""
+        """The environment variables with the SSH key and known hosts file that `open_store` needs."""
         return {"BACKSTAY_SFTP_KEY": str(self.key), "BACKSTAY_SFTP_KNOWN_HOSTS": str(self.known_hosts)}

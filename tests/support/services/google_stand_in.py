@@ -1,9 +1,8 @@
-"""Stands in for Google Cloud Storage on this machine's loopback: the requests of its XML interface that obstore makes.
+"""A local mock of Google Cloud Storage that implements the XML API requests used by obstore.
 
-No emulator that can be had here takes uploads through that interface (fake-gcs-server 1.56 answers them "invalid
-uploadType" and never reads `x-goog-if-generation-match`), so this one follows Google's reference of headers, codes and
-answers. What it shows is that the driver keeps its contract over a service that does what the reference says; it
-cannot show that Google does.
+No available emulator accepts uploads through that API (fake-gcs-server 1.56 rejects them with "invalid uploadType" and
+ignores `x-goog-if-generation-match`), so this mock follows Google's reference documentation. Tests against it show that
+the driver works with the documented behaviour, but not that the real service matches the documentation.
 """
 
 import hashlib
@@ -19,8 +18,6 @@ from xml.sax.saxutils import escape
 
 
 class StoredObject(NamedTuple):
-    """One object."""
-
     content: bytes
     written: datetime
 
@@ -30,7 +27,7 @@ class StoredObject(NamedTuple):
 
 
 class GoogleStandIn:
-    """One bucket behind one token; begins with `with`, ends with it."""
+    """A mock Google Cloud Storage server with one bucket and one access token. Use it as a context manager."""
 
     BUCKET, TOKEN, PAGE = "backups", "not-a-secret-at-all", 10
 
@@ -59,26 +56,26 @@ class GoogleStandIn:
 
     @property
     def endpoint(self) -> str:
-        """Its address."""
+        """The server's URL."""
         return f"http://127.0.0.1:{self._server.server_address[1]}"
 
     def location(self, prefix: str = "", bucket: str = BUCKET) -> str:
-        """The location of a prefix in the bucket."""
+        """Return the repository URL for `prefix` in the bucket."""
         return f"gs://{bucket}/{prefix}?endpoint={self.endpoint}"
 
     @property
     def environment(self) -> Mapping[str, str]:
-        """What `open_store` needs to know beside the location."""
+        """The environment variables with the credentials that `open_store` needs."""
         return {"CLOUDSDK_AUTH_ACCESS_TOKEN": self.TOKEN}
 
 
 class _Handler(BaseHTTPRequestHandler):
-    """One request. The lock makes a conditional write one step, as Google's is."""
+    """The request handler. It holds a lock so that conditional writes are atomic, as they are in Google Cloud Storage."""
 
     service: GoogleStandIn
     protocol_version = "HTTP/1.1"
-    disable_nagle_algorithm = True  # headers and body are two writes
-    timeout = 0.5  # seconds that an idle connection lives: the server waits for its threads when it ends
+    disable_nagle_algorithm = True  # The headers and body are sent in separate writes.
+    timeout = 0.5  # Keep the idle timeout (in seconds) short, because the server waits for its threads at shutdown.
 
     def do_PUT(self) -> None:
         self._serve()
@@ -86,7 +83,7 @@ class _Handler(BaseHTTPRequestHandler):
     do_GET = do_HEAD = do_POST = do_DELETE = do_PUT
 
     def log_message(self, format: str, *arguments: object) -> None:
-        """Says nothing."""
+        """Suppress request logging."""
 
     def _serve(self) -> None:
         body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
@@ -118,7 +115,7 @@ class _Handler(BaseHTTPRequestHandler):
             self._answer(200, ETag=self.service.objects[name].etag)
 
     def _upload(self, bucket: str, name: str, query: dict[str, str]) -> None:
-        """An upload in parts begins, or is put together."""
+        """Initiate or complete a multipart upload."""
         with self.service.lock:
             if "uploads" in query:
                 upload = f"upload-{len(self.service.uploads)}"
@@ -159,7 +156,7 @@ class _Handler(BaseHTTPRequestHandler):
             self._answer(204)
 
     def _list(self, query: dict[str, str]) -> None:
-        """A page of the listing; the token of the next is the last name of this one."""
+        """Send one page of the object listing. The continuation token is the last name on the page."""
         prefix, after = query.get("prefix", ""), query.get("continuation-token") or query.get("start-after", "")
         with self.service.lock:
             names = sorted(name for name in self.service.objects if name.startswith(prefix) and name > after)

@@ -1,8 +1,9 @@
-"""Stand in for key services on this machine's loopback: AWS KMS's two calls, and Vault's Transit where its engine is not at hand.
+"""Local mocks of the AWS KMS Encrypt and Decrypt calls, and of Vault's Transit engine for when the real one is
+unavailable.
 
-Both keep AES-256-GCM keys in memory and bind a ciphertext to its context as the real ones document it. `AwsKmsStandIn` checks
-that a request is signed, in the region and for the service it is sent to, by computing the signature anew from what arrived; the
-signature is computed by botocore. `requests` is what was asked.
+Both keep AES-256-GCM keys in memory and bind each ciphertext to its context, as the real services document.
+`AwsKmsStandIn` recomputes the signature that botocore produced to check that a request is signed for the correct region
+and service. Each mock logs its calls in `requests`.
 """
 
 import base64
@@ -22,16 +23,16 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 
 class ReceivedRequest(NamedTuple):
-    """One request that came in: what for, and bound to what."""
+    """A request that the mock received: its operation and encryption context."""
 
     operation: str
     bound: str
 
 
 class _StandIn:
-    """A server on a port of its own; begins with `with`, ends with it. `answer` says what it answers.
+    """The base class of the mock key services, used as a context manager. Subclasses implement `answer`.
 
-    The next `busy` requests are refused with `BUSY`.
+    The next `busy` requests are rejected with the `BUSY` response.
     """
 
     BUSY: tuple[int, dict[str, Any]] = (429, {"errors": ["request path: rate limit quota exceeded"]})
@@ -61,18 +62,18 @@ class _StandIn:
                 self.wfile.write(content)
 
             def log_message(self, *arguments: object) -> None:
-                """Nothing on the terminal."""
+                """Suppress request logging."""
 
         self._server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
         self._thread = threading.Thread(target=self._server.serve_forever, kwargs={"poll_interval": 0.02})
 
     @property
     def address(self) -> str:
-        """Where it is."""
+        """The server's URL."""
         return f"http://127.0.0.1:{self._server.server_address[1]}"
 
     def answer(self, path: str, headers: Mapping[str, str], body: bytes) -> tuple[int, dict[str, Any]]:
-        """Status and JSON."""
+        """Handle a request and return the HTTP status and JSON body."""
         raise NotImplementedError
 
     def __enter__(self) -> Self:
@@ -87,12 +88,12 @@ class _StandIn:
         self._server.server_close()
 
     def seal(self, secret: bytes, bound: str) -> bytes:
-        """`secret` for who says `bound` again."""
+        """Encrypt `secret` with `bound` as the associated data."""
         nonce = os.urandom(12)
         return nonce + self.cipher.encrypt(nonce, secret, bound.encode())
 
     def unseal(self, sealed: bytes, bound: str) -> bytes | None:
-        """What was sealed; None for another key or another binding."""
+        """Decrypt `sealed`, or return None if the key or associated data does not match."""
         try:
             return self.cipher.decrypt(sealed[:12], sealed[12:], bound.encode())
         except InvalidTag, ValueError:
@@ -100,9 +101,9 @@ class _StandIn:
 
 
 class AwsKmsStandIn(_StandIn):
-    """Two keys of AWS KMS and an alias, which names the first until `rotate_alias`.
+    """A mock AWS KMS with two keys and an alias, which points to the first key until `rotate_alias` is called.
 
-    `may_decrypt` is the policy of the only credentials there are.
+    `may_decrypt` controls whether the mock's single set of credentials is allowed to decrypt.
     """
 
     ARN = "arn:aws:kms:eu-central-1:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab"
@@ -118,12 +119,12 @@ class AwsKmsStandIn(_StandIn):
         self._alias_of = self.ARN
 
     def rotate_alias(self) -> None:
-        """What AWS calls manual rotation."""
+        """Point the alias at the newer key, which AWS calls manual key rotation."""
         self._alias_of = self.NEWER_ARN
 
     @property
     def environment(self) -> dict[str, str]:
-        """What a client needs to know."""
+        """The environment variables that a client needs to use this mock."""
         return {
             "AWS_ACCESS_KEY_ID": self.KEY_ID,
             "AWS_SECRET_ACCESS_KEY": self.SECRET,
@@ -183,7 +184,7 @@ class AwsKmsStandIn(_StandIn):
 
 
 class StandbyStandIn(_StandIn):
-    """A server of a Vault cluster that is not the active one and does not forward."""
+    """A mock Vault standby node that redirects requests to the active node instead of forwarding them."""
 
     def __init__(self, active: str) -> None:
         super().__init__()
@@ -194,17 +195,19 @@ class StandbyStandIn(_StandIn):
 
 
 class VaultStandIn(_StandIn):
-    """Transit with one key. The agent's token may encrypt only, the operator's may decrypt too."""
+    """A mock Vault Transit engine with one key. The agent's token can only encrypt, while the operator's token can also
+    decrypt.
+    """
 
     AGENT, OPERATOR = "agents-token", "operators-token"
 
     @property
     def public(self) -> str:
-        """The recipient."""
+        """The recipient string that identifies this Transit key."""
         return f"vault:{self.address}/transit/backstay"
 
     def environment(self, token: str) -> dict[str, str]:
-        """What a client needs to know."""
+        """Return the environment variables that a client needs to authenticate with `token`."""
         return {"VAULT_TOKEN": token}
 
     def answer(self, path: str, headers: Mapping[str, str], body: bytes) -> tuple[int, dict[str, Any]]:

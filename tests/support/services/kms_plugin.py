@@ -1,4 +1,4 @@
-"""A KMS plugin for API servers and for encrypted stores: it wraps a key by reversing its bytes."""
+"""A mock KMS plugin for API servers and the embedded server. It wraps a key by reversing its bytes."""
 
 from collections.abc import Iterator
 from concurrent import futures
@@ -11,11 +11,11 @@ from backstay.formats import protowire
 
 
 class Plugin(grpc.GenericRpcHandler):
-    """Notes which methods were called. `key_id` names the key that it uses now."""
+    """A mock KMS v2 plugin that records which methods were called. `key_id` is the ID of its current key."""
 
     def __init__(self, endpoint: str) -> None:
         self.provider = f"kms: {{apiVersion: v2, name: cloud, endpoint: '{endpoint}'}}"
-        """Its entry in an EncryptionConfiguration."""
+        """The plugin's provider entry for an EncryptionConfiguration."""
         self.key_id = b"one"
         self.asked: list[str] = []
 
@@ -35,7 +35,7 @@ class Plugin(grpc.GenericRpcHandler):
 
 @contextmanager
 def running_plugin(socket: Path) -> Iterator[Plugin]:
-    """A plugin that listens at `socket`."""
+    """Run a mock KMS plugin on the Unix socket `socket` for the duration of the block."""
     endpoint = f"unix://{socket}"
     made = Plugin(endpoint)
     server = grpc.server(futures.ThreadPoolExecutor(2), handlers=(made,))

@@ -1,6 +1,8 @@
-"""A real sshd on the loopback interface, at which each simulated host is an account with its own home and variables.
+"""A real sshd on the loopback interface, where each simulated host is an account with a separate home directory and
+environment.
 
-It runs in private user and mount namespaces with its own /etc/passwd, so it does not need or change any account of this machine.
+It runs in private user and mount namespaces with its own /etc/passwd, so it does not use or modify this machine's
+accounts.
 """
 
 import os
@@ -17,7 +19,9 @@ _ENTER = f'mount --bind "$0" /etc/passwd && exec unshare --map-user={_USER_ID} -
 
 
 class LoginServer(LoopbackServer):
-    """`accounts` has the environment of each account. Its home is the directory with its name in `base`."""
+    """An sshd for simulated hosts. `accounts` maps each account name to its environment variables, and the account's
+    home directory is `base / name`.
+    """
 
     def __init__(self, tool: Tool, base: Path, accounts: Mapping[str, Mapping[str, str]]) -> None:
         super().__init__(tool, base)

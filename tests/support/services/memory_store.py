@@ -1,4 +1,6 @@
-"""A blob store in memory: for tests and for planning without a disk. It keeps the whole contract but durability."""
+"""An in-memory blob store for tests and for planning without a disk. It implements the full `BlobStore` contract except
+durability.
+"""
 
 import threading
 from collections.abc import Sequence
@@ -23,7 +25,7 @@ from backstay.runtime.clock import Clock, SystemClock
 
 
 class MemoryStore:
-    """Objects in a dictionary of this process."""
+    """A blob store that keeps its objects in a dictionary."""
 
     def __init__(self, clock: Clock | None = None) -> None:
         self.clock = clock or SystemClock()
@@ -91,7 +93,7 @@ class MemoryStore:
         return self._locks.get(name)
 
     def close(self) -> None:
-        """Nothing to release; the contents go with the object."""
+        """Do nothing, because an in-memory store has no resources to release."""
 
     def _entry(self, name: str) -> tuple[Blob, bytes]:
         check_name(name)

@@ -1,7 +1,7 @@
-"""A blob store that counts what is done with it: calls, bytes, failures and seconds, per operation.
+"""A blob store wrapper that measures the calls, bytes, failures and time of each operation.
 
-The counts are values (`Usage`); whoever shows metrics or a summary asks for them. Put it inside `RetryingStore` to count
-attempts, outside to count what callers asked for.
+The counts are returned as `Usage` values. Place the wrapper inside `RetryingStore` to count attempts, or outside it to
+count the callers' requests.
 """
 
 import threading
@@ -18,7 +18,7 @@ OPERATIONS = ("put", "get", "stat", "list", "delete")
 
 @dataclass(frozen=True, slots=True)
 class Usage:
-    """What one operation has cost so far. Bytes count as they flow, also those of calls that fail later."""
+    """The cumulative usage of one operation type. Byte counts include data transferred by calls that later failed."""
 
     calls: int = 0
     failures: int = 0
@@ -28,7 +28,7 @@ class Usage:
 
 
 class MeteredStore:
-    """`inner`, counted."""
+    """A blob store that delegates to `inner` and measures its usage."""
 
     def __init__(self, inner: BlobStore, clock: Clock) -> None:
         self._inner = inner
@@ -41,7 +41,7 @@ class MeteredStore:
         return self._inner.location
 
     def usage(self) -> Mapping[str, Usage]:
-        """The counts at this moment, by operation."""
+        """Return the current counts, keyed by operation."""
         with self._lock:
             return dict(self._usage)
 
@@ -88,7 +88,7 @@ class MeteredStore:
             yield
             failures = 0
         except GeneratorExit:
-            failures = 0  # the reader has what it wanted
+            failures = 0  # A reader that stops early is not a failure.
             raise
         finally:
             self._add(operation, calls=1, failures=failures, seconds=self._clock.monotonic() - begun)

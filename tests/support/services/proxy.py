@@ -1,4 +1,4 @@
-"""A proxy on loopback, and the CA of its certificate."""
+"""A local HTTP, HTTPS or SOCKS5 proxy for tests, and the CA that issues its certificate."""
 
 import contextlib
 import select
@@ -21,7 +21,7 @@ def context_for(name: str) -> ssl.SSLContext:
 
 @contextlib.contextmanager
 def proxy(scheme: str, port: int, requests: list[bytes]) -> Iterator[str]:
-    """A proxy that connects every client to `port` on loopback; gives its URL, with a login."""
+    """Run a proxy that forwards every connection to the local `port`, and yield its URL, including credentials."""
 
     class Handler(socketserver.BaseRequestHandler):
         def handle(self) -> None:
@@ -41,7 +41,7 @@ def proxy(scheme: str, port: int, requests: list[bytes]) -> Iterator[str]:
                     (far if ready is near else near).sendall(piece)
 
     with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Handler) as server:
-        server.daemon_threads = True  # a client may keep its connection
+        server.daemon_threads = True  # A client may keep its connection open.
         thread = threading.Thread(target=server.serve_forever, args=(0.01,))
         thread.start()
         try:

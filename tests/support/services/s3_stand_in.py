@@ -1,4 +1,6 @@
-"""A bucket in memory that answers as the S3 servers that people have: each test says in what it differs from a good one."""
+"""An in-memory mock S3 server. Each test configures how it deviates from correct behaviour, to imitate real
+S3-compatible servers.
+"""
 
 import http.server
 import re
@@ -13,11 +15,13 @@ from urllib.parse import parse_qs, unquote, urlsplit
 from xml.sax.saxutils import escape
 
 Refusal = tuple[int, str]
-"""A status and the code of an error answer."""
+"""The HTTP status and S3 error code of an error response."""
 
 
 class S3StandIn:
-    """`refuse` may answer any request before the bucket does; it gets method, path and lower-case headers."""
+    """A mock S3 server with one bucket. The `refuse` hook can reject any request; it receives the method, path and
+    lower-cased headers.
+    """
 
     BUCKET = "backups"
 
@@ -69,7 +73,7 @@ class S3StandIn:
                     self.wfile.write(content)
 
             def log_message(self, format: str, *arguments: object) -> None:
-                """Nothing on stderr."""
+                """Suppress request logging."""
 
         self._server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
         self._server.handle_error = lambda request, address: None  # type: ignore[method-assign]  # a client may refuse the certificate
@@ -82,11 +86,11 @@ class S3StandIn:
 
     @property
     def endpoint(self) -> str:
-        """Where it listens."""
+        """The server's URL."""
         return f"{self.scheme}://127.0.0.1:{self._server.server_port}"
 
     def location(self, *more: str) -> str:
-        """The location of a prefix in the bucket; `more` are further parameters."""
+        """Return the repository URL for the test prefix in the bucket, with `more` as additional query parameters."""
         return "&".join((f"s3://{self.BUCKET}/pre?endpoint={self.endpoint}", *more))
 
     def __enter__(self) -> Self:
@@ -106,7 +110,7 @@ class S3StandIn:
             return 404, b"<Error><Code>ObjectLockConfigurationNotFoundError</Code></Error>"
         if "list-type" in query:
             return 200, self._listing(query.get("prefix", [""])[0])
-        if "uploads" in query:  # an upload in parts, of which only one is supported
+        if "uploads" in query:  # Multipart uploads are supported, but only with a single part.
             return 200, b"<InitiateMultipartUploadResult><UploadId>1</UploadId></InitiateMultipartUploadResult>"
         if method != "PUT" and "uploadId" in query:
             return 200, b"<CompleteMultipartUploadResult><ETag>1</ETag></CompleteMultipartUploadResult>"

@@ -1,4 +1,6 @@
-"""HashiCorp's Transit engine on this machine's loopback, with one key and two tokens: who may encrypt, and who may decrypt too."""
+"""A local server for HashiCorp Vault's Transit engine, with one key and two tokens: one can only encrypt, and the other
+can also decrypt.
+"""
 
 from collections.abc import Sequence
 from pathlib import Path
@@ -7,7 +9,7 @@ from tests.support.services.blob_servers import LoopbackServer
 
 
 class TransitServer(LoopbackServer):
-    """The engine alone, keys in memory; begins with `with`, ends with it."""
+    """A standalone Vault Transit engine with in-memory keys. Use it as a context manager."""
 
     AGENT, OPERATOR, KEY = "agents-token", "operators-token", "backstay"
 
@@ -17,5 +19,5 @@ class TransitServer(LoopbackServer):
 
     @property
     def public(self) -> str:
-        """The recipient."""
+        """The recipient string that identifies this Transit key."""
         return f"vault:http://127.0.0.1:{self.port}/transit/{self.KEY}"

@@ -1,4 +1,5 @@
-//! Reads one message by its plan, field by field, and then adds fields that are printed but not stored.
+//! Decodes a protobuf message field by field according to its decoding plan, then adds the default fields that appear
+//! in JSON output but are not stored.
 
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict, PyInt, PyList, PyString};
@@ -12,7 +13,8 @@ use crate::kubernetes::{self, Fields, IntOrString};
 const DEEPEST: usize = 64;
 const MOST_MESSAGES: usize = 100_000;
 
-/// Why reading has stopped: the Python twin has to read the message, or a Python function has raised an exception.
+/// The reason decoding stopped: either the message requires the Python implementation, or a Python function raised an
+/// exception.
 pub enum Stop {
     Unusual,
     Raised(PyErr),
@@ -30,7 +32,7 @@ impl From<PyErr> for Stop {
     }
 }
 
-/// Reads the messages of one object.
+/// The decoder state for one Kubernetes object and its nested messages.
 pub struct Reading<'a, 'py> {
     plans: &'a [Plan],
     data: &'a Bound<'py, PyBytes>,
@@ -39,7 +41,7 @@ pub struct Reading<'a, 'py> {
 }
 
 impl<'a, 'py> Reading<'a, 'py> {
-    /// For an object in `data`.
+    /// Creates a decoder for the object stored in `data`.
     pub fn new(plans: &'a [Plan], data: &'a Bound<'py, PyBytes>, texts: &'a mut Texts) -> Self {
         Self {
             plans,
@@ -49,7 +51,7 @@ impl<'a, 'py> Reading<'a, 'py> {
         }
     }
 
-    /// The JSON object of a message inside the data.
+    /// Decodes `message`, a slice of the input data, into its JSON representation.
     pub fn message(
         &mut self,
         plan: usize,
@@ -149,7 +151,7 @@ impl<'a, 'py> Reading<'a, 'py> {
             Kind::TextList => list(out, name)?.append(self.text(value)?)?,
             Kind::Value { keeps_empty } => {
                 let found = self.converted(&step.convert, value)?;
-                // Zeros are kept; all other empty values are omitted.
+                // Keep the integer 0, but omit other empty values.
                 if keeps_empty || found.is_truthy()? || found.is_exact_instance_of::<PyInt>() {
                     out.set_item(name, found)?;
                 }
@@ -226,8 +228,8 @@ impl<'a, 'py> Reading<'a, 'py> {
     }
 
     fn call(&self, call: &Py<PyAny>, value: &[u8]) -> Result<Bound<'py, PyAny>, Stop> {
-        // Python gets the position of the value in `data`. Fields that are printed but not stored have an empty value, which is
-        // not in `data`.
+        // Pass the value to Python as offsets into `data`. Default fields that are not stored have an empty value that
+        // does not point into `data`.
         let data = self.data.as_bytes();
         let start = (value.as_ptr() as usize).wrapping_sub(data.as_ptr() as usize);
         let is_inside = !value.is_empty() && start <= data.len();
@@ -240,7 +242,7 @@ impl<'a, 'py> Reading<'a, 'py> {
     }
 }
 
-/// The list of a repeated field, to append to.
+/// Returns the list for a repeated field, creating it if necessary.
 fn list<'py>(
     out: &Bound<'py, PyDict>,
     name: &Bound<'py, PyString>,
@@ -255,7 +257,7 @@ fn list<'py>(
     }
 }
 
-/// The key and value of a map's entry; a missing part is empty.
+/// Returns the key and value of a protobuf map entry. A missing key or value is returned as empty.
 fn entry(data: &[u8]) -> Result<(&[u8], &[u8]), Unusual> {
     let (mut fields, mut key, mut value) = (Fields::new(data), &b""[..], &b""[..]);
     while !fields.is_empty() {

@@ -1,4 +1,5 @@
-//! Converts JSON in the API server's form to Python objects. `kube/decode/text_json.py` reads JSON in any other form.
+//! Parses JSON as written by the API server into Python objects. Any other JSON is handled by
+//! `kube/decode/text_json.py`.
 
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
@@ -7,10 +8,10 @@ use pyo3::types::{PyDict, PyList, PyString};
 use super::texts::Texts;
 use crate::bbolt::Unusual;
 
-/// The deepest nesting that is read. Managed fields have a few dozen levels at most.
+/// The maximum supported nesting depth. Kubernetes managed fields are at most a few dozen levels deep.
 const DEEPEST: usize = 100;
 
-/// The value of the whole `text`.
+/// Parses `text`, which must contain exactly one JSON value.
 pub fn read<'py>(
     py: Python<'py>,
     text: &[u8],
@@ -37,7 +38,7 @@ struct Reader<'a, 'py> {
 }
 
 impl<'py> Reader<'_, 'py> {
-    /// The next byte that is not white space; skips it.
+    /// Consumes and returns the next non-whitespace byte.
     fn next(&mut self) -> Option<u8> {
         loop {
             let byte = *self.text.get(self.at)?;
@@ -105,7 +106,7 @@ impl<'py> Reader<'_, 'py> {
         }
     }
 
-    /// A string whose first quote was already read.
+    /// Parses a string whose opening quote has already been consumed.
     fn string(&mut self) -> Result<Bound<'py, PyString>, Unusual> {
         let start = self.at;
         let mut unescaped = Vec::new();
@@ -152,7 +153,7 @@ impl<'py> Reader<'_, 'py> {
         value.into_bound_py_any(self.py).or(Err(Unusual))
     }
 
-    /// An integer of at most 18 digits whose first byte was already read.
+    /// Parses an integer of up to 18 digits whose first byte has already been consumed.
     fn number(&mut self) -> Result<Bound<'py, PyAny>, Unusual> {
         let start = self.at - 1;
         let is_negative = self.text[start] == b'-';

@@ -1,8 +1,8 @@
-//! Converts typed messages of Kubernetes to Python objects, by the plans of `kube/decode/plan.py`.
+//! Converts Kubernetes protobuf messages to Python objects, using the decoding plans from `kube/decode/plan.py`.
 //!
-//! The Python twin is `kube/decode/message.py`: it reads every message that is damaged, or has something that the plans do not
-//! cover. `plan` describes how to read a message, `decoder` reads one, `json` reads JSON in it, and `texts` caches repeated
-//! strings.
+//! The Python implementation in `kube/decode/message.py` handles messages that are corrupt or not covered by the plans.
+//! The `plan` submodule describes how to decode a message type, `decoder` decodes a message, `json` parses embedded
+//! JSON and `texts` caches repeated strings.
 
 use std::collections::HashMap;
 use std::sync::Mutex;
@@ -23,16 +23,17 @@ use plan::{Plan, StepOfPython};
 use texts::Texts;
 
 const OBJECT_TAG: u64 = 0x12;
-/// The end of the envelope around an object: no encoding and no content type, as every API server writes it.
+/// The trailing bytes of the envelope around a stored object, as written by the API server: an empty content encoding
+/// and an empty content type.
 const ENVELOPE_END: &[u8] = b"\x1a\x00\x22\x00";
 const MOST_TYPES: usize = 2000;
 
-/// Reads messages by their plans, which are numbered from 0 on.
+/// Decodes protobuf messages using decoding plans, which are numbered from 0.
 #[pyclass]
 #[derive(Default)]
 pub struct MessageDecoder {
     plans: Vec<Plan>,
-    /// The plans of whole objects, by the first bytes of their values.
+    /// The decoding plan for each top-level object type, indexed by the type header of the stored value.
     types: HashMap<Vec<u8>, usize>,
     texts: Mutex<Texts>,
 }
@@ -44,13 +45,14 @@ impl MessageDecoder {
         Self::default()
     }
 
-    /// Returns the number of a new, empty plan. `fill` completes it later, because a type may contain itself.
+    /// Reserves an empty decoding plan and returns its index. The plan is populated later with `fill` because types can
+    /// be recursive.
     fn reserve(&mut self) -> usize {
         self.plans.push(Plan::default());
         self.plans.len() - 1
     }
 
-    /// Completes a plan.
+    /// Populates a decoding plan that was created with `reserve`.
     fn fill(
         &mut self,
         plan: usize,
@@ -62,14 +64,15 @@ impl MessageDecoder {
         self.plans[plan] = Plan::new(steps, template, structs, finish);
     }
 
-    /// Uses `plan` for values that begin with `head`, which ends with their type.
+    /// Registers `plan` for stored values that start with the type header `head`.
     fn remember(&mut self, head: Vec<u8>, plan: usize) {
         if self.types.len() < MOST_TYPES {
             self.types.insert(head, plan);
         }
     }
 
-    /// The object in a stored value; None if its type is not registered yet, or if the Python twin has to read it.
+    /// Decodes the object in a stored value. Returns `None` if its type has not been registered yet or if it requires
+    /// the Python implementation.
     fn value<'py>(&self, value: &Bound<'py, PyBytes>) -> PyResult<Option<Bound<'py, PyAny>>> {
         match self.object_in(value.as_bytes()) {
             Some((plan, object)) => self.message(value, object, plan),
@@ -77,7 +80,8 @@ impl MessageDecoder {
         }
     }
 
-    /// The JSON object of the message in data[start:end]; None if the Python twin has to read it.
+    /// Decodes the message in `data[start:end]` into its JSON representation. Returns `None` if the message requires
+    /// the Python implementation.
     fn read<'py>(
         &self,
         data: &Bound<'py, PyBytes>,
@@ -93,7 +97,7 @@ impl MessageDecoder {
 }
 
 impl MessageDecoder {
-    /// The plan and the bytes of an object in the API server's usual envelope.
+    /// Unwraps an object from the API server's standard envelope and returns its decoding plan and bytes.
     fn object_in<'a>(&self, value: &'a [u8]) -> Option<(usize, &'a [u8])> {
         let head = kubernetes::type_head(value)?;
         let plan = *self.types.get(head)?;
@@ -109,7 +113,8 @@ impl MessageDecoder {
         message: &[u8],
         plan: usize,
     ) -> PyResult<Option<Bound<'py, PyAny>>> {
-        // While a Python function runs, another thread may use this decoder too. It then begins with an empty cache.
+        // Another thread may use this decoder while a Python function is running. If the string cache is locked, use a
+        // temporary empty cache.
         let (mut ours, mut empty) = (self.texts.try_lock(), None);
         let texts = match &mut ours {
             Ok(texts) => &mut **texts,
@@ -117,7 +122,8 @@ impl MessageDecoder {
         };
         match Reading::new(&self.plans, data, texts).message(plan, message, 0) {
             Ok(found) => Ok(Some(found)),
-            // If a conversion fails, the Python twin reports the reason; an interrupt is passed on.
+            // Propagate interrupts. For ordinary conversion errors, fall back to the Python implementation, which
+            // reports the cause.
             Err(Stop::Raised(problem)) if !problem.is_instance_of::<PyException>(data.py()) => {
                 Err(problem)
             }

@@ -1,12 +1,12 @@
-//! How to read each message: the plans of `kube/decode/plan.py`, as tables from tags to steps.
+//! The decoding plans from `kube/decode/plan.py`, stored as tables that map each protobuf tag to a decoding step.
 
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString};
 
-/// Tags below this number are looked up without a search. Hardly any field has a higher tag.
+/// Tags below this limit are looked up by direct indexing. Very few fields have a higher tag.
 const QUICK_TAGS: usize = 512;
 
-/// What to do with a field. plan.py defines the numbers in `Kind`.
+/// The way in which a field is decoded. The numeric codes are defined by `Kind` in `plan.py`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     Int { keeps_zero: bool },
@@ -52,12 +52,12 @@ impl Kind {
             16 => Self::Inline,
             17 => Self::MessageIfSet,
             18 => Self::Packed,
-            _ => return None, // a double, which no stored object has
+            _ => return None, // Doubles are not supported because stored objects do not contain them.
         })
     }
 }
 
-/// How a value is converted.
+/// The conversion applied to a field's value.
 pub enum Convert {
     Text,
     Quantity,
@@ -65,14 +65,15 @@ pub enum Convert {
     Time {
         is_micro: bool,
     },
-    /// JSON that is copied as it is; the function reads JSON in an unusual form.
+    /// Embedded JSON that is included unchanged. The Python function is the fallback for JSON that the native parser
+    /// does not support.
     Json(Py<PyAny>),
-    /// A Python function that takes bytes, start and end.
+    /// A Python function that is called with the data and the start and end offsets of the value.
     Call(Py<PyAny>),
 }
 
 impl Convert {
-    /// The conversion for a number from `native_message.py`, or a Python function.
+    /// Selects the conversion from a numeric code defined in `native_message.py` and an optional Python function.
     fn from(number: usize, call: Option<Py<PyAny>>) -> Self {
         match (call, number) {
             (Some(call), 5) => Self::Json(call),
@@ -87,30 +88,31 @@ impl Convert {
     }
 }
 
-/// One field: its name, and how to convert it.
+/// The name and decoding instructions for one field.
 pub struct Step {
     pub kind: Kind,
     pub name: Py<PyString>,
-    /// The number of a plan, or a number of bits.
+    /// The plan index for a message field, or the bit width for an integer field.
     pub number: usize,
     pub convert: Convert,
 }
 
-/// A step from Python: tag, kind, name, number (of a plan, of bits or of a conversion), and a function for other conversions.
+/// A decoding step as passed from Python: the tag, kind, name, a number (plan index, bit width or conversion code) and
+/// an optional conversion function.
 pub type StepOfPython = (u64, u8, Py<PyString>, usize, Option<Py<PyAny>>);
 
-/// The plan for one message.
+/// The decoding plan for one message type.
 #[derive(Default)]
 pub struct Plan {
     steps: Vec<Step>,
     quick: Vec<u16>,
     others: Vec<(u64, u16)>,
-    /// The fields that are printed for an empty message; None until the plan is complete.
+    /// The fields that appear in the output for an empty message, or `None` until the plan has been populated.
     pub template: Option<Py<PyDict>>,
-    /// Messages that are printed even if they are not stored. Each has its name, its plan, and whether its fields are printed
-    /// inline.
+    /// Nested messages that appear in the output even if they are not stored. Each entry contains the name, the plan
+    /// index and whether the fields are inlined.
     pub structs: Vec<(Py<PyString>, usize, bool)>,
-    /// The function for types that print one of their fields instead of an object.
+    /// A post-processing function for types that are represented by one of their fields instead of an object.
     pub finish: Option<Py<PyAny>>,
 }
 
@@ -147,7 +149,7 @@ impl Plan {
         plan
     }
 
-    /// What to do with the field of this tag; None for an unknown one.
+    /// Returns the decoding step for a tag, or `None` if the tag is unknown.
     pub fn step(&self, tag: u64) -> Option<&Step> {
         let place = match self.quick.get(tag as usize) {
             Some(&place) => place,

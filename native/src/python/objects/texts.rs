@@ -1,4 +1,5 @@
-//! Caches short strings that appear in many objects: times, and the names of fields, managers and conditions.
+//! Caches short strings that recur across objects, such as timestamps and the names of fields, field managers and
+//! conditions.
 
 use std::array;
 
@@ -10,10 +11,11 @@ use crate::bbolt::Unusual;
 const LONGEST: usize = 31;
 const PLACE_BITS: u32 = 10;
 
-/// The bytes of a string, with its length in the last word, so that a comparison takes four words.
+/// A short string packed into four words, with its length in the last word, so that it can be compared in four
+/// operations.
 type Short = [u64; 4];
 
-/// A table of strings. The hash of a string gives its place in the table, where it replaces an earlier string.
+/// A direct-mapped string cache. A string's hash determines its slot, and a new string evicts the previous occupant.
 pub struct Texts {
     places: Vec<Option<(Short, Py<PyString>)>>,
 }
@@ -27,7 +29,8 @@ impl Default for Texts {
 }
 
 impl Texts {
-    /// `text` as a Python string, from the cache if it is there. Returns the error `Unusual` for invalid UTF-8.
+    /// Converts `text` to a Python string, reusing a cached string if possible. Returns `Unusual` if the text is not
+    /// valid UTF-8.
     pub fn text<'py>(
         &mut self,
         py: Python<'py>,

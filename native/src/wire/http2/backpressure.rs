@@ -1,21 +1,21 @@
-//! Calls that wait because their client has not read its earlier answers.
+//! Postpones calls from a client that has not yet read its earlier responses.
 //!
-//! A small request can have a large answer, so a client that reads nothing could fill the memory. But a healthy client is behind
-//! too while it receives a long list, so its calls must not be refused. The server cannot stop reading the socket either, because
-//! it needs the client's WINDOW_UPDATEs. So the request stays undecoded, and counts as incomplete: it has the same limits of
-//! memory and time.
+//! A small request can produce a large response, so a client that does not read could exhaust the server's memory.
+//! Rejecting its calls is not an option, because a healthy client also falls behind while receiving a long list. The
+//! server cannot stop reading from the socket either, because it needs the client's WINDOW_UPDATE frames. Instead, the
+//! request is left undecoded and is subject to the same memory and time limits as an incomplete request.
 
 use super::call::Call;
 use super::session::Session;
 use crate::wire::status::Status;
 
 impl Session {
-    /// Whether the client must read more of its answers before the store gets further calls from it.
+    /// Returns `true` if the client must read more of its responses before further calls from it are dispatched.
     pub(super) fn is_behind(&self) -> bool {
         self.undelivered > self.shared.options.undelivered_bytes
     }
 
-    /// Keeps a complete request for `start_postponed`, or refuses it if there is no room.
+    /// Queues a complete request for `start_postponed`, or rejects it if the memory limit is exceeded.
     pub(super) fn postpone(&mut self, stream: u32) {
         self.update_window(stream);
         if self.exceeds_room() {
@@ -25,13 +25,15 @@ impl Session {
         }
     }
 
-    /// Passes postponed calls to the store, oldest first, if the client has caught up. Returns whether it has taken any.
+    /// Dispatches postponed calls, oldest first, if the client has caught up. Returns `true` if any calls were
+    /// dequeued.
     pub(super) fn start_postponed(&mut self) -> bool {
         let before = self.postponed.len();
         while !self.postponed.is_empty() && !self.is_behind() && !self.is_ahead() {
             let stream = self.postponed.pop_front().unwrap_or_default();
             if self.calls.get(&stream).is_some_and(Call::is_postponed) {
-                let _ = self.end_stream(stream); // the first call has checked the length
+                // The result can be ignored because the first `end_stream` call already checked the content length.
+                let _ = self.end_stream(stream);
             }
         }
         let has_taken = self.postponed.len() < before;

@@ -1,4 +1,4 @@
-//! The state of one stream of a connection, from its HEADERS to its last frame.
+//! The state of an HTTP/2 stream, from its HEADERS frame to its final frame.
 
 use super::http_requests::HttpBody;
 use super::receive_window::{ReceiveWindow, STREAM_WINDOW};
@@ -10,29 +10,31 @@ use bytes::Bytes;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// How many bytes an open call counts, in addition to its data, towards the limit for incomplete requests.
+/// The per-call overhead in bytes that counts towards the memory limit for incomplete requests, in addition to the
+/// call's data.
 pub(super) const CALL_BYTES: usize = 512;
 
-/// One stream.
+/// The state of one HTTP/2 stream.
 #[derive(Debug)]
 pub(super) struct Call {
     pub request: RequestState,
     pub sending: Sending,
-    /// The client has sent END_STREAM.
+    /// Whether the client has sent END_STREAM.
     pub end_stream: bool,
     pub window: ReceiveWindow,
-    /// How many more bytes of DATA must come, if the client sent `content-length`.
+    /// The number of DATA bytes still expected, if the client sent `content-length`.
     pub expected_data: Option<u64>,
-    /// The size of its incomplete message.
+    /// The number of bytes buffered for the stream's incomplete message.
     pub incomplete: usize,
-    /// Its next message is not read, because too much waits for the store or for the client.
+    /// Whether reading from the stream is paused because too much data is queued for the request handler or for the
+    /// client.
     pub is_paused: bool,
-    /// It has received data since `Session::end_stalled_requests` looked at it.
+    /// Whether the stream has received data since the last check by `Session::end_stalled_requests`.
     pub has_grown: bool,
 }
 
 impl Call {
-    /// A call whose headers have arrived.
+    /// Creates the state for a call whose headers have been received.
     pub fn new(request: RequestState, expected_data: Option<u64>) -> Self {
         Self {
             request,
@@ -46,27 +48,27 @@ impl Call {
         }
     }
 
-    /// Whether the client has sent the whole request, but the store has not got it (see `backpressure`).
+    /// Returns `true` if the request has been fully received but not yet dispatched (see `backpressure`).
     pub fn is_postponed(&self) -> bool {
         self.end_stream && matches!(self.request, RequestState::Incomplete(..))
     }
 }
 
-/// The client's side of a call.
+/// The receive state of a call.
 #[derive(Debug)]
 pub(super) enum RequestState {
-    /// The call has one request, which is incomplete.
+    /// The call's single request message has not been fully received.
     Incomplete(CallStart, Deframer),
-    /// The request is complete. If Python answers the call later, it has a number.
+    /// The request has been fully received. Contains the call ID if Python can defer the response.
     Complete(Option<u64>),
-    /// The client may send many messages.
+    /// The call is a stream on which the client may send multiple messages.
     Stream(Arc<Stream>, Deframer),
-    /// A request that is not gRPC.
+    /// The request is plain HTTP rather than gRPC.
     Http(HttpBody),
 }
 
 impl RequestState {
-    /// The size of the incomplete message.
+    /// Returns the number of bytes buffered for an incomplete message.
     pub fn incomplete(&self) -> usize {
         match self {
             RequestState::Incomplete(_, deframer) | RequestState::Stream(_, deframer) => {
@@ -77,33 +79,35 @@ impl RequestState {
     }
 }
 
-/// The server's side of a call.
+/// The send state of a call.
 #[derive(Debug, Default)]
 pub(super) struct Sending {
-    /// The client's WINDOW_UPDATEs minus the sent data. The sum of this and the client's `SETTINGS_INITIAL_WINDOW_SIZE` is the
-    /// stream's window. So if the client changes that setting, the streams need no update.
+    /// The total of the client's WINDOW_UPDATE increments minus the data sent. Adding the client's
+    /// `SETTINGS_INITIAL_WINDOW_SIZE` gives the stream's send window, so streams do not need updating when that setting
+    /// changes.
     pub credit: i64,
     pub has_headers: bool,
-    /// It is in `Session::ready`.
+    /// Whether the stream is in `Session::ready`.
     pub is_ready: bool,
-    /// It is in `Session::blocked`.
+    /// Whether the stream is in `Session::blocked`.
     pub is_blocked: bool,
-    /// Python wants a notice when the client has read most of the `messages`.
+    /// Whether to notify Python when the client has read most of the queued `messages`.
     pub wants_room: bool,
-    /// Each entry has one message, a part of one, or several for watches of one stream.
+    /// The outgoing queue. Each entry holds one message, part of a message, or several messages for watches that share
+    /// the stream.
     pub messages: VecDeque<Bytes>,
-    /// How much is left of a message whose beginning is sent.
+    /// The number of bytes remaining in a partially sent message.
     pub unfinished: usize,
-    /// The size of `messages`.
+    /// The total size of `messages` in bytes.
     pub waiting: usize,
-    /// For a call with one answer: the size of the answer plus `CALL_BYTES`, if the answer could not be sent at once.
+    /// For a unary call whose response could not be sent immediately, the response size plus `CALL_BYTES`.
     pub undelivered: usize,
-    /// The status after the last message.
+    /// The status to send after the last message.
     pub end: Option<Status>,
 }
 
 impl Sending {
-    /// Whether there is anything to do.
+    /// Returns `true` if a message, final status or notification is pending.
     pub fn has_work(&self) -> bool {
         !self.messages.is_empty() || self.end.is_some() || self.wants_room
     }

@@ -1,5 +1,5 @@
-//! Tests for the rules of RFC 9113 that a client can break, with one case for each rule. `python -m bench.protocol.h2spec`
-//! tries more of them.
+//! HTTP/2 conformance tests, with one case for each RFC 9113 rule that a client can violate. Run
+//! `python -m bench.protocol.h2spec` for more extensive checks.
 
 use super::frame::{
     DEFAULT_WINDOW, ErrorCode, FrameHeader, HEADER_BYTES, PREFACE, flag, kind, write_frame_header,
@@ -11,7 +11,7 @@ use ErrorCode::{
     RefusedStream, StreamClosed,
 };
 
-/// What the server does.
+/// The server's reaction to the frames sent by a test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Outcome {
     Accepted,
@@ -31,7 +31,7 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     frame
 }
 
-/// An open call of a method that takes one message.
+/// Builds a HEADERS frame that opens a unary call without ending the stream.
 fn open(stream: u32) -> Vec<u8> {
     let path = b"\x83\x86\x44\x0a/kv.KV/Txn\x0f\x10\x10application/grpc";
     frame(kind::HEADERS, OPEN, stream, path)
@@ -331,7 +331,7 @@ fn windows_are_enforced() {
     ] {
         check(rule, &frames, expected);
     }
-    // A stream that the server does not read gets no new window.
+    // The server does not replenish the window of a stream that it is not reading.
     let mut session = begin();
     assert_eq!(send(&mut session, &[open(1), message]), Accepted);
     session
@@ -402,7 +402,8 @@ fn each_message_of_a_stream_has_a_frame_of_its_own() {
     let messages = [&b"created"[..], b"first event", b"second"].map(crate::wire::framed);
     let [created, first, second] = messages.clone();
     session.send(1, created);
-    session.send(1, [first, second].concat().into()); // two messages in one piece, as for several watches of one stream
+    // Send two messages in one buffer, as happens when several watches share a stream.
+    session.send(1, [first, second].concat().into());
     session.pump();
     let frames = messages.map(|message| frame(kind::DATA, 0, 1, &message));
     assert!(session.out.ends_with(&frames.concat()));

@@ -1,4 +1,5 @@
-//! The map of a session's calls in tests. It counts how many calls the session visits, which is the same on every machine.
+//! An instrumented map of a session's calls, for use in tests. It counts accesses to provide a machine-independent
+//! measure of work.
 
 use super::call::Call;
 use crate::wire::number_hasher::NumberMap;
@@ -6,7 +7,7 @@ use std::cell::Cell;
 use std::collections::hash_map::{Iter, IterMut, Keys, Values, ValuesMut};
 use std::ops::{Deref, DerefMut};
 
-/// A lookup counts as one visit, and an iteration as a visit of every call.
+/// A map of calls that counts accesses. A lookup counts as one access, and an iteration counts as one access per call.
 #[derive(Default)]
 pub(super) struct CountedCalls {
     calls: NumberMap<u32, Call>,
@@ -15,7 +16,7 @@ pub(super) struct CountedCalls {
 
 #[allow(dead_code, reason = "a new loop over all calls must be counted too")]
 impl CountedCalls {
-    /// The visits so far.
+    /// Returns the number of accesses so far.
     pub fn visits(&self) -> usize {
         self.visits.get()
     }

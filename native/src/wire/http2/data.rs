@@ -1,4 +1,4 @@
-//! DATA: the messages of clients, and how much more each client may send.
+//! Handles incoming DATA frames and the receive-side flow control.
 
 use super::call::RequestState;
 use super::frame::{Error, ErrorCode, FrameHeader, flag, kind, without_padding, write_number};
@@ -18,7 +18,7 @@ impl Session {
         let is_behind = self.is_behind();
         let Some(call) = self.calls.get_mut(&stream) else {
             if self.resets.contains(&stream) {
-                return Ok(()); // the client may have sent it before the RST_STREAM arrived
+                return Ok(()); // The client may have sent this frame before it received the RST_STREAM.
             }
             return Err(Error::Stream(stream, ErrorCode::StreamClosed));
         };
@@ -38,7 +38,7 @@ impl Session {
         let limit = self.shared.options.message_bytes;
         match &mut call.request {
             RequestState::Incomplete(_, deframer) => {
-                // Nearly every request arrives whole, in one frame.
+                // Fast path: nearly every request arrives complete in a single frame.
                 let is_whole = end_stream && deframer.is_empty() && is_one_message(data, limit);
                 if is_whole && !is_behind && call.expected_data.is_none_or(|left| left == 0) {
                     call.end_stream = true;
@@ -58,7 +58,7 @@ impl Session {
                 if end_stream {
                     self.end_stream(stream)?;
                 }
-                return Ok(()); // the request's own task updates the window
+                return Ok(()); // The task that handles the HTTP request updates the flow-control window.
             }
             RequestState::Complete(_) => {}
         }
@@ -76,8 +76,8 @@ impl Session {
         call.is_some_and(|call| call.incomplete > 0)
     }
 
-    /// Counts the incomplete message of a stream, and lets the client send more. Call this after the complete messages were
-    /// taken.
+    /// Updates the memory accounting for the stream's incomplete message and replenishes its flow-control window. Must
+    /// be called after complete messages have been consumed.
     pub(super) fn update_window(&mut self, stream: u32) {
         let Some(call) = self.calls.get_mut(&stream) else {
             return;

@@ -1,4 +1,4 @@
-//! Splits the client's bytes into frames, and passes each to the code for its type.
+//! Splits the data received from a client into HTTP/2 frames and dispatches each frame to the handler for its type.
 
 use super::frame::{
     Error, ErrorCode, FrameHeader, HEADER_BYTES, MAX_FRAME_SIZE, PREFACE, flag, kind, number,
@@ -8,12 +8,12 @@ use super::frame_writer::SEND_BUFFER_BYTES;
 use super::session::Session;
 use bytes::Buf;
 
-/// How many calls and events of one client may wait for the store. With more, the server does not read from the client, so that
-/// others get their turn.
+/// The maximum number of unhandled calls and events per client. At this limit, the server stops reading from the client
+/// so that other clients are not starved.
 const UNHANDLED: usize = 512;
 
 impl Session {
-    /// Processes the client's next bytes. An error ends the connection.
+    /// Processes data received from the client. If an error is returned, the connection must be closed.
     pub fn receive(&mut self, data: &[u8]) -> Result<(), ErrorCode> {
         let processed = if self.input.is_empty() {
             let used = self.frames(data);
@@ -27,8 +27,8 @@ impl Session {
         processed
     }
 
-    /// Continues with the bytes that `receive` did not process because too much was waiting. Returns whether it has processed
-    /// any.
+    /// Resumes processing of the input that `receive` left buffered because of backpressure. Returns `true` if any
+    /// input was processed.
     pub fn process_rest(&mut self) -> Result<bool, ErrorCode> {
         let before = self.input.len();
         if before < HEADER_BYTES || self.is_congested() {
@@ -50,17 +50,18 @@ impl Session {
         Ok(())
     }
 
-    /// Whether the server reads nothing more for now: too much waits for the store or for the client.
+    /// Returns `true` if reading must pause because too many calls are unhandled or too much output is buffered.
     pub(super) fn is_congested(&self) -> bool {
         self.is_ahead() || self.out.len() - self.written > SEND_BUFFER_BYTES / 2
     }
 
-    /// Whether too many calls and events wait for the store.
+    /// Returns `true` if the client has reached the limit on unhandled calls and events.
     pub(super) fn is_ahead(&self) -> bool {
         self.unhandled + self.conn.unhandled_events() >= UNHANDLED
     }
 
-    /// Processes the complete frames in `data`, until too much waits. Returns how many bytes it has processed.
+    /// Processes the complete frames in `data`, stopping early if backpressure applies. Returns the number of bytes
+    /// consumed.
     fn frames(&mut self, data: &[u8]) -> Result<usize, ErrorCode> {
         let mut at = 0;
         if !self.has_preface {
@@ -121,11 +122,12 @@ impl Session {
             kind::WINDOW_UPDATE => self.window_update(header.stream, number(payload)?),
             kind::PUSH_PROMISE => Err(ErrorCode::ProtocolError.into()),
             kind::GOAWAY if header.stream != 0 => Err(ErrorCode::ProtocolError.into()),
-            _ => Ok(()), // GOAWAY needs no action; unknown types are ignored (section 4.1)
+            _ => Ok(()), // GOAWAY requires no action, and unknown frame types must be ignored (RFC 9113, section 4.1).
         }
     }
 
-    /// Fails for a stream that the client has not opened yet ("idle"): there, only HEADERS and PRIORITY are allowed.
+    /// Returns an error if the client has not opened `stream` yet, because only HEADERS and PRIORITY frames are allowed
+    /// on an idle stream.
     pub(super) fn check_opened(&self, stream: u32) -> Result<(), ErrorCode> {
         if stream == 0 || stream > self.last_stream {
             Err(ErrorCode::ProtocolError)
@@ -155,7 +157,7 @@ impl Session {
     }
 }
 
-/// Checks a PRIORITY frame. The server has no priorities.
+/// Validates a PRIORITY frame. The server otherwise ignores stream priorities.
 fn priority(header: FrameHeader, payload: &[u8]) -> Result<(), Error> {
     let Some((dependency, [_weight])) = payload.split_first_chunk::<4>() else {
         return Err(Error::Stream(header.stream, ErrorCode::FrameSizeError));
@@ -163,7 +165,7 @@ fn priority(header: FrameHeader, payload: &[u8]) -> Result<(), Error> {
     check_dependency(header.stream, *dependency)
 }
 
-/// A stream must not depend on itself.
+/// Checks that a stream does not depend on itself.
 pub(super) fn check_dependency(stream: u32, dependency: [u8; 4]) -> Result<(), Error> {
     if stream == 0 {
         return Err(ErrorCode::ProtocolError.into());

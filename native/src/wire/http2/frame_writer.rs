@@ -1,7 +1,7 @@
-//! The server's side of calls: answers become frames as far as the client's windows allow.
+//! Writes responses as HTTP/2 frames, subject to the client's flow-control windows.
 //!
-//! An answer that fits is written at once: HEADERS, DATA and trailers. Any other answer waits with its call, and the calls take
-//! turns.
+//! A response that fits is written immediately as HEADERS, DATA and trailers. Other responses are queued on their
+//! streams, which are served round-robin.
 
 use super::call::{CALL_BYTES, RequestState};
 use super::frame::{MAX_FRAME_SIZE, flag, kind, write_frame_header};
@@ -13,13 +13,13 @@ use crate::wire::status::Status;
 use crate::wire::stream_events;
 use bytes::{Buf, Bytes};
 
-/// How many bytes may wait for the socket. Further data waits with its calls.
+/// The maximum number of bytes buffered for the socket. Additional data stays queued on its stream.
 pub(super) const SEND_BUFFER_BYTES: usize = 256 << 10;
-/// Python makes further messages for a stream when no more than so many bytes of it wait.
+/// The low-water mark in bytes. Python is asked for more messages when a stream's queued data falls to this size.
 const PRODUCED: usize = 64 << 10;
 
 impl Session {
-    /// Sends the only answer of a call. `write` writes it: `length` bytes, the gRPC prefix included.
+    /// Sends the response to a unary call. `write` must append exactly `length` bytes, including the gRPC prefix.
     pub fn answer(&mut self, stream: u32, length: usize, write: impl FnOnce(&mut Vec<u8>)) {
         let Some(call) = self.calls.get(&stream) else {
             return;
@@ -46,7 +46,7 @@ impl Session {
         self.finish(stream);
     }
 
-    /// Sends the only answer of a call. `message` already has its gRPC prefix.
+    /// Sends the response to a unary call. `message` must already include the gRPC prefix.
     pub fn answer_with(&mut self, stream: u32, message: &Bytes) {
         if message.len() > MAX_FRAME_SIZE {
             self.send(stream, message.clone());
@@ -56,7 +56,7 @@ impl Session {
         }
     }
 
-    /// Ends a call with a status, and without a message.
+    /// Ends a call with a status and no response message.
     pub fn refuse(&mut self, stream: u32, status: &Status) {
         if self.calls.contains_key(&stream) {
             self.send_trailers_only(stream, status);
@@ -70,7 +70,7 @@ impl Session {
             .write_trailers_only(&mut self.out, stream, status, LONGEST_MESSAGE);
     }
 
-    /// Sends a message that already has its gRPC prefix.
+    /// Queues a message that already includes its gRPC prefix.
     pub fn send(&mut self, stream: u32, message: Bytes) {
         if let Some(call) = self.calls.get_mut(&stream) {
             if matches!(call.request, RequestState::Complete(_)) {
@@ -83,14 +83,15 @@ impl Session {
         }
     }
 
-    /// Sends one message. The first of its `parts` has the gRPC prefix, and none is empty.
+    /// Queues a message that is split into `parts`. The first part must contain the gRPC prefix, and no part may be
+    /// empty.
     pub fn send_parts(&mut self, stream: u32, parts: Vec<Bytes>) {
         for part in parts {
             self.send(stream, part);
         }
     }
 
-    /// Sends the header fields of an answer that is not gRPC. `send` and `end` send its body.
+    /// Sends the headers of a plain HTTP response. Use `send` and `end` to send the body.
     pub fn send_http_headers<'a>(
         &mut self,
         stream: u32,
@@ -105,7 +106,7 @@ impl Session {
         }
     }
 
-    /// Ends a call after its messages.
+    /// Ends a call with `status` once its queued messages have been sent.
     pub fn end(&mut self, stream: u32, status: Status) {
         if let Some(call) = self.calls.get_mut(&stream) {
             call.sending.end.get_or_insert(status);
@@ -113,7 +114,7 @@ impl Session {
         }
     }
 
-    /// Asks Python for further messages as soon as the client has read most of those that wait.
+    /// Requests more messages from Python once the client has read most of the queued ones.
     pub fn produce(&mut self, stream: u32) {
         if let Some(call) = self.calls.get_mut(&stream) {
             call.sending.wants_room = true;
@@ -121,7 +122,7 @@ impl Session {
         }
     }
 
-    /// Ends a call now, without the messages that were not sent.
+    /// Ends a call immediately, discarding its unsent messages.
     pub fn abort(&mut self, stream: u32, status: Status) {
         if let Some(call) = self.calls.get_mut(&stream) {
             call.sending.messages.clear();
@@ -135,7 +136,7 @@ impl Session {
         }
     }
 
-    /// Gives a call its turn if it has something to send, and wakes the connection's task.
+    /// Adds a stream to the ready queue if it has something to send, and wakes the connection task.
     pub(super) fn make_ready(&mut self, stream: u32) {
         let Some(call) = self.calls.get_mut(&stream) else {
             return;
@@ -148,7 +149,7 @@ impl Session {
         self.wake();
     }
 
-    /// Writes frames to `out` until `SEND_BUFFER_BYTES` bytes are there, or the client's windows are used up.
+    /// Writes frames to `out` until it holds `SEND_BUFFER_BYTES` or the client's flow-control windows are exhausted.
     pub(super) fn pump(&mut self) {
         while self.out.len() < SEND_BUFFER_BYTES {
             let Some(stream) = self.next_stream() else {
@@ -165,8 +166,8 @@ impl Session {
         }
     }
 
-    /// The stream whose turn it is: a blocked one if a larger initial window lets it send again, otherwise the first that is
-    /// ready.
+    /// Returns the next stream to serve. A stream that has been unblocked by a larger initial window takes precedence
+    /// over the ready queue.
     fn next_stream(&mut self) -> Option<u32> {
         let first = self.blocked.first().copied();
         let opened = first.filter(|(needed, _)| *needed < self.initial_window);
@@ -180,7 +181,7 @@ impl Session {
         Some(stream)
     }
 
-    /// Sends messages of a stream, or its end.
+    /// Sends the next chunk of a stream's queued messages, or ends the stream if none remain and its status is set.
     fn turn(&mut self, stream: u32) {
         let Some(call) = self.calls.get_mut(&stream) else {
             return;
@@ -224,9 +225,9 @@ impl Session {
         }
     }
 
-    /// Writes at most 16 KiB of a stream's waiting messages. Before the first message it writes HEADERS.
+    /// Writes up to 16 KiB of a stream's queued messages, preceded by HEADERS if they have not been sent yet.
     ///
-    /// Each message begins a DATA frame of its own, as etcd's do: some clients decode one frame as one message.
+    /// As in etcd, each message starts a new DATA frame, because some clients decode each frame as one message.
     fn send_data(&mut self, stream: u32) {
         let Some(call) = self.calls.get_mut(&stream) else {
             return;
@@ -271,7 +272,7 @@ impl Session {
         }
     }
 
-    /// Reports the end of a call whose last frame `turn` has written, and removes the call.
+    /// Reports the completion of a call after `turn` has written its final frame, and removes the call.
     fn finish_stream(&mut self, stream: u32, status: &Status) {
         let request = self.calls.get(&stream).map(|call| &call.request);
         if let Some(RequestState::Stream(own, _)) = request {
@@ -283,7 +284,7 @@ impl Session {
         self.finish(stream);
     }
 
-    /// Removes a call whose last frame is written.
+    /// Removes a call after its final frame has been written.
     fn finish(&mut self, stream: u32) {
         if let Some(call) = self.remove(stream) {
             self.stop_request(stream, call.end_stream);

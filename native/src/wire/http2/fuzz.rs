@@ -1,8 +1,8 @@
-//! Tests the server with random clients. Half of them send valid calls, the others damaged ones.
+//! Fuzz tests that run the HTTP/2 server against randomly generated clients, half of which send corrupted input.
 //!
-//! Whatever they send, the server must not panic, must send valid frames only and no more than the client's windows allow, and
-//! must keep nothing after the end of the connection. `make test` runs a sample, `make fuzz` runs for FUZZ_SECONDS. A failure
-//! names its seed; set FUZZ_SEED to repeat it.
+//! For any input, the server must not panic, must send only valid frames within the client's flow-control windows, and
+//! must release all state when the connection closes. `make test` runs a sample, and `make fuzz` runs for
+//! `FUZZ_SECONDS`. A failure reports its seed, which can be replayed by setting `FUZZ_SEED`.
 
 use super::frame::{
     DEFAULT_WINDOW, FrameHeader, HEADER_BYTES, MAX_FRAME_SIZE, PREFACE, flag, kind,
@@ -38,7 +38,8 @@ pub(super) const PATHS: [(&str, Kind); 5] = [
     ("/kv.KV/Watch", Kind::BidiStream),
 ];
 
-/// A server with a few methods and without sockets. Each connection may have `streams` open streams.
+/// Creates the shared state of a test server that has a few methods and no sockets. Each connection may have up to
+/// `streams` open streams.
 pub(in crate::wire) fn shared(streams: u32) -> Arc<Shared> {
     let table = PATHS.iter().enumerate();
     let methods =
@@ -74,7 +75,7 @@ pub(in crate::wire) fn shared(streams: u32) -> Arc<Shared> {
     )
 }
 
-/// A connection to such a server.
+/// Creates a connection for the test server.
 pub(in crate::wire) fn connection() -> Arc<Connection> {
     let listening = ListenerServices {
         place: 0,
@@ -84,7 +85,7 @@ pub(in crate::wire) fn connection() -> Arc<Connection> {
     Arc::new(Connection::new(1, String::new(), listening))
 }
 
-/// The bytes of a valid client, from the preface on.
+/// Generates the byte stream of a well-behaved client, starting with the connection preface.
 fn client(chance: &mut Chance) -> Vec<u8> {
     let mut input = PREFACE.to_vec();
     write_frame_header(&mut input, 6, kind::SETTINGS, 0, 0);
@@ -191,7 +192,7 @@ fn damage(chance: &mut Chance, input: &mut Vec<u8>) {
     }
 }
 
-/// Answers everything that has arrived, as a store could do it: at once, later, with an error or not at all.
+/// Simulates the request handler by responding to each pending call immediately, later, with an error or not at all.
 pub(super) fn answer(chance: &mut Chance, shared: &Arc<Shared>, sessions: &Sessions) {
     let delivery = Delivery { shared, sessions };
     let send = |output| delivery.pass_on(output, Instant::now(), Duration::ZERO);
@@ -230,7 +231,7 @@ pub(super) fn answer(chance: &mut Chance, shared: &Arc<Shared>, sessions: &Sessi
     }
 }
 
-/// Reads the server's frames as a client would. Returns the size of all DATA.
+/// Parses and validates the server's frames as a client would. Returns the total size of the DATA payloads.
 fn check(sent: &[u8], headers: &mut Decoder) -> i64 {
     let (mut at, mut data) = (0, 0);
     while at < sent.len() {
@@ -251,7 +252,7 @@ fn check(sent: &[u8], headers: &mut Decoder) -> i64 {
     data
 }
 
-/// One connection, from its first byte to its end.
+/// Runs one randomly generated client connection from start to finish.
 fn random_client(seed: u64) {
     let mut chance = Chance(seed | 1);
     let (shared, sessions) = (shared(50), Sessions::default());

@@ -1,11 +1,12 @@
-//! Searches for expensive clients, which cost much work or memory for each byte that they send.
+//! Searches for client behaviour that causes disproportionate work or memory usage per byte sent.
 //!
-//! A recipe describes a client: kinds of frames, and how often each is repeated. The search changes the most expensive recipes
-//! that it has found, and keeps the result if it costs more. `make test` tries a sample, `make fuzz` searches for FUZZ_SECONDS
-//! and prints what it has kept. A recipe over a limit fails the test, which prints it; `clients.py` in `bench/protocol`
-//! measures known expensive clients with backstay and with etcd.
+//! Each client is described by a recipe, which is a list of frame types and repeat counts. The search mutates the most
+//! expensive recipes found so far and keeps the mutations that cost more. `make test` tries a sample, and `make fuzz`
+//! searches for `FUZZ_SECONDS` and prints the worst recipes. A recipe that exceeds a limit is printed and fails the
+//! test. `clients.py` in `bench/protocol` benchmarks known expensive clients against both backstay and etcd.
 //!
-//! The limits are counts, so they hold on every machine. Processor time has no limit: it only steers the search of `make fuzz`.
+//! The limits are counts, so they are machine-independent. CPU time is not limited and only guides the search in
+//! `make fuzz`.
 
 use super::frame::{self, PREFACE, flag, kind, write_frame_header, write_number};
 use super::fuzz::{PATHS, answer, connection, shared};
@@ -16,37 +17,38 @@ use crate::wire::lock::lock;
 use std::cell::RefCell;
 use std::time::Duration;
 
-/// The limits for each byte that a client sends: visits of its open calls, and bytes of memory. Work that grows with the
-/// client's open streams exceeds the first one.
+/// The limits on accesses to open calls and on bytes of memory, per byte sent by the client. Any work that scales with
+/// the number of open streams exceeds the access limit.
 const MOST_VISITS: usize = 3;
 const MOST_MEMORY: usize = 2000;
-/// The work of shorter steps (in bytes) is not checked, because one frame may finish what many others have begun.
+/// The minimum number of bytes that a step must send for its cost to be checked, because a single frame may complete
+/// work started by many earlier frames.
 const SHORTEST_STEP: usize = 1000;
-/// How many bytes a client sends at most.
+/// The maximum number of bytes that a client sends.
 const LONGEST: usize = 256 << 10;
-/// How many recipes the search keeps, for work and for memory.
+/// The number of most expensive recipes to keep, separately for work and for memory.
 const KEPT: usize = 8;
 
-/// One kind of frames.
+/// A client action that a fuzzing recipe can repeat.
 #[derive(Clone, Copy, Debug)]
 enum Step {
-    /// HEADERS of a new call of this method.
+    /// A HEADERS frame that starts a new call to the given method.
     Open { method: usize, end_stream: bool },
-    /// HEADERS that refer to a large field of the dynamic table so many times.
+    /// A HEADERS frame that references a large dynamic table entry the given number of times.
     IndexedFields(usize),
-    /// A whole message on the newest stream, of this length.
+    /// A complete message of the given length on the newest stream.
     Message(usize),
-    /// DATA without END_STREAM on the newest stream, of this length.
+    /// A DATA frame of the given length on the newest stream, without END_STREAM.
     Data(usize),
-    /// `SETTINGS_INITIAL_WINDOW_SIZE`
+    /// A SETTINGS frame that sets `SETTINGS_INITIAL_WINDOW_SIZE`.
     InitialWindow(u32),
-    /// WINDOW_UPDATE of the connection, or of a stream counted back from the newest one.
+    /// A WINDOW_UPDATE frame for the connection, or for the stream at the given distance from the newest one.
     Window(Option<u32>, u32),
-    /// RST_STREAM of the newest stream.
+    /// An RST_STREAM frame for the newest stream.
     Reset,
-    /// A frame of this type. Its payload does not matter.
+    /// A frame of the given type whose payload is irrelevant.
     Other(u8),
-    /// The server answers all calls that have arrived, and the client reads the answers.
+    /// The server responds to all pending calls, and the client reads the responses.
     Answers,
 }
 
@@ -86,7 +88,7 @@ fn any_step(chance: &mut Chance) -> Step {
     step(chance, kind)
 }
 
-/// Many open calls, and then many frames of one kind.
+/// Generates a recipe that opens many calls and then sends many frames of one type.
 fn fresh(chance: &mut Chance, kind: usize) -> Recipe {
     let open = Step::Open {
         method: chance.below(PATHS.len()),
@@ -96,7 +98,7 @@ fn fresh(chance: &mut Chance, kind: usize) -> Recipe {
     vec![opened, (step(chance, kind), 1 << (4 + chance.below(8)))]
 }
 
-/// A recipe with one change.
+/// Returns a copy of `recipe` with one random mutation.
 fn changed(chance: &mut Chance, recipe: &Recipe) -> Recipe {
     let mut recipe = recipe.clone();
     let at = chance.below(recipe.len() + 1);
@@ -110,7 +112,8 @@ fn changed(chance: &mut Chance, recipe: &Recipe) -> Recipe {
     recipe
 }
 
-/// Appends the frames of one step. `indexed` is the method whose path the last call has put into the dynamic table.
+/// Appends the frames for one step. `indexed` tracks the method whose path the previous call added to the HPACK dynamic
+/// table.
 fn write(out: &mut Vec<u8>, step: Step, stream: &mut u32, indexed: &mut Option<usize>) {
     let open = |out: &mut Vec<u8>, stream: &mut u32, flags: u8, block: &[u8]| {
         *stream += 2;
@@ -168,14 +171,14 @@ fn write(out: &mut Vec<u8>, step: Step, stream: &mut u32, indexed: &mut Option<u
     }
 }
 
-/// What a client costs for each byte that it sends.
+/// The server's cost per byte sent by a client.
 #[derive(Default)]
 struct Cost {
-    /// Visits of open calls in its most expensive step.
+    /// The accesses to open calls per byte in the most expensive step.
     visits: usize,
-    /// Processor time of its slowest step.
+    /// The CPU time per byte in the slowest step.
     nanoseconds: u64,
-    /// Bytes that the server holds at its end.
+    /// The memory that the server still holds after the last step, per byte sent.
     memory: usize,
 }
 
@@ -205,7 +208,7 @@ fn cost(recipe: &Recipe) -> Cost {
             spent += processor_time() - before;
             let mut session = lock(&session);
             visits += session.calls.visits() - visited;
-            session.out.clear(); // the client reads everything
+            session.out.clear(); // Simulate a client that reads all output.
             session.http_requests.clear();
             if received.is_err() || sent > LONGEST {
                 break 'all;
@@ -224,7 +227,7 @@ fn cost(recipe: &Recipe) -> Cost {
     most
 }
 
-/// The most expensive recipes so far, the most expensive one first.
+/// The most expensive recipes found so far, in descending order of cost.
 #[derive(Default)]
 struct Kept(Vec<(u64, Recipe)>);
 
@@ -255,7 +258,7 @@ fn no_client_costs_much_for_each_byte() {
         let (slow, large) = &mut *kept.borrow_mut();
         let from = if chance.is_one_in(2) { &*slow } else { &*large };
         let known = from.any(&mut chance);
-        // `fuzz::repeat` counts the seeds up by two.
+        // `fuzz::repeat` increments the seed by two.
         let recipe = match seed / 2 % 2 {
             0 => fresh(&mut chance, (seed / 4) as usize % KINDS),
             _ => changed(&mut chance, &known),

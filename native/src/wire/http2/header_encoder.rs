@@ -1,18 +1,18 @@
-//! Encodes the header fields of answers. The first answer puts the fields that all answers share into the client's dynamic
-//! table. After that, each of them takes one byte.
+//! HPACK encoding of response headers. The first response adds the fields common to all responses to the client's
+//! dynamic table, after which each of these fields takes one byte.
 
 use super::frame::{HEADER_BYTES, flag, kind, write_frame_header};
 use crate::wire::status::Status;
 
-/// The longest `grpc-message`, so that the fields fit into one frame.
+/// The maximum length of `grpc-message`, chosen so that the header block fits in one frame.
 pub(super) const LONGEST_MESSAGE: usize = 8 << 10;
 
-// Indexes into the static table, each with the pattern of its representation (RFC 7541, section 6).
+// Static table indices, combined with the bit pattern of their HPACK representation (RFC 7541, section 6).
 const STATUS_200: u8 = 0x88;
 const STATUS_LITERAL: u8 = 0x08;
 const CONTENT_TYPE_ADDED: u8 = 0x5f;
 const CONTENT_TYPE_LITERAL: &[u8] = b"\x0f\x10";
-/// The newest field of the dynamic table. Add 1 for the one before it, and so on.
+/// The encoded index of the newest dynamic table entry. Older entries have consecutively higher indices.
 const DYNAMIC: u8 = 0x80 | 62;
 const TABLE_SIZE_0: u8 = 0x20;
 
@@ -20,35 +20,35 @@ const GRPC: &[u8] = b"\x10application/grpc";
 const GRPC_STATUS: &[u8] = b"\x0bgrpc-status";
 const GRPC_MESSAGE: &[u8] = b"\x0cgrpc-message";
 
-/// Which of our fields are in the client's dynamic table.
+/// The response header fields that the server has added to the client's dynamic table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Table {
     #[default]
     Empty,
-    /// `content-type`
+    /// The table contains only `content-type`.
     ContentType,
-    /// `grpc-message` (empty), `grpc-status: 0` and `content-type`, the newest first.
+    /// The table contains an empty `grpc-message`, `grpc-status: 0` and `content-type`, from newest to oldest.
     Success,
-    /// The client has announced a small table. The next header block must announce that the server
-    /// uses no table.
+    /// The client has advertised a small table, so the next header block must set the table size to 0.
     Refused,
-    /// The server uses no table.
+    /// The server does not use the dynamic table.
     Unused,
 }
 
-/// Encodes the answers of one connection.
+/// The HPACK encoder for a connection's response headers.
 #[derive(Debug, Default)]
 pub(super) struct HeaderEncoder(Table);
 
 impl HeaderEncoder {
-    /// Handles the client's `SETTINGS_HEADER_TABLE_SIZE`. If the table may only be small, the server stops using it.
+    /// Applies the client's `SETTINGS_HEADER_TABLE_SIZE`. If the size is below 4096 bytes, the server stops using the
+    /// dynamic table.
     pub fn limit_table(&mut self, bytes: u32) {
         if bytes < 4096 && self.0 != Table::Unused {
             self.0 = Table::Refused;
         }
     }
 
-    /// The header fields before the first message.
+    /// Writes the response headers that precede the first message.
     pub fn write_headers(&mut self, out: &mut Vec<u8>, stream: u32) {
         self.write(out, stream, 0, |out, table| {
             out.push(STATUS_200);
@@ -56,14 +56,15 @@ impl HeaderEncoder {
         });
     }
 
-    /// The trailers after the last message.
+    /// Writes the trailers that follow the last message.
     pub fn write_trailers(&mut self, out: &mut Vec<u8>, stream: u32, status: &Status) {
         self.write(out, stream, flag::END_STREAM, |out, table| {
             write_status(out, table, status, LONGEST_MESSAGE);
         });
     }
 
-    /// An answer without a message ("Trailers-Only"). Its `grpc-message` has about `limit` bytes at most.
+    /// Writes a gRPC Trailers-Only response, which has no message. `grpc-message` is truncated to approximately `limit`
+    /// bytes.
     pub fn write_trailers_only(
         &mut self,
         out: &mut Vec<u8>,
@@ -78,7 +79,7 @@ impl HeaderEncoder {
         });
     }
 
-    /// The header fields of an answer that is not gRPC.
+    /// Writes the headers of a plain HTTP response.
     pub fn write_http<'a>(
         &mut self,
         out: &mut Vec<u8>,
@@ -113,7 +114,8 @@ impl HeaderEncoder {
             self.0 = Table::Unused;
         }
         write(out, &mut self.0);
-        let length = out.len() - start - HEADER_BYTES; // `LONGEST_MESSAGE` keeps it below the largest frame
+        // `LONGEST_MESSAGE` keeps the length below the maximum frame size.
+        let length = out.len() - start - HEADER_BYTES;
         out[start + 1..start + 3].copy_from_slice(&(length as u16).to_be_bytes());
     }
 }
@@ -134,7 +136,8 @@ fn write_content_type(out: &mut Vec<u8>, table: &mut Table) {
     }
 }
 
-/// Writes `grpc-status` and `grpc-message`. etcd sends an empty message too, and Erlang's client needs it.
+/// Writes `grpc-status` and `grpc-message`. Like etcd, the server sends `grpc-message` even if it is empty, because the
+/// Erlang client requires it.
 fn write_status(out: &mut Vec<u8>, table: &mut Table, status: &Status, limit: usize) {
     let is_success = status.code == 0 && status.text.is_empty();
     if is_success && *table == Table::Success {

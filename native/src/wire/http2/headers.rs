@@ -1,4 +1,4 @@
-//! HEADERS and CONTINUATION: header blocks, whole or in pieces.
+//! Handles HEADERS and CONTINUATION frames and reassembles fragmented header blocks.
 
 use super::frame::{Error, ErrorCode, FrameHeader, flag, without_padding};
 use super::frame_reader::check_dependency;
@@ -15,7 +15,8 @@ impl Session {
             let dependency = *fragment.first_chunk().ok_or(ErrorCode::FrameSizeError)?;
             fragment = fragment.get(5..).ok_or(ErrorCode::FrameSizeError)?;
             if check_dependency(header.stream, dependency).is_err() {
-                // This ends the connection, not only the stream: the decoder has missed a block.
+                // This must be a connection error rather than a stream error, because skipping the block leaves the
+                // HPACK decoder out of sync.
                 return Err(ErrorCode::ProtocolError.into());
             }
         }
@@ -36,7 +37,7 @@ impl Session {
             return Err(ErrorCode::ProtocolError.into());
         }
         block.extend_from_slice(payload);
-        // Empty frames do not make the block longer, so its limit would not stop a client that sends them for ever.
+        // Reject empty frames, because the size limit alone would not stop a client from sending them indefinitely.
         if block.len() > 2 * self.shared.options.header_bytes as usize || payload.is_empty() {
             return Err(ErrorCode::EnhanceYourCalm.into());
         }
@@ -47,7 +48,7 @@ impl Session {
         Ok(())
     }
 
-    /// A whole block: the header fields of a new request, or trailers.
+    /// Processes a complete header block, which contains either the headers of a new request or trailers.
     fn header_block(&mut self, header: FrameHeader, block: &[u8]) -> Result<(), Error> {
         let mut head = RequestHead::default();
         let size = self
@@ -73,7 +74,7 @@ impl Session {
     fn trailers(&mut self, stream: u32, head: &RequestHead, end_stream: bool) -> Result<(), Error> {
         let Some(call) = self.calls.get(&stream) else {
             if self.resets.contains(&stream) {
-                return Ok(()); // the client may have sent them before the RST_STREAM arrived
+                return Ok(()); // The client may have sent the trailers before it received the RST_STREAM.
             }
             return Err(ErrorCode::StreamClosed.into());
         };

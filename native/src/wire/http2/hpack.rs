@@ -1,4 +1,5 @@
-//! Decodes header blocks (RFC 7541). Most fields are indexes into a table of earlier fields.
+//! An HPACK (RFC 7541) decoder for header blocks. Most fields are encoded as indices into a table of previously seen
+//! fields.
 //!
 //! ```text
 //! 1xxxxxxx      indexed field                    01xxxxxx  literal, added to the dynamic table
@@ -10,55 +11,57 @@ use bytes::Bytes;
 use memchr::memchr3;
 use std::collections::VecDeque;
 
-/// The largest dynamic table: the default, since the server announces no other (`SETTINGS_HEADER_TABLE_SIZE`).
+/// The maximum dynamic table size. This is the protocol default because the server does not send
+/// `SETTINGS_HEADER_TABLE_SIZE`.
 const TABLE_BYTES: usize = 4096;
-/// How many bytes every entry counts in addition to its name and value (section 4.1).
+/// The per-entry overhead in bytes, added to the lengths of the name and value (RFC 7541, section 4.1).
 const ENTRY_BYTES: usize = 32;
-/// The largest shift of an integer's last byte.
+/// The maximum bit shift when decoding a multi-byte integer, which limits its length.
 const LARGEST_SHIFT: u32 = 28;
 
-/// The field names that the crate uses.
+/// The header field names that this crate recognises.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Name {
-    /// `:method`
+    /// The `:method` pseudo-header.
     Method,
-    /// `:scheme`
+    /// The `:scheme` pseudo-header.
     Scheme,
-    /// `:path`
+    /// The `:path` pseudo-header.
     Path,
-    /// `:authority`
+    /// The `:authority` pseudo-header.
     Authority,
-    /// `:status`, in responses
+    /// The `:status` pseudo-header of a response.
     HttpStatus,
-    /// `content-type`
+    /// The `content-type` header.
     ContentType,
-    /// `content-length`
+    /// The `content-length` header.
     ContentLength,
-    /// `te`
+    /// The `te` header.
     Te,
-    /// `token`
+    /// The `token` header, which carries etcd's auth token.
     Token,
-    /// `authorization`
+    /// The `authorization` header.
     Authorization,
-    /// `client-api-version`
+    /// The `client-api-version` header.
     Version,
-    /// `grpc-timeout`
+    /// The `grpc-timeout` header.
     Timeout,
-    /// `grpc-encoding`
+    /// The `grpc-encoding` header.
     Encoding,
-    /// `grpc-status`, in responses
+    /// The `grpc-status` field of a response.
     Status,
-    /// `grpc-message`, in responses
+    /// The `grpc-message` field of a response.
     Message,
-    /// `origin`
+    /// The `origin` header.
     Origin,
-    /// `grpc-metadata-token`, the auth token of the JSON gateway
+    /// The `grpc-metadata-token` header, which carries the auth token for the JSON gateway.
     GatewayToken,
-    /// A field of HTTP/1.1's connections, such as `transfer-encoding`. HTTP/2 does not allow it (RFC 9113, section 8.2.2).
+    /// An HTTP/1.1 connection-specific header, such as `transfer-encoding`, which HTTP/2 forbids (RFC 9113, section
+    /// 8.2.2).
     ConnectionSpecific,
-    /// A field with a name or a value that HTTP/2 does not allow (section 8.2.1).
+    /// A field whose name or value is invalid in HTTP/2 (RFC 9113, section 8.2.1).
     Malformed,
-    /// Any other.
+    /// Any other header field.
     Other,
 }
 
@@ -92,13 +95,14 @@ impl Name {
     }
 }
 
-/// Whether a field name may have this byte. The colon is not allowed: `Name::of` has already recognised all pseudo-header
-/// fields.
+/// Checks whether `byte` is valid in a field name. Colons are rejected because `Name::of` has already matched all valid
+/// pseudo-headers.
 fn is_allowed_in_names(byte: u8) -> bool {
     matches!(byte, b'!'..=b'~') && !byte.is_ascii_uppercase() && byte != b':'
 }
 
-/// The static table (appendix A): for each entry the length of its name, and the name and value if the crate uses them.
+/// The HPACK static table (RFC 7541, appendix A). Each entry stores the length of its name, and also the name and value
+/// if this crate uses them.
 const STATIC_TABLE: [(u8, Name, &[u8]); 61] = {
     const fn other(length: u8) -> (u8, Name, &'static [u8]) {
         (length, Name::Other, b"")
@@ -168,7 +172,7 @@ const STATIC_TABLE: [(u8, Name, &[u8]); 61] = {
     ]
 };
 
-/// The header block cannot be decoded. The connection must end, because later blocks depend on it.
+/// An error decoding a header block. The connection must be closed because later blocks depend on the decoder's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CompressionError;
 
@@ -176,13 +180,13 @@ pub struct CompressionError;
 struct Field {
     name: Name,
     name_length: usize,
-    /// Empty if the crate does not use the name.
+    /// The field value, which is left empty for names that this crate does not use.
     value: Bytes,
-    /// The size, as section 4.1 defines it.
+    /// The entry size as defined in RFC 7541, section 4.1.
     size: usize,
 }
 
-/// The dynamic table of one connection.
+/// An HPACK decoder, which holds the dynamic table of one connection.
 #[derive(Debug)]
 pub struct Decoder {
     table: VecDeque<Field>,
@@ -201,7 +205,8 @@ impl Default for Decoder {
 }
 
 impl Decoder {
-    /// Decodes a block and passes its fields to `take`. Returns the size of the header list (RFC 9113, section 10.5.1).
+    /// Decodes a header block and passes its fields to `take`. Returns the size of the header list (RFC 9113, section
+    /// 10.5.1).
     pub fn read(
         &mut self,
         block: &[u8],
@@ -216,7 +221,8 @@ impl Decoder {
             } else if first & 0xe0 == 0x20 {
                 self.limit = integer(&mut rest, 0x1f)?;
                 if self.limit > TABLE_BYTES || size > 0 {
-                    return Err(CompressionError); // an update comes before the first field
+                    // A table size update must precede the first field and must not exceed the maximum size.
+                    return Err(CompressionError);
                 }
                 self.evict(0);
             } else {
@@ -295,7 +301,7 @@ impl Decoder {
         }
     }
 
-    /// Removes the oldest entries until `more` bytes fit.
+    /// Evicts the oldest entries until there is space for `more` bytes.
     fn evict(&mut self, more: usize) {
         while self.size + more > self.limit {
             let Some(oldest) = self.table.pop_back() else {

@@ -1,4 +1,5 @@
-//! Forwards an `HttpRequest` to Python, over a socket for each request. In HTTP/1.0 the end of the connection ends the answer.
+//! Forwards an `HttpRequest` to the Python HTTP service over a dedicated socket. The request uses HTTP/1.0, so the
+//! response ends when the socket is closed.
 
 use super::frame::{ErrorCode, MAX_FRAME_SIZE};
 use super::http_requests::HttpRequest;
@@ -18,13 +19,13 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::Notify;
 use tokio::sync::mpsc::UnboundedReceiver;
 
-/// The longest head of an answer.
+/// The maximum size of a response's status line and headers.
 const LONGEST_HEAD: usize = 64 << 10;
-/// The status that the client gets if Python fails.
+/// The HTTP status returned to the client if the Python service fails.
 const UNAVAILABLE: [u8; 3] = *b"503";
 
 impl HttpRequest {
-    /// Serves the request until it is answered or cancelled.
+    /// Proxies the request until the response is complete or the request is cancelled.
     pub async fn serve(
         mut self,
         shared: Arc<Shared>,
@@ -32,7 +33,8 @@ impl HttpRequest {
         conn: Arc<Connection>,
     ) {
         let number = shared.number();
-        lock(&shared.connections).insert(number, conn.clone()); // Python asks for the client's address by this number
+        // Python uses this connection ID to look up the client's address.
+        lock(&shared.connections).insert(number, conn.clone());
         let stream = self.stream;
         let answered = match connect(&shared, conn.listening.place, number) {
             Ok(socket) if socket.as_raw_fd() <= shared.options.highest_file => {
@@ -56,7 +58,8 @@ impl HttpRequest {
     }
 }
 
-/// Sends the request. Returns only if that fails: Python may take as long as it needs for the answer.
+/// Sends the request to Python. The future completes only on failure, so that Python can take as long as it needs to
+/// respond.
 async fn send_request(
     mut python: impl AsyncWrite + Unpin,
     stream: u32,
@@ -86,7 +89,7 @@ async fn send_request(
     std::future::pending().await
 }
 
-/// Passes the answer on, as fast as the client reads it.
+/// Streams the response from Python to the client at the rate at which the client reads it.
 async fn receive_answer(
     mut python: impl AsyncRead + Unpin,
     stream: u32,
@@ -129,7 +132,7 @@ async fn receive_answer(
 }
 
 impl Session {
-    /// Ends a request that Python did not answer, or not completely.
+    /// Ends a request for which Python returned no response or an incomplete one.
     fn fail_http(&mut self, stream: u32) {
         let Some(call) = self.calls.get(&stream) else {
             return;

@@ -1,6 +1,7 @@
-//! Requests that are not gRPC: health, version, metrics and the JSON gateway.
+//! Handles non-gRPC requests for the health, version and metrics endpoints and the JSON gateway.
 //!
-//! Python serves HTTP/1 (`server/http`). This module translates a request to HTTP/1.0, and `http_proxy` forwards it.
+//! These endpoints are served in Python over HTTP/1 (`server/http`). This module translates each request to HTTP/1.0,
+//! and `http_proxy` forwards it.
 
 use super::request_head::RequestHead;
 use bytes::Bytes;
@@ -9,7 +10,7 @@ use tokio::sync::Notify;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
-/// Passes the body from the session to the `HttpRequest`. Dropping it cancels the request.
+/// The session's handle for passing the request body to an `HttpRequest`. Dropping the handle cancels the request.
 #[derive(Debug)]
 pub(super) struct HttpBody {
     pieces: Option<UnboundedSender<Bytes>>,
@@ -18,25 +19,25 @@ pub(super) struct HttpBody {
 }
 
 impl HttpBody {
-    /// Adds a piece of the body. The stream's window limits how much waits.
+    /// Queues a chunk of the request body. The amount queued is bounded by the stream's flow-control window.
     pub fn push(&self, data: &[u8]) {
         if let Some(pieces) = &self.pieces {
             let _ = pieces.send(Bytes::copy_from_slice(data));
         }
     }
 
-    /// The body is complete.
+    /// Marks the end of the request body.
     pub fn end(&mut self) {
         self.pieces = None;
     }
 
-    /// Continues to read the answer from Python. Call it when the client has read most of what was sent.
+    /// Resumes reading the response from Python. Call this when the client has read most of the data sent so far.
     pub fn resume_answer(&self) {
         self.resume.notify_one();
     }
 }
 
-/// A request that is forwarded to Python.
+/// A plain HTTP request that is being forwarded to Python.
 pub(super) struct HttpRequest {
     pub stream: u32,
     pub head: Vec<u8>,
@@ -46,7 +47,7 @@ pub(super) struct HttpRequest {
     pub closed: oneshot::Receiver<()>,
 }
 
-/// Translates the header fields of a request.
+/// Translates HTTP/2 request headers to HTTP/1.0 and returns the body handle and the request to forward.
 pub(super) fn start(stream: u32, head: &RequestHead, end_stream: bool) -> (HttpBody, HttpRequest) {
     let length = head.content_length.map(|length| length.to_string());
     let is_chunked = !end_stream && length.is_none();
@@ -86,7 +87,7 @@ pub(super) fn start(stream: u32, head: &RequestHead, end_stream: bool) -> (HttpB
 }
 
 impl HttpRequest {
-    /// Whether the client has cancelled the request.
+    /// Returns `true` if the client has cancelled the request.
     pub fn is_cancelled(&mut self) -> bool {
         self.closed.try_recv() == Err(TryRecvError::Closed)
     }

@@ -1,9 +1,9 @@
-//! The Huffman code of header names and values (RFC 7541, appendix B).
+//! Huffman decoding of HPACK header names and values (RFC 7541, appendix B).
 
 use std::sync::OnceLock;
 
-/// The length of the code for each byte, and for the end of the string (EOS), which is last. The lengths define the codes:
-/// codes of the same length count up in the order of their symbols.
+/// The code length of each byte value, followed by the length of the end-of-string (EOS) code. The Huffman code is
+/// canonical, so codes of equal length are assigned consecutively in symbol order.
 const LENGTHS: &[u8; 257] = &{
     let text = b"\
         0d171c1c1c1c1c1c1c181e1c1c1e1c1c1c1c1c1c1c1c1e1c1c1c1c1c1c1c1c1c060a0a0c0d06080b0a0a080b08060606\
@@ -32,7 +32,7 @@ const fn digit(character: u8) -> u8 {
     }
 }
 
-/// The codes of one length, as the upper bits of a 32-bit number.
+/// The range of Huffman codes of one length, left-aligned in 32 bits.
 #[derive(Clone, Copy, Default)]
 struct OfLength {
     first: u64,
@@ -66,7 +66,7 @@ impl Codes {
         Self { by_length, symbols }
     }
 
-    /// The first symbol of `window`, and the length of its code.
+    /// Returns the first symbol in `window` and the length of its code.
     fn find(&self, window: u64) -> Option<(u16, usize)> {
         let mut lengths = self.by_length.iter().enumerate().skip(SHORTEST);
         let (length, codes) = lengths.find(|(_, codes)| window < codes.end)?;
@@ -75,12 +75,12 @@ impl Codes {
     }
 }
 
-/// Appends the decoded bytes. None if `coded` is not valid.
+/// Decodes `coded` and appends the result to `to`. Returns `None` if the input is invalid.
 pub fn decode(coded: &[u8], to: &mut Vec<u8>) -> Option<()> {
     static CODES: OnceLock<Codes> = OnceLock::new();
     let codes = CODES.get_or_init(Codes::make);
     let mut rest = coded.iter();
-    let (mut bits, mut count) = (0_u64, 0_usize); // the next bit is the highest one
+    let (mut bits, mut count) = (0_u64, 0_usize); // Bits are consumed from the most significant end.
     loop {
         while count <= 56 {
             let Some(&byte) = rest.next() else { break };
@@ -94,7 +94,7 @@ pub fn decode(coded: &[u8], to: &mut Vec<u8>) -> Option<()> {
             bits | u64::MAX >> count
         } else {
             bits
-        }; // the padding is ones
+        }; // The padding consists of 1 bits.
         let (symbol, length) = codes.find(filled >> 32)?;
         if length > count {
             return (count < 8 && bits >> (64 - count) == (1 << count) - 1).then_some(());

@@ -1,17 +1,17 @@
-//! HTTP/2 (RFC 9113) for gRPC.
+//! An HTTP/2 (RFC 9113) server implementation for gRPC.
 //!
-//! This code replaces a library for three reasons: clients of etcd 3.5 send an `:authority` that libraries refuse, the server
-//! must limit PINGs as etcd does, and an answer takes only a tenth of the processor time.
+//! A library is not used for three reasons: etcd 3.5 clients send an `:authority` that libraries reject, the server
+//! must rate-limit PINGs as etcd does, and this implementation uses a tenth of the CPU time per response.
 //!
 //! ```text
-//! frame, hpack, huffman        bytes
+//! frame, hpack, huffman            wire encoding
 //! call, request_head, ping,
-//! receive_window, header_encoder   parts of the state
-//! session                      the state of a connection, which the files below implement:
-//!   frame_reader, headers, data, settings   frames of the client
-//!   requests, backpressure, frame_writer    the two sides of calls
-//! sessions, task               all connections; one connection and its socket
-//! http_requests, http_proxy    requests that are not gRPC, which Python serves
+//! receive_window, header_encoder   components of the connection state
+//! session                          connection state, implemented across:
+//!   frame_reader, headers, data, settings   incoming frames
+//!   requests, backpressure, frame_writer    requests and responses
+//! sessions, task                   connection registry and per-connection socket task
+//! http_requests, http_proxy        non-gRPC requests, which are served in Python
 //! ```
 
 mod backpressure;

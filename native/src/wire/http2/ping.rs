@@ -1,5 +1,4 @@
-//! PING in both directions: the server checks whether silent clients are still connected, and limits how often clients may send
-//! a PING.
+//! HTTP/2 PING handling: keepalive probes for idle clients, and rate limiting of the PINGs that clients send.
 
 use crate::wire::options::Options;
 use std::pin::Pin;
@@ -7,23 +6,23 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::time::{Instant, Sleep, sleep};
 
-/// The shortest time that a client must leave between two PINGs while it has no open calls.
+/// The minimum interval between PINGs from a client that has no open calls.
 const WITHOUT_CALLS: Duration = Duration::from_secs(2 * 60 * 60);
-/// How many PINGs may come too early before the connection ends.
+/// The number of too-frequent PINGs that are tolerated before the connection is closed.
 const MAX_PING_STRIKES: u32 = 2;
 
-/// Limits the PINGs of a client, by the same rules as Go's gRPC.
+/// Rate-limits a client's PINGs using the same rules as gRPC-Go.
 #[derive(Debug, Default)]
 pub(super) struct PingPolicy {
     strikes: u32,
     last: Option<Instant>,
-    /// The server has sent HEADERS or DATA since the last PING. Clients then send a PING to measure the bandwidth, so the next
-    /// one is never too early.
+    /// Whether the server has sent HEADERS or DATA since the last PING. Clients respond to data with a PING to estimate
+    /// bandwidth, so the next PING is exempt from the rate limit.
     pub has_sent: bool,
 }
 
 impl PingPolicy {
-    /// Counts a PING; false if the client has sent too many.
+    /// Records a PING. Returns `false` if the client has exceeded the rate limit.
     pub fn allows(&mut self, has_calls: bool, options: &Options) -> bool {
         let Some(least) = options.keepalive_least else {
             return true;
@@ -42,7 +41,7 @@ impl PingPolicy {
     }
 }
 
-/// Finds out whether a silent client is still connected.
+/// A keepalive timer that detects whether an idle client is still connected.
 #[derive(Debug)]
 pub(super) struct Keepalive {
     interval: Duration,
@@ -52,16 +51,16 @@ pub(super) struct Keepalive {
     is_asked: bool,
 }
 
-/// What the connection's task must do when the timer ends.
+/// The action that the connection task must take when the keepalive timer fires.
 pub(super) enum Due {
     /// Send a PING.
     Ping,
-    /// Close the connection, because the client did not answer.
+    /// Close the connection because the client did not respond to the PING.
     Close,
 }
 
 impl Keepalive {
-    /// Starts the timer, if `options` have an interval.
+    /// Starts the keepalive timer if `options` specifies an interval.
     pub fn new(options: &Options) -> Self {
         let interval = options.keepalive.unwrap_or_default();
         let timer = options.keepalive.map(|interval| Box::pin(sleep(interval)));
@@ -74,14 +73,14 @@ impl Keepalive {
         }
     }
 
-    /// Records that the client has sent something.
+    /// Records that data was received from the client.
     pub fn received(&mut self) {
         if self.timer.is_some() {
             self.last_received = Instant::now();
         }
     }
 
-    /// Ready when the task must act.
+    /// Polls the timer and returns the action to take when one is due.
     pub fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Due> {
         let Some(timer) = &mut self.timer else {
             return Poll::Pending;

@@ -1,23 +1,23 @@
-//! The windows that the server announces (RFC 9113, section 5.2): how much a client may still send.
+//! Receive-side flow control (RFC 9113, section 5.2), which tracks how much data a client may still send.
 
 use super::frame::ErrorCode;
 
-/// How much a client may send ahead on one stream.
+/// The receive window size of each stream, in bytes.
 pub(super) const STREAM_WINDOW: i64 = 256 << 10;
-/// How much it may send ahead on all streams of a connection.
+/// The receive window size shared by all streams of a connection, in bytes.
 pub(super) const CONNECTION_WINDOW: i64 = 4 << 20;
 
-/// The window of a stream or of a connection.
+/// The receive window of a stream or connection.
 #[derive(Debug)]
 pub(super) struct ReceiveWindow {
     size: i64,
     left: i64,
-    /// How many bytes have arrived since the last WINDOW_UPDATE.
+    /// The number of bytes received since the last WINDOW_UPDATE.
     received: i64,
 }
 
 impl ReceiveWindow {
-    /// A window of this size, which the server has announced to the client.
+    /// Creates a window with the size that the server has advertised to the client.
     pub fn new(size: i64) -> Self {
         Self {
             size,
@@ -26,7 +26,7 @@ impl ReceiveWindow {
         }
     }
 
-    /// Counts a DATA frame from the client. `length` includes the padding.
+    /// Deducts a received DATA frame from the window. `length` includes the padding.
     pub fn receive(&mut self, length: usize) -> Result<(), ErrorCode> {
         self.left -= length as i64;
         self.received += length as i64;
@@ -36,7 +36,7 @@ impl ReceiveWindow {
         Ok(())
     }
 
-    /// Returns the increment for a WINDOW_UPDATE if one is due: when the client has used more than half of the window.
+    /// Returns the increment to send in a WINDOW_UPDATE once the client has used more than half of the window.
     pub fn increment(&mut self) -> Option<u32> {
         if self.received <= self.size / 2 {
             return None;

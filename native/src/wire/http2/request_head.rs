@@ -1,38 +1,39 @@
-//! The header fields of a request, checked by the rules of RFC 9113, sections 8.2 and 8.3.
+//! Parses request headers and validates them according to RFC 9113, sections 8.2 and 8.3.
 //!
-//! `:authority` may be anything: clients of etcd 3.5 send `#initially=[...]`, and those on unix sockets send a path.
+//! `:authority` is not validated, because etcd 3.5 clients send `#initially=[...]` and clients on Unix sockets send a
+//! path.
 
 use super::hpack::Name;
 use crate::wire::compression::GZIP;
 use bytes::Bytes;
 use std::time::Duration;
 
-/// The fields of one request that the server uses.
+/// The request headers that the server uses.
 #[derive(Debug, Default)]
 pub struct RequestHead {
-    /// `:method`
+    /// The `:method` pseudo-header.
     pub method: Bytes,
-    /// `:path`
+    /// The `:path` pseudo-header.
     pub path: Bytes,
-    /// `:authority`
+    /// The `:authority` pseudo-header.
     pub authority: Bytes,
-    /// `content-type`
+    /// The `content-type` header.
     pub content_type: Bytes,
-    /// `content-length`, if the client sent one.
+    /// The `content-length` header, if the client sent one.
     pub content_length: Option<u64>,
-    /// `authorization`
+    /// The `authorization` header.
     pub authorization: Option<Bytes>,
-    /// `client-api-version`
+    /// The `client-api-version` header.
     pub version: Option<Bytes>,
-    /// `grpc-timeout`
+    /// The parsed `grpc-timeout` header.
     pub timeout: Option<Duration>,
-    /// Whether messages may be compressed with gzip.
+    /// Whether the request messages may be gzip-compressed.
     pub has_gzip: bool,
-    /// Any other `grpc-encoding`.
+    /// The value of `grpc-encoding`, if it is an unsupported encoding.
     pub unknown_encoding: Option<Bytes>,
-    /// `origin`
+    /// The `origin` header.
     pub origin: Option<Bytes>,
-    /// `grpc-metadata-token`
+    /// The `grpc-metadata-token` header.
     pub gateway_token: Option<Bytes>,
     token: Option<Bytes>,
     has_scheme: bool,
@@ -41,7 +42,7 @@ pub struct RequestHead {
 }
 
 impl RequestHead {
-    /// Takes the next field.
+    /// Validates and stores a header field.
     pub fn add(&mut self, name: Name, value: &Bytes) {
         let is_pseudo = matches!(
             name,
@@ -89,30 +90,31 @@ impl RequestHead {
         self.is_malformed |= !is_valid;
     }
 
-    /// Whether these are the header fields of a valid request.
+    /// Returns `true` if the fields form valid request headers.
     pub fn is_valid_request(&self) -> bool {
         !self.is_malformed && self.has_scheme && !self.method.is_empty() && !self.path.is_empty()
     }
 
-    /// Whether these are valid trailers, which have no pseudo-header fields.
+    /// Returns `true` if the fields form valid trailers, which must not contain pseudo-headers.
     pub fn is_valid_trailer(&self) -> bool {
         let has_pseudo = self.has_scheme
             || !(self.method.is_empty() && self.path.is_empty() && self.authority.is_empty());
         !self.is_malformed && !has_pseudo
     }
 
-    /// Whether this is a gRPC call.
+    /// Returns `true` if the request has a gRPC content type.
     pub fn is_grpc(&self) -> bool {
         self.content_type.starts_with(b"application/grpc")
     }
 
-    /// etcd's auth token: the first `token`, else the first `authorization`.
+    /// Returns the etcd auth token from the first `token` header, falling back to the first `authorization` header.
     pub fn auth_token(&self) -> Option<&Bytes> {
         self.token.as_ref().or(self.authorization.as_ref())
     }
 }
 
-/// Reads a `grpc-timeout`: at most eight digits and a unit, so `100m` is a tenth of a second.
+/// Parses a `grpc-timeout` value, which consists of up to eight digits and a unit. For example, `100m` is 100
+/// milliseconds.
 fn timeout(value: &[u8]) -> Option<Duration> {
     let (unit, digits) = value.split_last()?;
     if digits.is_empty() || digits.len() > 8 {

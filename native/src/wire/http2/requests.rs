@@ -1,4 +1,5 @@
-//! The client's side of calls: how they start, what they pass to the store, and how they end early.
+//! Handles the request side of gRPC calls: starting them, dispatching their messages to the request handler, and
+//! cancelling them.
 
 use super::call::{Call, RequestState};
 use super::frame::{Error, ErrorCode};
@@ -17,16 +18,16 @@ use crate::wire::stream_events;
 use bytes::Bytes;
 use std::time::Instant;
 
-/// An error message may always have this many bytes. A longer message is cut to the size of the request, so that a client
-/// cannot make the server send much more than the client itself sends.
+/// The error message length in bytes that is always allowed. Longer messages are truncated to the size of the request
+/// to prevent traffic amplification.
 const SHORT_MESSAGE: usize = 256;
-/// How many requests that are not gRPC a client may have open. Each needs two file descriptors.
+/// The maximum number of concurrent non-gRPC requests per client. Each request uses two file descriptors.
 const HTTP_REQUESTS: usize = 100;
-/// How many paused streams `resume` tries at a time.
+/// The maximum number of paused streams that one call to `resume` retries.
 const RESUMED: usize = 64;
 
 impl Session {
-    /// Starts a call when the header fields of its request have arrived. Their header block had `block_bytes`.
+    /// Starts a call whose request headers have been received. `block_bytes` is the encoded size of the header block.
     pub(super) fn start_call(
         &mut self,
         stream: u32,
@@ -94,7 +95,8 @@ impl Session {
         self.calls
             .insert(stream, Call::new(request, head.content_length));
         if end_stream {
-            let _ = self.end_stream(stream); // `header_block` has checked the length
+            // The result can be ignored because `header_block` has already checked the content length.
+            let _ = self.end_stream(stream);
         }
     }
 
@@ -104,7 +106,7 @@ impl Session {
         self.stop_request(stream, end_stream);
     }
 
-    /// Starts a request that is not gRPC. The connection's task then serves it.
+    /// Queues a non-gRPC request for the connection task to serve.
     fn start_http(&mut self, stream: u32, head: &RequestHead, end_stream: bool) {
         if self.http_requests.len() + self.open_http_requests >= HTTP_REQUESTS {
             return self.send_reset(stream, ErrorCode::RefusedStream);
@@ -123,15 +125,15 @@ impl Session {
         self.stop_request(stream, end_stream);
     }
 
-    /// Tells a client that has not sent all of its request that it need not continue. Call this after the last frame of the
-    /// answer.
+    /// Resets the stream if the client has not finished its request, so that the client stops sending. Must be called
+    /// after the final frame of the response.
     pub(super) fn stop_request(&mut self, stream: u32, end_stream: bool) {
         if !end_stream {
             self.send_reset(stream, ErrorCode::NoError);
         }
     }
 
-    /// Opens a stream and tells the store. `first` is the request if the client sends only one.
+    /// Opens a stream and notifies the request handler. For server-streaming calls, `first` is the request message.
     fn open_stream(
         &mut self,
         stream_id: u32,
@@ -149,7 +151,7 @@ impl Session {
         RequestState::Stream(stream, deframer)
     }
 
-    /// Passes a complete request to the store, or answers the call with an error.
+    /// Dispatches a complete request to the request handler, or rejects the call with an error.
     pub(super) fn complete_request(&mut self, stream: u32, message: Result<Bytes, Status>) {
         let Some(call) = self.calls.get_mut(&stream) else {
             return;
@@ -201,7 +203,7 @@ impl Session {
         }
     }
 
-    /// Decodes the requests that Python gets as tuples.
+    /// Decodes Range and Put requests so that they can be passed to Python as tuples. Other requests are left encoded.
     fn decode(&self, kind: Kind, message: Bytes) -> Result<Request, Status> {
         let tuple = match kind {
             Kind::Put => read_put(&message).map(|put| Some(Request::Put(put))),
@@ -213,7 +215,7 @@ impl Session {
         Ok(tuple.unwrap_or_else(|| Request::Raw(message, self.shared.number())))
     }
 
-    /// Passes on the messages of a stream, as long as there is room for them.
+    /// Dispatches the buffered messages of a stream, pausing the stream if a queue limit is reached.
     pub(super) fn read_messages(&mut self, stream: u32) {
         let shared = self.shared.clone();
         while let Some(call) = self.calls.get_mut(&stream) {
@@ -251,7 +253,7 @@ impl Session {
         self.update_window(stream);
     }
 
-    /// Tries again to read the streams that `read_messages` has paused, the longest waiting first.
+    /// Retries the streams that `read_messages` paused, oldest first.
     pub(super) fn resume(&mut self) {
         for _ in 0..RESUMED.min(self.paused.len()) {
             let Some(stream) = self.paused.pop_front() else {
@@ -265,7 +267,8 @@ impl Session {
         self.pass_on();
     }
 
-    /// Refuses the incomplete requests that have not grown since the last time. A stream may be silent between two messages.
+    /// Rejects incomplete requests that have not received data since the previous check. A stream that is idle between
+    /// messages is not considered stalled.
     pub(super) fn end_stalled_requests(&mut self) {
         let mut stalled = Vec::new();
         for (stream, call) in &mut self.calls {
@@ -292,7 +295,7 @@ impl Session {
         self.pass_on();
     }
 
-    /// Refuses a call whose request is incomplete.
+    /// Rejects a call whose request has not been fully received.
     pub(super) fn refuse_incomplete(&mut self, stream: u32, status: Status) {
         let Some(call) = self.calls.get(&stream) else {
             return;
@@ -331,7 +334,7 @@ impl Session {
         Ok(())
     }
 
-    /// Removes a call that the client has cancelled, or whose client is no longer connected.
+    /// Removes a call after the client has cancelled it or disconnected.
     pub(super) fn cancel(&mut self, stream: u32) {
         let Some(call) = self.remove(stream) else {
             return;
@@ -345,7 +348,7 @@ impl Session {
                 shared.traffic.ended(place, cancelled.code, took);
             }
             RequestState::Complete(Some(number)) => {
-                // If Python has not deferred the call yet, `delivery` notices later that the client has cancelled it.
+                // If Python has not deferred the call yet, `delivery` will detect the cancellation later.
                 if let Some(waiting) = shared.deferred.take(number) {
                     let (method, took) = (waiting.place(), waiting.started.elapsed());
                     shared.traffic.ended(method, cancelled.code, took);
@@ -364,13 +367,13 @@ impl Session {
         }
     }
 
-    /// Ends a stream with RST_STREAM, because of an error.
+    /// Cancels a call and sends RST_STREAM with the given error code.
     pub(super) fn reset(&mut self, stream: u32, code: ErrorCode) {
         self.cancel(stream);
         self.send_reset(stream, code);
     }
 
-    /// Ends all calls that have no answer yet.
+    /// Aborts all calls that do not have a final status yet.
     pub fn abort_all(&mut self, status: &Status) {
         let is_open = |(stream, call): (&u32, &Call)| call.sending.end.is_none().then_some(*stream);
         let open: Vec<u32> = self.calls.iter().filter_map(is_open).collect();
@@ -379,7 +382,7 @@ impl Session {
         }
     }
 
-    /// Cancels all calls, because the connection is closed.
+    /// Cancels all calls when the connection closes.
     pub fn close(&mut self) {
         let streams: Vec<u32> = self.calls.keys().copied().collect();
         for stream in streams {

@@ -1,12 +1,12 @@
-//! One HTTP/2 connection as a state machine: bytes of the client go in, calls for the store and bytes for the client come out.
+//! The state machine of an HTTP/2 connection. It consumes bytes from the client and produces calls for the request
+//! handler and bytes to send. It is used only by the network thread.
 //!
-//! The other files of this folder implement it: `frame_reader`, `headers`, `data` and `settings` handle the client's frames,
-//! `requests` and `frame_writer` the two sides of calls. `task` connects the session with the socket. Only the wire's thread uses
-//! it.
+//! The implementation is split across sibling modules. `frame_reader`, `headers`, `data` and `settings` handle incoming
+//! frames, `requests` and `frame_writer` handle requests and responses, and `task` connects the session to its socket.
 //!
-//! The work for a client grows with the bytes that it sends, not with its open streams. Its memory is bounded: header blocks,
-//! windows, incomplete requests (`Inbox::room`) and bytes to send have limits, and the server reads no more from a client that
-//! does not read.
+//! The work per client scales with the bytes that it sends, not with its number of open streams. Memory usage is
+//! bounded by limits on header blocks, flow-control windows, incomplete requests (`Inbox::room`) and buffered output.
+//! The server also stops reading from a client that does not read its responses.
 
 use super::call::{CALL_BYTES, Call};
 use super::frame::{DEFAULT_WINDOW, ErrorCode, FrameHeader, kind, setting};
@@ -24,8 +24,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::task::Waker;
 
-/// A session remembers this many streams that the server has reset, because the client may still
-/// send frames on them.
+/// The number of recently reset streams that a session remembers, because the client may still send frames on them.
 const REMEMBERED_RESETS: usize = 100;
 
 #[cfg(not(test))]
@@ -33,70 +32,70 @@ type Calls = crate::wire::number_hasher::NumberMap<u32, Call>;
 #[cfg(test)]
 type Calls = super::counted_calls::CountedCalls;
 
-/// One connection.
+/// The state of one HTTP/2 connection.
 pub struct Session {
     pub(super) shared: Arc<Shared>,
     pub(super) conn: Arc<Connection>,
     pub(super) calls: Calls,
-    /// Calls and events for the next list of the inbox.
+    /// Calls and events waiting to be moved to the inbox.
     pub(super) incoming: Vec<Incoming>,
-    /// Requests that are not gRPC, for the connection's task.
+    /// Non-gRPC requests waiting to be started by the connection task.
     pub(super) http_requests: Vec<HttpRequest>,
-    /// How many of them the task serves.
+    /// The number of non-gRPC requests currently being served.
     pub(super) open_http_requests: usize,
 
-    // What the client sends.
-    /// Bytes that were received, but are not processed yet.
+    // Receive state.
+    /// Bytes that have been received but not yet processed.
     pub(super) input: BytesMut,
     pub(super) has_preface: bool,
     pub(super) has_settings: bool,
     pub(super) decoder: Decoder,
-    /// The beginning of a header block that CONTINUATION frames complete.
+    /// A partial header block that is waiting for CONTINUATION frames.
     pub(super) header_block: Option<(FrameHeader, Vec<u8>)>,
     pub(super) window: ReceiveWindow,
-    /// The highest stream that the client has opened.
+    /// The highest stream ID that the client has opened.
     pub(super) last_stream: u32,
-    /// Streams that the server has reset lately.
+    /// Streams that the server has recently reset.
     pub(super) resets: VecDeque<u32>,
-    /// Streams whose next message is not read for now.
+    /// Streams from which reading is paused because of backpressure.
     pub(super) paused: VecDeque<u32>,
-    /// Calls that wait until the client has read more of its answers.
+    /// Calls that are postponed until the client has read more of its responses.
     pub(super) postponed: VecDeque<u32>,
     pub(super) ping_policy: PingPolicy,
-    /// The `:authority` of the last call.
+    /// The `:authority` of the most recent call.
     pub(super) authority: Bytes,
-    /// The size of all incomplete requests.
+    /// The total size of all incomplete requests in bytes.
     pub(super) incomplete: usize,
     /// The number of bytes that this connection last reported to `Inbox::count_incomplete`.
     counted: usize,
-    /// Calls that the store has not handled yet.
+    /// The number of calls that the request handler has not yet processed.
     pub(super) unhandled: usize,
 
-    // What the server sends.
-    /// Frames for the socket.
+    // Send state.
+    /// Encoded frames waiting to be written to the socket.
     pub(super) out: Vec<u8>,
-    /// How much of `out` the socket has taken.
+    /// The number of bytes of `out` that have been written to the socket.
     pub(super) written: usize,
     pub(super) encoder: HeaderEncoder,
-    /// The connection's window, which the client announces.
+    /// The connection-level send window granted by the client.
     pub(super) send_window: i64,
     /// The client's `SETTINGS_INITIAL_WINDOW_SIZE`.
     pub(super) initial_window: i64,
-    /// Streams that have something to send.
+    /// Streams that are ready to send.
     pub(super) ready: VecDeque<u32>,
-    /// Streams that cannot send their data because their windows are used up, each with its negated `credit`. When the client's
-    /// initial window is larger than that number, the stream can send again.
+    /// Streams that are blocked by flow control, each stored with its negated `credit`. A stream can send again once
+    /// the client's initial window exceeds that value.
     pub(super) blocked: BTreeSet<(i64, u32)>,
     /// The sum of `Sending::undelivered` for all open calls.
     pub(super) undelivered: usize,
-    /// Wakes the connection's task.
+    /// The waker of the connection task.
     pub(super) task: Option<Waker>,
-    /// The connection closes after its last call.
+    /// Whether to close the connection once its last call has finished.
     pub(super) is_closing: bool,
 }
 
 impl Session {
-    /// A new connection, with the server's SETTINGS in `out`.
+    /// Creates a session and queues the server's initial SETTINGS frame.
     pub fn new(shared: Arc<Shared>, conn: Arc<Connection>) -> Self {
         let mut session = Self {
             shared,
@@ -151,7 +150,7 @@ impl Session {
         write_number(&mut self.out, kind::WINDOW_UPDATE, 0, increment);
     }
 
-    /// Sends GOAWAY with the number of the last stream. So the client knows that later streams were not processed.
+    /// Sends GOAWAY with the last stream ID so that the client knows that later streams were not processed.
     pub fn send_goaway(&mut self, code: ErrorCode) {
         let debug_data: &[u8] = if code == ErrorCode::EnhanceYourCalm {
             b"too_many_pings" // Go's client pings less often after this
@@ -164,7 +163,7 @@ impl Session {
         self.out.extend_from_slice(debug_data);
     }
 
-    /// Sends RST_STREAM.
+    /// Sends RST_STREAM and adds the stream to the list of recent resets.
     pub(super) fn send_reset(&mut self, stream: u32, code: ErrorCode) {
         write_number(&mut self.out, kind::RST_STREAM, stream, code as u32);
         if self.resets.len() == REMEMBERED_RESETS {
@@ -184,49 +183,49 @@ impl Session {
         Some(call)
     }
 
-    /// The size of the client's incomplete requests, and `CALL_BYTES` for each open call.
+    /// Returns the size of the client's incomplete requests plus `CALL_BYTES` for each open call.
     fn incomplete_bytes(&self) -> usize {
         self.incomplete + CALL_BYTES * self.calls.len()
     }
 
-    /// Reports a change of `incomplete_bytes` to the inbox.
+    /// Reports the current value of `incomplete_bytes` to the inbox.
     pub(super) fn count_incomplete(&mut self) {
         let now = self.incomplete_bytes();
         self.shared.inbox.count_incomplete(self.counted, now);
         self.counted = now;
     }
 
-    /// Whether the client has too many incomplete requests to begin or continue another one. A connection always has room for
-    /// one complete message, whatever other connections have sent.
+    /// Returns `true` if the client's incomplete requests exceed the memory limit. Each connection can always buffer
+    /// one full-size message, regardless of what other connections have sent.
     pub(super) fn exceeds_room(&self) -> bool {
         let own = self.incomplete_bytes();
         own > self.shared.options.message_bytes + CALL_BYTES && own > self.shared.inbox.room()
     }
 
-    /// Passes the calls and events to the inbox.
+    /// Moves the pending calls and events to the inbox.
     pub(super) fn pass_on(&mut self) {
         self.shared.inbox.append(&mut self.incoming);
     }
 
-    /// Wakes the connection's task.
+    /// Wakes the connection task.
     pub fn wake(&mut self) {
         if let Some(task) = self.task.take() {
             task.wake();
         }
     }
 
-    /// Closes the connection after its last call.
+    /// Closes the connection once its last call has finished.
     pub fn close_when_done(&mut self) {
         self.is_closing = true;
         self.wake();
     }
 
-    /// Whether a call is still open.
+    /// Returns `true` if the call on `stream` is still open.
     pub fn has_call(&self, stream: u32) -> bool {
         self.calls.contains_key(&stream)
     }
 
-    /// Records that the store has handled a call, and answers it now or later.
+    /// Records that the request handler has responded to a call or deferred it.
     pub fn handled(&mut self) {
         self.unhandled -= 1;
         self.wake();

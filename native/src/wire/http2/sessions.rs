@@ -1,16 +1,16 @@
-//! The HTTP/2 connections of a server, by their numbers. Only the wire's thread uses them.
+//! A registry of the server's HTTP/2 sessions, used only by the network thread.
 
 use super::session::Session;
 use crate::wire::lock::lock;
 use crate::wire::number_hasher::NumberMap;
 use std::sync::{Arc, Mutex};
 
-/// All sessions.
+/// The open HTTP/2 sessions, indexed by connection ID.
 #[derive(Default)]
 pub struct Sessions(Mutex<NumberMap<u64, Arc<Mutex<Session>>>>);
 
 impl Sessions {
-    /// Adds a session, by the number of its connection.
+    /// Registers a session under its connection ID.
     pub fn add(&self, session: Session) -> Arc<Mutex<Session>> {
         let number = session.conn.number;
         let session = Arc::new(Mutex::new(session));
@@ -23,12 +23,12 @@ impl Sessions {
         lock(&self.0).remove(&conn);
     }
 
-    /// The session of a connection.
+    /// Returns the session for a connection ID.
     pub fn get(&self, conn: u64) -> Option<Arc<Mutex<Session>>> {
         lock(&self.0).get(&conn).cloned()
     }
 
-    /// All sessions.
+    /// Returns all open sessions.
     pub fn all(&self) -> Vec<Arc<Mutex<Session>>> {
         lock(&self.0).values().cloned().collect()
     }

@@ -1,4 +1,4 @@
-//! SETTINGS and WINDOW_UPDATE: how much the server may send to the client.
+//! Handles SETTINGS and WINDOW_UPDATE frames, which control how much data the server may send.
 
 use super::frame::{
     Error, ErrorCode, FrameHeader, LARGEST_FRAME_SIZE, LARGEST_WINDOW, MAX_FRAME_SIZE, flag, kind,
@@ -30,7 +30,7 @@ impl Session {
                 setting::INITIAL_WINDOW_SIZE if i64::from(value) > LARGEST_WINDOW => {
                     return Err(ErrorCode::FlowControlError);
                 }
-                // `Session::pump` finds the streams that can send now.
+                // `Session::pump` detects the streams that the new window size unblocks.
                 setting::INITIAL_WINDOW_SIZE => self.initial_window = value.into(),
                 setting::MAX_FRAME_SIZE
                     if !(MAX_FRAME_SIZE as u32..=LARGEST_FRAME_SIZE).contains(&value) =>
@@ -59,7 +59,7 @@ impl Session {
             return Err(Error::Stream(stream, ErrorCode::ProtocolError));
         }
         let Some(call) = self.calls.get_mut(&stream) else {
-            return Ok(()); // the client may have sent it before the answer arrived
+            return Ok(()); // The client may have sent this frame before it received the response.
         };
         let sending = &mut call.sending;
         if std::mem::take(&mut sending.is_blocked) {

@@ -1,5 +1,5 @@
-//! The task of one connection: it reads from the socket, passes the bytes to the session, and writes what the session has to
-//! send.
+//! The per-connection task, which feeds data from the socket to the HTTP/2 session and writes the session's output to
+//! the socket.
 
 use super::frame::{ErrorCode, kind, write_frame_header};
 use super::ping::{Due, Keepalive};
@@ -19,23 +19,24 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep, timeout};
 
-/// The size of one read.
+/// The size of the socket read buffer in bytes.
 const READ_BYTES: usize = 64 << 10;
-/// After so many reads, other connections have their turn.
+/// The maximum number of consecutive reads before yielding to other connections.
 const READS: usize = 4;
-/// While too much waits for the store, the session pauses this long before it tries to read again.
+/// The delay before a session tries to read again while the request handler is overloaded.
 const PAUSE: Duration = Duration::from_millis(5);
-/// An incomplete request is refused if the client sends nothing more of it for so long (or up to twice as long).
+/// The interval between checks for stalled requests. An incomplete request is rejected after receiving no data for one
+/// to two intervals.
 const STALLED: Duration = Duration::from_secs(15);
-/// How long a client may take to read the end of a closed connection.
+/// How long to wait for a client to read the remaining data when its connection is being closed.
 const LINGER: Duration = Duration::from_secs(1);
 
 thread_local! {
-    /// All connections read into this buffer, so that idle ones need no buffer of their own.
+    /// A read buffer shared by all connections so that idle connections do not need their own.
     static BUFFER: RefCell<Vec<u8>> = RefCell::new(vec![0; READ_BYTES]);
 }
 
-/// Serves a client until it closes the connection, breaks a rule, or the server stops.
+/// Serves a connection until the client disconnects or violates the protocol, or the server stops.
 pub async fn serve(
     shared: &Arc<Shared>,
     sessions: &Sessions,
@@ -69,18 +70,20 @@ struct Task<'a> {
     socket: Socket,
     keepalive: Keepalive,
     pause: Option<Pin<Box<Sleep>>>,
-    /// Ends a connection that does not send the preface.
+    /// The timer that closes the connection if the client does not send the HTTP/2 preface.
     preface: Option<Pin<Box<Sleep>>>,
-    /// The time to look for stalled requests. It is set only while there are calls.
+    /// The timer for the next check for stalled requests. It is started only when there are open calls.
     stalled: Option<Pin<Box<Sleep>>>,
 }
 
 impl Task<'_> {
-    /// Ready when the connection must end: with a code for GOAWAY, or with None if the client is no longer there.
+    /// Drives the connection until it must be closed. Resolves to the error code for GOAWAY, or to `None` if the client
+    /// has disconnected or timed out.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Option<ErrorCode>> {
         let end = self.turn(cx);
         if self.shared.inbox.can_answer_here() {
-            self.shared.outbox.wake(); // `delivery` answers, after the other connections have added their calls
+            // Let `delivery` handle the calls after the other connections have queued theirs.
+            self.shared.outbox.wake();
         } else {
             self.shared.inbox.wake_python();
         }
@@ -108,7 +111,7 @@ impl Task<'_> {
             };
             write_frame_header(&mut session.out, 8, kind::PING, 0, 0);
             session.out.extend_from_slice(b"backstay");
-            cx.waker().wake_by_ref(); // the timer has a new time
+            cx.waker().wake_by_ref(); // Poll again to register the timer's new deadline.
         }
         if let Some(preface) = &mut self.preface {
             if session.has_preface {
@@ -125,7 +128,7 @@ impl Task<'_> {
         {
             self.stalled = None;
             session.end_stalled_requests();
-            cx.waker().wake_by_ref(); // for the next timer
+            cx.waker().wake_by_ref(); // Poll again to start the next timer.
         }
         for _ in 0..READS {
             if let Some(pause) = &mut self.pause
@@ -138,14 +141,14 @@ impl Task<'_> {
                 return Poll::Ready(None);
             };
             if session.start_postponed() {
-                continue; // to write the answers of calls that were refused
+                continue; // Loop again to write the responses of any rejected calls.
             }
             if session.is_closing && session.calls.is_empty() && is_written {
                 return Poll::Ready(Some(ErrorCode::NoError));
             }
             if self.pause.is_none() && (session.is_ahead() || !session.paused.is_empty()) {
                 self.pause = Some(Box::pin(sleep(PAUSE)));
-                cx.waker().wake_by_ref(); // to poll the timer
+                cx.waker().wake_by_ref(); // Poll again to register the new timer.
             }
             match session.process_rest() {
                 Ok(true) => continue,
@@ -153,7 +156,8 @@ impl Task<'_> {
                 Err(code) => return Poll::Ready(Some(code)),
             }
             if session.is_congested() {
-                session.task = Some(cx.waker().clone()); // an answer, the socket or the pause wakes it
+                // The task will be woken by a response, the socket or the pause timer.
+                session.task = Some(cx.waker().clone());
                 return Poll::Pending;
             }
             match read(&mut self.socket, &mut session, cx) {
@@ -169,8 +173,8 @@ impl Task<'_> {
         Poll::Pending
     }
 
-    /// Sends the last frames, then waits until the client has closed the connection: if data arrived at a closed socket, the
-    /// client would lose what it has not read.
+    /// Sends the final frames and waits for the client to close the connection. Closing the socket first could reset
+    /// the connection if more data arrives, and the client would lose any unread data.
     fn poll_end(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         match write(&mut self.socket, &mut lock(self.session), cx) {
             Ok(true) => {}
@@ -190,7 +194,8 @@ impl Task<'_> {
     }
 }
 
-/// Reads once and passes the bytes to the session. An error ends the connection, with GOAWAY if it has a code.
+/// Reads from the socket once and passes the data to the session. An error closes the connection, with a GOAWAY frame
+/// if the error has a code.
 fn read(
     socket: &mut Socket,
     session: &mut Session,
@@ -206,12 +211,12 @@ fn read(
     })
 }
 
-/// Writes what the session has to send. Returns whether the socket has taken everything.
+/// Writes the session's pending output to the socket. Returns `true` if all of it was written.
 fn write(socket: &mut Socket, session: &mut Session, cx: &mut Context<'_>) -> io::Result<bool> {
     loop {
         session.pump();
         if session.out.is_empty() {
-            // TLS keeps bytes that the socket does not take, and sends them only when it is flushed.
+            // The TLS layer buffers data that the socket could not accept and sends it only when flushed.
             return match Pin::new(&mut *socket).poll_flush(cx) {
                 Poll::Ready(flushed) => flushed.map(|()| true),
                 Poll::Pending => Ok(false),

@@ -1,16 +1,17 @@
-"""Makes, verifies and deletes backups automatically, as the configuration promises.
+"""Take, verify and delete backups automatically according to the configuration.
 
-    scheduler    makes backups when they are due
-    own_maintenance  lets the same host drill and delete, without an identity
-    alerts       tells people when that fails: `troubles` finds what to tell, `alert_delivery` sends it
-    problems     what a run has met, as values
-    maintainer   verifies them, merges runs, and deletes old points
-    status       the one verdict on the backups; `last_verdict` keeps it between runs
-    report       compares the record with the promise; `gaps` finds the times without a backup, `record_spool` records the runs
-    destination  the interface of one place for copies; `repository_destination` and `plain_destination` implement it
-    copy_state   builds what `status` knows about one place, from `repository_state` or `plain_state`
-    journal      the state of a host between runs
-    metrics      exports everything to Prometheus
+    scheduler        takes backups when they are due
+    own_maintenance  runs restore tests and pruning on the same host, without a private key
+    alerts           alerts on failures, using `troubles` and `alert_delivery`
+    problems         represents the problems that a scheduled run encountered
+    maintainer       verifies backups, merges data files and deletes expired backups
+    status           assesses overall backup health; `last_verdict` caches the result
+    report           checks the recorded history against the objectives, using `gaps`
+    record_spool     records scheduled runs for the report
+    destination      defines the interface of `repository_destination` and `plain_destination`
+    copy_state       builds a destination's status from `repository_state` or `plain_state`
+    journal          persists a host's state between runs
+    metrics          exports Prometheus metrics
 
-Clock, entropy, stores and the source are parameters, so a test can run ninety days within seconds.
+The clock, randomness, storage and data source are injected, so that a test can simulate ninety days in seconds.
 """

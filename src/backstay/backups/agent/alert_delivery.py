@@ -1,8 +1,8 @@
-"""Sends a message to a `Receiver`: by mail, to a web hook, or to a command.
+"""Deliver an alert `Message` to a `Receiver` by email, webhook or command.
 
-A mail goes to the `server` of the receiver. If the receiver has none, the mail goes through sendmail, or else to the mail server
-on this host. The user and password for the server are in BACKSTAY_SMTP_USER and BACKSTAY_SMTP_PASSWORD. They are sent only over
-TLS, or to this host.
+Email is sent through the receiver's `server` if one is set, and otherwise through sendmail, falling back to the local
+mail server. SMTP credentials are read from BACKSTAY_SMTP_USER and BACKSTAY_SMTP_PASSWORD, and are sent only over TLS or
+to localhost.
 """
 
 import re
@@ -28,16 +28,16 @@ from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry.redaction import MASK
 
 WAIT_SECONDS = 20.0
-"""How long a receiver may take in all."""
+"""The overall timeout for delivering a message to a receiver."""
 _SENDMAIL_PATH = "/usr/sbin:/usr/lib:/usr/bin"
 _SHORTEST_MASKED = 6
 _MAIL_PORT = 25
 _TLS_PORT = 465
-"""On port 465, TLS begins with the connection. On other ports, the server offers it."""
+"""The SMTP port that uses implicit TLS. Other ports use STARTTLS if the server offers it."""
 
 
 def send(receiver: Receiver, message: Message, environment: Mapping[str, str]) -> None:
-    """Send `message`. Raises `AlertUnsent`."""
+    """Send `message` to `receiver`. Raises `AlertUnsent` if delivery fails."""
     if receiver.hook:
         _deliver_with_timeout(receiver, partial(_post, receiver, message, environment))
     elif receiver.command:
@@ -47,7 +47,9 @@ def send(receiver: Receiver, message: Message, environment: Mapping[str, str]) -
 
 
 def _deliver_with_timeout(receiver: Receiver, deliver: Callable[[], None]) -> None:
-    """The timeout of a socket is not enough: it begins again with each byte that a slow server sends."""
+    """Call `deliver` with an overall timeout. A socket timeout is not sufficient because it resets with every byte that
+    a slow server sends.
+    """
     (problem,) = ThreadedWorkers().work({"alert": deliver}, WAIT_SECONDS).values()
     if isinstance(problem, errors.CopyLate):
         raise _unsent_error(receiver, f"the request timed out after {WAIT_SECONDS:g} seconds")
@@ -84,7 +86,8 @@ def _run(command: list[str], text: str, message: Message, environment: Mapping[s
             timeout=WAIT_SECONDS,
             check=False,
         )
-    except subprocess.TimeoutExpired:  # its text has the arguments, which may contain a token
+    except subprocess.TimeoutExpired:
+        # Do not chain this exception: its message includes the arguments, which may contain a token.
         raise _unsent_error(receiver, f"the command timed out after {WAIT_SECONDS:g} seconds") from None
     except OSError as problem:
         raise _unsent_error(receiver, problem.strerror or type(problem).__name__) from problem
@@ -99,7 +102,7 @@ def _send_mail(receiver: Receiver, message: Message, environment: Mapping[str, s
     mail["Subject"] = message.subject
     mail["To"] = receiver.mail
     sender = receiver.sender or (user if "@" in user else f"backstay@{socket.gethostname()}")
-    # Large providers refuse a mail without these two, and not every server adds them.
+    # Large providers reject email without Date and Message-ID headers, and not every server adds them.
     mail["Date"] = format_datetime(SystemClock().now())
     mail["Message-ID"] = make_msgid(domain=sender.rpartition("@")[2])
     mail["From"] = sender
@@ -115,7 +118,7 @@ def _send_mail(receiver: Receiver, message: Message, environment: Mapping[str, s
             _run([program, "-i", "-t", *envelope], mail.as_string(), message, environment, receiver)
             return
         except errors.BackstayError:
-            pass  # a service in a sandbox cannot write into sendmail's queue, but can reach the mail server of the host
+            pass  # Fall back to the local mail server, because a sandboxed service cannot write to sendmail's queue.
     _deliver_with_timeout(receiver, partial(_send_smtp, receiver, mail, f"localhost:{_MAIL_PORT}", environment))
 
 
@@ -128,7 +131,8 @@ def _send_smtp(receiver: Receiver, mail: EmailMessage, server: str, environment:
             connection.ehlo()
             is_private = is_loopback(host) or isinstance(connection, smtplib.SMTP_SSL)
             if connection.has_extn("starttls") and not is_private:
-                # Without a password, the email would also be sent in plain text, so any certificate is better (RFC 7435).
+                # Without credentials, accept any certificate, because the alternative is to send the email in plain
+                # text (opportunistic TLS, RFC 7435).
                 connection.starttls(context=client_context(trust=Trust.SYSTEM if user and password else Trust.ANY))
                 connection.ehlo()
                 is_private = True
@@ -157,7 +161,9 @@ def _unsent_error(receiver: Receiver, why: str) -> errors.BackstayError:
 
 
 def _masked(text: str, receiver: Receiver) -> str:
-    """Mask the secret parts of `receiver`, because servers and programs often quote the request that they reject."""
+    """Mask the receiver's secrets in `text`, because servers and commands often quote a rejected request in their error
+    messages.
+    """
     url = urlsplit(receiver.hook)
     words = [url.path, url.query, *receiver.command[1:]]
     parts = [part for word in words for part in re.split("[/&=]", word)]

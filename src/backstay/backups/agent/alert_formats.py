@@ -1,4 +1,4 @@
-"""The request that each kind of web hook expects for a `Message`."""
+"""Format an alert `Message` as the HTTP request that each webhook service expects."""
 
 import html
 import json
@@ -14,20 +14,22 @@ from backstay.backups.agent.alert_receivers import Service
 
 _TEAMS = re.compile(r"\.logic\.azure\.[a-z]+|\.api\.powerplatform\.com")
 _LONGEST_CHAT = 1900
-"""Discord refuses a longer text."""
+"""The maximum length of a chat message, chosen to stay within Discord's limit."""
 _LONGEST_NTFY_BYTES = 4000
-"""ntfy turns a longer message into an attachment."""
+"""The maximum size of an ntfy message. ntfy converts larger messages into attachments."""
 _LONGEST_CARD = 8000
-"""Teams refuses a message of more than 28 kB."""
+"""The maximum text length of a Teams card. Teams rejects messages larger than 28 kB."""
 _FIRING_FOR = {
     "failing": timedelta(days=2),
     "test": timedelta(minutes=5),
     "notice": timedelta(minutes=15),
     "ok": timedelta(minutes=-5),
 }
-"""Alertmanager ends an alert that is not repeated within minutes, unless it has its own end.
+"""The offset from now to an alert's `endsAt`, by message state. Without `endsAt`, Alertmanager resolves an alert that
+is not resent within minutes.
 
-It resolves an alert only for an end in its own past, so that end leaves room for clocks that differ.
+The offset for `ok` is negative to allow for clock skew, because Alertmanager resolves an alert only when `endsAt` has
+passed on its own clock.
 """
 _JSON = {"Content-Type": "application/json"}
 _TEXT = {"Content-Type": "text/plain; charset=utf-8"}
@@ -35,9 +37,9 @@ _TEXT = {"Content-Type": "text/plain; charset=utf-8"}
 
 @dataclass(frozen=True, slots=True)
 class Message:
-    """A message about a cluster. Programs can read its `state`, which is `failing`, `ok`, `notice` or `test`.
+    """An alert message about a cluster. `state` is machine-readable: `failing`, `ok`, `notice` or `test`.
 
-    `name` is the same in the messages about the beginning and the end of a trouble. `is_last`: no other trouble is left.
+    The firing and resolved messages of an alert have the same `name`. `is_last` is true if no other alerts remain open.
     """
 
     cluster: str
@@ -49,7 +51,7 @@ class Message:
 
 
 class HookRequest(NamedTuple):
-    """A POST."""
+    """An HTTP POST request to a webhook."""
 
     address: str
     body: bytes
@@ -57,14 +59,15 @@ class HookRequest(NamedTuple):
 
 
 def hook_request(service: Service, address: str, message: Message, now: datetime) -> HookRequest:
-    """The request that tells `message` to the `service` at `address`."""
+    """Build the request that delivers `message` to the `service` at `address`."""
     parts = urlsplit(address)
     if service is Service.NTFY:
         priority = "high" if message.state == "failing" else "default"
         text = message.text.encode()[:_LONGEST_NTFY_BYTES].decode(errors="ignore")
         return HookRequest(address, text.encode(), {**_TEXT, "Title": message.subject, "Priority": priority})
     if service is Service.HEALTHCHECKS:
-        # A request to the address itself means that all is well. One to /log changes nothing.
+        # In Healthchecks, a request to the base URL signals success, while a request to /log does not change the
+        # check's status.
         signal = "/fail" if message.state == "failing" else "" if message.state == "ok" and message.is_last else "/log"
         path = re.sub(r"/(fail|start|log)$", "", parts.path.rstrip("/")) + signal
         return HookRequest(parts._replace(path=path).geturl(), f"{message.subject}\n{message.text}".encode(), _TEXT)
@@ -73,10 +76,10 @@ def hook_request(service: Service, address: str, message: Message, now: datetime
 
 
 def chat_body(host: str, message: Message) -> dict[str, object]:
-    """The JSON for a web hook at `host`.
+    """Build the JSON payload for a chat webhook at `host`.
 
-    Google Chat refuses unknown fields. A workflow of Teams accepts everything, and shows only cards. Slack reads `<` and `&` as
-    the beginning of markup.
+    Google Chat rejects unknown fields, Teams workflows accept any payload but display only cards, and Slack treats `<`
+    and `&` as markup.
     """
     reported = f"{message.subject}\n{message.text}"
     if host == "chat.googleapis.com":

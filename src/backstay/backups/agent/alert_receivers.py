@@ -1,13 +1,14 @@
-"""Parses `alert` of backstay.toml: who is told when backups fail.
+"""Parse the `alert` setting in backstay.toml, which specifies where alerts are sent.
 
-    ops@example.org                              a mail; each of several comma-separated addresses is a separate receiver
-    ops@example.org?smtp=mail.example.org:587    a mail through that server; `from=etcd@example.org` sets the sender
-    https://hooks.example.org/services/T0/B1     a web hook: a POST with JSON that Slack, Mattermost, Teams and Discord show
-    https://ntfy.sh/TOPIC                        a `Service`; if its address does not show which: ntfy+https://push.example.org/TOPIC
-    /usr/local/bin/page-somebody --urgent        a command, which gets the text on its standard input
-    file:/etc/backstay/alert-1.secret            a file that contains one of the above; see `alert_references`
+    ops@example.org                            email; each comma-separated address is a separate receiver
+    ops@example.org?smtp=mail.example.org:587  email via this server; `from=etcd@example.org` sets the sender
+    https://hooks.example.org/services/T0/B1   a JSON webhook for Slack, Mattermost, Teams or Discord
+    https://ntfy.sh/TOPIC                      a `Service` that is recognised by its URL
+    ntfy+https://push.example.org/TOPIC        an explicitly named `Service`
+    /usr/local/bin/page-somebody --urgent      a command that receives the text on standard input
+    file:/etc/backstay/alert-1.secret          a file that contains any of the above; see `alert_references`
 
-An address may contain a secret, so messages name only its host.
+Messages show only the host name of a URL because the rest may contain a secret.
 """
 
 import hashlib
@@ -19,18 +20,20 @@ from enum import Enum
 from urllib.parse import unquote, urlsplit
 
 VARIABLE = "BACKSTAY_ALERT"
-"""This variable replaces the setting."""
+"""The environment variable that overrides the `alert` setting."""
 NO_ALERT = "alerting is not configured; set `alert` in backstay.toml"
 _ADDRESS = r"[^@\s/?:,<>]+@[^@\s/?:,<>]+"
 _MAIL = re.compile(rf"(?:mailto:)?(?P<address>{_ADDRESS}(?:\s*,\s*{_ADDRESS})*)(?:\?(?P<options>.*))?")
 _SERVER = re.compile(r"[^\s:/]+(?::[0-9]{1,5})?")
 _HEARTBEATS = re.compile(r"/api/push/|//cronitor\.link/|/api/v1/heartbeat/|//heartbeat\.uptimerobot\.com/")
-"""Addresses of Uptime Kuma, Cronitor, Better Stack and UptimeRobot that expect a message after each good backup."""
+"""Matches the heartbeat URLs of Uptime Kuma, Cronitor, Better Stack and UptimeRobot, which expect a request after each
+successful backup.
+"""
 _HOOK = re.compile(r"(?:(?P<service>[a-z]+)\+)?(?P<address>https?://.*)", re.DOTALL)
 
 
 class Service(Enum):
-    """The kinds of web hooks. A chat takes JSON with a text."""
+    """The supported webhook services. `CHAT` is a generic chat service that accepts JSON with a text field."""
 
     CHAT = "chat"
     ALERTMANAGER = "alertmanager"
@@ -47,9 +50,10 @@ _ADDRESSES = {
 
 @dataclass(frozen=True, slots=True)
 class Receiver:
-    """The parsed setting: exactly one of `mail`, `hook` and `command` is set. `server` is a mail server, `HOST:PORT`.
+    """An alert receiver parsed from the `alert` setting. Exactly one of `mail`, `hook` and `command` is set.
 
-    `sender` is the address from which mails come. `service` is the kind of the `hook`.
+    For email, `server` is the SMTP server as `HOST:PORT` and `sender` is the From address. For a webhook, `service`
+    selects the request format.
     """
 
     mail: str = ""
@@ -61,7 +65,7 @@ class Receiver:
 
     @property
     def digest(self) -> str:
-        """Names its files in the state directory, without showing its address."""
+        """A hash that identifies the receiver's files in the state directory without revealing its address."""
         return hashlib.sha256(repr((self.mail, self.hook, self.command)).encode()).hexdigest()[:16]
 
     def __str__(self) -> str:
@@ -69,7 +73,7 @@ class Receiver:
 
 
 def read_receiver(text: str) -> Receiver:
-    """Parse the setting. Raises `ValueError` with the reason."""
+    """Parse one value of the `alert` setting. Raises `ValueError` if the value is invalid."""
     text = text.strip()
     if hook := _HOOK.fullmatch(text):
         parts = urlsplit(hook["address"])
@@ -88,7 +92,7 @@ def read_receiver(text: str) -> Receiver:
     found = _MAIL.fullmatch(text)
     if found is None:
         raise ValueError("the value must be an email address, an https:// URL or the absolute path of an executable")
-    # A form would read `+` as a blank, but a mail address may contain it.
+    # Parse the query manually, because form decoding would turn a `+` in an email address into a space.
     pairs = (option.partition("=") for option in (found["options"] or "").split("&") if option)
     options = {name: unquote(value) for name, _, value in pairs}
     patterns = {"smtp": _SERVER.pattern, "from": _ADDRESS}
@@ -100,9 +104,10 @@ def read_receiver(text: str) -> Receiver:
 
 
 def read_receivers(settings: Iterable[str]) -> tuple[Receiver, ...]:
-    """Parse the settings into one receiver for each address, because a mail server can reject any of them separately.
+    """Parse the `alert` values into receivers. Each email address becomes its own receiver because a mail server can
+    reject addresses individually.
 
-    Raises `ValueError` with the reason.
+    Raises `ValueError` if a value is invalid.
     """
     parsed = map(read_receiver, settings)
     separate = (replace(one, mail=address.strip()) for one in parsed for address in one.mail.split(","))
@@ -122,7 +127,7 @@ _WHOLE_PATH = "specify the absolute path of the executable, such as /usr/local/b
 
 
 def meant_receiver(text: str) -> str:
-    """What to write instead of a setting that `read_receiver` has refused."""
+    """Suggest a correction for an `alert` value that `read_receiver` rejected."""
     text = text.strip()
     if _HEARTBEATS.search(text):
         return (

@@ -1,7 +1,7 @@
-"""Alert receivers that contain a secret, and the references (`file:PATH`) that replace them in backstay.toml.
+"""Resolve `file:PATH` references, which keep secret alert receivers out of backstay.toml.
 
-backstay.toml is readable by every user, and is often kept in git or in a ConfigMap. Anyone who knows a webhook URL can read or
-forge alerts, and the arguments of a program may contain a token, so these receivers are stored in separate files.
+backstay.toml is world-readable and is often stored in git or a ConfigMap. Anyone who knows a webhook URL can read or
+forge alerts, and command arguments may contain a token, so these receivers are stored in separate files.
 """
 
 from collections.abc import Iterable
@@ -16,26 +16,28 @@ lazy from backstay.text.file_references import referenced_file
 
 
 class Unresolved(NamedTuple):
-    """A referenced file that does not yield a receiver. If access `is_denied`, the file may still be valid for root."""
+    """A referenced file from which no receiver could be read. `is_denied` indicates a permission error, so the file may
+    still be valid when read as root.
+    """
 
     file: Path
     why: str
     is_denied: bool = False
 
     def as_finding(self) -> Finding:
-        """Return the finding that `status` shows."""
+        """Convert the failure to a finding for `backstay status`."""
         return ALERT_UNRESOLVED.at(str(self.file), f"cannot read the alert receiver: {self.why}")
 
 
 class Resolved(NamedTuple):
-    """The receivers that can be alerted, and the references that cannot be resolved."""
+    """The successfully parsed receivers and the file references that could not be resolved."""
 
     receivers: tuple[Receiver, ...]
     unresolved: tuple[Unresolved, ...]
 
 
 def is_secret(setting: str) -> bool:
-    """Check whether a valid value of `alert` is a webhook URL, or a program with arguments."""
+    """Check whether a valid `alert` value may contain a secret, which is the case for webhook URLs and commands with arguments."""
     if referenced_file(setting) is not None:
         return False
     receiver = read_receiver(setting)
@@ -43,10 +45,12 @@ def is_secret(setting: str) -> bool:
 
 
 def read_reference(file: Path) -> str | Unresolved:
-    """Return the receiver that `file` contains. The reason for a failure never quotes the contents."""
+    """Read the receiver setting from `file`, or return `Unresolved` on failure. Error messages never include the file's
+    contents.
+    """
     try:
         text = read_small(file).decode("utf-8-sig").strip()
-        is_program = text.startswith("/")  # its arguments may span several lines, as in backstay.toml
+        is_program = text.startswith("/")  # A command's arguments may span several lines, as in backstay.toml.
         if len(text.splitlines()) != 1 and not is_program:
             return Unresolved(file, "the file must contain exactly one line")
         read_receiver(text)
@@ -60,7 +64,7 @@ def read_reference(file: Path) -> str | Unresolved:
 
 
 def resolve_receivers(settings: Iterable[str]) -> Resolved:
-    """Parse the values of `alert`, and read the files that they refer to. Raises `ValueError` for an invalid inline value."""
+    """Parse the `alert` values and read any files that they reference. Raises `ValueError` for an invalid inline value."""
     texts = []
     unresolved = []
     for setting in settings:

@@ -1,8 +1,8 @@
-"""Decides when to send an alert, and what it says.
+"""Decide when to send an alert and compose its text.
 
-A message is sent when a trouble begins, when it changes, once a day while it lasts, and when it ends. Each `Topic` has its own
-messages, so that a good backup does not end the alert about a failed drill. A trouble lasts until a run has looked at the same
-thing again, and has found its opposite.
+A message is sent when a problem begins, when it changes, once a day while it persists, and when it is resolved. Each
+`Topic` is tracked separately, so that a successful backup does not resolve the alert for a failed restore test. A
+problem stays open until a later run repeats the same check and the check passes.
 """
 
 import contextlib
@@ -33,14 +33,17 @@ lazy from backstay.backups.agent.deferred_alerts import during_silence
 _log = logging.getLogger(__name__)
 REMIND_AFTER = timedelta(days=1)
 _REPEAT_TO_ALERTMANAGER = timedelta(minutes=1)
-"""Alertmanager forgets its alerts when it restarts. It expects repetitions, and does not pass them on."""
+"""How often alerts are resent to Alertmanager. Alertmanager loses its alerts on restart, so it expects clients to
+resend them and deduplicates the repeats.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Topic:
-    """One kind of work. `name` is that of its alert in Alertmanager. A trouble is told when it has lasted for `patience`.
+    """A category of alerts. `name` is the alert name in Alertmanager, and `patience` is how long a problem must persist
+    before the alert is sent.
 
-    The titles have a place for the cluster, and `ok_text` for the host.
+    The `failing` and `ok` titles have a placeholder for the cluster name, and `ok_text` has one for the host name.
     """
 
     name: str
@@ -49,7 +52,9 @@ class Topic:
     ok_text: str
     grace_period: timedelta = timedelta(0)
     left_to_others: timedelta = timedelta(0)
-    """For how long this host does not repeat the alert of another host. That is limited, because the other one may lie."""
+    """How long this host suppresses an alert that another host claims to have sent. The time is limited because that
+    claim may be false.
+    """
 
 
 BACKUPS = Topic(
@@ -95,7 +100,7 @@ BREAKS = Topic(
     ok_text="Resolved on {}: the data was restored, or the loss was acknowledged.\n",
 )
 _KEYS_GONE = replace(BREAKS, failing="Mass deletion detected in cluster {}", left_to_others=timedelta.max)
-"""Takes the place of `BREAKS` while there is only a suspicion."""
+"""The topic used instead of `BREAKS` when data loss is only suspected because many keys were deleted."""
 ARCHIVE = Topic(
     name="BackstayArchiveFailed",
     failing="Continuous archiving for {} is failing",
@@ -116,7 +121,9 @@ _UNSAVED_CHANGES = replace(
     grace_period=timedelta(0),
     left_to_others=REMIND_AFTER,
 )
-"""Takes the place of `STALLED_ARCHIVE` for the archive of a timer. Its finding has waited for an hour already."""
+"""The topic used instead of `STALLED_ARCHIVE` when archiving runs from a timer. It alerts immediately because the
+underlying finding is already delayed by an hour.
+"""
 VERDICT = Topic(
     name="BackstayNeedsAttention",
     failing="Backups of {} need attention",
@@ -137,9 +144,9 @@ ETCD = Topic(
     ok="The etcd problem in cluster {} is resolved",
     ok_text="Resolved on {}: backstay no longer detects any etcd problems.\n",
 )
-"""Not among the `TOPICS`, which are about backups."""
+"""The topic for etcd health alerts. It is not included in `TOPICS`, which covers backup alerts."""
 _SWITCHED_OFF = "An alert for {} was cleared by a configuration change"
-# Each topic has its own file, because the agent, the maintainer and the archive of a host are different processes.
+# Each topic has its own state file because the agent, maintenance and archiving run as separate processes on a host.
 _FILES = {
     BACKUPS: "agent",
     BREAKS: "breaks",
@@ -158,7 +165,9 @@ TOPICS = tuple(_FILES)
 
 @dataclass(frozen=True, slots=True)
 class LastAlert:
-    """The codes in the last message, and its time. The `present` trouble began at `since`, and was last `checked` then."""
+    """The stored state of an alert. `codes` and `time` describe the last message sent. `present` holds the current
+    problems, `since` is when they began, and `checked` is the time of the last check.
+    """
 
     codes: tuple[str, ...] = ()
     time: datetime | None = None
@@ -166,7 +175,7 @@ class LastAlert:
     since: datetime | None = None
     checked: datetime | None = None
     is_sent_elsewhere: bool = False
-    """Whether another host has sent the alert about `present`."""
+    """Whether another host has already sent an alert for the current problems."""
 
 
 def due_message(
@@ -177,7 +186,7 @@ def due_message(
     topic: Topic = BACKUPS,
     remind_after: timedelta = REMIND_AFTER,
 ) -> Message | None:
-    """The message about the present `trouble` that is due now, if any."""
+    """Return the firing, reminder or resolved message that is due for `trouble`, or None if no message is due."""
     if not problem_set.codes:
         return _last_message(cluster, problem_set, topic) if last.codes else None
     is_known = set(problem_set.codes) == set(last.codes)
@@ -193,7 +202,7 @@ def due_message(
 
 
 def _last_message(cluster: str, problem_set: ProblemSet, topic: Topic) -> Message:
-    """The message with which an alert ends."""
+    """Build the message that resolves an alert."""
     subject = topic.ok
     text = topic.ok_text.format(socket.gethostname())
     if problem_set.is_switched_off:
@@ -204,22 +213,24 @@ def _last_message(cluster: str, problem_set: ProblemSet, topic: Topic) -> Messag
 
 
 def alert_file(state: Path, cluster: str, topic: Topic) -> Path:
-    """The file of a topic, below the state directory."""
+    """Return the path of a topic's alert state file in the state directory."""
     return _topic_file(StateDirectory(state).cluster(cluster), topic)
 
 
 def further_alert_file(state: Path, cluster: str, topic: Topic, receiver: Receiver) -> Path:
-    """The file of a topic for a receiver after the first. Each has its own, so that a retry goes only to the one that failed."""
+    """Return the path of a topic's alert state file for an additional receiver. Each receiver has its own file so that
+    a failed delivery is retried only for that receiver.
+    """
     return _topic_file(StateDirectory(state).cluster(cluster).further_receiver(receiver.digest), topic)
 
 
 def open_problems(state: Path, cluster: str, topics: Iterable[Topic]) -> list[Problem]:
-    """The problems of a cluster that have begun on this host, and not ended."""
+    """Return the unresolved problems that this host has recorded for a cluster."""
     return [problem for topic in topics for problem in read_alert(alert_file(state, cluster, topic)).present.problems]
 
 
 def read_etcd_health(state: Path, cluster: str) -> EtcdHealth | None:
-    """None if no run on this host has looked at the etcd of `cluster`."""
+    """Return the result of the last etcd health check for `cluster`, or None if this host has not run one."""
     last = read_alert(alert_file(state, cluster, ETCD))
     if last.checked is None:
         return None
@@ -227,17 +238,19 @@ def read_etcd_health(state: Path, cluster: str) -> EtcdHealth | None:
 
 
 def sent_alerts(state: Path, cluster: str) -> list[str]:
-    """The alerts that this host has sent and not ended, in the form in which hosts compare them."""
+    """Return the unresolved alerts that this host has sent, as strings that can be compared between hosts."""
     return [f"{topic.name} {code}" for topic in TOPICS for code in read_alert(alert_file(state, cluster, topic)).codes]
 
 
 def has_open_problem(state: Path, cluster: str) -> bool:
-    """Whether the last message of any topic of a cluster was about a trouble."""
+    """Check whether any alert for the cluster has been sent and not yet resolved."""
     return any(read_alert(file).codes for file in _alert_files(StateDirectory(state).cluster(cluster)))
 
 
 def _alert_files(directory: ClusterDirectory) -> set[Path]:
-    """On a full disk, the directory lacks the files of new alerts."""
+    """Return the paths of a cluster's alert state files. Expected paths are included even if they do not exist, because
+    a full disk prevents new files from being created.
+    """
     return {*directory.alerts(), *(_topic_file(directory, topic) for topic in TOPICS)}
 
 
@@ -246,9 +259,9 @@ def _topic_file(directory: ClusterDirectory, topic: Topic) -> Path:
 
 
 class Alarm:
-    """Sends the alerts about one topic of a cluster to `receiver`, and keeps its state in `file`.
+    """The sender of alerts for one topic, cluster and `receiver`. Its state is persisted in `file`.
 
-    Without a receiver, it only keeps the state, for `status` and the metrics.
+    If there is no receiver, the state is still recorded for `status` and the metrics.
     """
 
     def __init__(self, receiver: Receiver | None, file: Path, cluster: str, disk: Disk, topic: Topic = BACKUPS) -> None:
@@ -260,11 +273,11 @@ class Alarm:
 
     @property
     def last(self) -> LastAlert:
-        """The stored state."""
+        """The alert state, as read from the state file."""
         return read_alert(self._file)
 
     def note(self, problem_set: ProblemSet, now: datetime, sent_elsewhere: Collection[str] = ()) -> LastAlert:
-        """Remember `trouble` for the next `tell`. Returns the new state, even if it cannot be stored."""
+        """Record the current problems for the next call to `tell`. Returns the new state even if it could not be saved."""
         before = self.last
         present = problem_set.after(before.present)
         since = (min(before.since or now, now)) if present.codes else None
@@ -277,7 +290,7 @@ class Alarm:
             and all(f"{self._topic.name} {code}" in sent_elsewhere for code in present.codes),
         )
         if state != before:
-            with contextlib.suppress(errors.BackstayError):  # a full disk must not prevent the alert about it
+            with contextlib.suppress(errors.BackstayError):  # A full disk must not prevent the alert from being sent.
                 self._store(state)
         return state
 
@@ -291,10 +304,11 @@ class Alarm:
         sent_elsewhere: Collection[str] = (),
         is_silenced: Callable[[], bool] = lambda: False,
     ) -> bool:
-        """Send the message that is due, and return whether there was one. `trouble` is None if there is no news.
+        """Send an alert message if one is due, and return whether it was sent. Pass None for `trouble` to use the
+        stored state.
 
-        `is_alone` is false if another cluster with the same receiver has a trouble. `is_silenced` is asked only if a silence would
-        change the message. Raises `AlertUnsent`; then the next call tries again.
+        `is_alone` is false if another cluster with the same receiver has an open alert. `is_silenced` is called only if
+        a silence would change the message. Raises `AlertUnsent` if delivery fails, in which case the next call retries.
         """
         state = self.last if problem_set is None else self.note(problem_set, now, sent_elsewhere)
         topic = _topic_for(state, self._topic)
@@ -341,7 +355,7 @@ class Alarm:
 
 
 def _topic_for(state: LastAlert, topic: Topic) -> Topic:
-    """`topic`, with a title that claims no more than the present trouble shows."""
+    """Return the variant of `topic` whose title matches the current problems without overstating them."""
     problem_set = state.present
     if problem_set.is_suspicion:
         return _KEYS_GONE
@@ -354,13 +368,15 @@ def _topic_for(state: LastAlert, topic: Topic) -> Topic:
 
 def _is_left_to_others(state: LastAlert, topic: Topic, receiver: Receiver, now: datetime) -> bool:
     if receiver.service in (Service.ALERTMANAGER, Service.HEALTHCHECKS):
-        return False  # they keep a state, and group the messages themselves
+        return False  # These services track state and deduplicate messages themselves.
     is_recent = state.since is not None and abs(now - state.since) < topic.left_to_others
     return state.is_sent_elsewhere and is_recent and not state.codes
 
 
 def read_alert(file: Path) -> LastAlert:
-    """The state in `file`; empty if there is none, or if the file is damaged: one message too many does no harm."""
+    """Read the alert state from `file`. Returns an empty state if the file is missing or corrupt, since a duplicate
+    alert is harmless.
+    """
     try:
         stored = json.loads(read_note(file))
         codes = tuple(map(str, stored["codes"]))
@@ -389,7 +405,9 @@ def _decode_problem(fields: Mapping[str, Any]) -> Problem:
 
 
 def _earlier_problems(stored: Mapping[str, Any]) -> Iterator[Problem]:
-    """The problems in a file of 0.7.0 or older. In our files, these releases find only `codes`, which is enough to end an alert."""
+    """Yield the problems from a state file written by 0.7.0 or earlier. Those releases can read only `codes` from the
+    current format, which is enough to resolve an alert.
+    """
     if "details" in stored:
         for fields, details in zip(stored["problems"], stored["details"], strict=True):
             yield _decode_problem(fields | details)

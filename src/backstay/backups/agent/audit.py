@@ -1,6 +1,8 @@
-"""The part of the audit report about people: who could read the backups and when, and what operators have done. Pure.
+"""Build the access and activity sections of the audit report: who could read the backups and when, and what operators
+did. This module performs no I/O.
 
-Access and key changes come from the trust documents, which the recovery kit signs. Other actions come from the record.
+Access and key changes are derived from the trust documents, which are signed with the recovery kit. Other actions come
+from the repository's audit log.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -21,9 +23,10 @@ COVERAGE = "The audit log covers only commands that were run on authorised backu
 
 
 class Reader(NamedTuple):
-    """Somebody who could read the backups in `repositories` from `since` to `until`, which is None if they still can.
+    """A recipient or host that could read the backups in `repositories` from `since` to `until`. `until` is None if
+    access has not ended.
 
-    A recipient can decrypt the backups. A host can decrypt only the recent ones that it has written.
+    A recipient can decrypt the backups, whereas a host can decrypt only its own recent backups.
     """
 
     name: str
@@ -35,7 +38,7 @@ class Reader(NamedTuple):
 
 
 class Action(NamedTuple):
-    """Something that an operator or a schedule has done. `kind` is `KEY_CHANGE` or the kind of an entry."""
+    """A manual or scheduled action in the audit report. `kind` is `KEY_CHANGE` or the kind of the log entry."""
 
     time: datetime
     kind: str
@@ -48,14 +51,16 @@ class Action(NamedTuple):
 
     @property
     def actor(self) -> str:
-        """Who has done it. A trust document does not record who used the recovery kit."""
+        """Who performed the action. Key changes are attributed to the recovery kit because trust documents do not
+        record the user.
+        """
         if self.kind == KEY_CHANGE:
             return "recovery kit"
         return f"{self.user or 'schedule'} on {self.host}"
 
 
 def readers(histories: Mapping[str, Sequence[Trust]], since: datetime, until: datetime) -> list[Reader]:
-    """Return everyone who had access during the period. `histories` has the trust documents of each repository, oldest first."""
+    """Return everyone who had access during the period. `histories` maps each repository to its trust documents, oldest first."""
     merged: dict[tuple[object, ...], Reader] = {}
     for name, history in histories.items():
         for reader in _readers_of(history):
@@ -69,7 +74,9 @@ def readers(histories: Mapping[str, Sequence[Trust]], since: datetime, until: da
 def actions(
     histories: Mapping[str, Sequence[Trust]], entries: Iterable[Entry], since: datetime, until: datetime
 ) -> list[Action]:
-    """Return the key changes and recorded actions of the period, oldest first. What several repositories have is listed once."""
+    """Return the key changes and logged actions in the period, oldest first. An action that appears in several
+    repositories is listed once.
+    """
     changes = (
         (name, Action(after.time, KEY_CHANGE, _change_text(before, after)))
         for name, history in histories.items()
@@ -80,7 +87,7 @@ def actions(
     for name, action in (*changes, *recorded):
         if since <= action.time <= until:
             key = action._replace(time=_minute(action.time) or action.time) if action.kind == KEY_CHANGE else action
-            if key in merged and name in merged[key].repositories:  # the same change twice within a minute
+            if key in merged and name in merged[key].repositories:  # The same change was made twice within a minute.
                 key = action
             known = merged.get(key, action)
             merged[key] = known._replace(repositories=(*known.repositories, name))
@@ -88,7 +95,7 @@ def actions(
 
 
 def _minute(time: datetime | None) -> datetime | None:
-    """One command changes the repositories one after the other."""
+    """Truncate `time` to the minute, because a single command updates the repositories at slightly different times."""
     return time and time.replace(second=0, microsecond=0)
 
 

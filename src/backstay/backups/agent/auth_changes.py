@@ -1,6 +1,7 @@
-"""What this host knows about changes to etcd's users, roles and passwords.
+"""Track changes to etcd's users, roles and passwords on this host.
 
-etcd does not send them to watchers, so the change archive does not contain them and only a backup saves them.
+etcd does not report these changes to watchers, so they are missing from the change archive and are saved only by a
+backup.
 """
 
 import json
@@ -23,46 +24,52 @@ lazy from backstay.durable import LocalDisk
 
 BETWEEN_BACKUPS = timedelta(hours=1)
 NEVER_USED = "off-1"
-"""The state of an etcd that has never had a user or a role."""
+"""The auth state of an etcd cluster that has never had a user or role."""
 
 
 class AuthChange(NamedTuple):
-    """A change that every backup from `noticed` on contains. etcd still had the saved users and roles at `saved_until`."""
+    """A change to etcd's users or roles. Backups taken at or after `noticed` contain it. `saved_until` is the last time
+    at which etcd was known to match the backed-up users and roles.
+    """
 
     noticed: datetime
     saved_until: datetime | None
 
     def is_saved_by(self, backup: datetime | None) -> bool:
-        """Check whether a backup taken at this time contains the change."""
+        """Check whether a backup taken at the given time contains the change."""
         return backup is not None and backup >= self.noticed
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AuthMemory:
-    """The `state` of the users and roles when this host last `checked` it. `noticed` and `saved_until` are as in `AuthChange`."""
+    """The `state` of etcd's users and roles as of this host's last check, at time `checked`. See `AuthChange` for
+    `noticed` and `saved_until`.
+    """
 
     state: str
     checked: datetime
     noticed: datetime | None = None
-    """None if a backup contains `state`."""
+    """When the change was detected, or None if the current auth state has been backed up."""
     saved_until: datetime | None = None
     claimed: datetime | None = None
-    """When this host last undertook to take a backup for a change."""
+    """When this host last claimed the task of backing up an auth change."""
 
     @property
     def change(self) -> AuthChange | None:
-        """The change that is not known to be saved."""
+        """The auth change that is not yet known to be backed up, if any."""
         return None if self.noticed is None else AuthChange(self.noticed, self.saved_until)
 
     def after_backup(self, newest: datetime | None) -> AuthMemory:
-        """Forget the change if the `newest` backup contains it."""
+        """Return a copy with the pending auth change cleared if the backup taken at `newest` contains it."""
         return (
             replace(self, noticed=None, saved_until=None) if self.change and self.change.is_saved_by(newest) else self
         )
 
 
 def observed(before: AuthMemory | None, state: str, now: datetime) -> AuthMemory:
-    """Return the memory after etcd has reported `state`. Without a memory, any user or role may be unsaved."""
+    """Return the updated `AuthMemory` after etcd reported the auth state `state`. On the first check, any existing
+    users and roles are treated as not backed up.
+    """
     if before is None:
         return AuthMemory(state=state, checked=now, noticed=None if state == NEVER_USED else now)
     if state == before.state:
@@ -72,14 +79,14 @@ def observed(before: AuthMemory | None, state: str, now: datetime) -> AuthMemory
 
 
 def unsaved_change(own: AuthChange | None, entries: Sequence[Entry], newest: datetime | None) -> AuthChange | None:
-    """Return a change that the `newest` backup does not contain, as noticed by this host or recorded by another."""
+    """Return an auth change, detected by this host or logged by another, that the `newest` backup does not contain, or None."""
     recorded = (AuthChange(entry.auth_changed, entry.auth_saved) for entry in entries if entry.auth_changed is not None)
     changes = (change for change in (own, *recorded) if change is not None)
     return next((change for change in changes if newest is not None and not change.is_saved_by(newest)), None)
 
 
 def auth_findings(cluster: str, change: AuthChange | None, now: datetime) -> list[Finding]:
-    """Return the note about an unsaved `change`, if there is one."""
+    """Return a finding for an auth change that has not been backed up, or an empty list if `change` is None."""
     if change is None:
         return []
     noticed = moment_text(change.noticed, now)
@@ -87,7 +94,7 @@ def auth_findings(cluster: str, change: AuthChange | None, now: datetime) -> lis
 
 
 def read_auth_memory(state: Path, cluster: str) -> AuthMemory | None:
-    """Return the stored memory, or None if it is missing or corrupt."""
+    """Read the saved auth tracking state. Returns None if the file is missing or corrupt."""
     try:
         stored = json.loads(read_note(StateDirectory(state).cluster(cluster).auth))
         return from_json(AuthMemory, stored, ignores_unknown=True)
@@ -96,6 +103,6 @@ def read_auth_memory(state: Path, cluster: str) -> AuthMemory | None:
 
 
 def store_auth_memory(state: Path, cluster: str, memory: AuthMemory) -> None:
-    """Replace the stored memory. If that fails, the next run notices the same change again."""
+    """Save the auth tracking state. Write errors are ignored because the next run detects the same change again."""
     with suppress(errors.BackstayError):
         write_note(LocalDisk(), StateDirectory(state).cluster(cluster).auth, json.dumps(to_json(memory)).encode())

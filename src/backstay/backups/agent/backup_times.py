@@ -1,4 +1,6 @@
-"""When the recent backups began, so that the health checks can tell them from the snapshots of the change archive."""
+"""Provide the start times of recent backups, so that health checks can distinguish backups from snapshots taken for the
+change archive.
+"""
 
 from pathlib import Path
 
@@ -8,9 +10,9 @@ from backstay.durable import LocalDisk
 
 
 def backup_times(state: Path, cluster: str) -> tuple[float, ...] | None:
-    """Return the start times of the backups that this host knows of, including those of other hosts.
+    """Return the start times of the backups known to this host, including those taken by other hosts.
 
-    Returns None if this host knows of no change archive, in which case every snapshot is a backup.
+    Returns None if this host is not aware of a change archive, in which case every snapshot is a backup.
     """
     reports = read_reports(state, cluster).values()
     if not reports:

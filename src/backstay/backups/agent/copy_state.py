@@ -1,4 +1,6 @@
-"""Builds the `CopyState` of every kind of copy, with and without backstay.toml. A new field gets its value here."""
+"""Build the `CopyState` for any kind of destination, with or without backstay.toml. New `CopyState` fields must be
+populated here.
+"""
 
 from collections.abc import Sequence
 from datetime import datetime
@@ -18,7 +20,7 @@ from backstay.repository.repository import Repository
 
 
 class Latest(NamedTuple):
-    """The newest backup of a copy, and the last results of its checks. `CopyState` explains the fields."""
+    """The newest backup at a destination and the latest verification results. See `CopyState` for the fields."""
 
     point: str
     newest: datetime | None
@@ -32,7 +34,7 @@ class Latest(NamedTuple):
 
 
 class Losses(NamedTuple):
-    """The backups that are damaged, or that stay because etcd may have lost data."""
+    """The backups that are corrupt, or that are being retained because etcd may have lost data."""
 
     damaged: tuple[str, ...]
     corrupt: frozenset[str]
@@ -46,7 +48,7 @@ _NO_LOSSES = Losses(damaged=(), corrupt=frozenset(), corrupt_times=(), breaks=()
 
 
 class Contents(NamedTuple):
-    """The `points` of one cluster in an open repository, oldest first, and the recorded verifications."""
+    """An open repository with one cluster's backups (`points`, oldest first) and their recorded verification results."""
 
     repository: Repository
     points: Sequence[Manifest]
@@ -54,7 +56,9 @@ class Contents(NamedTuple):
 
 
 class Upkeep(NamedTuple):
-    """What is reported only about a repository of backstay.toml: how its policy is applied, and whether its key still works."""
+    """The retention and encryption key status of a repository. It is reported only for repositories configured in
+    backstay.toml.
+    """
 
     disputed: int
     overdue: int
@@ -67,7 +71,9 @@ class Upkeep(NamedTuple):
 def build_state(
     latest: Latest, *, losses: Losses | None, contents: Contents | None, upkeep: Upkeep | None, recent: Sequence[Entry]
 ) -> CopyState:
-    """A part is None if the copy has no such facts, or if they were not read. Raises the errors of the storage."""
+    """Combine the given parts into a `CopyState`. A part is None if it does not apply to the destination or was not
+    read. Storage errors are propagated.
+    """
     points = contents.points if contents else ()
     levels = {name: fact.level for name, (_, fact) in newest_by_point(contents.facts).items()} if contents else {}
     losses = losses or _NO_LOSSES
@@ -113,7 +119,7 @@ def _silence_of(contents: Contents | None) -> Silence | None:
 
 
 def _archive_end(contents: Contents, corrupt: frozenset[str]) -> ArchiveEnd:
-    """Return how far the archive reaches, without the changes that can only be applied to a corrupt backup."""
+    """Return the end of the change archive, excluding changes that can only be replayed on top of a corrupt backup."""
     usable = list(contents.points)
     while usable and usable[-1].id in corrupt:
         usable.pop()

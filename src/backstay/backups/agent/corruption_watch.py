@@ -1,6 +1,6 @@
-"""Notices between two backups that data files have vanished, or that a restore or a verification has found corruption.
+"""Detect, between backups, that data files have disappeared or that a restore or verification has found corruption.
 
-Reading the whole state of a repository is expensive, so it is read only when that evidence changes.
+Reading a repository's full state is expensive, so it is read only when the evidence of corruption changes.
 """
 
 import hashlib
@@ -34,26 +34,32 @@ from backstay.text.typed_json import from_json, to_json
 lazy from backstay.repository.lineage.point_states import as_stored
 
 _PAUSE = timedelta(minutes=30)
-"""The time between two checks of a repository, unless it is a directory that each run uses for the change archive anyway."""
+"""The interval between checks of a repository. It does not apply to local directories that every scheduled run already
+opens for the change archive.
+"""
 _WAIT_SECONDS = 20.0
 _MOST_FILES = 16
-"""How many of a backup's files are looked for. Cleanup jobs tend to delete the largest files, so those are chosen."""
+"""The maximum number of a backup's files to check for existence. The largest files are chosen because cleanup jobs tend
+to delete them.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Check:
-    """The last check of one repository."""
+    """The result of the last corruption check of a repository."""
 
     time: datetime
     on_host: str
-    """A digest of the damage reports and the repository IDs in the state directory."""
+    """A digest of the corruption reports and repository IDs in the state directory."""
     in_repository: str = ""
-    """A digest of the damage reports, the missing files and the recent verification results in the repository."""
+    """A digest of the repository's corruption reports, missing files and recent verification results."""
     has_failed: bool = False
 
 
 class CorruptionWatch:
-    """The checks of one cluster's repositories on this host. Use it with the lock of the run."""
+    """Periodic corruption checks for one cluster's repositories on this host. The caller must hold the lock for the
+    scheduled run.
+    """
 
     def __init__(self, promised: Promised, state: Path, locations: Mapping[str, str]) -> None:
         self._state = state
@@ -64,7 +70,7 @@ class CorruptionWatch:
     def changed_states(
         self, copies: Sequence[RepositoryCopy], memory: RunMemory, now: datetime, *, at_once: bool
     ) -> dict[str, CopyState]:
-        """Return the state of each repository that has new evidence. One that cannot be read is skipped."""
+        """Return the state of each repository whose evidence of corruption has changed. Unreadable repositories are skipped."""
         checks = self._load()
         on_host = self._evidence_on_host()
         due = [copy for copy in copies if at_once or self._is_due(copy.name, checks.get(copy.name), on_host, now)]
@@ -81,7 +87,7 @@ class CorruptionWatch:
             checks[name] = _Check(time=now, on_host=on_host, in_repository=digest)
             if state is not None:
                 states[name] = state
-        with suppress(errors.BackstayError):  # the next run repeats the check
+        with suppress(errors.BackstayError):  # If saving fails, the next run repeats the check.
             write_note(
                 LocalDisk(), self._file, json.dumps({name: to_json(one) for name, one in checks.items()}).encode()
             )
@@ -93,7 +99,7 @@ class CorruptionWatch:
         return not timedelta(0) <= now - last.time < _PAUSE
 
     def _evidence_on_host(self) -> str:
-        """Return a digest that changes if a command on this host reports damage, or creates a lost repository again."""
+        """Return a digest that changes when a command on this host reports corruption or recreates a lost repository."""
         reports: list[Path] = []
         with suppress(OSError):
             for pattern in (f"*/{DAMAGE_REPORTS}**/*", f"*/copies/*/{DAMAGE_REPORTS}**/*"):
@@ -109,16 +115,19 @@ class CorruptionWatch:
 
 
 def _check(copy: RepositoryCopy, last: _Check, memory: CopyMemory, now: datetime) -> tuple[str, CopyState | None]:
-    """Return the digest of the evidence in `copy`, and its state if the evidence has changed."""
+    """Return a digest of the repository's evidence of corruption, together with the repository's state if the digest
+    has changed.
+    """
     with (copy.opened_for_changes or copy.opened)() as repository:
         reports = repository.damage_reports.read()
         results = list_after(repository.store, PREFIX, f"{PREFIX}{now - timedelta(days=1):%Y%m%d}")
         state = copy.state_of(repository)
-        state.keep_root_documents(repository)  # a lost repository is created again with these keys
+        state.keep_root_documents(repository)  # These keys are needed to recreate the repository if it is lost.
         lineage = state.lineage(copy.cluster)
         newest = _newest_backup(repository, lineage) if lineage else None
         missing = [] if newest is None else _missing_files(repository, newest)
-    # A newer backup, for example from another host, may depend on a file that was reported earlier.
+    # Include the last successful backup, because a newer backup (for example from another host) may depend on a file
+    # that was already reported as corrupt.
     digest = _digest(
         (repository.id, reports, missing, [blob.name for blob in results], memory.last_good if reports else None)
     )
@@ -138,7 +147,7 @@ def _newest_backup(repository: Repository, lineage: str) -> Manifest | None:
 
 
 def _missing_files(repository: Repository, point: Manifest) -> list[str]:
-    """Return the names of the essential files of `point` that are missing or have the wrong size."""
+    """Return the names of a backup's essential files that are missing or have the wrong size."""
 
     def is_stored(run: RunReference) -> bool:
         try:
@@ -151,14 +160,18 @@ def _missing_files(repository: Repository, point: Manifest) -> list[str]:
 
 
 def _missing_key_slots(repository: Repository, point: Manifest) -> list[str]:
-    """Return the key slots of each data key that has none left. Single slots are deleted when a recipient is removed."""
+    """Return the key slots of data keys that have lost all of their slots. A single missing slot is normal after a
+    recipient is removed.
+    """
     directories = {slot.name.rpartition("/")[0] for slot in point.slots}
     empty = {directory for directory in directories if not any(repository.store.list(f"{directory}/"))}
     return [slot.name for slot in point.slots if slot.name.rpartition("/")[0] in empty]
 
 
 def _report_missing_files(repository: Repository, backup: str) -> None:
-    """Report the files that a restore would need. Only the catalogue shows whether a merged file has replaced them."""
+    """Record a corruption report for each missing file that a restore needs. The catalogue is read to check whether a
+    merged file has replaced it.
+    """
     points = [point for point in read_catalogue(repository).points if point.id == backup]
     sizes = {blob.name: blob.size for blob in repository.store.list(RUNS)}
     for point in points:

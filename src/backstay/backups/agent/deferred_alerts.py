@@ -1,6 +1,8 @@
-"""Decides which problems a silence defers: that etcd, a member or a host is unavailable, and what follows from that. Pure.
+"""Decide which alerts a silence defers: those caused directly or indirectly by etcd, a member or a host being
+unavailable. This module performs no I/O.
 
-The lists are closed, so that a new kind of problem is alerted during a silence. prometheus-rules.yaml repeats `UNAVAILABILITY`.
+The codes are listed explicitly so that new kinds of problem still trigger alerts during a silence. `UNAVAILABILITY` is
+duplicated in prometheus-rules.yaml.
 """
 
 from collections.abc import Collection
@@ -27,21 +29,21 @@ UNAVAILABILITY = frozenset(
     }
 )
 CONSEQUENCES = frozenset({"archive-behind", "archive-failing", "archive-stopped", "snapshot-stale"})
-"""The problems that can have other causes too, and are therefore deferred only while etcd has an outage."""
+"""Problem codes that a silence defers only during an etcd outage, because they can also have other causes."""
 
 
 def is_deferrable(problem: Problem, *, has_outage: bool) -> bool:
-    """Check whether a silence defers the alert about `problem`."""
+    """Check whether a silence defers the alert for `problem`."""
     return problem.code in UNAVAILABILITY or (has_outage and problem.code in CONSEQUENCES)
 
 
 def during_silence(
     problem_set: ProblemSet, sent: Collection[str], *, has_outage: bool, repeats: bool
 ) -> ProblemSet | None:
-    """Return the part of `trouble` to alert during a silence, or None if no message may be sent.
+    """Return the subset of `trouble` to alert on during a silence, or None if no message should be sent.
 
-    A silence resolves no alert, so the problems whose keys were `sent` before it stay. Their reminders are deferred, unless the
-    receiver would resolve an alert that nobody `repeats`.
+    A silence does not resolve alerts, so problems that were already `sent` are kept. Their reminders are deferred
+    unless `repeats` is true, meaning that the receiver resolves alerts that are not resent.
     """
     deferrable = [problem for problem in problem_set.problems if is_deferrable(problem, has_outage=has_outage)]
     if not deferrable:

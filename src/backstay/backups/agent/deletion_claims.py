@@ -1,4 +1,6 @@
-"""The claims with which hosts agree on one extra backup and one notice. The functions raise the errors of the storage."""
+"""Claims that ensure that only one host takes an extra backup or sends a deletion notice. Storage errors are propagated
+to the caller.
+"""
 
 from collections.abc import Mapping
 from datetime import datetime, timedelta
@@ -9,7 +11,9 @@ from backstay.repository.notes.turns import TurnNotes
 
 
 def claim_extra_backup(copy: RepositoryCopy, after: datetime, now: datetime, max_wait: timedelta) -> str:
-    """Claim the extra backup that follows the one of the time `after`. Returns the other host that works on it, if any."""
+    """Claim the extra backup that follows the backup taken at `after`. Returns the name of the host that already holds
+    the claim, or an empty string.
+    """
     with copy.opened() as repository:
         hosts = len(repository.trust.writers)
         key = copy.state_of(repository).signing_key()
@@ -23,9 +27,11 @@ def claim_extra_backup(copy: RepositoryCopy, after: datetime, now: datetime, max
 
 
 def claim_notices(copy: RepositoryCopy, noticed: Mapping[int, datetime], now: datetime) -> set[int]:
-    """Claim the notices about namespaces, which are named by their create revisions. Returns those that others have claimed.
+    """Claim the deletion notices for namespaces, which are identified by create revision. Returns the revisions that
+    other hosts have already claimed.
 
-    The pods of a CronJob share one key, so a host knows its own claim by the microsecond at which it has `noticed` the deletion.
+    The pods of a CronJob share a signing key, so a host recognises its own claim by the microsecond timestamp in
+    `noticed`.
     """
     with copy.opened() as repository:
         key = copy.state_of(repository).signing_key()

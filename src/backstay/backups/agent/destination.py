@@ -1,10 +1,10 @@
-"""The interface of one place for copies of a cluster: a repository, a folder of plain files, or a simulation in tests.
+"""The interface to a backup destination: a repository, a directory of plain files, or a simulation in tests.
 
-with copy.open() as opened:            raises the errors of the storage, before the cluster is read
-    opened.newest(now)                 the time of the newest point; if it is recent enough, the agent skips the copy
-    opened.store(source, taken)        make a point; it is complete when this returns
-    opened.check_and_mark(now, last)   verify points, and mark those that the policy no longer keeps
-    opened.state(now)                  the newest point and its verification, for `status`
+with copy.open() as opened:           raises storage errors before the cluster is read
+    opened.newest(now)                time of the newest backup; if recent, the destination is skipped
+    opened.store(source, taken)       write a backup, which is complete when the call returns
+    opened.check_and_mark(now, last)  verify backups and mark expired ones for deletion
+    opened.state(now)                 the newest backup and its verification result, for `status`
 """
 
 from collections.abc import Mapping, Sequence
@@ -24,29 +24,31 @@ lazy from backstay.backups.create.create import BackupReport
 lazy from backstay.repository.lineage.manifest import Manifest, PointFacts
 
 LARGEST_LOSS = 0.2
-"""The largest share of points that may disappear between two runs without a finding."""
+"""The maximum fraction of backups that can disappear between two scheduled runs without being reported."""
 
 
 @dataclass(frozen=True, slots=True)
 class Stored:
-    """A new point. `bytes` is the number of bytes that were sent; `note` explains why a full backup was made."""
+    """A newly written backup. `bytes` is the number of bytes uploaded, and `note` explains why a full backup was taken."""
 
     point: str
     bytes: int
     note: str = ""
     findings: tuple[Finding, ...] = ()
     needs_check: bool = False
-    """Whether a reader has reported damage in the copy."""
+    """Whether corruption has been reported at the destination."""
     is_break: bool = False
-    """Whether it does not continue the backup before it. `findings` also have the earlier breaks that are still open."""
+    """Whether this backup's revision history does not follow on from the previous backup. `findings` also includes
+    earlier history breaks that are still unresolved.
+    """
     base_reason: str = ""
     manifest: Manifest | None = None
-    """None for a plain file, as are the `facts`."""
+    """The backup's manifest. Both this field and `facts` are None for a plain-file backup."""
     facts: PointFacts | None = None
 
     @classmethod
     def of(cls, report: BackupReport, findings: Sequence[Finding]) -> Stored:
-        """The new point in a repository."""
+        """Create an instance from the report of a backup to a repository."""
         point = report.point
         return cls(
             point=point.manifest.id,
@@ -62,7 +64,9 @@ class Stored:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ExtraBackup:
-    """An extra backup, by its id or the name of its file. `host` has made it; empty for this host, or if that is unknown."""
+    """A backup taken outside the schedule. `name` is its ID or file name. `host` is the host that took it, or empty if
+    that is this host or unknown.
+    """
 
     name: str
     time: datetime
@@ -72,7 +76,7 @@ class ExtraBackup:
 
 @dataclass(frozen=True, slots=True)
 class Verified:
-    """A successful verification: which point reached which level, when, with which programs, and how long it took."""
+    """A successful verification: the backup, the level reached, the time, the software used and the duration."""
 
     point: str
     level: str
@@ -83,43 +87,47 @@ class Verified:
 
 @dataclass(frozen=True, slots=True)
 class CheckResult:
-    """The result of verifying and marking the points of one copy.
+    """The result of verifying a destination's backups and marking expired ones for deletion.
 
-    `waiting_since` is when the point with the oldest verification was last verified, or made if it was never verified.
+    `waiting_since` is the last verification time of the least recently verified backup, or its creation time if it has
+    never been verified.
     """
 
     verified: int = 0
     removed: int = 0
     findings: tuple[Finding, ...] = ()
     levels: Mapping[str, datetime] = field(default_factory=dict)
-    """The time at which a point last reached each level."""
+    """The most recent time at which a backup reached each verification level."""
     waiting_since: datetime | None = None
     rebuilt_seconds: float | None = None
     points: int | None = None
-    """How many points the copy lists."""
+    """The number of backups at the destination."""
     disputed: int = 0
-    """How many points are marked or listed as deleted, although the policy keeps them."""
+    """The number of backups that are marked for deletion or listed as deleted even though the retention policy keeps them."""
     marked_since: int = 0
-    """How many points were marked since the last time, as the policy allows."""
+    """The number of backups that were marked for deletion under the retention policy since the previous check."""
     recalled: int = 0
-    """How many points this host had marked, and has brought back because the policy has changed."""
+    """The number of backups that this host had marked for deletion and has now unmarked because the retention policy changed."""
     drilled_elsewhere: Verified | None = None
-    """The last drill, if it has passed with the backup of another host."""
+    """The last restore test, if it passed using a backup taken by another host."""
     left_to_drill: str = ""
-    """The new point, if it is not verified yet, because its drill will read it. Until then, no old point is marked."""
+    """The ID of the new backup if its verification is deferred to the restore test, which reads it anyway. No old
+    backups are marked for deletion until then.
+    """
 
 
 NO_DRILL = (errors.TargetFull, errors.MemoryExhausted, errors.DrillAborted)
-"""The errors with which a drill yields to its host. They say nothing about the backup."""
+"""Errors that abort a restore test to protect the host's resources. They do not indicate a problem with the backup."""
 NO_DRILL_CODES = frozenset(error.kind.code for error in (*NO_DRILL, errors.Interrupted))
-"""The codes of the troubles that leave a backup untested. A run that the kernel kills counts as interrupted."""
+"""The codes of problems that leave a backup untested. A process killed by the kernel is treated as interrupted."""
 
 
 @dataclass(frozen=True, slots=True)
 class OwnMaintenance:
-    """What an agent that maintains did at one copy. `drilled` is a drill that has passed.
+    """The result of the maintenance that an agent performed on one destination. `drilled` is the restore test, if one
+    passed.
 
-    `waiting` has each marked point that was not deleted, with the reason.
+    `waiting` lists each backup that is marked for deletion but was not deleted, with the reason.
     """
 
     drilled: Verified | None = None
@@ -130,16 +138,18 @@ class OwnMaintenance:
     waiting: tuple[tuple[str, str], ...] = ()
     delete_failure: errors.BackstayError | None = None
     finished_check: CheckResult | errors.BackstayError | None = None
-    """The whole check, if a part of it was left to the drill; or the error of that part."""
+    """The complete verification result if part of the verification was deferred to the restore test, or the error from
+    that part.
+    """
 
     @property
     def has_failed_drill(self) -> bool:
-        """Whether a drill was tried and did not pass."""
+        """Whether a restore test was attempted and failed."""
         return self.drill_failure is not None or any(found.severity is Severity.ERROR for found in self.findings)
 
 
 def with_vanished_finding(check: CheckResult, before: int | None) -> CheckResult:
-    """Add a finding if far fewer points are listed than `before`."""
+    """Return `check` with an added finding if the number of backups has dropped unexpectedly from `before`."""
     if (
         check.points is None
         or before is None
@@ -154,11 +164,12 @@ def with_vanished_finding(check: CheckResult, before: int | None) -> CheckResult
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CopyState:
-    """The state of a copy. Only `copy_state.build_state` makes one, and no field has a default that could hide a forgotten one.
+    """The status of a backup destination. Instances are created only by `copy_state.build_state`, and the fields have
+    no defaults so that none can be omitted by mistake.
 
-    `newest` is the time of the newest point, `point` its id or name. `verified` is the highest level of the last point that was
-    verified, `rebuilt` the last complete rebuild. `failed` is set if the last verification of a point did not reach the level
-    that was tried.
+    `point` and `newest` are the ID (or file name) and time of the newest backup. `verified` is the highest level
+    reached by the most recently verified backup, and `rebuilt` is the last complete rebuild. `failed` is set if a
+    backup's last verification did not reach the requested level.
     """
 
     point: str
@@ -168,57 +179,61 @@ class CopyState:
     failed: Verified | None
     points: int | None
     disputed: int
-    """How many points are marked or listed as deleted, although the policy keeps them."""
+    """The number of backups that are marked for deletion or listed as deleted even though the retention policy keeps them."""
     name_conflict: str
-    """The two clusters that are backed up to this copy under one name; empty if there is only one."""
+    """A description of the two clusters that are backed up to this destination under the same name, or empty if there
+    is no conflict.
+    """
     archived: datetime | None
-    """The archive in this copy restores every change up to this time; None without an archive."""
+    """The latest time that can be restored from this destination's change archive, or None if there is no archive."""
     archive_gap: str
-    """Why newer changes in this copy cannot be restored; empty if nothing prevents that."""
+    """The reason why newer archived changes cannot be restored, or empty if there is no gap."""
     oldest: datetime | None
-    """The time of the oldest point, if it is known."""
+    """The time of the oldest backup, if known."""
     store_keys: tuple[str, ...]
-    """The names of the keys with which `backstay serve` encrypted the values in the newest point, if they are known."""
+    """The names of the encryption keys that `backstay serve` used for the values in the newest backup, if known."""
     listed: tuple[tuple[str, datetime, str], ...]
-    """The id, the time and the highest level of each point, oldest first, if they were read anyway."""
+    """The ID, time and highest verification level of each backup, oldest first. Empty if the backup list was not read."""
     failed_drill: Verified | None
-    """The last drill, if it has failed."""
+    """The last restore test, if it failed."""
     damaged: tuple[str, ...]
-    """The ids of the points in which a reader has met damage."""
+    """The IDs of backups in which corruption was encountered during a read."""
     corrupt: frozenset[str]
-    """The IDs of all backups that are known to be corrupt. `point`, `newest` and `archived` ignore them."""
+    """The IDs of all backups that are known to be corrupt. These backups are excluded from `point`, `newest` and `archived`."""
     corrupt_times: tuple[datetime, ...]
-    """The times of the corrupt backups that no good backup has followed, oldest first."""
+    """The times of the corrupt backups that are newer than the last intact backup, oldest first."""
     overdue: int
-    """How many points expired days ago, if nobody has deleted any since."""
+    """The number of backups that expired days ago, counted only if no backup has been deleted since."""
     is_encrypted: bool
     key_used: datetime | None
-    """When a secret key last decrypted a backup on this host, or passed `recipient test` anywhere."""
+    """When a private key last decrypted a backup on this host or passed `recipient test` on any host."""
     recipients: frozenset[str]
     """The IDs of the current recipients."""
     tested_elsewhere: frozenset[str]
     """The IDs of the recipients whose private key has passed `recipient test` on another machine."""
     breaks: tuple[Finding, ...]
-    """The breaks about which nobody has decided."""
+    """Findings for history breaks (evidence of etcd data loss) that the operator has not yet resolved."""
     gaps: tuple[Finding, ...]
-    """The backups that nothing was compared with, although the backups have gone on."""
+    """Findings for backups that were never checked for data loss against a later backup, even though backups continued."""
     future: tuple[tuple[str, datetime], ...]
-    """The name and the time of each last backup that is dated in the future. Its age is unknown, so `newest` ignores it."""
+    """The name and time of each latest backup whose timestamp is in the future. These backups are excluded from
+    `newest` because their age is unknown.
+    """
     left_behind: tuple[tuple[str, str], ...]
-    """The id of each backup that cannot expire because its host has gone, and a sentence that says so."""
+    """The ID of each backup that cannot expire because the host that took it no longer exists, with an explanatory message."""
     silence: Silence | None
-    """The cluster's silence note, which may have expired."""
+    """The cluster's alert silence, which may have expired."""
     recent: tuple[Entry, ...]
-    """What other hosts have recorded lately, oldest first."""
+    """Recent audit log entries from other hosts, oldest first."""
     last_written: str
-    """The backup that was made last. It is not `point` if it is stale."""
+    """The most recently written backup. It differs from `point` if its data is stale."""
     assessment: Assessment
-    """That of `last_written`."""
+    """The assessment of the most recently written backup (`last_written`)."""
 
 
 @dataclass(frozen=True, slots=True)
 class MaintenanceResult:
-    """What a maintainer did at one copy: verified points, merged runs, and deleted points."""
+    """The result of maintenance on one destination: backups verified, data files merged and backups deleted."""
 
     check: CheckResult
     merged: int
@@ -228,52 +243,54 @@ class MaintenanceResult:
 
 
 class OpenCopy[Source](Protocol):
-    """An open place. Its methods raise the errors of the storage."""
+    """An open backup destination. Its methods propagate storage errors."""
 
     def newest(self, now: datetime) -> datetime | None:
-        """The time of the cluster's newest point. Points with a time in the future count only if there are no others."""
+        """Return the time of the cluster's newest backup. Backups dated in the future are considered only if there are
+        no others.
+        """
         ...
 
     def store(self, source: Source, taken: datetime) -> Stored:
-        """Make a point of `source`, which was read at `taken`."""
+        """Write a backup of `source`, which was read at time `taken`."""
         ...
 
     def check_and_mark(self, now: datetime, last: datetime | None) -> CheckResult:
-        """Verify points to the highest level possible on this host, and mark old ones.
+        """Verify backups to the highest level possible on this host, and mark expired backups for deletion.
 
         `last` is the time of the previous call.
         """
         ...
 
     def state(self, now: datetime) -> CopyState:
-        """Read the state of the copy."""
+        """Read the current status of the destination."""
         ...
 
 
 class Copy[Source](Protocol):
-    """A configured place. It is not opened yet."""
+    """A configured backup destination that has not been opened yet."""
 
     @property
     def name(self) -> str:
-        """The name of the copy in the configuration."""
+        """The destination's name in the configuration."""
         ...
 
     @property
     def place(self) -> CopyStorage:
-        """The site of the copy and its kind of storage, for the 3-2-1 rule."""
+        """The destination's site and storage type, used to check the 3-2-1 backup rule."""
         ...
 
     def open(self) -> AbstractContextManager[OpenCopy[Source]]:
-        """Open the place. Raises the errors of the storage."""
+        """Open the destination. Storage errors are propagated."""
         ...
 
 
 class OpenMaintainableCopy(Protocol):
-    """An open place that a maintainer can maintain."""
+    """An open destination that supports maintenance."""
 
     def maintain(self, now: datetime, *, rebuild: bool, within: timedelta) -> MaintenanceResult:
-        """Verify points, so that no verification is older than `within`; merge runs, and delete old points.
+        """Verify backups so that no verification is older than `within`, merge data files and delete expired backups.
 
-        With `rebuild`, rebuild the newest point.
+        If `rebuild` is true, also rebuild the newest backup.
         """
         ...

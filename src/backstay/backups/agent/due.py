@@ -1,4 +1,6 @@
-"""Says in which copies a backup is due, and why. Pure: the caller has looked at the host and at etcd."""
+"""Determine which destinations are due for a backup, and why. This module performs no I/O; the caller supplies the
+state of the host and of etcd.
+"""
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
@@ -10,33 +12,39 @@ from backstay.backups.agent.objectives import Promised
 from backstay.policy.schedule import NextRun, Why, exposure, next_run
 
 OWN_REASONS = frozenset((Why.REQUESTED, Why.HISTORY, Why.KEYS, Why.AUTH, Why.ALERT))
-"""For these reasons, a host makes the backup itself. Another host's backup has neither its files nor its comparison."""
+"""The reasons for which a host must take the backup itself, because another host's backup would not include this host's
+files or its revision history check.
+"""
 
 _JOINS_EARLY = 10
-"""A copy that is due within a tenth of its interval gets its backup now, together with the others."""
+"""A destination that is due within a tenth of its interval is backed up early, together with the others."""
 _LONGER_WHILE_FRESH = 5
-"""While another copy has a fresh backup, a retry is worth less, and waits so many times longer."""
+"""The factor by which the retry delay is multiplied while another destination has a recent backup, which makes the
+retry less urgent.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Triggers:
-    """What makes a backup due before its time."""
+    """Conditions that trigger a backup ahead of schedule."""
 
     is_requested: bool = False
     has_other_history: bool = False
-    """Whether the running etcd has left the history of the last backups, which then do not count."""
+    """Whether the running etcd has diverged from the revision history of the latest backups, so that they no longer
+    count as current.
+    """
     changed_files: Collection[str] = ()
-    """The copies whose last backup lacks a key or a manifest that the host has now."""
+    """The destinations whose last backup is missing a key file or manifest that now exists on the host."""
     has_unsaved_auth: bool = False
-    """Whether this host has to save a change to etcd's users or roles, which the change archive does not contain."""
+    """Whether this host must back up a change to etcd's users or roles, which the change archive does not capture."""
     has_open_alert: bool = False
-    """Whether people were told that the runs fail, and etcd serves. Only a backup proves the opposite."""
+    """Whether a backup failure alert is open while etcd is healthy. Only a successful backup can resolve the alert."""
 
 
 def due_backups(
     promised: Promised, copies: Mapping[str, CopyMemory], triggers: Triggers, now: datetime
 ) -> dict[str, Why]:
-    """The copies that need a backup now, each with the most urgent reason."""
+    """Return the destinations that need a backup now, each with its most urgent reason."""
     if triggers.is_requested:
         return dict.fromkeys(copies, Why.REQUESTED)
     due = _due_by_time(promised, plans_of(promised, copies, now), now)
@@ -53,19 +61,23 @@ def due_backups(
 
 
 def working_copies(copies: Mapping[str, CopyMemory]) -> list[str]:
-    """The copies whose last backup has not failed. The others keep their pause: a trigger lasts until a backup succeeds."""
+    """Return the destinations whose last backup did not fail. Failing destinations keep their retry delay, because a
+    trigger stays active until a backup succeeds.
+    """
     return [name for name, copy in copies.items() if not copy.failures]
 
 
 def timeout_of(promised: Promised, plans: Mapping[str, NextRun], due: Mapping[str, Why], now: datetime) -> timedelta:
-    """How long a run waits for the `due` copies. Those that have failed before must not delay the others."""
+    """Return how long to wait for the `due` destinations. The timeout is shortened for retries so that failing
+    destinations do not delay the others.
+    """
     if _is_mere_retry(promised, plans, due, now):
         return min(promised.copy_timeout, _until_others(promised, plans, due, now))
     return promised.copy_timeout
 
 
 def plans_of(promised: Promised, copies: Mapping[str, CopyMemory], now: datetime) -> Mapping[str, NextRun]:
-    """The time at which each copy is due."""
+    """Return the time at which the next backup is due for each destination."""
     lost = [exposure(copy.runs, now) for copy in copies.values()]
     is_fresh = any(age is not None and age <= promised.interval for age in lost)
     timing = promised.timing
@@ -88,10 +100,11 @@ def plans_of(promised: Promised, copies: Mapping[str, CopyMemory], now: datetime
 def _earliest_retry(
     promised: Promised, name: str, copy: CopyMemory, now: datetime, *, is_fresh: bool
 ) -> datetime | None:
-    """Keeps a lasting fault from becoming a lasting load on etcd. None if the failures have cost no snapshot.
+    """Return the earliest time for a retry, or None if the failures did not waste a snapshot. The backoff prevents a
+    persistent fault from putting a constant load on etcd.
 
-    The pause is as long as the fault has lasted, so it grows however seldom a timer starts the run, and however long a run takes.
-    It ends with the next regular backup, which reads the cluster anyway.
+    The delay is proportional to how long the fault has lasted, so it grows regardless of the timer frequency or the
+    duration of an attempt. It is capped at the next regular backup, which reads the cluster anyway.
     """
     last = max(copy.until(now).runs, key=lambda run: run.started, default=None)
     if copy.wasted_since is None or last is None:
@@ -105,13 +118,13 @@ def _due_by_time(promised: Promised, plans: Mapping[str, NextRun], now: datetime
     due = {name: plan.why for name, plan in plans.items() if plan.due(now)}
     if not due or _is_mere_retry(promised, plans, due, now):
         return due
-    # Copies that are due soon join this run. Otherwise the cluster would be read once more for them.
+    # Include destinations that are due soon, to avoid reading the cluster again for them.
     served = (name for name, plan in plans.items() if name in due or _joins(promised, name, plan.start - now))
     return {name: due.get(name, Why.INTERVAL) for name in served}
 
 
 def _is_mere_retry(promised: Promised, plans: Mapping[str, NextRun], due: Mapping[str, Why], now: datetime) -> bool:
-    """Whether only failed copies are due, and no other one will be soon."""
+    """Check whether only retries are due and no other destination will be due soon."""
     is_other_near = _until_others(promised, plans, due, now) < promised.interval / _JOINS_EARLY
     return set(due.values()) == {Why.RETRY} and not is_other_near
 
@@ -121,7 +134,7 @@ def _until_others(promised: Promised, plans: Mapping[str, NextRun], due: Collect
 
 
 def _joins(promised: Promised, name: str, until_due: timedelta) -> bool:
-    """Whether a copy that is due after the time `until_due` already gets its backup in this run."""
+    """Check whether a destination that is due in `until_due` should be backed up early, as part of the current run."""
     if promised.schedule is not None:
         return False
     interval = promised.interval_of(name)

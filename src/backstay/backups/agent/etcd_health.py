@@ -1,4 +1,6 @@
-"""What `run` has last found out about etcd itself. It stands beside the verdict on the backups, and changes no exit status."""
+"""The result of the last etcd health check by `backstay run`. It is shown alongside the backup status and does not
+affect the exit status.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -12,15 +14,17 @@ from backstay.text.times import age_text, moment_text
 _BELIEVED_FOR = timedelta(minutes=30)
 UNREACHABLE = "member-unreachable"
 ABSENCES = frozenset({UNREACHABLE, "no-leader"})
-"""The codes of doctor's findings about a member that does not serve."""
+"""The `doctor` finding codes that indicate that a member is not accepting requests."""
 TIMED_OUT = "A request to etcd timed out"
-"""The beginning of the evidence of an `UNREACHABLE` problem if the member may only be slow."""
+"""The evidence prefix of an `UNREACHABLE` problem when the member may be slow rather than down."""
 _OUTAGES = ABSENCES | {"alarm-nospace", "alarm-corrupt"}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EtcdHealth:
-    """What the last look has found. An alert is open about the `problems`; those that are `pending` must last longer first."""
+    """The result of the last etcd health check. `problems` have an open alert, while `pending` problems have not yet
+    lasted long enough to trigger one.
+    """
 
     checked: datetime
     problems: tuple[Problem, ...]
@@ -28,12 +32,12 @@ class EtcdHealth:
 
     @property
     def seen(self) -> list[Problem]:
-        """All problems, an outage first. Only the alert waits, never the fact."""
+        """All detected problems, with outages first. Pending problems are included because only their alert is delayed."""
         return sorted((*self.problems, *self.pending), key=lambda problem: problem.code not in _OUTAGES)
 
     @property
     def has_outage(self) -> bool:
-        """Whether a member did not answer, or accepted no writes."""
+        """Whether a member was unreachable or was not accepting writes."""
         return any(problem.code in _OUTAGES for problem in self.seen)
 
     @property
@@ -42,7 +46,7 @@ class EtcdHealth:
         return all(problem.evidence.startswith(TIMED_OUT) for problem in self.seen if problem.code in _OUTAGES)
 
     def summary(self, now: datetime) -> str:
-        """One line for people."""
+        """Return a one-line, human-readable summary."""
         age = max(now - self.checked, timedelta())
         if self.seen:
             return f"{counted(len(self.seen), 'problem')}, checked {age_text(age)} ago"
@@ -50,7 +54,9 @@ class EtcdHealth:
 
 
 def recorded_outage(entries: Sequence[Entry], now: datetime) -> EtcdHealth | None:
-    """The outage in the last verdict among the sorted `entries`, for a machine that does not look at etcd itself."""
+    """Return the etcd outage recorded in the last status entry of the sorted `entries`, if any. This is used on hosts
+    that do not check etcd themselves.
+    """
     last = next((entry for entry in reversed(entries) if entry.kind is Kind.VERDICT), None)
     if last is None or not last.outage:
         return None

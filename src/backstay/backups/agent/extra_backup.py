@@ -1,12 +1,13 @@
-"""Saves the state before a deletion with an extra backup, once for all hosts (decision 0099).
+"""Preserve the data from before a deletion by taking one extra backup, coordinated across hosts (decision 0099).
 
-    archive   the archive may have the state already; then only a mass deletion needs a backup, which begins its warning
-    ask       so may the extra backup of another host, or of `kube restore`
-    bound     give up the deletions whose allowance is used
-    claim     leave the backup to a host that has begun it, until the next run
-    store     read the cluster once, for all repositories; a plain copy is a whole snapshot, so it only stands in for them
+1. Check the change archive. If it has the data, only a mass deletion needs a backup, which triggers its warning.
+2. Check whether an extra backup from another host or from `kube restore` has the data.
+3. Drop the deletions whose quota of extra backups is used up.
+4. If another host has claimed the backup, wait until the next run.
+5. Read the cluster once and write to all repositories. Plain-file destinations are only a fallback because they store
+   full snapshots.
 
-The journal of runs learns nothing of this, so no scheduled backup moves.
+Extra backups are not recorded in the run journal, so they do not affect the backup schedule.
 """
 
 import logging
@@ -39,25 +40,30 @@ lazy from backstay.policy.deletions import is_within_allowance, of_last_day
 lazy from backstay.repository.archive.chains import checked_batch
 lazy from backstay.repository.archive.reader import ArchiveReader
 
-# A dataclass resolves the lazy imports in its annotations, but not those behind an alias.
+# Use type aliases so that the dataclass does not trigger these lazy imports when it evaluates its annotations.
 type _Copies = Mapping[str, RepositoryCopy | PlainCopy]
 type _OpenSource = Callable[[], AbstractContextManager[ReadCluster]]
 
 _log = logging.getLogger(__name__)
 
 _MAX_WAIT = timedelta(seconds=100)
-"""How long a host waits for another one, or for the archive. With a look every two minutes, etcd then still has the history."""
+"""How long to wait for another host or for the change archive. With a check every two minutes, etcd still has the
+revision history after this delay.
+"""
 _SAME_RUN_WINDOW = timedelta(seconds=10)
-"""The timers of all hosts start together. A backup that began so soon after this host's look has read the same history."""
+"""The time after this host's check within which another host's backup is assumed to have read the same revision
+history. The timers of all hosts fire at the same time.
+"""
 _MOST_ATTEMPTS = 3
 
 
 def unsaved_deletions(
     watch: DeletionWatch, copies: Iterable[RepositoryCopy | PlainCopy], now: datetime
 ) -> list[Deletion]:
-    """The deletions for which an extra backup is due, as far as this host knows.
+    """Return the deletions that need an extra backup, based on this host's state.
 
-    Plain copies alone save nothing younger than a day: a pipeline's whole snapshots would take the room of the scheduled ones.
+    If there are only plain-file destinations, deletions of objects less than a day old are skipped, because full
+    snapshots triggered by a CI pipeline would use up the space for scheduled backups.
     """
     log = watch.log
     made = list(map(as_time, log.extra_backups))
@@ -68,7 +74,9 @@ def unsaved_deletions(
 
 
 def archiving_copies(promised: Promised, copies: Sequence[RepositoryCopy]) -> Sequence[RepositoryCopy]:
-    """Those whose archive makes an extra backup needless. That of the timer is a default, so it must not keep a state for less."""
+    """Return the repositories whose change archive makes an extra backup unnecessary. Timer-based archiving is on by
+    default, so it qualifies only if it retains data at least as long as an extra backup would.
+    """
     if promised.changes_kept is None:
         return copies if promised.has_archive else ()
     return [copy for copy in copies if copy.retention.all_within >= EXTRA_KEPT]
@@ -76,7 +84,7 @@ def archiving_copies(promised: Promised, copies: Sequence[RepositoryCopy]) -> Se
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ExtraBackups:
-    """The extra backups of one run. `locations` has those of the `copies` by name."""
+    """The handling of extra backups during one scheduled run. `locations` maps each destination name to its location."""
 
     watch: DeletionWatch
     promised: Promised
@@ -86,10 +94,12 @@ class ExtraBackups:
     clock: Clock
     workers: Workers
     is_archiving: bool
-    """Whether some host is expected to store the changes, so that waiting for it is worth a run."""
+    """Whether any host is expected to be archiving changes, in which case it is worth waiting one run for the archive."""
 
     def find_in_archive(self) -> None:
-        """Note the states that the archive has. Call this before a scheduled backup, which drops the keys of the last day."""
+        """Record which deletions are already covered by the change archive. Call this before a scheduled backup, which
+        discards the previous day's encryption keys.
+        """
         now = self.clock.now()
         sought = [one for one in self._waiting if one.saved is None]
         revisions = {one.revision for one in sought if one.revision is not None}
@@ -104,7 +114,9 @@ class ExtraBackups:
                 self._note_saved((one for one in sought if archived.has_change_after(one.revision or 0)), saved)
 
     def note_scheduled(self, outcomes: Iterable[CopyOutcome]) -> None:
-        """A backup that has followed the look has counted the keys, so a mass deletion needs no other one for that."""
+        """Mark mass deletions as handled by a scheduled backup. A backup taken after the deletion was detected has
+        already counted the keys, so no extra backup is needed for that.
+        """
         massive = [one for one in self._waiting if one.massive_at and (one.saved or one.key == MANY_KEYS)]
         for copy in outcomes:
             if copy.stored is None:
@@ -116,7 +128,9 @@ class ExtraBackups:
             self.watch.update([replace(one, needs_backup=False) for one in self.watch.present(massive)])
 
     def save(self) -> tuple[CopyOutcome, ...]:
-        """Save what the deletions of `watch` need, and note where it is. Returns the results of a backup, if one was tried."""
+        """Preserve the data from before the deletions in `watch` and record where it is stored. Returns the backup
+        results if a backup was attempted.
+        """
         self._give_up(deletion for deletion in self._waiting if not deletion.was_backed_up and not self.is_archiving)
         if not self._waiting or self._is_left_to_archive():
             return ()
@@ -130,7 +144,9 @@ class ExtraBackups:
         return tuple(_outcome_of(name, result) for name, result in results.items())
 
     def claim_notices(self, deletions: Sequence[Deletion]) -> list[Deletion]:
-        """The `deletions` about which this host has to tell. In doubt, two notices are better than none."""
+        """Claim and return the deletions for which this host must send a notice. If a claim cannot be checked, the
+        notice is sent anyway, because a duplicate is better than a missed notice.
+        """
         noticed = {deletion.create_revision: as_time(deletion.noticed) for deletion in deletions}
         for copy in self._repositories:
             claim = partial(claim_notices, noticed=noticed, now=self.clock.now())
@@ -147,18 +163,18 @@ class ExtraBackups:
         return [copy for copy in self.copies.values() if isinstance(copy, RepositoryCopy)]
 
     def _give_up(self, deletions: Iterable[Deletion]) -> None:
-        """End the wait of `deletions`, unless a backup is due. That one would save them all."""
+        """Stop waiting for a backup of `deletions`, unless an extra backup is due anyway and would cover them."""
         if not unsaved_deletions(self.watch, self.copies.values(), self.clock.now()):
             self.watch.update([replace(deletion, needs_backup=False) for deletion in deletions])
 
     def _is_left_to_archive(self) -> bool:
-        """Whether the next run is early enough to look into the archive again."""
+        """Check whether the extra backup can wait until the next run has checked the change archive again."""
         now = self.clock.now()
         is_early = (one.saved is None and abs(now - as_time(one.noticed)) < _MAX_WAIT for one in self._waiting)
         return self.is_archiving and all(is_early)
 
     def _ask_copies(self) -> Mapping[str, list[ExtraBackup] | errors.BackstayError]:
-        """The last day's extra backups in each copy. Notes the deletions that they have saved."""
+        """Return each destination's extra backups from the last 24 hours, and record which deletions they cover."""
         assert self.watch.inventory is not None
         since = max(self.clock.now() - DAY, as_time(int(self.watch.inventory.since)))
         answers = self._in_each(self.copies, lambda opened: opened.extra_backups(since), self.promised.reach)
@@ -186,10 +202,11 @@ class ExtraBackups:
 
     def _back_up(self, names: Sequence[str]) -> Mapping[str, Stored | errors.BackstayError]:
         taken = self.clock.now()
-        # An attempt counts before it begins, so that one which kills the run is not repeated for ever.
+        # Count the attempt before starting it, so that an attempt that kills the process is not retried forever.
         self.watch.update([replace(deletion, attempts=deletion.attempts + 1) for deletion in self._waiting])
         self._count(taken)
-        with suppress(errors.BackstayError):  # a full disk must not prevent the backup; the end of the run reports it
+        # A full disk must not prevent the backup. The error is reported at the end of the run.
+        with suppress(errors.BackstayError):
             self.watch.store()
         results = outcome(lambda: self._read_and_store(names, taken))
         return dict.fromkeys(names, results) if isinstance(results, errors.BackstayError) else results
@@ -215,14 +232,18 @@ class ExtraBackups:
         return results
 
     def _count(self, backup: datetime) -> None:
-        """Copies of one backup count once, although the name of a plain file has only whole seconds."""
+        """Record an extra backup's time. It is truncated to whole seconds, as in plain-file names, so that a backup
+        stored at several destinations counts once.
+        """
         times = of_last_day(
             [*map(as_time, self.watch.log.extra_backups), backup.replace(microsecond=0)], self.clock.now()
         )
         self.watch.log = replace(self.watch.log, extra_backups=tuple(time.timestamp() for time in times))
 
     def _note_saved(self, deletions: Iterable[Deletion], saved: SavedState, time: datetime | None = None) -> None:
-        """`time` is that of a backup which another host may have made before this one has looked."""
+        """Record that `saved` holds the data from before `deletions`. `time` is the time of a backup that another host
+        may have taken before this host detected them.
+        """
         self.watch.update([_with_state(deletion, saved, time) for deletion in self.watch.present(deletions)])
 
     def _state_in(self, name: str, backup: ExtraBackup) -> SavedState:
@@ -244,7 +265,7 @@ class ExtraBackups:
         return {name: results[name] for name in jobs}
 
     def _ask_repository[Result](self, copy: RepositoryCopy, ask: Callable[[RepositoryCopy], Result]) -> Result | None:
-        """None if it does not answer in time."""
+        """Call `ask` on a repository and return the result, or None if the call fails or times out."""
         answer = self.workers.work({copy.name: partial(ask, copy)}, self.promised.reach.total_seconds())[copy.name]
         if isinstance(answer, errors.BackstayError):
             _log.info("%s did not respond: %s", copy.name, describe_failure(answer))
@@ -261,7 +282,11 @@ def _with_state(deletion: Deletion, saved: SavedState, time: datetime | None) ->
 
 
 def _has_state(deletion: Deletion, backup: ExtraBackup) -> bool:
-    """While etcd has the state to save, every later backup has it too. How far the history in a backup reaches is not public."""
+    """Check whether `backup` contains the data from before `deletion`.
+
+    A backup's revision range is not readable without a key, so this relies on the fact that any later backup contains
+    that data until etcd compacts it.
+    """
     if deletion.revision is None or backup.revision < (
         deletion.restored or deletion.massive_at or deletion.revision + 1
     ):
@@ -277,9 +302,11 @@ def _outcome_of(name: str, result: object) -> CopyOutcome:
 
 
 def find_archived(copy: RepositoryCopy, revisions: Collection[int], now: datetime) -> list[ArchivedRange]:
-    """The parts of the archive that have the change after one of `revisions`. Raises the errors of the storage.
+    """Return the archived revision ranges that contain the change following one of `revisions`. Storage errors are
+    propagated.
 
-    Only the host that stored a batch can decrypt its revisions, so that host publishes them to the others in a claim.
+    Only the host that stored an archive batch can decrypt its revision numbers, so that host publishes them to the
+    other hosts in a claim.
     """
     with copy.opened() as repository:
         repository.documents = copy.documents
@@ -300,7 +327,9 @@ def find_archived(copy: RepositoryCopy, revisions: Collection[int], now: datetim
 
 
 def _readable_ranges(repository: Repository, points: Sequence[Manifest], oldest: int) -> Iterator[ArchivedRange]:
-    """Newest first, down to the revision `oldest`. Only the last batch of each is read: the names show whether one is missing."""
+    """Yield the archived revision ranges that this host can read, newest first, back to revision `oldest`. Only the
+    last batch of each range is read, because gaps are evident from the batch names.
+    """
     archive = ArchiveReader(repository, points)
     for point in reversed(points):
         index = archive.index(point.lineage)

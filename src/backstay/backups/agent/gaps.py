@@ -1,7 +1,7 @@
-"""Finds the times without a backup in the record, and the times about which the record says nothing. Pure.
+"""Find RPO violations and periods with no data in the audit log. This module performs no I/O.
 
-Each recorded backup names the time of the one before it. If the record lacks that one, then an earlier release has made it, or a
-file of the record is lost. The time before it is then unknown, and not a gap.
+Each backup entry includes the time of the previous backup. If the previous backup has no entry, either an older release
+took it or a log file was lost. The period before it is then reported as unknown rather than as a gap.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -13,13 +13,15 @@ from typing import NamedTuple
 from backstay.repository.record.entries import OK, RETIRED, Entry, Kind, Promise
 
 _SAME_BACKUP = timedelta(minutes=1)
-"""The name of a plain file has its time only to the second, and the next free one if that is taken."""
+"""The tolerance for treating two timestamps as the same backup. Plain-file names have one-second resolution and use the
+next free second on a collision.
+"""
 _ROUNDING = timedelta(seconds=1)
-"""The record has whole seconds."""
+"""The resolution of times in the audit log."""
 
 
 class Span(NamedTuple):
-    """A time without a backup that is longer than the RPO; or, with `is_unknown`, a time without a record."""
+    """A period without a backup that exceeds the RPO or, if `is_unknown` is set, a period that the audit log does not cover."""
 
     begin: datetime
     end: datetime
@@ -28,16 +30,17 @@ class Span(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Promises:
-    """Each promise with the time from which it was in force, oldest first. The first one also counts for the time before it.
+    """The history of a cluster's backup objectives, as (effective time, objectives) pairs, oldest first. The first pair
+    also applies to all earlier times.
 
-    None stands for the time after the cluster was retired.
+    A value of None means that the cluster was retired.
     """
 
     changes: tuple[tuple[datetime, Promise | None], ...] = ()
 
     @classmethod
     def of(cls, entries: Iterable[Entry], present: tuple[datetime, Promise] | None = None) -> Promises:
-        """The promises in `entries`, which are sorted. If they have none, the `present` one."""
+        """Build the history of objectives from the sorted `entries`, falling back to `present` if they contain none."""
         changes: list[tuple[datetime, Promise | None]] = []
         for entry in entries:
             is_promise = entry.promise is not None or entry.result == RETIRED
@@ -46,17 +49,19 @@ class Promises:
         return cls(tuple(changes or filter(None, (present,))))
 
     def at(self, time: datetime) -> Promise | None:
-        """The promise that was in force at `time`."""
+        """Return the objectives that were in effect at `time`."""
         begun = (promise for since, promise in reversed(self.changes) if since <= time)
         return next(begun, self.changes[0][1] if self.changes else None)
 
     def during(self, since: datetime, until: datetime) -> list[Promise]:
-        """The promises that were in force at any moment of a period, oldest first."""
+        """Return all objectives that were in effect during the period, oldest first."""
         later = (promise for begin, promise in self.changes if since < begin <= until)
         return [promise for promise in (self.at(since), *later) if promise is not None]
 
     def rpos(self, repository: str = "") -> list[tuple[datetime, timedelta | None]]:
-        """The RPO of the cluster, or of one repository, from each change on; None while the repository was not promised."""
+        """Return the RPO history of the cluster, or of one repository, as (effective time, RPO) pairs. The RPO is None
+        for periods in which the repository was not configured.
+        """
 
         def rpo_of(promise: Promise) -> timedelta | None:
             return dict(promise.repositories).get(repository) if repository else promise.rpo
@@ -72,7 +77,9 @@ def find_spans(
     now: datetime,
     newest: datetime | None,
 ) -> list[Span]:
-    """The gaps and the unknown times that end after `since`, oldest first. `newest` is the time of the newest backup."""
+    """Return the backup gaps and unlogged periods that end after `since`, oldest first. `newest` is the time of the
+    newest backup.
+    """
     backups = [entry for entry in entries if entry.kind is Kind.BACKUP and entry.result == OK]
     recorded = {entry.time for entry in backups}
     unrecorded = {entry.previous for entry in backups if entry.previous is not None} - recorded
@@ -91,13 +98,13 @@ def find_spans(
 def spans_until(
     spans: Iterable[Span], rpos: Sequence[tuple[datetime, timedelta | None]], until: datetime
 ) -> list[Span]:
-    """The parts of `spans` before `until`. A gap counts only if the RPO was exceeded by then."""
+    """Truncate `spans` at `until`. A gap is kept only if the RPO had already been exceeded by then."""
     parts = (span._replace(end=min(span.end, until)) for span in spans if span.begin < until)
     return [span for span in parts if span.is_unknown or is_too_long(span.begin, span.end, rpos)]
 
 
 def is_too_long(before: datetime, after: datetime, rpos: Sequence[tuple[datetime, timedelta | None]]) -> bool:
-    """Whether, at any moment up to `after`, the backup of the time `before` was older than the RPO of that moment allowed."""
+    """Check whether the backup taken at `before` became older than the applicable RPO at any time up to `after`."""
     ends = [*(min(since, after) for since, _ in rpos[1:]), after]
     return any(
         rpo is not None and (not number or since < after) and end - before > rpo
@@ -108,9 +115,10 @@ def is_too_long(before: datetime, after: datetime, rpos: Sequence[tuple[datetime
 def deadline_after_change(
     entries: Sequence[Entry], rpo: timedelta | None, newest: datetime | None, configured: datetime | None
 ) -> datetime | None:
-    """When the backup after the `newest` is late, if the RPO has just become shorter; otherwise None.
+    """Return the deadline for the next backup if the RPO was recently shortened, or None otherwise.
 
-    The new `rpo` counts from its first verdict among the sorted `entries`, or else from when backstay.toml was `configured`.
+    The new `rpo` applies from its first status entry in the sorted `entries` or, if there is none, from `configured`,
+    the time at which backstay.toml was changed.
     """
     if rpo is None or newest is None:
         return None
@@ -125,7 +133,7 @@ def deadline_after_change(
 
 
 def _joined(spans: Iterable[Span]) -> Iterator[Span]:
-    """Unknown times that touch are one."""
+    """Yield `spans` with adjacent unknown periods merged."""
     last = None
     for span in spans:
         if last is not None and last.is_unknown and span.is_unknown and last.end >= span.begin:

@@ -1,8 +1,10 @@
-"""Stores the last runs of this host for each cluster. From these, `due` computes which copies are due.
+"""The run journal, which stores this host's recent scheduled runs for each cluster. The `due` module uses it to decide
+which destinations need a backup.
 
-Each numbered file, such as `runs-0000000000000042`, has the last runs of each copy, and when its backups were last verified.
-A new file is written completely before the older ones are removed. The agent and the maintainer both write these files,
-and keep each other's changes. If no file can be read, the run asks the places for their newest backup instead.
+Each numbered file, such as `runs-0000000000000042`, contains the recent runs and last verification time of every
+destination. A new file is fully written before older ones are removed. The agent and the maintenance process both write
+these files and preserve each other's changes. If no file is readable, the destinations are queried for their newest
+backup instead.
 """
 
 import contextlib
@@ -31,18 +33,18 @@ _PREFIX = "runs-"
 _LARGEST = 1 << 20
 _FAILURES = 12
 CORRUPT = VERIFICATION_FAILED.code
-"""The problem of a run whose backup has later turned out to be corrupt."""
+"""The problem code for a run whose backup was later found to be corrupt."""
 _ROUNDING = timedelta(seconds=1)
-"""The stored time of a backup may be earlier than the start of its run by less than this."""
+"""The maximum amount by which a backup's stored timestamp can precede the start of its run because of rounding."""
 _UNREADABLE = (OSError, ValueError, TypeError, KeyError, AttributeError, RecursionError)
 
 
 @dataclass(frozen=True, slots=True)
 class CopyMemory:
-    """The memory of one copy.
+    """The run journal's state for one destination.
 
-    `problem` is the code of the last failure, empty after a success. `checked` is when points were last verified. `seen` is the
-    latest time of any point, even if it was in the future. The other fields are as in `CheckResult`.
+    `problem` is the code of the last failure, or empty after a success. `checked` is when backups were last verified.
+    `seen` is the latest backup time observed, even if it was in the future. See `CheckResult` for the other fields.
     """
 
     runs: tuple[Run, ...] = ()
@@ -55,33 +57,35 @@ class CopyMemory:
     points: int | None = None
     disputed: int = 0
     own: datetime | None = None
-    """When this host last made a point itself."""
+    """When this host last took a backup itself."""
     location: str = ""
-    """Where the copy is. Empty in files of earlier releases."""
+    """The destination's location. Empty in journal files written by earlier releases."""
     has_failed_drill: bool = False
-    """Whether the last drill of this host has failed."""
+    """Whether the last restore test on this host failed."""
     wasted_since: datetime | None = None
-    """Since when each attempt has read the cluster in vain, or was killed. A place that does not answer costs no snapshot."""
+    """The start of the current streak of attempts that were killed or that failed after reading the cluster. An
+    unreachable destination does not count because no snapshot is taken.
+    """
 
     @property
     def last_good(self) -> Run | None:
-        """The newest successful run."""
+        """The most recent successful run, if any."""
         return max((run for run in self.runs if run.good), key=lambda run: run.started, default=None)
 
     @property
     def is_elsewhere(self) -> bool:
-        """Whether another host made the newest point."""
+        """Whether the newest backup was taken by another host."""
         return self.last_good is not None and (self.own is None or self.last_good.started > self.own)
 
     @property
     def failures(self) -> int:
-        """How many runs have failed since the last success."""
+        """The number of failed runs since the last success."""
         last = self.last_good
         return sum(not run.good and (last is None or run.started > last.started) for run in self.runs)
 
     @property
     def corrupt_runs(self) -> list[Run]:
-        """The runs since the last success whose backups are corrupt, oldest first."""
+        """The runs since the last success that produced corrupt backups, oldest first."""
         last = self.last_good
         corrupt = (run for run in self.runs if run.problem == CORRUPT)
         return sorted(
@@ -89,9 +93,11 @@ class CopyMemory:
         )
 
     def without_corrupt(self, last_good: datetime | None, corrupt: Sequence[datetime]) -> CopyMemory:
-        """Replace the runs of the `corrupt` backups after `last_good` by one failed run, so that a retry is due.
+        """Replace the runs that produced the `corrupt` backups after `last_good` with a single failed run, which makes
+        a retry due.
 
-        One corrupt file can affect many incremental backups, so the backoff grows only if the replacement is corrupt too.
+        One corrupt file can affect many incremental backups, so the backoff increases only if the replacement backup is
+        also corrupt.
         """
         if not corrupt:
             return self
@@ -102,32 +108,34 @@ class CopyMemory:
         runs = self._runs_without(dropped, last_good)
         ended = max([started, *(run.ended for run in dropped)])
         memory = replace(self, runs=(*runs, Run(started, ended, good=False, problem=CORRUPT)))
-        if not memory.corrupt_runs:  # a good backup has followed meanwhile
+        if not memory.corrupt_runs:  # A valid backup has been taken in the meantime.
             return self
         _, *replacements = memory.corrupt_runs
         wasted_since = self.wasted_since or (replacements[0].started if replacements else None)
         return replace(memory, problem=self.problem or CORRUPT, wasted_since=wasted_since)
 
     def _runs_without(self, dropped: Sequence[Run], last_good: datetime | None) -> list[Run]:
-        """Return the other runs, with one for `last_good`. Earlier corruption is forgotten if several backups have followed it."""
+        """Return the runs that are not in `dropped`, adding a run for `last_good` if necessary. Earlier corruption is
+        discarded if several backups have followed it.
+        """
         runs = [run for run in self.runs if run not in dropped and (len(dropped) <= 1 or run.problem != CORRUPT)]
         if last_good is not None and not any(run.good and run.started >= last_good for run in runs):
             runs.append(Run(last_good, last_good, good=True))
         return runs
 
     def with_point_of_other_host(self, newest: datetime) -> CopyMemory:
-        """Add a point that another host has made."""
+        """Return the state with a successful run added for a backup that another host took."""
         return self.after(Run(newest, newest, good=True), "")
 
     def until(self, now: datetime) -> CopyMemory:
-        """Forget the runs after `now`, which were dated by a clock that was ahead.
+        """Return the state without runs dated after `now`, which were recorded while the clock was ahead.
 
-        Otherwise they would count as the newest ones later, and delay backups.
+        These runs would otherwise be treated as the most recent ones later and delay backups.
         """
         return replace(self, runs=tuple(run for run in self.runs if run.started <= now))
 
     def after(self, run: Run, problem: str, *, is_wasted: bool = False) -> CopyMemory:
-        """Add a run. Only the runs that the schedule needs are kept."""
+        """Return the state with `run` added, keeping only the recent runs that scheduling needs."""
         runs = [*self.until(run.started).runs, replace(run, problem=problem)]
         good = sorted((earlier for earlier in runs if earlier.good), key=lambda earlier: earlier.started)[-RECENT_RUNS:]
         failed = [earlier for earlier in runs if not earlier.good][-_FAILURES:]
@@ -136,9 +144,11 @@ class CopyMemory:
         return replace(self, runs=(*good, *failed), problem=problem, seen=seen, wasted_since=wasted_since)
 
     def after_killed_run(self, began: datetime, problem: str) -> CopyMemory:
-        """Add a run that was killed. The first one causes no pause, because the host may only have been restarted."""
+        """Return the state with a killed run recorded. The first killed run does not trigger a backoff because the host
+        may just have rebooted.
+        """
         if began == self.wasted_since or any(run.started >= began for run in self.runs):
-            return self  # it has stored its result, or was noted before
+            return self  # The run saved its result, or has already been recorded.
         if self.wasted_since is None:
             return replace(self, wasted_since=began)
         return self.after(Run(began, began, good=False), problem, is_wasted=True)
@@ -146,37 +156,39 @@ class CopyMemory:
 
 @dataclass(frozen=True, slots=True)
 class RunMemory:
-    """The memory of one cluster. `copies` has the memory of each copy by name. `maintained` is when a maintainer last succeeded."""
+    """The run journal's state for one cluster. `copies` maps destination names to their state, and `maintained` is when
+    maintenance last succeeded.
+    """
 
     copies: Mapping[str, CopyMemory] = field(default_factory=dict)
     maintained: datetime | None = None
     source_problem: str = ""
     manifest_missed: datetime | None = None
-    """When a run first found that the manifest of a static pod is away."""
+    """When a scheduled run first noticed that a static pod manifest was missing."""
     maintainer_wasted_since: datetime | None = None
-    """Since when each run of the maintainer was killed, or has drilled in vain."""
+    """The start of the current streak of maintenance runs that were killed or whose restore test was unsuccessful."""
     maintainer_began: datetime | None = None
-    """When the maintainer last began to work."""
+    """The start time of the last maintenance run."""
     unfinished_drill: datetime | None = None
-    """When the agent began a drill from which it has not returned."""
+    """The start time of a restore test that the agent began but did not finish."""
     last_retest: datetime | None = None
-    """When a backup was last made only to end an alert."""
+    """When a backup was last taken solely to resolve an alert."""
 
     @property
     def newest_backup(self) -> datetime | None:
-        """When the last good run began, for any copy and on any host."""
+        """The start time of the last successful backup, across all destinations and hosts."""
         return max((copy.last_good.started for copy in self.copies.values() if copy.last_good), default=None)
 
     def of(self, name: str) -> CopyMemory:
-        """The memory of the copy `name`; empty if there is none."""
+        """Return the state of the destination `name`, or an empty state if it is unknown."""
         return self.copies.get(name, CopyMemory())
 
     def with_copy(self, name: str, copy: CopyMemory) -> RunMemory:
-        """Replace the memory of one copy."""
+        """Return a copy with the state of one destination replaced."""
         return replace(self, copies={**self.copies, name: copy})
 
     def at(self, locations: Mapping[str, str]) -> RunMemory:
-        """Forget the copies that are at another location now: a new place has no backups yet."""
+        """Reset the state of each destination whose location has changed, because the new location has no backups yet."""
         copies = dict(self.copies)
         for name, location in locations.items():
             copy = self.of(name)
@@ -184,7 +196,9 @@ class RunMemory:
         return replace(self, copies=copies)
 
     def merged_into(self, before: RunMemory, now: RunMemory) -> RunMemory:
-        """Apply the changes between `before` and this memory to `now`, which another run has stored meanwhile."""
+        """Perform a three-way merge: apply the changes from `before` to `self` onto `now`, which another process has
+        saved in the meantime.
+        """
         copies = {name: _merge_copy(copy, before.of(name), now.of(name)) for name, copy in self.copies.items()}
         return replace(_merge_fields(self, before, now), copies={**now.copies, **copies})
 
@@ -195,13 +209,13 @@ def _merge_copy(copy: CopyMemory, before: CopyMemory, now: CopyMemory) -> CopyMe
 
 
 def _merge_fields[Memory: ("CopyMemory", "RunMemory")](new: Memory, before: Memory, now: Memory) -> Memory:
-    """`now`, with the values of `new` in all fields in which `new` differs from `before`."""
+    """Return a copy of `now` with the fields that changed between `before` and `new` taken from `new`."""
     names = (attribute.name for attribute in fields(new))
     return replace(now, **{name: getattr(new, name) for name in names if getattr(new, name) != getattr(before, name)})
 
 
 class RunJournal:
-    """The memory of one cluster on disk. `places` are the present locations of its copies by name."""
+    """The on-disk run journal of one cluster. `locations` maps destination names to their current locations."""
 
     def __init__(self, state: Path, cluster: str, disk: Disk, locations: Mapping[str, str] | None = None) -> None:
         self._places = locations or {}
@@ -211,10 +225,10 @@ class RunJournal:
 
     @contextlib.contextmanager
     def lock(self, *, is_maintainer: bool = False, waits: bool = False) -> Iterator[None]:
-        """Hold the lock.
+        """Hold the run lock for the duration of the `with` block.
 
-        Raises `RunAtWork` if another run holds it, unless this one `waits`. If the disk is full or read-only, the block runs
-        without a lock.
+        Raises `RunAtWork` if another process holds the lock and `waits` is false. If the disk is full or read-only, the
+        block runs without the lock.
         """
         descriptor = self._lock(self._paths.lock(is_maintainer=is_maintainer), waits=waits)
         try:
@@ -225,9 +239,10 @@ class RunJournal:
 
     @contextlib.contextmanager
     def lock_service(self, configuration: Path, *, is_maintainer: bool = False) -> Iterator[None]:
-        """Hold the lock of a command that makes all backups of `configuration` from now on.
+        """Hold the lock that allows only one long-running backup service per `configuration` file.
 
-        Raises `RunAtWork` if another one does that. Another configuration may have other places for the same cluster.
+        Raises `RunAtWork` if another service holds it. The lock is per file because another configuration may back up
+        the same cluster to different destinations.
         """
         own = hashlib.sha256(os.fsencode(configuration.resolve())).hexdigest()[:16]
         try:
@@ -251,11 +266,13 @@ class RunJournal:
 
     @property
     def is_running(self) -> bool:
-        """Whether a run is making backups now."""
+        """Whether a backup run is in progress."""
         return self.is_locked(is_maintainer=False)
 
     def is_locked(self, *, is_maintainer: bool) -> bool:
-        """Check whether a run holds its lock. This reads Linux's list of locks, because a test lock could turn a run away."""
+        """Check whether the run lock is held. This reads /proc/locks because briefly acquiring the lock could cause a
+        concurrent run to be rejected.
+        """
         try:
             file = self._paths.lock(is_maintainer=is_maintainer).stat()
             locks = Path("/proc/locks").read_text()
@@ -264,9 +281,9 @@ class RunJournal:
         return f" {os.major(file.st_dev):02x}:{os.minor(file.st_dev):02x}:{file.st_ino} " in locks
 
     def request(self) -> None:
-        """Let the next run of the agent make backups, even if none is due. Raises the errors of writing.
+        """Request that the agent's next run take backups even if none is due. Write errors are propagated.
 
-        Waits for an active run, which would remove the request at its end without having read it.
+        Waits for any active run to finish, because that run would otherwise clear the request without having seen it.
         """
         with translated(self._directory):
             self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
@@ -274,59 +291,62 @@ class RunJournal:
             self.request_while_locked()
 
     def request_while_locked(self) -> None:
-        """Make a `request` for a caller that already holds the lock."""
-        rewrite(self._disk, self._paths.request, b"", mode=0o600)  # an earlier request may still be there
+        """Request a backup, like `request`, when the caller already holds the run lock."""
+        # Overwrite any earlier request that is still pending.
+        rewrite(self._disk, self._paths.request, b"", mode=0o600)
 
     @property
     def is_requested(self) -> bool:
-        """Whether `request` was called since the last `clear_request`."""
+        """Whether a backup request is pending."""
         return file_status.exists(self._paths.request)
 
     def clear_request(self) -> None:
-        """Forget the request, because a run has made the backups or reported why it could not."""
+        """Clear the backup request after a run has taken the backups or reported a failure."""
         with contextlib.suppress(OSError):
             self._paths.request.unlink()
 
     def clear_attempted_request(self, role: str) -> None:
-        """Forget the request if the unfinished attempt began after it."""
+        """Clear the backup request if an unfinished attempt started after the request was made."""
         with contextlib.suppress(OSError):
             if self._paths.request.stat().st_mtime <= self._paths.attempt(role).stat().st_mtime:
                 self.clear_request()
 
     def begin_attempt(self, role: str, now: datetime) -> None:
-        """Record that work begins. Call this with the lock."""
-        with contextlib.suppress(errors.BackstayError):  # a full disk must not prevent the backup
+        """Record the start of an attempt. The caller must hold the run lock."""
+        with contextlib.suppress(errors.BackstayError):  # A full disk must not prevent the backup.
             rewrite(self._disk, self._paths.attempt(role), now.isoformat().encode(), mode=0o600)
 
     def end_attempt(self, role: str) -> None:
-        """Record that the work has ended, and that its result is reported."""
+        """Record that the attempt has finished and its result has been reported."""
         with contextlib.suppress(OSError):
             self._paths.attempt(role).unlink()
 
     def unfinished_attempt(self, role: str) -> datetime | None:
-        """When an attempt began that has not ended. For the holder of the lock, that is a run which was killed."""
+        """Return the start time of an unfinished attempt, or None. If the caller holds the run lock, an unfinished
+        attempt means that the previous run was killed.
+        """
         try:
             return _time(self._paths.attempt(role).read_text())
         except OSError, ValueError:
             return None
 
     def load(self) -> RunMemory:
-        """Read the memory; empty if there is no readable file."""
+        """Load the newest readable journal file, or return an empty state if there is none."""
         for path in reversed(self._files()):
             with contextlib.suppress(*_UNREADABLE), path.open("rb") as file:
                 return decode(file.read(_LARGEST)).at(self._places)
         return RunMemory().at(self._places)
 
     def save(self, memory: RunMemory, before: RunMemory | None = None) -> RunMemory:
-        """Store `memory`, which was made from `before`. Changes that another run has stored since then are kept.
+        """Save `memory`, which was derived from `before`, preserving any changes that another process has saved since.
 
-        Returns the stored memory. Raises the errors of writing.
+        Returns the saved state. Write errors are propagated.
         """
         with translated(self._directory):
             self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
             descriptor = os.open(self._directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
-            with contextlib.suppress(OSError):  # a file system without locks
+            with contextlib.suppress(OSError):  # The file system may not support locking.
                 fcntl.flock(descriptor, fcntl.LOCK_EX)
             if before is not None:
                 memory = memory.merged_into(before, self.load())
@@ -353,7 +373,7 @@ class RunJournal:
 
 
 def encode(memory: RunMemory) -> bytes:
-    """Encode the memory for its file."""
+    """Serialise the journal state to JSON."""
     value = {
         "format": _FORMAT,
         "maintained": _text(memory.maintained),
@@ -387,9 +407,9 @@ def encode(memory: RunMemory) -> bytes:
 
 
 def decode(data: bytes) -> RunMemory:
-    """Decode the bytes that `encode` wrote.
+    """Deserialise journal state that was written by `encode`.
 
-    Raises `ValueError`, `TypeError`, `KeyError` or `AttributeError` for anything else.
+    Raises `ValueError`, `TypeError`, `KeyError` or `AttributeError` if the data is invalid.
     """
     value = json.loads(data)
     if value["format"] != _FORMAT:
@@ -410,7 +430,7 @@ def _copy(value: Mapping[str, Any]) -> CopyMemory:
     runs = [(_time(started), _time(ended), bool(good)) for started, ended, good in value["runs"]]
     levels = {str(level): _time(time) for level, time in value["levels"].items()}
     seconds = value["rebuilt_seconds"]
-    points = value.get("points")  # earlier releases did not store it
+    points = value.get("points")  # Earlier releases did not write this field.
     problems = itertools.chain(map(str, value.get("run_problems", ())), itertools.repeat(""))
     return CopyMemory(
         runs=tuple(

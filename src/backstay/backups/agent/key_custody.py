@@ -1,7 +1,8 @@
-"""Tracks the private key files on this host, and which keys are known to have a working copy somewhere else.
+"""Track the private key files on this host, and which keys are known to have a working copy elsewhere.
 
-If the only private keys are on the host that is backed up, losing the host makes every backup unreadable. Each fact is a separate
-file in the state directory, so that a run and a command never overwrite each other's facts.
+If the private keys exist only on the host being backed up, losing that host makes every backup unreadable. Each item is
+stored in its own file in the state directory so that scheduled runs and manual commands do not overwrite each other's
+updates.
 """
 
 import contextlib
@@ -22,28 +23,32 @@ from backstay.text.typed_json import from_json, to_json
 
 _log = logging.getLogger(__name__)
 GRACE_PERIOD = timedelta(days=1)
-"""The time that an operator has to move new keys off the host."""
+"""How long the operator has to move new private keys off the host."""
 _FILE = "file-"
 _TESTED = "tested-"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KeyFile:
-    """A private key file that is or was on this host."""
+    """A private key file that exists, or used to exist, on this host."""
 
     path: str
     due: datetime
-    """The end of the grace period."""
+    """The time at which the grace period ends."""
     is_reported: bool = False
-    """Whether it has caused a warning. Deleting the file does not clear that, because it may have been the only copy."""
+    """Whether a warning was raised for this key file. Deleting the file does not clear the warning because it may have
+    been the only copy.
+    """
     recipients: tuple[str, ...] = ()
-    """The IDs of the recipients of the repositories for which backstay created it; empty if the file was only found."""
+    """The recipient IDs of the repositories for which backstay created this key file. Empty if the file was discovered
+    rather than created.
+    """
 
 
 def review(
     known: Iterable[KeyFile], present: Collection[str], now: datetime, *, has_tested_copy: bool
 ) -> list[KeyFile]:
-    """Return the key files that still matter, given the paths that exist now. Pure."""
+    """Return the key files that must still be tracked, given the paths that currently exist. This function performs no I/O."""
     by_path = {file.path: file for file in known}
     for path in present:
         by_path.setdefault(path, KeyFile(path=path, due=now + GRACE_PERIOD))
@@ -52,22 +57,25 @@ def review(
         is_present = file.path in present
         is_reported = not has_tested_copy and (file.is_reported or (is_present and now >= file.due))
         if is_present or is_reported:
-            due = min(file.due, now + GRACE_PERIOD)  # the clock may have been wrong
+            due = min(file.due, now + GRACE_PERIOD)  # Cap the deadline in case the clock was wrong.
             result.append(replace(file, due=due, is_reported=is_reported))
     return sorted(result, key=lambda file: file.path)
 
 
 class KeyCustody:
-    """The stored facts. A failure to write is only logged, because it must not stop a backup or a key replacement."""
+    """Persistent tracking of private key files. Write failures are logged rather than raised so that they do not abort
+    a backup or a key replacement.
+    """
 
     def __init__(self, state: Path) -> None:
         self._directory = StateDirectory(state).key_custody
 
     def files(self) -> list[KeyFile]:
-        """Return the key files that are remembered."""
+        """Return the tracked key files."""
         found = []
         for name in self._names(_FILE):
-            with contextlib.suppress(OSError, ValueError):  # a key file that still exists is found again
+            # Skip unreadable entries. A key file that still exists will be rediscovered.
+            with contextlib.suppress(OSError, ValueError):
                 stored = json.loads((self._directory / name).read_bytes())
                 found.append(from_json(KeyFile, stored, ignores_unknown=True))
         return found
@@ -77,14 +85,16 @@ class KeyCustody:
         return frozenset(name.removeprefix(_TESTED) for name in self._names(_TESTED))
 
     def remember_tested(self, recipients: Iterable[str]) -> None:
-        """Record that copies of the private keys of these recipients have decrypted the backups."""
+        """Record that copies of these recipients' private keys have successfully decrypted the backups."""
         for recipient in set(recipients) - self.tested():
             self._write(self._directory / f"{_TESTED}{recipient}", b"")
 
     def remember_new(
         self, paths: Iterable[Path], recipients: Iterable[str], now: datetime, *, is_replacement: bool = False
     ) -> None:
-        """Record new key files. A replacement has no grace period, because the old copies no longer decrypt the backups."""
+        """Start tracking new key files. Replacement keys have no grace period because copies of the old keys can no
+        longer decrypt the backups.
+        """
         due = now if is_replacement else now + GRACE_PERIOD
         ids = tuple(sorted(set(recipients)))
         files = [
@@ -93,7 +103,7 @@ class KeyCustody:
         self.update((), files)
 
     def update(self, before: Collection[KeyFile], after: Collection[KeyFile]) -> None:
-        """Store the differences between two lists of key files."""
+        """Persist the changes between the `before` and `after` lists of key files."""
         for file in after:
             if file not in before:
                 self._write(self._path_of(file), json.dumps(to_json(file)).encode())
@@ -104,13 +114,13 @@ class KeyCustody:
                     self._path_of(file).unlink()
 
     def summary(self, now: datetime) -> object:
-        """Return a value that changes whenever these facts could change the status of a cluster."""
+        """Return a value that changes whenever the tracked key state could affect a cluster's status."""
         return [(file.path, file.is_reported, now >= file.due) for file in self.files()], sorted(self.tested())
 
     def _names(self, prefix: str) -> list[str]:
         try:
             return sorted(path.name for path in file_status.glob(self._directory, f"{prefix}*"))
-        except OSError:  # only root can read the state directory
+        except OSError:  # The state directory is readable only by root.
             return []
 
     def _path_of(self, file: KeyFile) -> Path:

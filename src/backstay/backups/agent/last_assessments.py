@@ -1,4 +1,4 @@
-"""The assessments of the last backups in all copies of a cluster, for `status`."""
+"""Summarise the assessment of the latest backup at each of a cluster's destinations, for `backstay status`."""
 
 from collections.abc import Mapping, Sequence
 
@@ -12,7 +12,7 @@ from backstay.findings.backup_contents import BACKUP_DIVERGED
 def assessment_findings(
     cluster: str, states: Sequence[CopyState], reports: Mapping[str, AssessmentReport], reported: Sequence[Finding]
 ) -> list[Finding]:
-    """Each warning once for all copies, unless it is `told` already."""
+    """Return the assessment warnings, deduplicated across destinations and excluding findings that are already in `told`."""
     found = {
         (finding.code, finding.subject): finding
         for state in states
@@ -25,9 +25,11 @@ def assessment_findings(
 def divergence_findings(
     cluster: str, states: Sequence[CopyState], reports: Mapping[str, AssessmentReport], differences: Mapping[str, float]
 ) -> list[Finding]:
-    """A warning for each member that has sent the last backup of a copy, and has differed from other members since.
+    """Return a warning for each member that was the source of a destination's last backup and has since been found
+    inconsistent with the other members.
 
-    `differences` has the time at which each member last did so. Nobody knows when that began, so the backup may be affected.
+    `differences` maps each member to the last time it was inconsistent. The backup may be affected because it is not
+    known when the inconsistency began.
     """
     senders = set()
     for state in states:
@@ -46,7 +48,7 @@ def divergence_findings(
 
 
 def describe_newest(states: Sequence[CopyState], reports: Mapping[str, AssessmentReport]) -> str:
-    """The assessment in the copy with the newest backup; empty if there is none."""
+    """Describe the assessment of the newest backup across all destinations, or return an empty string if there is no backup."""
     by_time = {state.newest: state for state in states if state.newest is not None}
     if not by_time:
         return ""

@@ -1,4 +1,4 @@
-"""What this host remembers about scheduled defragmentation, and when the next round is due."""
+"""Track the state of scheduled defragmentation on this host and determine when the next round is due."""
 
 import contextlib
 import json
@@ -13,20 +13,24 @@ from backstay.durable.state_directory import StateDirectory
 from backstay.policy.cron_schedule import CronSchedule
 
 WINDOW = timedelta(hours=1)
-"""How long after its scheduled time a round may start. A missed round is not made up, because that could be at peak hours."""
+"""How long after its scheduled time a defragmentation round may still start. A missed round is skipped because running
+it later could affect peak hours.
+"""
 
 
 class LastDefragmentation(NamedTuple):
-    """`start` is the scheduled time of the last round that this host has dealt with, and `summary` describes its result."""
+    """The last defragmentation round that this host handled. `start` is its scheduled time and `summary` describes the result."""
 
     start: datetime | None = None
     is_unfinished: bool = False
-    """Whether this host has claimed that round and not finished it, so that the next run can report a killed round."""
+    """Whether this host claimed the round but has not finished it. The next run uses this to report a round that was killed."""
     summary: str = ""
 
 
 def due_start(schedule: CronSchedule, last: datetime | None, now: datetime) -> datetime | None:
-    """Return the scheduled time of the round that may start now, or None. `last` is the time of the previous round."""
+    """Return the scheduled time of the defragmentation round that is due now, or None. `last` is the scheduled time of
+    the previous round.
+    """
     start = schedule.after(now - WINDOW)
     if start > now:
         return None
@@ -36,7 +40,7 @@ def due_start(schedule: CronSchedule, last: datetime | None, now: datetime) -> d
 
 
 def read_last_defragmentation(state: Path, cluster: str) -> LastDefragmentation:
-    """Return the stored state, or an empty one if the file is missing or corrupt."""
+    """Read the saved defragmentation state, or return an empty state if the file is missing or corrupt."""
     try:
         stored = json.loads(read_note(StateDirectory(state).cluster(cluster).defragmentation))
         start = None if stored["start"] is None else datetime.fromisoformat(stored["start"])
@@ -46,7 +50,9 @@ def read_last_defragmentation(state: Path, cluster: str) -> LastDefragmentation:
 
 
 def store_last_defragmentation(state: Path, cluster: str, last: LastDefragmentation) -> None:
-    """Replace the stored state. If that fails, the claim in etcd still prevents a second round."""
+    """Save the defragmentation state. Write errors are ignored because the claim stored in etcd still prevents a
+    duplicate round.
+    """
     fields = last._asdict() | {"start": last.start and last.start.isoformat()}
     with contextlib.suppress(errors.BackstayError):
         write_note(LocalDisk(), StateDirectory(state).cluster(cluster).defragmentation, json.dumps(fields).encode())

@@ -1,4 +1,6 @@
-"""The last verdict that `run` has reached on this host. A run without work exports its troubles, and asks no storage."""
+"""Cache the last backup status that `backstay run` computed on this host, so that an idle run can export its problems
+without querying storage.
+"""
 
 import contextlib
 import json
@@ -18,17 +20,19 @@ from backstay.repository.record.entries import OK, Entry, Kind, Promise, Recorde
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LastVerdict:
-    """`troubles` has the repository and the code of each. `recorded` is the last verdict that went into the record."""
+    """The cached backup status. `troubles` contains a (repository, code) pair for each problem, and `recorded` is the
+    last status entry written to the audit log.
+    """
 
     time: datetime
     basis: str
-    """A digest of the configuration and of the host's own problems at that time."""
+    """A digest of the configuration and the host's local problems when the status was computed."""
     troubles: tuple[tuple[str, str], ...]
     recorded: Entry
 
 
 def is_outdated(last: LastVerdict | None, basis: str, promised: Promised, now: datetime) -> bool:
-    """Whether a run without work has to ask the repositories."""
+    """Check whether the cached status is stale, so that an idle run must query the repositories."""
     if last is None or last.basis != basis or last.time > now:
         return True
     return now - last.time >= (
@@ -37,7 +41,9 @@ def is_outdated(last: LastVerdict | None, basis: str, promised: Promised, now: d
 
 
 def entry_of(status: ClusterStatus, promise: Promise, *, is_outage: bool = False) -> Entry:
-    """The verdict for the record. It leaves out what other hosts have recorded, which would otherwise echo for ever."""
+    """Convert `status` to an audit log entry. Problems logged by other hosts are omitted so that hosts do not echo them
+    back and forth indefinitely.
+    """
     problems = []
     for finding in status.problems:
         cause = status.causes.get(finding)
@@ -59,7 +65,9 @@ def entry_of(status: ClusterStatus, promise: Promise, *, is_outage: bool = False
 
 
 def is_news(entry: Entry, recorded: Entry) -> bool:
-    """Whether `entry` belongs in the record: something has changed, or other hosts would soon stop believing `recorded`."""
+    """Check whether `entry` should be written to the audit log, either because the status has changed or because other
+    hosts will soon treat `recorded` as expired.
+    """
     assert entry.promise is not None
     if (entry.promise, set(entry.troubles), entry.outage) != (
         recorded.promise,
@@ -76,7 +84,7 @@ def is_news(entry: Entry, recorded: Entry) -> bool:
 
 
 def read_last_verdict(state: Path, cluster: str) -> LastVerdict | None:
-    """None if there is none, or if its file is damaged."""
+    """Read the cached backup status. Returns None if the file is missing or corrupt."""
     file = StateDirectory(state).cluster(cluster).verdict
     try:
         stored = json.loads(read_note(file))
@@ -92,7 +100,7 @@ def read_last_verdict(state: Path, cluster: str) -> LastVerdict | None:
 
 
 def store_last_verdict(state: Path, cluster: str, last: LastVerdict, disk: Disk) -> None:
-    """Replace the file. If that fails, the next run asks the repositories again."""
+    """Save the cached backup status. Write errors are ignored because the next run can query the repositories again."""
     value = {
         "time": time_text(last.time),
         "basis": last.basis,

@@ -1,6 +1,8 @@
-"""Maintains the copies of a cluster, with an identity: verifies backups to higher levels, merges objects, deletes old backups.
+"""Maintain a cluster's destinations using a private key: verify backups to higher levels, merge data files and delete
+expired backups.
 
-A failure at one copy does not stop the others. The report lists all failures, and a run succeeds only if every copy succeeds.
+A failure at one destination does not stop the others. The report lists all failures, and maintenance succeeds only if
+it succeeds for every destination.
 """
 
 import logging
@@ -27,21 +29,21 @@ _SEVERE = (ExitStatus.TAMPERED, ExitStatus.VERIFICATION_FAILED)
 
 
 class MaintainedCopy(Protocol):
-    """A copy that a maintainer can open."""
+    """A destination that can be opened for maintenance."""
 
     @property
     def name(self) -> str:
-        """The name of the copy in the configuration."""
+        """The destination's name in the configuration."""
         ...
 
     def open_for_maintenance(self) -> AbstractContextManager[OpenMaintainableCopy]:
-        """Open the place, with the identities of this host."""
+        """Open the destination using this host's private keys."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class MaintenanceOutcome:
-    """The result or the error of one copy. It has both if only the drill had no room."""
+    """The result or error of maintaining one destination. Both are set if only the restore test failed, for lack of resources."""
 
     name: str
     result: MaintenanceResult | None = None
@@ -50,7 +52,7 @@ class MaintenanceOutcome:
 
 @dataclass(frozen=True, slots=True)
 class MaintenanceReport:
-    """The results of one run of the maintainer, for all copies."""
+    """The results of one maintenance run across all destinations."""
 
     cluster: str
     started: datetime
@@ -60,7 +62,7 @@ class MaintenanceReport:
 
     @property
     def exit_status(self) -> ExitStatus:
-        """The status of the worst failure or finding."""
+        """The exit status that corresponds to the most severe failure or finding."""
         failures = [outcome.failure for outcome in self.outcomes if outcome.failure is not None]
         statuses = [failure.kind.exit_status for failure in failures]
         findings = [finding for outcome in self.outcomes if outcome.result for finding in outcome.result.findings]
@@ -78,7 +80,7 @@ class MaintenanceReport:
 def maintain(
     promised: Promised, copies: Sequence[MaintainedCopy], memory: RunMemory, *, clock: Clock
 ) -> MaintenanceReport:
-    """Maintain every copy."""
+    """Run maintenance on every destination and return a report."""
     now = clock.now()
     began = clock.monotonic()
     outcomes: list[MaintenanceOutcome] = []
@@ -107,7 +109,9 @@ def maintain(
 def _maintain_copy(
     name: str, opened: OpenMaintainableCopy, promised: Promised, memory: CopyMemory, now: datetime
 ) -> MaintenanceOutcome:
-    """A drill that yields must not stop the rest: the deletion of expired backups may be what makes room."""
+    """Run maintenance on one destination. If the restore test is aborted for lack of resources, the remaining steps
+    still run, because deleting expired backups may free the space that it needs.
+    """
     rebuild = wants_rebuild(promised, memory, now)
     no_room = None
     try:
@@ -123,9 +127,11 @@ def _maintain_copy(
 
 
 def pause_end(memory: RunMemory, now: datetime) -> datetime | None:
-    """Until when a maintainer does not work, so that a lasting fault is no lasting load. None if it may work now.
+    """Return the end of the maintenance backoff, or None if maintenance may run now. The backoff prevents a persistent
+    fault from causing constant load.
 
-    The pause is as long as the fault has lasted. A person who repeats the command a few times does not wait.
+    The delay equals the time for which the fault has lasted. Short delays are ignored so that an operator who reruns
+    the command a few times does not have to wait.
     """
     began = memory.maintainer_began
     if memory.maintainer_wasted_since is None or began is None:
@@ -135,7 +141,7 @@ def pause_end(memory: RunMemory, now: datetime) -> datetime | None:
 
 
 def wants_rebuild(promised: Promised, memory: CopyMemory, now: datetime) -> bool:
-    """Whether it is time to rebuild the newest point of a copy."""
+    """Check whether a rebuild of the destination's newest backup is due."""
     last = max((memory.levels[level] for level in ("rebuilt", "drilled") if level in memory.levels), default=None)
     return last is None or last > now or now - last >= promised.rebuild_every - timedelta(minutes=1)
 

@@ -1,7 +1,8 @@
-"""Gauges for Prometheus, computed from the remembered state, so that all hosts export the same values (docs/reference/metrics.md).
+"""Prometheus gauges, computed from persisted state so that all hosts export the same values (see
+docs/reference/metrics.md).
 
-Most values are times. A query subtracts them from the present time, so an age grows even if backstay has stopped. A metric of
-success is computed from successes alone, so that no failure can change it.
+Most values are timestamps. Queries subtract them from the current time, so ages keep increasing even if backstay has
+stopped. Success metrics are derived only from successful runs and are not affected by failures.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Set
@@ -20,7 +21,7 @@ from backstay.repository.notes.silence import Silence
 
 @dataclass(frozen=True, slots=True)
 class Metric:
-    """One metric: its name, what it means, and its labels."""
+    """The definition of a Prometheus metric: its name, help text and label names."""
 
     name: str
     help: str
@@ -29,17 +30,17 @@ class Metric:
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """One value. `labels` has the values for the labels of the metric, in the same order."""
+    """A single metric sample. `labels` contains the label values, in the same order as the metric's label names."""
 
     metric: Metric
     labels: tuple[str, ...]
     value: float
     config: str = ""
-    """The value of the further label `config`, which only clusters with the same name get."""
+    """The value of the extra `config` label, which is set only for clusters that share a name."""
 
     @property
     def series(self) -> str:
-        """The name and the labels, as Prometheus' text format has them."""
+        """The metric name and labels in the Prometheus text format."""
         labels = [
             *zip(self.metric.labels, self.labels, strict=True),
             *([("config", self.config)] if self.config else ()),
@@ -201,7 +202,7 @@ def samples(
     role: str,
     archives: Mapping[str, ArchiveReport] | None = None,
 ) -> Iterator[Sample]:
-    """All samples at `now`. An unknown value has no sample. `storages` and `archives` have the copies by name."""
+    """Yield all metric samples as of `now`, omitting unknown values. `storages` and `archives` are keyed by destination name."""
     cluster = (promised.cluster,)
     yield Sample(RPO_PROMISED, cluster, promised.rpo.total_seconds())
     yield Sample(RTO_PROMISED, cluster, promised.rto.total_seconds())
@@ -209,7 +210,7 @@ def samples(
     yield Sample(LAST_RUN, (*cluster, role), now.timestamp())
     copies = {name: memory.of(name) for name in storages}
     good = {name: run.started for name, copy in copies.items() if (run := copy.last_good) is not None}
-    # The host of a maintainer may have no data about runs. Then it exports no metrics about them.
+    # A maintenance host may have no data about backup runs, in which case it does not export these metrics.
     if any(copy.runs for copy in copies.values()):
         plans = plans_of(promised, copies, now)
         yield Sample(NEXT_RUN, cluster, min(plan.start for plan in plans.values()).timestamp())
@@ -246,7 +247,7 @@ def samples(
 
 
 def problem_labels(status: ClusterStatus) -> list[tuple[str, str]]:
-    """The repository and the code of each trouble of the verdict, and of each error or finding behind one."""
+    """Return a (repository, code) label pair for each problem in `status` and for each underlying error or finding."""
     labels = []
     for finding in status.problems:
         cause = status.causes.get(finding)
@@ -255,19 +256,21 @@ def problem_labels(status: ClusterStatus) -> list[tuple[str, str]]:
 
 
 def problem_samples(cluster: str, labels: Iterable[tuple[str, str]]) -> list[Sample]:
-    """One sample for each repository and code."""
+    """Return one problem sample for each distinct (repository, code) pair."""
     return [Sample(PROBLEM, (cluster, copy, code), 1.0) for copy, code in dict.fromkeys(labels)]
 
 
 def etcd_samples(cluster: str, health: EtcdHealth | None) -> Iterator[Sample]:
-    """The samples about etcd itself; none if this host does not watch it."""
+    """Yield the etcd health samples, if this host monitors etcd."""
     if health is not None:
         yield Sample(ETCD_CHECKED, (cluster,), health.checked.timestamp())
         yield from (Sample(ETCD_PROBLEM, (cluster, problem.code), 1.0) for problem in health.problems)
 
 
 def silence_samples(cluster: str, silence: Silence | None) -> list[Sample]:
-    """Return the samples of the last silence, also after its end, so that they override those of a host that is still off."""
+    """Return the samples for the last silence. They are exported even after it ends, so that they override stale
+    samples from a host that is still offline.
+    """
     if silence is None:
         return []
     return [
@@ -277,7 +280,7 @@ def silence_samples(cluster: str, silence: Silence | None) -> list[Sample]:
 
 
 def status_samples(status: ClusterStatus) -> Iterator[Sample]:
-    """The samples that the repositories alone show, for a host that only watches them."""
+    """Return the samples that can be derived from the repositories alone, for a host that only monitors them."""
     return (replace(sample, config=status.config) for sample in _status_samples(status))
 
 
@@ -307,13 +310,13 @@ def _status_samples(status: ClusterStatus) -> Iterator[Sample]:
 
 
 def exposition(found: Iterable[Sample], *, without: Set[str] = frozenset()) -> str:
-    """The samples in Prometheus' text format, except the series in `without`, which another file already has."""
+    """Format samples in the Prometheus text format, skipping the series in `without`, which another file already exports."""
     by_metric: dict[Metric, dict[str, float]] = {}
     for sample in found:
         if sample.series not in without:
             by_metric.setdefault(sample.metric, {}).setdefault(
                 sample.series, sample.value
-            )  # a series may occur only once
+            )  # Duplicate series are not allowed.
     lines: list[str] = []
     for metric, own in by_metric.items():
         lines += [f"# HELP {metric.name} {metric.help}", f"# TYPE {metric.name} gauge"]
@@ -322,7 +325,7 @@ def exposition(found: Iterable[Sample], *, without: Set[str] = frozenset()) -> s
 
 
 def with_sample(text: str, sample: Sample) -> str:
-    """Return the exposition `text` with `sample` in place of all series of its metric."""
+    """Return the exposition `text` with all series of the sample's metric replaced by `sample`."""
     prefixes = tuple(form.format(sample.metric.name) for form in ("{}{{", "# HELP {} ", "# TYPE {} "))
     others = (line for line in text.splitlines() if not line.startswith(prefixes))
     return "".join(f"{line}\n" for line in others) + exposition([sample])

@@ -1,7 +1,8 @@
-"""Publishes metrics: in a file for node_exporter's textfile collector, and at a Pushgateway.
+"""Publish metrics to a file for node_exporter's textfile collector, or to a Pushgateway.
 
-An error here never fails a run. The file is replaced atomically. A push replaces all metrics of its group, which is the cluster
-and the role. But if an agent does not know the last success of every copy, its push replaces only the metrics that it contains.
+Export errors never cause a backup run to fail. The file is replaced atomically. A push replaces all metrics in its
+group (cluster and role), unless the agent does not know the last success of every destination, in which case only the
+pushed metrics are replaced.
 """
 
 import os
@@ -18,11 +19,13 @@ from backstay.runtime import file_status
 
 PUSH_SECONDS = 10.0
 _MODE = 0o644
-"""All users can read the file, because the collector runs as another user."""
+"""The mode of the metrics file. It is world-readable because the collector runs as a different user."""
 
 
 def series_beside(path: Path) -> frozenset[str]:
-    """The series in the other files of the directory. node_exporter drops a series that two files have."""
+    """Return the backstay series in the other `.prom` files in the same directory. node_exporter drops a series that
+    appears in two files.
+    """
     found: set[str] = set()
     for other in file_status.glob(path.parent, "*.prom"):
         if other.name == path.name:
@@ -30,19 +33,19 @@ def series_beside(path: Path) -> frozenset[str]:
         try:
             lines = other.read_text(errors="replace").splitlines()
         except OSError:
-            continue  # deleted meanwhile, or unreadable
+            continue  # The file was deleted in the meantime or is unreadable.
         found |= {line.rpartition(" ")[0] for line in lines if line.startswith("backstay_")}
     return frozenset(found)
 
 
 def write_textfile(disk: Disk, path: Path, text: str) -> None:
-    """Replace the file. Raises `MetricsUnsent`."""
+    """Atomically replace the metrics file with `text`. Raises `MetricsUnsent` on failure."""
     try:
         held = hold_file(disk, path.parent, _MODE, name=path.name)
         try:
             disk.write(held.descriptor, [text.encode()])
             disk.sync(held.descriptor)
-            # The old file can be replaced, because it has only current values, and no history.
+            # Overwriting is safe because the file contains only current values, not history.
             os.replace(held.path, path)
         except OSError:
             held.path.unlink(missing_ok=True)
@@ -57,7 +60,9 @@ def write_textfile(disk: Disk, path: Path, text: str) -> None:
 
 
 def update_textfile(disk: Disk, path: Path, change: Callable[[str], str]) -> None:
-    """Replace the file with the result of `change` for its text, which is empty if it cannot be read. Raises `MetricsUnsent`."""
+    """Rewrite the metrics file by applying `change` to its contents. An unreadable file is treated as empty. Raises
+    `MetricsUnsent` on failure.
+    """
     try:
         text = path.read_text()
     except OSError, ValueError:
@@ -66,10 +71,10 @@ def update_textfile(disk: Disk, path: Path, change: Callable[[str], str]) -> Non
 
 
 def push(address: str, groups: Iterable[tuple[str, str]], text: str, *, replace: bool = True) -> None:
-    """Send metrics to a Pushgateway, under job `backstay` and `groups`.
+    """Push metrics to a Pushgateway under the job `backstay` and the grouping labels `groups`.
 
-    `replace` deletes the other metrics of the group. Raises `MetricsUnsent`. The address may contain a user and a password; they
-    are never shown.
+    If `replace` is true, the group's other metrics are deleted. Credentials in `address` are never included in
+    messages. Raises `MetricsUnsent` on failure.
     """
     try:
         parts = urlsplit(address)

@@ -1,6 +1,6 @@
-"""The promised intervals of one cluster: those of its tier, and how often its backups are verified.
+"""A cluster's backup objectives and intervals: the settings of its tier, and how often its backups are verified.
 
-A demonstration can shorten all intervals.
+All intervals can be shortened for a demo.
 """
 
 from collections.abc import Mapping
@@ -16,27 +16,28 @@ CHECK_EVERY = timedelta(hours=6)
 CATCH_UP = timedelta(hours=1)
 REBUILD_EVERY = timedelta(hours=24)
 OVERDUE_AFTER = 3
-"""Drills and deletions are overdue after so many times `rebuild_every`."""
+"""The multiple of `rebuild_every` after which restore tests and deletions are considered overdue."""
 VERIFIED_WITHIN = timedelta(days=30)
 MAX_WAIT = timedelta(hours=1)
 MIN_WAIT = timedelta(seconds=10)
 LEAST_REACH = timedelta(seconds=5)
 PROBLEM_RECHECK_INTERVAL = timedelta(minutes=10)
-"""While the backups have a trouble, `run` checks this often whether it has ended."""
+"""How often `backstay run` rechecks an open backup problem to see whether it has been resolved."""
 
 
 def report_lifetime(rpo: timedelta) -> timedelta:
-    """How long the troubles count that another host has recorded. A host that is still there renews them sooner."""
+    """Return how long the problems logged by another host remain valid. An active host refreshes them before they expire."""
     return min(rpo, timedelta(days=1)) + 2 * PROBLEM_RECHECK_INTERVAL
 
 
 @dataclass(frozen=True, slots=True)
 class Promised:
-    """The promised intervals of one cluster.
+    """The backup objectives and intervals of one cluster.
 
-    `check_every` is how often points are verified and old ones marked. `catch_up` is the longest pause before a failed
-    copy is tried again while others are up to date. `rebuild_every` is how often the newest point is rebuilt, which
-    measures the RTO. `verified_within` is the longest time without a verification of a point.
+    `check_every` is how often backups are verified and expired ones are marked for deletion. `catch_up` is the maximum
+    delay before a failed destination is retried while the others are up to date. `rebuild_every` is how often the
+    newest backup is rebuilt to measure the RTO. `verified_within` is the maximum time for which a backup may go
+    unverified.
     """
 
     cluster: str
@@ -52,63 +53,73 @@ class Promised:
     rebuild_every: timedelta = REBUILD_EVERY
     verified_within: timedelta = VERIFIED_WITHIN
     paces: Mapping[str, timedelta] = field(default_factory=dict)
-    """The intervals of copies that get backups less often than the tier requires."""
+    """The backup intervals of destinations that are backed up less often than the tier requires."""
     has_archive: bool = False
-    """Whether repositories also get every change within seconds."""
+    """Whether changes are also archived to the repositories continuously, within seconds."""
     is_own_tier: bool = False
-    """Whether the tier is defined in backstay.toml. Then its RTO must be measured from the first day."""
+    """Whether the tier is defined in backstay.toml rather than built in. The RTO of a custom tier must be measured from
+    the first day.
+    """
     schedule: CronSchedule | None = None
-    """The fixed times of the backups. With them, `every` is their shortest pause."""
+    """The cron schedule for backups, if any. When it is set, `every` is the shortest interval between scheduled times."""
     maintains: bool = False
-    """Whether the agent also drills and deletes."""
+    """Whether the agent also runs restore tests and deletes expired backups."""
     changes_kept: timedelta | None = None
-    """For how long the runs keep every change; None if they do not. Nothing is promised about that, unlike `has_archive`."""
+    """How long the changes archived by scheduled runs are retained, or None if scheduled runs do not archive changes.
+    Unlike `has_archive`, this archiving is best-effort.
+    """
 
     def scheduled(self, copy: str, last: datetime) -> datetime:
-        """The time in `schedule` at which a copy gets its next point after one at `last`."""
+        """Return the time in the cron schedule of a destination's next backup, given that the previous one was taken at `last`."""
         assert self.schedule is not None
         is_slower = self.every_of(copy) > self.every
         return self.schedule.after(last + self.every_of(copy) - self.every / 2 if is_slower else last)
 
     def next_backup(self, copy: str, last: datetime) -> datetime:
-        """When a copy gets its next point after one at `last`, while nothing fails."""
+        """Return the time of a destination's next backup after the one at `last`, assuming no failures."""
         return last + self.interval_of(copy) if self.schedule is None else self.scheduled(copy, last)
 
     def every_of(self, copy: str) -> timedelta:
-        """How often a copy should get a point."""
+        """Return the configured backup interval of a destination."""
         return max(self.paces.get(copy, self.every), self.every)
 
     def rpo_of(self, copy: str) -> timedelta:
-        """The RPO of this copy alone. The RPO of the cluster is that of its freshest copy."""
+        """Return the RPO of a single destination. The cluster's RPO is determined by its most up-to-date destination."""
         if self.schedule is not None and self.every_of(copy) > self.every:
             return self.every_of(copy) + self.rpo
         return max(self.paces.get(copy, self.rpo), self.rpo)
 
     def interval_of(self, copy: str) -> timedelta:
-        """The time between two points of a copy while nothing fails."""
+        """Return the time between two backups to a destination, assuming no failures."""
         if self.schedule is not None:
             return self.every_of(copy)
         return usual_interval(self.every_of(copy), self.rpo_of(copy), self.timing)
 
     def tolerance_of(self, copy: str) -> timedelta:
-        """A copy has missed a backup if its newest one is so much older than that of another copy."""
-        # Scheduled runs start a little late, and one night of the year is an hour shorter.
+        """Return how far a destination's newest backup can lag behind another destination's before it is considered to
+        have missed a backup.
+        """
+        # Allow for scheduled runs starting slightly late, and for the hour lost when daylight saving time begins.
         return self.interval_of(copy) * (1 if self.schedule is None else 0.9)
 
     @property
     def interval(self) -> timedelta:
-        """The time between two backups while nothing fails."""
+        """The time between two backups, assuming no failures."""
         return self.every if self.schedule is not None else usual_interval(self.every, self.rpo, self.timing)
 
     @property
     def reach(self) -> timedelta:
-        """How long to wait for the first answer of a place. This is short, because the backups at other places wait meanwhile."""
+        """The timeout for a destination's first response. It is short because backups to the other destinations are
+        delayed in the meantime.
+        """
         usual = min(self.timing.usual_allowance, self.rpo / 10)
         return max(usual / 6, LEAST_REACH)
 
     @property
     def copy_timeout(self) -> timedelta:
-        """How long a run waits for its slowest copy. The run must end before the next one is due."""
+        """How long a scheduled run waits for its slowest destination. The limit ensures that the run finishes before
+        the next one is due.
+        """
         return max(min(self.rpo / 2, MAX_WAIT), MIN_WAIT)
 
 
@@ -121,7 +132,9 @@ def promised(
     *,
     maintains: bool = False,
 ) -> Promised:
-    """The intervals of `tier`, divided by `times` for a demonstration. Retention is not scaled. `paces` is as in `Promised`."""
+    """Build the objectives for `tier`. For a demo, the intervals are divided by `times`, but retention is not scaled.
+    See `Promised` for `paces`.
+    """
     return Promised(
         cluster=cluster,
         site=site,

@@ -1,4 +1,4 @@
-"""Counts the runs in a row that have found no member of etcd serving. The note exists only during an outage."""
+"""Count the consecutive scheduled runs that found no healthy etcd member. The counter file exists only during an outage."""
 
 import json
 from contextlib import suppress
@@ -11,13 +11,16 @@ from backstay.durable.state_directory import StateDirectory
 from backstay.runtime.clock import boot_id
 
 RUNS_BEFORE_ALERT = 3
-"""A restart of etcd, as in an upgrade, is over before the third run."""
+"""The number of consecutive runs that must detect an outage before an alert is sent. An etcd restart, for example
+during an upgrade, completes before the third run.
+"""
 
 
 def count_run(state: Path, cluster: str, *, is_outage: bool) -> int:
-    """Add the present run, and return the count.
+    """Update and return the number of consecutive runs that detected an etcd outage.
 
-    A reboot begins it anew: the runs of the shutdown and of the start come within seconds, and both find etcd down.
+    A reboot resets the count, because the runs at shutdown and at startup occur within seconds of each other and both
+    find etcd down.
     """
     file = StateDirectory(state).cluster(cluster).outage
     if not is_outage:

@@ -1,11 +1,13 @@
-"""With `maintain = true`, the agent maintains its own backups, although it cannot read yesterday's (decision 0063).
+"""Maintenance performed by the agent itself when `maintain = true`, even though it cannot decrypt backups from previous
+days (decision 0063).
 
-    drill    once a day, on one host, restore the backup that was just made, and start a real etcd on it
-    mark     mark old backups, if the check has left the new one to the drill, so that it is read only once
-    delete   sweep what was marked a day ago, unless the last drill has failed
+1. Once a day, on one host, restore the new backup and start a real etcd from it.
+2. Mark expired backups for deletion, if verification of the new backup was deferred to the restore test to avoid
+   reading it twice.
+3. Prune the backups that were marked a day ago, unless the last restore test failed.
 
-This follows the run, when the snapshot is gone and the backups are recorded, and takes one copy after the other: a drill needs as
-much disk and memory as the cluster's own etcd.
+Maintenance runs after the backups have been recorded and the snapshot has been deleted. Destinations are processed one
+at a time because a restore test needs as much disk space and memory as the cluster's etcd.
 """
 
 from collections.abc import Iterable, Sequence
@@ -23,25 +25,33 @@ from backstay.runtime.clock import Clock
 from backstay.runtime.workers import outcome as result_of
 
 _EARLY = 5 / 6
-"""A drill is due on each new day in UTC, and after this part of a day: two nightly backups can be on one such day."""
+"""The fraction of a day after which a restore test is due again. A test is also due on each new UTC date, but two
+nightly backups can fall on the same date.
+"""
 
 
 def is_due(outcome: CopyOutcome) -> bool:
-    """Whether a copy is maintained after this outcome: after its backups were verified, and when it has no room for a new one."""
+    """Check whether a destination should be maintained after `outcome`, which is the case if its backups were verified
+    or its storage is full.
+    """
     return outcome.check is not None or isinstance(outcome.failure, errors.StorageFull)
 
 
 def expecting_drills(
     promised: Promised, names: Iterable[str], memory: RunMemory, now: datetime, *, at_once: bool
 ) -> list[str]:
-    """The copies that will probably get a drill after their next check. Another host may have made it meanwhile."""
+    """Return the destinations that are expected to get a restore test after their next verification. This is an
+    estimate because another host may run the test first.
+    """
     return [name for name in names if promised.maintains and (at_once or _is_drill_due(promised, memory.of(name), now))]
 
 
 def maintain_without_drills(copies: Sequence[RepositoryCopy], report: AgentReport, clock: Clock) -> AgentReport:
-    """Finish the checks, and delete expired backups. Returns `report` with the results, to which `maintain_own` adds.
+    """Finish verification and delete expired backups without running restore tests. Returns `report` with the results,
+    which `maintain_own` later extends.
 
-    This comes first after a run that was killed in its drill. A host that is too small would else never delete anything.
+    This runs first if the previous run was killed during a restore test. Otherwise, a host with too few resources for
+    the test would never delete any backups.
     """
     outcomes = {outcome.name: outcome for outcome in report.outcomes}
     for copy in copies:
@@ -54,7 +64,7 @@ def maintain_without_drills(copies: Sequence[RepositoryCopy], report: AgentRepor
 def maintain_own(
     promised: Promised, copies: Sequence[RepositoryCopy], report: AgentReport, clock: Clock
 ) -> AgentReport:
-    """Maintain the copies that are due. Returns `report` with the results."""
+    """Run maintenance on the destinations that are due, and return `report` with the results added."""
     outcomes = {outcome.name: outcome for outcome in report.outcomes}
     memory = report.memory
     done = list[OwnMaintenance]()
@@ -96,7 +106,9 @@ def _with_result(outcome: CopyOutcome, result: OwnMaintenance) -> CopyOutcome:
 
 
 def _with_check(memory: CopyMemory, check: CheckResult | None) -> CopyMemory:
-    """A check that could not be finished is repeated by the next run."""
+    """Update the destination's state with a verification result. An unfinished verification is scheduled to be repeated
+    by the next run.
+    """
     if check is None:
         return memory
     if check.left_to_drill:

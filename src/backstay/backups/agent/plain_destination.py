@@ -1,7 +1,9 @@
-"""A copy as plain files, as `snapshot rotate` writes them: dated, compressed and encrypted, with a `.json` beside each.
+"""A backup destination that stores plain files in the format of `snapshot rotate`: timestamped, compressed and
+encrypted, each with a `.json` metadata file.
 
-They can be restored with age, zstd and etcdutl alone. Backups are deleted after the time that the tier promises, but never the last
-good one. Several clusters may share a place; the `.json` names the cluster of each backup.
+The files can be restored using only age, zstd and etcdutl. Backups are deleted after the tier's retention period, but
+the last valid backup is always kept. Several clusters can share a location because the metadata identifies each
+backup's cluster.
 """
 
 from collections.abc import Callable, Collection, Iterator
@@ -43,18 +45,20 @@ lazy from backstay.history.holds import warnings_among
 lazy from backstay.snapshot.members import members_of
 
 _MAX_SCANNED = 100
-"""How many records are read at most to find a recent backup of another host."""
+"""The maximum number of metadata files to read when searching for a recent backup from another host."""
 
 
 @dataclass(frozen=True, slots=True)
 class PlainCopy:
-    """A configured copy. `opened` opens its place."""
+    """A configured plain-file destination. `opened` returns a context manager that opens its storage."""
 
     name: str
     place: CopyStorage
     retention: Retention
     sealing: Callable[[], Sealing]
-    """Reads the recipients. A missing one must fail only this copy."""
+    """A callback that loads the encryption recipients. Loading is deferred so that a missing recipient fails only this
+    destination.
+    """
     within: timedelta
     opened: Callable[[], AbstractContextManager[Destination]]
     disk: Disk
@@ -63,7 +67,7 @@ class PlainCopy:
 
     @contextmanager
     def open(self) -> Iterator[OpenPlainCopy]:
-        """Open the place. Raises the errors of the storage."""
+        """Open the destination. Storage errors are propagated."""
         with self.opened() as destination:
             yield OpenPlainCopy(self, destination)
 
@@ -71,7 +75,7 @@ class PlainCopy:
 
 
 class OpenPlainCopy:
-    """An open place with plain files."""
+    """An open destination that stores backups as plain files."""
 
     def __init__(self, copy: PlainCopy, destination: Destination) -> None:
         self._copy = copy
@@ -81,10 +85,11 @@ class OpenPlainCopy:
         self._arrived = ""
 
     def newest(self, now: datetime) -> datetime | None:
-        """The time of the newest backup.
+        """Return the time of the cluster's newest backup.
 
-        Backups that may belong to another cluster do not count; otherwise, this cluster might get no backup. After a break, the
-        newest one may have another history.
+        Backups that may belong to another cluster are ignored, because they could otherwise prevent this cluster from
+        being backed up. Returns None after a history break, since the newest backup may belong to a different revision
+        history.
         """
         if warnings_among(self.breaks()):
             return None
@@ -96,7 +101,7 @@ class OpenPlainCopy:
         return None
 
     def extra_backups(self, since: datetime) -> list[ExtraBackup]:
-        """The extra backups from `since` on, oldest first."""
+        """Return the extra backups taken at or after `since`, oldest first."""
         files = (held.file for held in examine(self._destination, self._cluster).backups)
         return [
             ExtraBackup(name=file.name, time=file.saved, revision=file.revision or 0)
@@ -169,22 +174,24 @@ class OpenPlainCopy:
             require_spare_room_for_file(directory, size, self._copy.retention, extra=extra, configured=locations)
 
     def _stale_file_at(self, revision: int) -> str:
-        """The last file, if it is stale and has this revision. Such a backup is repeated often, and would fill the storage."""
+        """Return the name of the last backup if it is stale and has this revision, or an empty string. Stale backups
+        are retried often, so storing duplicates would fill the storage.
+        """
         own = (held.file for held in examine(self._destination, self._cluster).backups if held.file.whose is Whose.OWN)
         last = max(own, key=lambda file: file.name, default=None)
         return last.name if last is not None and last.assessment.is_stale and last.revision == revision else ""
 
     def breaks(self) -> tuple[Finding, ...]:
-        """The breaks about which nobody has decided."""
+        """Return findings for the history breaks that the operator has not yet resolved."""
         own = plain_breaks(self._destination, self._copy.name, self._cluster, self._last_backups())
         return (*self._former_breaks(), *own)
 
     def released(self) -> Collection[str]:
-        """The names of the backups that a person has given up."""
+        """Return the names of the backups that the operator has released from a retention hold."""
         return PlainLedger(self._destination, self._cluster).accepted()
 
     def check_and_mark(self, now: datetime, last: datetime | None) -> CheckResult:
-        """Read some backups back and compare their SHA-256, and delete old backups."""
+        """Verify the SHA-256 checksums of the backups that are due for a check, and delete expired backups."""
         check = self._read_back(now, last)
         state = self._copy.state_directory
         confirmed = () if state is None else confirmed_marks(state)
@@ -199,7 +206,9 @@ class OpenPlainCopy:
         return replace(check, removed=len(cleanup.removed))
 
     def maintain(self, now: datetime, *, rebuild: bool, within: timedelta) -> MaintenanceResult:
-        """Read some backups back. Nothing more is verified, because maintenance does not decrypt plain files."""
+        """Verify the checksums of the backups that are due. No deeper verification is done because maintenance does not
+        decrypt plain files.
+        """
         return MaintenanceResult(check=self._read_back(now, None), merged=0, swept=0, freed_bytes=0)
 
     def state(self, now: datetime) -> CopyState:
@@ -215,7 +224,7 @@ class OpenPlainCopy:
         )
 
     def key_counts(self, since: datetime) -> list[KeyCount]:
-        """The counts of keys in the backups after `since`."""
+        """Return the etcd key counts of the backups taken after `since`."""
         return list(PlainLedger(self._destination, self._cluster).counts_since(since))
 
     def _last_backups(self) -> LastBackups | None:
@@ -236,7 +245,9 @@ class OpenPlainCopy:
         return host.read() if (host := self._last_backups()) is not None else []
 
     def _recorded_backups(self, now: datetime, at_most: int | None = None) -> Iterator[tuple[str, datetime, Whose]]:
-        """The backups with a record, newest first, and whether they belong to this cluster. Backups from the future come last."""
+        """Yield the name, time and ownership of each backup that has a metadata file, newest first. Backups dated in
+        the future are yielded last.
+        """
         stored = set(self._names)
         parsed = [
             plain_name for plain_name in map(parse_name, stored) if plain_name is not None and not plain_name.is_record
@@ -254,21 +265,21 @@ class OpenPlainCopy:
         held = {backup.file.name: backup for backup in every if backup.file.whose is not Whose.ANOTHER}
         half = self._copy.within / 2
         since = last if last is not None and last <= now else now - min(timedelta(days=1), half)
-        # The time of the last reading is not stored. So a backup is read again each time its age has grown by half of
-        # the promised time.
+        # The time of the last verification is not stored, so a backup is verified again whenever its age passes a
+        # multiple of half the verification interval.
         chosen = [
             backup
             for backup in held.values()
             if backup.record is not None
             and (now - backup.file.saved) // half > max((since - backup.file.saved) // half, 0)
         ]
-        # A backup without a record is still arriving, or another program made it.
+        # A backup without a metadata file is either still being uploaded or was created by another tool.
         flaws = {name: backup.flaw for name, backup in held.items() if backup.flaw and backup.has_record}
         for backup in chosen:
             assert backup.record is not None
             if flaw := flaw_of_bytes(self._destination.store, backup.record):
                 flaws[backup.file.name] = flaw
-        # Another agent may have removed a backup meanwhile; that is not damage.
+        # List the files again, because a backup that another agent has deleted in the meantime is not corrupt.
         stored = {blob.name for blob in self._destination.store.list(PREFIX)} if flaws else frozenset()
         found = [PLAIN_COPY_BAD.at(name, flaw) for name, flaw in flaws.items() if {name, record_name(name)} <= stored]
         levels = {INTACT: now} if chosen and not found else {}

@@ -1,4 +1,4 @@
-"""Computes the state of a place with plain files for `status`: its newest backup, and what is wrong with its backups."""
+"""Compute the status of a plain-file destination for `backstay status`: its newest backup and any problems with its backups."""
 
 from collections.abc import Sequence
 from datetime import datetime
@@ -28,9 +28,9 @@ def plain_state(
     remembered: Sequence[LastBackup],
     max_key_loss: float,
 ) -> CopyState:
-    """The state of the backups of `cluster` among the `holdings` of the place `name`."""
+    """Return the status of the backups of `cluster` at the plain-file destination `name`, whose contents are `holdings`."""
     recorded = [backup for backup in holdings.backups if backup.has_record]
-    # Earlier releases did not record the cluster.
+    # Fall back to backups with an unknown cluster, because earlier releases did not record the cluster.
     own = [one.file for one in recorded if cluster.whose(one.origin) is Whose.OWN] or [
         one.file for one in recorded if cluster.whose(one.origin) is Whose.UNKNOWN
     ]
@@ -41,7 +41,7 @@ def plain_state(
     latest = Latest(
         point=newest.name if newest else "",
         newest=newest.saved if newest else None,
-        # Each backup is read back when it is made, so the time in its name is that of a verification.
+        # Each backup is verified when it is written, so the timestamp in its name is also a verification time.
         verified=Verified(point=newest.name, level=INTACT, time=newest.saved, engine=ENGINE) if newest else None,
         rebuilt=None,
         failed=None,

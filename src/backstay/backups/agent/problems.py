@@ -1,4 +1,6 @@
-"""The problems that a run has met, as values. Alerts write them as text, and `status` shows those that only this host knows."""
+"""Data types for the problems encountered during a scheduled run. They are formatted in alerts, and `backstay status`
+shows the problems that are known only to this host.
+"""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
@@ -12,34 +14,41 @@ lazy from backstay.history.holds import Suspicion
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Problem:
-    """`code` is that of an error or a finding. `copy` is empty if the problem concerns all copies."""
+    """A problem, identified by an error or finding `code`. `copy` names the affected destination, or is empty if all
+    destinations are affected.
+    """
 
     code: str
     evidence: str
     remedy: str = ""
     copy: str = ""
     suspected: str = ""
-    """For a `Suspicion`: the name of the held backup. Each one is a problem of its own, which is told once."""
+    """For a suspected data loss, the name of the backup that was put on hold. Each such backup is a separate problem
+    and is alerted once.
+    """
     event: str = ""
-    """The name of its event. The problems of one event in several copies have one key and one text."""
+    """The name of the event that caused the problem. Problems from the same event share one key and one message across
+    destinations.
+    """
 
     @classmethod
     def of_error(cls, error: errors.BackstayError, copy: str = "") -> Problem:
-        """The problem that `error` describes."""
-        # A storage that is down refuses one connection and lets the next one wait. That is one problem.
+        """Create a `Problem` from an error."""
+        # Storage that is down may refuse one connection and time out on the next, so treat both errors as the same
+        # problem.
         kind = errors.StorageUnreachable.kind if isinstance(error, errors.CopyLate) else error.kind
         return cls(copy=copy, code=kind.code, evidence=str(error), remedy=error.next_step)
 
     @classmethod
     def of_finding(cls, finding: Finding, copy: str = "") -> Problem:
-        """The problem that `finding` describes."""
+        """Create a `Problem` from a finding."""
         evidence = finding.evidence if finding.subject == copy else finding.sentence
         suspected = finding.backup.partition("?")[0] if isinstance(finding, Suspicion) else ""
         return cls(copy=copy, code=finding.code, evidence=evidence, remedy=finding.remedy, suspected=suspected)
 
     @property
     def key(self) -> str:
-        """Identifies the problem from one run to the next, and between hosts."""
+        """A key that identifies the problem across runs and hosts."""
         if self.event:
             return f"{self.code} {self.event}"
         return " ".join(filter(None, (self.copy, self.code, self.suspected)))
@@ -52,33 +61,35 @@ class Problem:
 
 @dataclass(frozen=True, slots=True)
 class ProblemSet:
-    """The problems of one topic; none if all is well. Nothing is known about the copies in `unchecked`."""
+    """The current problems for one alert topic; empty if there are none. `unchecked` lists the destinations that were
+    not checked.
+    """
 
     problems: tuple[Problem, ...] = ()
     unchecked: tuple[str, ...] = ()
     remarks: tuple[str, ...] = field(default=(), compare=False)
-    """What the message about the end of the trouble must add."""
+    """Additional lines to include in the message that resolves the alert."""
     pending: tuple[Problem, ...] = ()
-    """Further problems, which have not lasted long enough for an alert."""
+    """Additional problems that have not yet lasted long enough to trigger an alert."""
     is_switched_off: bool = field(default=False, compare=False)
-    """Whether it has no problems only because a person has changed backstay.toml. Its end then proves nothing."""
+    """Whether the problems disappeared only because backstay.toml was changed, which does not mean that they were fixed."""
 
     @classmethod
     def of(cls, problems: Iterable[Problem], unchecked: Iterable[str] = ()) -> ProblemSet:
-        """The trouble with these problems, sorted by their keys."""
+        """Create an instance from `problems`, deduplicated and sorted by key."""
         return cls(tuple(sorted(dict.fromkeys(problems), key=lambda problem: problem.key)), tuple(unchecked))
 
     @property
     def codes(self) -> tuple[str, ...]:
-        """The keys of the problems, which show whether the trouble is the same as before."""
+        """The keys of the problems, used to detect whether the set of problems has changed."""
         return tuple(dict.fromkeys(problem.key for problem in self.problems))
 
     @property
     def is_suspicion(self) -> bool:
-        """Whether all problems are only that many keys are gone."""
+        """Whether every problem is a suspected data loss based only on a large drop in the number of keys."""
         return bool(self.problems) and all(problem.suspected for problem in self.problems)
 
     def after(self, before: ProblemSet) -> ProblemSet:
-        """This trouble, and the earlier problems of the copies that nobody has checked since."""
+        """Return a copy that also includes the problems in `before` for destinations that were not checked this time."""
         earlier = (problem for problem in before.problems if problem.copy in self.unchecked)
         return replace(self, problems=ProblemSet.of((*self.problems, *earlier)).problems, unchecked=())

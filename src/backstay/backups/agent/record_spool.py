@@ -1,6 +1,7 @@
-"""The entries that only a run can add to the record: its failures, its plain files and its verdict.
+"""Queue the audit log entries that only a scheduled run can write: failures, plain-file backups and the overall status.
 
-Every repository gets them, because the one that has failed may never answer again. If it does, it gets them then.
+The entries are sent to every repository because a failed repository may never come back. If it does, it receives the
+queued entries then.
 """
 
 import contextlib
@@ -22,11 +23,15 @@ from backstay.repository.record.events import record
 from backstay.runtime.workers import Workers
 
 _MOST_ENTRIES = 10_000
-"""For one repository: the failed attempts of about two weeks. Older entries are dropped."""
+"""The maximum number of queued entries per repository, which covers about two weeks of failed attempts. Older entries
+are dropped.
+"""
 
 
 def entries_of_run(report: AgentReport, plain_copies: Sequence[str]) -> Iterator[Entry]:
-    """What the run has tried, except the backups and drills that the repositories have recorded themselves."""
+    """Yield audit log entries for a run's attempts, except for the backups and restore tests that the repositories have
+    already logged.
+    """
     outcomes = {outcome.name: outcome for outcome in report.outcomes}
     for name in report.due:
         outcome = outcomes.get(name)
@@ -41,12 +46,14 @@ def entries_of_run(report: AgentReport, plain_copies: Sequence[str]) -> Iterator
 
 
 def entries_of_killed_run(began: datetime, copies: Iterable[str]) -> list[Entry]:
-    """The failed backups of a run that could not report anything."""
+    """Return audit log entries for the failed backups of a run that was killed before it could report."""
     return [Entry(kind=Kind.BACKUP, time=began, result=RUN_KILLED.code, repository=name) for name in copies]
 
 
 class RecordSpool:
-    """The entries that wait for the `repositories` of a cluster. Use it with the lock of the run. No method raises an error."""
+    """A queue of audit log entries waiting to be written to a cluster's `repositories`. The caller must hold the run
+    lock. The methods do not raise errors.
+    """
 
     def __init__(self, state: Path, cluster: str, repositories: Sequence[str], disk: Disk) -> None:
         self._file = StateDirectory(state).cluster(cluster).record_spool
@@ -55,13 +62,13 @@ class RecordSpool:
         self._waiting = {name: stored.get(name, []) for name in repositories}
 
     def add(self, entries: Iterable[Entry]) -> None:
-        """Let `entries` wait for every repository."""
+        """Queue `entries` for every repository."""
         if new := list(entries):
             self._waiting = {name: [*waiting, *new][-_MOST_ENTRIES:] for name, waiting in self._waiting.items()}
             self._store()
 
     def send(self, copies: Sequence[RepositoryCopy], workers: Workers, seconds: float) -> None:
-        """Append the waiting entries to the record in those `copies` that answer within `seconds`."""
+        """Append the queued entries to the audit log of each repository that responds within `seconds`."""
         jobs = {
             copy.name: partial(send_entries, copy, self._waiting[copy.name])
             for copy in copies
@@ -83,11 +90,14 @@ class RecordSpool:
 
     def _store(self) -> None:
         value = {name: [encode_entry(entry) for entry in waiting] for name, waiting in self._waiting.items()}
-        with contextlib.suppress(errors.BackstayError):  # this run still has them
+        # If saving fails, the entries are still available in memory for this run.
+        with contextlib.suppress(errors.BackstayError):
             rewrite(self._disk, self._file, json.dumps(value).encode(), mode=0o600)
 
 
 def send_entries(copy: RepositoryCopy, entries: Sequence[Entry]) -> bool:
-    """Append `entries` to the record in `copy`, and return whether they are stored. Raises the errors of opening it."""
+    """Append `entries` to the repository's audit log and return whether they were stored. Errors from opening the
+    repository are propagated.
+    """
     with copy.opened() as repository:
         return record(repository, copy.cluster, entries, copy.state_of(repository).signing_key())

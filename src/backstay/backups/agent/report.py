@@ -1,4 +1,4 @@
-"""Compares what was promised to a cluster with what its record says has happened, in a period. Pure."""
+"""Compare a cluster's backup objectives with its audit log over a period. This module performs no I/O."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -28,9 +28,11 @@ from backstay.repository.record.entries import OK, WRITTEN_OFF, Entry, Kind, Pro
 from backstay.repository.record.segments import Record
 
 _ONE_EVENT = timedelta(hours=1)
-"""Each repository and each host records the same break or recovery, within this time."""
+"""The window within which entries from different repositories and hosts are treated as the same history break or recovery."""
 _SAME_RUN = timedelta(hours=1)
-"""A new repository gets its first backup and its promise in one run, in either order."""
+"""The maximum time between a new repository's first backup and the entry that adds it to the policy. Both are written
+in the same run, in either order.
+"""
 _WITH_OWN_EVENT = frozenset(
     kind.code
     for kind in (
@@ -46,11 +48,11 @@ _WITH_OWN_EVENT = frozenset(
         RUN_KILLED,
     )
 )
-"""The troubles in recorded verdicts that the other entries already show."""
+"""Problem codes to ignore in status entries because other audit log entries already cover them."""
 
 
 class EventKind(Enum):
-    """What a report lists."""
+    """The kinds of event that a report can list."""
 
     GAP = "gap"
     REPOSITORY_GAP = "repository-gap"
@@ -67,7 +69,9 @@ class EventKind(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Event:
-    """Something that an auditor would ask about. `count` is the number of attempts or drills, and `results` are their codes."""
+    """An event in the audit report. `count` is the number of backup attempts or restore tests, and `results` contains
+    their result codes.
+    """
 
     kind: EventKind
     begin: datetime
@@ -79,73 +83,76 @@ class Event:
     seconds: float | None = None
     promise: Promise | None = None
     restored_time: datetime | None = None
-    """Of a recovery that has discarded writes, or may have: when the cluster had the restored data."""
+    """For a recovery that may have discarded writes, the point in time to which the cluster was restored."""
     last_discarded: datetime | None = None
-    """The time of the last write that this recovery has discarded, if it is known."""
+    """The time of the last write that the recovery discarded, if known."""
 
     @property
     def discarded(self) -> timedelta:
-        """The time whose writes a recovery has discarded, at most."""
+        """An upper bound on the time span of writes that the recovery discarded."""
         return (self.last_discarded or self.begin) - self.restored_time if self.restored_time else timedelta()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Report:
-    """`status` is the verdict of the present. `entries` are those of the period; each names its repository."""
+    """The audit report for one cluster. `status` is the current backup status, and `entries` are the audit log entries
+    in the period, labelled with their repository.
+    """
 
     status: ClusterStatus
     since: datetime
     until: datetime
     promise: Promise | None
-    """The last promise in the period."""
+    """The last backup policy in effect during the period."""
     promises: Promises
     entries: tuple[Entry, ...]
     events: tuple[Event, ...]
     lost: Mapping[str, int]
-    """For each repository, how many files of its record are missing or damaged."""
+    """The number of missing or corrupt audit log files in each repository."""
     unknown_copies: tuple[str, ...] = ()
-    """The required repositories that have no records for part of the period."""
+    """The required repositories whose audit log does not cover the whole period."""
     checked: Entry | None = None
-    """The recorded verdict that `status` repeats, if the backups themselves were not read."""
+    """The audit log entry from which `status` was taken, if the backups themselves were not read."""
     readers: tuple[Reader, ...] = ()
     actions: tuple[Action, ...] = ()
 
     @property
     def now(self) -> datetime:
-        """When the report was made."""
+        """The time at which the report was generated."""
         return self.status.now
 
     @property
     def repositories(self) -> list[str]:
-        """The names of the repositories that were read, and of those that were promised in the period."""
+        """The names of the repositories that were read or that the policy required during the period."""
         promised = _promised_names(self.promises, self.since, self.until)
         read = [copy.name for copy in self.status.copies]
-        is_only_one = len(promised) == 1 and set(promised).isdisjoint(read)  # the user has named it by its location
+        # The user specified the repository by location instead of by name.
+        is_only_one = len(promised) == 1 and set(promised).isdisjoint(read)
         return read if is_only_one else list(dict.fromkeys((*read, *promised)))
 
     @property
     def incidents(self) -> tuple[Event, ...]:
-        """The events in which something went wrong."""
+        """The events that represent a failure or problem."""
         return tuple(event for event in self.events if event.kind not in (EventKind.UNKNOWN, EventKind.NEW_PROMISE))
 
     @property
     def unknown(self) -> timedelta:
-        """The time without a record."""
+        """The total time that the audit log does not cover."""
         return sum((event.end - event.begin for event in self.of_kind(EventKind.UNKNOWN)), timedelta())
 
     @property
     def sort_key(self) -> tuple[object, ...]:
-        """Puts the worst cluster first: by its present troubles, and then by its past."""
+        """A sort key that orders clusters worst first, by current problems and then by past incidents."""
         present = self.status.sort_key if self.status.problems else ()
         gaps = len(self.of_kind(EventKind.GAP))
         return not present, present, -gaps, -len(self.incidents), -self.unknown, self.status.label
 
     def of_kind(self, *kinds: EventKind) -> list[Event]:
-        """The events of these kinds."""
+        """Return the events of the given kinds."""
         return [event for event in self.events if event.kind in kinds]
 
     def succeeded(self, kind: Kind) -> list[Entry]:
-        """The entries of this kind that have no error."""
+        """Return the successful audit log entries of the given kind."""
         return [entry for entry in self.entries if entry.kind is kind and entry.result == OK]
 
 
@@ -157,9 +164,10 @@ def make_report(
     checked: Entry | None = None,
     until: datetime | None = None,
 ) -> Report:
-    """The report on the period from `since` to `until`, or to the present.
+    """Build the report for the period from `since` to `until`, which defaults to now.
 
-    `records` has each repository by its name, with None if it cannot be read. `promise` is that of backstay.toml.
+    `records` maps each repository name to its audit log, or to None if the log is unreadable. `promise` is the policy
+    currently configured in backstay.toml.
     """
     now = status.now
     end = now if until is None else min(until, now)
@@ -167,7 +175,7 @@ def make_report(
     promises = Promises.of(entries, None if promise is None else (now, promise))
     spans = find_spans(entries, promises.rpos(), since=since, now=now, newest=status.newest)
     spans = spans_until(spans, promises.rpos(), end)
-    if None in records.values():  # the backups of that time may be in the repository that does not answer
+    if None in records.values():  # The missing backups may be in the unreadable repository.
         spans = [span._replace(is_unknown=True, begin=max(span.begin, since)) for span in spans]
     gaps = list(map(_span_event, spans))
     of_copies = list(_repository_spans(status, entries, promises, Span(since, end), spans))
@@ -207,7 +215,7 @@ def make_report(
 
 
 def with_recorded_problems(status: ClusterStatus, checked: Entry) -> ClusterStatus:
-    """`status`, for which only the newest backups were read, with the troubles of the recorded verdict `checked`."""
+    """Add the problems from the logged status entry `checked` to a `status` for which only the newest backups were read."""
     present = {finding.code for finding in status.findings} | {RPO_BREACHED.code, NOTHING_SAVED.code}
     kinds = catalogue()
     findings = (
@@ -225,14 +233,16 @@ def with_recorded_problems(status: ClusterStatus, checked: Entry) -> ClusterStat
 
 
 def _entries_of(records: Mapping[str, Record | None]) -> list[Entry]:
-    """All entries once, oldest first. Those about the repository that holds them get its name."""
+    """Return the deduplicated entries of all audit logs, oldest first. Entries that refer to their own repository are
+    labelled with its name.
+    """
     named = (
         entry if entry.repository or entry.kind is Kind.VERDICT else replace(entry, repository=name)
         for name, record in records.items()
         for entry in (record.entries if record is not None else ())
     )
     entries = sorted(dict.fromkeys(named), key=lambda entry: entry.time)
-    # A backup is deleted once, even if its files go in several sweeps.
+    # Count each deleted backup once, even if its files were removed in several pruning passes.
     deletions = {(entry.repository, entry.subject): entry for entry in reversed(entries) if entry.kind is Kind.DELETION}
     return [
         entry
@@ -252,14 +262,16 @@ def _promised_names(promises: Promises, since: datetime, until: datetime) -> lis
 def _repository_spans(
     status: ClusterStatus, entries: Sequence[Entry], promises: Promises, period: Span, of_cluster: Sequence[Span]
 ) -> Iterator[tuple[str, Span]]:
-    """The times in which one promised repository got no backup, or has no record, although another one did.
+    """Yield the periods in which a required repository has a backup gap or no audit log while another repository was
+    backed up.
 
-    The list is that of the promises in the period. A repository may have been removed since, or the user has named only one.
+    The repositories are taken from the policies in effect during the period, because a repository may have been removed
+    since, or the user may have specified only one.
     """
     states = {copy.name: copy.state for copy in status.copies if copy.state is not None}
     promised = _promised_names(promises, period.begin, period.end)
     if len(promised) == 1 and promised[0] not in states:
-        return  # its gaps are those of the cluster
+        return  # With a single repository, its gaps are already reported as the cluster's gaps.
     for name in promised:
         rpos, state = promises.rpos(name), states.get(name)
         own = [entry for entry in entries if entry.repository == name]
@@ -276,9 +288,11 @@ def _repository_spans(
 
 
 def _gaps_by_failures(name: str, entries: Sequence[Entry], now: datetime) -> Iterator[Span]:
-    """The times without a backup that the other repositories show of the repository `name`, whose own record was not read.
+    """Infer the backup gaps of repository `name`, whose audit log was not read, from the logs of the other
+    repositories.
 
-    A time begins with the last backup before a failed attempt, and ends with the first verdict without a trouble of `name`.
+    A gap begins at the last backup before a failed attempt and ends at the first status entry that reports no problem
+    for that repository.
     """
     saved = [entry.time for entry in entries if entry.kind is Kind.BACKUP and entry.result == OK]
     begin = None
@@ -293,12 +307,16 @@ def _gaps_by_failures(name: str, entries: Sequence[Entry], now: datetime) -> Ite
 
 
 def _overlap(span: Span, other: Span) -> float:
-    """The share of `span` that lies in `other`, rounded: the backups of one run may differ by seconds."""
+    """Return the fraction of `span` that overlaps `other`. The result is rounded because backups from the same run can
+    differ by a few seconds.
+    """
     return round((min(span.end, other.end) - max(span.begin, other.begin)) / (span.end - span.begin), 2)
 
 
 def _with_failed_backups(gaps: Sequence[Event], entries: Sequence[Entry]) -> Iterator[Event]:
-    """The `gaps`, each with the attempts that have failed in it, and an event for each other series of failed attempts."""
+    """Yield each gap with the failed backup attempts that fall within it, followed by an event for each remaining
+    series of failed attempts.
+    """
     backups = [entry for entry in entries if entry.kind is Kind.BACKUP]
     explained = set[Entry]()
     for gap in gaps:
@@ -329,7 +347,9 @@ def _failed_drills(entries: Sequence[Entry], promises: Promises) -> Iterator[Eve
 
 
 def _series(kind: EventKind, entries: Iterable[Entry], is_bad: Callable[[Entry], bool]) -> list[Event]:
-    """An event for each unbroken series of bad entries in a repository. Series of the same runs in several repositories are one."""
+    """Return an event for each series of consecutive bad entries in a repository. Series that cover the same runs in
+    several repositories are merged.
+    """
     series = [
         list(own)
         for (_, bad), own in groupby(
@@ -369,7 +389,11 @@ def _write_offs(entries: Sequence[Entry]) -> Iterator[Event]:
 
 
 def _is_same_event(group: Sequence[Entry], entry: Entry) -> bool:
-    """`recover` records its duration, and the first backup of each host records the id of the recovery."""
+    """Check whether `entry` describes the same history break or recovery as `group`.
+
+    A recovery is logged several times: `recover` logs its duration, and each host's first backup afterwards logs the
+    recovery ID.
+    """
     first = group[0]
     if entry.result != first.result:
         return False
@@ -384,7 +408,9 @@ def _is_same_event(group: Sequence[Entry], entry: Entry) -> bool:
 
 
 def _current_problems(entries: Sequence[Entry]) -> Iterator[Event]:
-    """Each trouble, from the first verdict of a host that has it to the first that does not, or else to the last one."""
+    """Yield an event for each problem in the status entries. An event lasts from the host's first entry with the
+    problem to its first entry without it, or to its last entry.
+    """
     verdicts = sorted((entry for entry in entries if entry.kind is Kind.VERDICT), key=lambda entry: entry.host)
     for host, own in groupby(verdicts, key=lambda entry: entry.host):
         lasting: dict[tuple[str, str], Event] = {}

@@ -1,4 +1,4 @@
-"""A report in words. The terminal and the web page show the same sentences."""
+"""Format the audit report as text. The terminal and the web page share these sentences."""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
@@ -54,7 +54,7 @@ _RECOVERIES = {
 
 
 class ObjectiveResult(Enum):
-    """Whether a promise was kept in the period."""
+    """Whether an objective was met during the reporting period."""
 
     KEPT = "kept"
     MISSED = "missed"
@@ -63,7 +63,7 @@ class ObjectiveResult(Enum):
 
     @property
     def text(self) -> str:
-        """The outcome for display. JSON output contains the value instead."""
+        """The display text for the outcome. JSON output uses the enum value instead."""
         return _OUTCOME_TEXTS[self]
 
 
@@ -76,7 +76,7 @@ _OUTCOME_TEXTS = {
 
 
 class Objective(NamedTuple):
-    """One promise, and what has happened."""
+    """One objective in the report, with its target and the actual result."""
 
     name: str
     promised: str
@@ -85,7 +85,7 @@ class Objective(NamedTuple):
 
 
 def period_text(report: Report) -> str:
-    """The period, such as `in the last 90 days` or `from 2026-07-01 to 2026-09-30`."""
+    """Describe the reporting period, for example `in the last 90 days` or `from 2026-07-01 to 2026-09-30`."""
     if report.until == report.now:
         return f"in the last {_length(report.until - report.since)}"
     if report.since.time() == report.until.time() == time.min:
@@ -94,7 +94,9 @@ def period_text(report: Report) -> str:
 
 
 def incidents_text(report: Report) -> str:
-    """What went wrong in the period, such as `1 RPO violation, 2 failed drills`, and how much of it is unknown."""
+    """Summarise the incidents in the period, for example `1 RPO violation, 2 failed drills`, and the time for which
+    there are no records.
+    """
     if not report.entries and not report.incidents:
         return "no records available"
     text = _incident_counts(report) or "no incidents"
@@ -102,7 +104,7 @@ def incidents_text(report: Report) -> str:
 
 
 def opening_sentences(report: Report) -> Iterator[str]:
-    """Yield the content of `incidents_text` as full sentences that name the cluster and the period."""
+    """Yield the incident summary as full sentences that include the cluster name and the period."""
     subject = f"{report.status.label} {period_text(report)}"
     if report.unknown and (report.entries or report.incidents):
         yield f"{subject}: {_incident_counts(report) or 'no incidents recorded'}."
@@ -120,13 +122,13 @@ def _incident_counts(report: Report) -> str:
 
 
 def present_text(report: Report) -> str:
-    """The verdict of the present."""
+    """Describe the cluster's current backup status."""
     retired = report.status.retired
     return summary(report.status) or ("OK" if retired is None else retirement_text(retired, report.now))
 
 
 def overall_text(reports: Sequence[Report]) -> str:
-    """The opening sentences about several clusters, without the final full stop."""
+    """Return the opening summary of a multi-cluster report, without the final full stop."""
     now = headline_of([report.status for report in reports])
     failing = sum(bool(report.incidents) for report in reports)
     past = f"{counted(failing, 'cluster')} had an incident" if failing else "No incidents were recorded"
@@ -134,7 +136,7 @@ def overall_text(reports: Sequence[Report]) -> str:
 
 
 def caveats(report: Report) -> Iterator[str]:
-    """What the report could not read, as sentences."""
+    """Yield a sentence for each source of data that the report could not read or did not check."""
     for copy in report.status.copies:
         if copy.failure is not None:
             yield f"Repository {copy.name} cannot be read, so its backups are not counted: {copy.failure}."
@@ -149,7 +151,7 @@ def caveats(report: Report) -> Iterator[str]:
 
 
 def audit_limits(report: Report) -> Iterator[str]:
-    """Yield what the lists of readers and actions do not cover, as sentences."""
+    """Yield sentences that describe the limitations of the report's access and action lists."""
     yield COVERAGE
     if any(reader.role == HOST for reader in report.readers):
         yield "Each host can decrypt only its own recent backups."
@@ -159,13 +161,13 @@ def audit_limits(report: Report) -> Iterator[str]:
 
 
 def action_text(action: Action) -> str:
-    """Describe an action. The repositories are named for the actions that change one of them."""
+    """Describe an action. Key changes and moves are prefixed with the names of the affected repositories."""
     is_local = action.kind in (KEY_CHANGE, Kind.MOVE.value)
     return f"{', '.join(action.repositories)}: {action.text}" if is_local else action.text
 
 
 def objectives(report: Report) -> list[Objective]:
-    """The outcome of each promise: RPO, RTO, copies and retention."""
+    """Return the outcome of each objective: RPO, RTO, number of copies and retention."""
     promise, problems = report.promise, report.of_kind(EventKind.PROBLEM)
     gaps, drills = report.of_kind(EventKind.GAP), report.of_kind(EventKind.FAILED_DRILL, EventKind.SLOW_DRILL)
     losses = [event for event in report.of_kind(EventKind.RECOVERY) if _has_lost_too_much(event, report)]
@@ -187,7 +189,7 @@ def objectives(report: Report) -> list[Objective]:
 
 
 def event_text(event: Event, report: Report) -> str:
-    """What has happened, without its time."""
+    """Describe an event, without its timestamp."""
     where = f" in {' and '.join(event.repositories)}" if event.repositories else ""
     reasons = "; ".join(map(_meaning, event.results))
     length = _length(event.end - event.begin)
@@ -228,7 +230,9 @@ def event_text(event: Event, report: Report) -> str:
 
 
 def _meaning(code: str) -> str:
-    """The first sentence about an error or a finding, as a clause. The code itself, if a later release has recorded it."""
+    """Return the first sentence of the description of an error or finding code, as a clause. An unknown code, which may
+    come from a newer release, is shown as is.
+    """
     kind = errors.catalogue().get(code) or catalogue().get(code)
     if kind is None:
         return "the run was interrupted" if code == INTERRUPTED else f"problem `{code}`"
@@ -262,7 +266,7 @@ def _discarded_text(report: Report) -> str:
 
 
 def _unread(report: Report) -> list[str]:
-    """The promised repositories of which the record has no backup, because they were not read under their names."""
+    """Return the required repositories that were not read under their configured names and have no backups in the audit log."""
     known = {copy.name for copy in report.status.copies} | {entry.repository for entry in report.succeeded(Kind.BACKUP)}
     return [name for name in report.repositories if name not in known]
 
@@ -273,7 +277,9 @@ def _promised(promise: Promise) -> tuple[str, str, str, str]:
 
 
 def _outcome(report: Report, misses: Sequence[Event], evidence: object, *, is_partial: bool = False) -> ObjectiveResult:
-    """Kept only if there is `evidence`, and if the record covers the whole period."""
+    """Determine the outcome of an objective. It is met only if there are no misses, there is `evidence`, and the audit
+    log covers the whole period.
+    """
     if misses:
         return ObjectiveResult.MISSED
     if not evidence or report.promise is None:
@@ -313,7 +319,8 @@ def _copies_text(report: Report) -> str:
     counts = Counter(entry.repository for entry in report.succeeded(Kind.BACKUP))
     names = [name for name in report.repositories if name not in _unread(report)]
     text = ", ".join(f"{counted(counts[name], 'backup')} in {name}" for name in names) or "no backups recorded"
-    if report.unknown_copies and not report.unknown:  # otherwise the summary already reports missing records
+    # If the whole report has missing records, the summary already mentions that.
+    if report.unknown_copies and not report.unknown:
         return f"{text}; records for {enumerated(report.unknown_copies)} are incomplete"
     return text
 
@@ -333,6 +340,8 @@ def _by_repository(counts: Counter[str], names: Iterable[str]) -> str:
 
 
 def _length(span: timedelta) -> str:
-    """Rounded to minutes, or to hours from two days on: a nightly backup may start some seconds earlier than the one before it."""
+    """Format a duration, rounded to minutes, or to hours for about two days or more. Rounding hides variations of a few
+    seconds in the start times of nightly backups.
+    """
     unit = timedelta(hours=1) if span > timedelta(hours=47) else timedelta(minutes=1)
     return span_text(round(span / unit) * unit if span >= unit else span)

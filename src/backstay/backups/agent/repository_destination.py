@@ -1,7 +1,8 @@
-"""A copy in a repository.
+"""A backup destination that is a backstay repository.
 
-An agent opens it without an identity, makes points, and verifies them up to `intact`. If it maintains, it also drills a point of
-today and deletes old points. A maintainer opens it with an identity, so it can rebuild all points and merge runs too.
+An agent opens the repository without a private key, takes backups and verifies them up to the `intact` level. With
+`maintain = true`, it also runs a restore test on the current day's backup and deletes expired backups. A maintenance
+host has a private key, so it can also rebuild any backup and merge data files.
 """
 
 import logging
@@ -87,7 +88,7 @@ lazy from backstay.repository.points.extra_backups import tagged_as_extra
 lazy from backstay.repository.points.name_conflicts import conflicting_clusters
 lazy from backstay.repository.record.segments import read_recent
 
-# A dataclass resolves the lazy imports in its annotations, but not those behind an alias.
+# Use type aliases so that the dataclasses do not trigger these lazy imports when they evaluate their annotations.
 type _Drill = Drill | None
 type _Settings = BackupSettings
 
@@ -95,12 +96,14 @@ _log = logging.getLogger(__name__)
 REBUILT = str(Level.REBUILT)
 INTACT = str(Level.INTACT)
 _PART_BYTES = 1 << 30
-"""How many bytes are verified before the result is stored, so that an interrupted run keeps most of its work."""
+"""The number of bytes to verify before saving the results, so that an interrupted verification keeps most of its progress."""
 
 
 @dataclass(frozen=True, slots=True)
 class Tools:
-    """The tools of a copy. `drill` starts a real etcd on a point; None if no etcd is installed."""
+    """The dependencies of a repository destination. `drill` starts a real etcd from a backup, and is None if etcd is
+    not installed.
+    """
 
     clock: Clock
     entropy: Entropy
@@ -111,10 +114,11 @@ class Tools:
 
 @dataclass(frozen=True, slots=True)
 class RepositoryCopy:
-    """A configured copy.
+    """A configured repository destination.
 
-    `opened` opens the repository, with or without identities. No point stays unverified for longer than `within`. If there are
-    `others`, a point is deleted only if one of these repositories has it too, or if it is older than `promised`.
+    `opened` opens the repository, with or without private keys. `within` is the maximum time for which a backup may go
+    unverified. If `others` is not empty, a backup is deleted only if one of those repositories also has it or if it is
+    older than `promised`.
     """
 
     name: str
@@ -128,25 +132,24 @@ class RepositoryCopy:
     others: tuple[Opened, ...] = ()
     promised: timedelta = timedelta(0)
     documents: Documents | None = None
-    """The manifests and notes that this run has read so far. Each step lists them again, but fetches only the new ones."""
+    """A cache of the manifests and notes read during this run. Each step lists them again but downloads only the new ones."""
     expects_drill: bool = False
-    """Whether a drill of the new point follows its check. Then the check does not read that point."""
+    """Whether a restore test of the new backup will follow verification, in which case verification skips that backup."""
     previous_policy: Callable[[WriterState], PreviousPolicy | None] = lambda _: None
-    """The policy of this host's last check; None if it has made none."""
+    """A callback that returns the retention policy used in this host's last check, or None if there was no previous check."""
     opened_for_changes: Callable[[], AbstractContextManager[Repository]] | None = None
-    """Opens the repository with fewer requests than `opened`, to add a batch."""
+    """A lighter alternative to `opened` that makes fewer storage requests, used to add an archive batch."""
     full_because: str = ""
-    """Why the next backup must not use any file of an earlier one."""
+    """The reason why the next backup must be a full backup that does not reuse existing files."""
     location: str = ""
 
     @property
     def cluster(self) -> str:
-        """The name of the cluster."""
         return self.settings.cluster
 
     @contextmanager
     def open(self) -> Iterator[OpenRepositoryCopy]:
-        """Open the repository. Raises the errors of opening a repository."""
+        """Open the repository. Errors from opening it are propagated."""
         with self.opened() as repository:
             repository.documents = self.documents
             state = self.state_of(repository)
@@ -156,7 +159,7 @@ class RepositoryCopy:
 
 
 class OpenRepositoryCopy:
-    """An open repository."""
+    """An open repository destination."""
 
     def __init__(self, copy: RepositoryCopy, repository: Repository, state: WriterState) -> None:
         self._copy = copy
@@ -166,7 +169,9 @@ class OpenRepositoryCopy:
         self._new_point = ""
 
     def newest(self, now: datetime) -> datetime | None:
-        """Only backups of this host's own history count: those in its lineage, or else those with its signature."""
+        """Return the time of the newest backup in this host's backup lineage or, if it has no lineage, of the newest
+        backup that this host signed.
+        """
         cluster = self._copy.cluster
         lineage = self._state.lineage(cluster)
         heads = read_heads(self._repository, now, cluster, lineage).newest
@@ -176,7 +181,7 @@ class OpenRepositoryCopy:
         return newest_time(Heads(heads), now)
 
     def breaks(self) -> tuple[Finding, ...]:
-        """The breaks about which nobody has decided."""
+        """Return findings for the history breaks that the operator has not yet resolved."""
         copy = self._copy
         configured = copy.settings.configured
         former = () if configured is None else self._state.last_backups(copy.cluster).under_former_names(configured)
@@ -186,15 +191,17 @@ class OpenRepositoryCopy:
         return (*findings, *unheld_findings(self._ledger, self._state.last_backups(copy.cluster), copy.name))
 
     def released(self) -> Collection[str]:
-        """The ids of the backups that a person has given up."""
+        """Return the IDs of the backups that the operator has released from a retention hold."""
         return released_backups(self._repository)
 
     def key_counts(self, since: datetime) -> list[KeyCount]:
-        """The counts of keys in the backups after `since`."""
+        """Return the etcd key counts of the backups taken after `since`."""
         return list(self._ledger.counts_since(since))
 
     def extra_backups(self, since: datetime) -> list[ExtraBackup]:
-        """The extra backups of this host's history from `since` on, oldest first. The record has their revisions without a key."""
+        """Return the extra backups in this host's lineage since `since`, oldest first. They are read from the audit
+        log, which lists their revisions without requiring a decryption key.
+        """
         lineage = self._state.lineage(self._copy.cluster)
         tagged = tagged_as_extra(self._repository) if self._repository.format == FORMAT_1 else frozenset()
         own = self._own_label()
@@ -211,7 +218,7 @@ class OpenRepositoryCopy:
         ]
 
     def _own_label(self) -> str:
-        """The name of this host in the repository; empty without a trusted key."""
+        """Return this host's label in the repository, or an empty string if the host has no trusted signing key."""
         key = outcome(self._state.signing_key)
         own = self._repository.trust.writer(key.public) if isinstance(key, SigningKey) else None
         return "" if own is None else own.label
@@ -243,7 +250,7 @@ class OpenRepositoryCopy:
                 self._repository, catalogue, copy.name, copy.cluster, remembered, copy.settings.max_key_loss
             )
         except errors.BackstayError:
-            return ()  # the backup exists, and the verdict reports the error
+            return ()  # The backup succeeded, and the status check will report this error.
 
     def _has_reported_damage(self) -> bool:
         try:
@@ -252,10 +259,12 @@ class OpenRepositoryCopy:
                 return False
             return bool(damaged_points(self._repository, self._points(read_catalogue(self._repository))))
         except errors.BackstayError:
-            return True  # the backup exists, and the check reports the error
+            return True  # The backup succeeded, and verification will report this error.
 
     def check_and_mark(self, now: datetime, last: datetime | None) -> CheckResult:
-        """Verify new points, and those with the oldest verification, up to `intact`. Mark old points if this host may maintain."""
+        """Verify the new and least recently verified backups up to the `intact` level. Mark expired backups for
+        deletion if this host has maintenance permission.
+        """
         catalogue = read_catalogue(self._repository)
         facts = read_facts(self._repository)
         wrong = self._wrong_marks(catalogue, facts, now)
@@ -281,7 +290,9 @@ class OpenRepositoryCopy:
         )
 
     def _finish_check(self, check: CheckResult, now: datetime) -> CheckResult:
-        """Do what `check` has left: verify the new point, unless its drill has done that, and mark old points."""
+        """Complete a deferred `check`: verify the new backup unless the restore test already did, and mark expired
+        backups for deletion.
+        """
         catalogue, facts = read_catalogue(self._repository), read_facts(self._repository)
         new = [point for point in self._points(catalogue) if point.id == check.left_to_drill]
         is_proven = all(point.verified is not None for point in _last_verifications(new, facts, INTACT))
@@ -314,7 +325,7 @@ class OpenRepositoryCopy:
     def _verify_due(
         self, catalogue: Catalogue, facts: Sequence[Fact], now: datetime, last: datetime | None, *, but: str
     ) -> tuple[RepositoryVerification, list[Fact]]:
-        """Verify the points that are new or due, except the point `but`, and record the results."""
+        """Verify the backups that are new or due for verification, except the one with ID `but`, and record the results."""
         points = [point for point in self._points(catalogue) if point.id != but]
         checked = _last_verifications(points, facts, INTACT)
         chosen = {point.id for point in checked if point.verified is None}
@@ -334,7 +345,9 @@ class OpenRepositoryCopy:
         return verified, new_facts
 
     def maintain_own(self, point: str, check: CheckResult | None, now: datetime) -> OwnMaintenance:
-        """Drill `point`, which this host has made today, unless it is empty. Then finish `check`, and delete old points."""
+        """Run a restore test on the backup with ID `point`, which this host took today, then complete `check` and
+        delete expired backups. The test is skipped if `point` is empty.
+        """
         self._state.lend_epochs(self._repository)
         catalogue = read_catalogue(self._repository)
         result = outcome(lambda: self._drill_own_backup(catalogue, point, now))
@@ -345,7 +358,7 @@ class OpenRepositoryCopy:
         key = self._state.signing_key()
         if not self._may_maintain(key):
             return result
-        # While new backups do not restore, an old one may be the last that does.
+        # Do not delete anything while restore tests are failing, because an old backup may be the last restorable one.
         if result.drilled is None and self._has_failed_drill(catalogue, now):
             _log.info("skipping deletions in %s because the last drill failed", self._copy.name)
             expired = read_catalogue(self._repository).expired
@@ -360,7 +373,7 @@ class OpenRepositoryCopy:
         )
 
     def archived(self) -> datetime | None:
-        """The archive restores every change up to this time; None without an archive."""
+        """Return the latest time that can be restored from the change archive, or None if there is no archive."""
         self._state.lend_epochs(self._repository)
         return Timeline(self._repository, self._points(read_catalogue(self._repository))).archive_end().time
 
@@ -395,13 +408,17 @@ class OpenRepositoryCopy:
         return repository_state(self._repository, catalogue, facts, host, now)
 
     def _entries_of_other_hosts(self, now: datetime) -> tuple[Entry, ...]:
-        """The state directory has newer news about this host than the record."""
+        """Return the recent audit log entries of other hosts. This host's entries are omitted because its state
+        directory is more up to date.
+        """
         own = self._own_label()
         entries = recent_entries(self._repository, self._copy.cluster, now)
         return tuple(entry for entry in entries if not own or entry.host != own)
 
     def maintain(self, now: datetime, *, rebuild: bool, within: timedelta) -> MaintenanceResult:
-        """Rebuild the newest point, verify others with the identity, merge runs, and delete old points."""
+        """Rebuild the newest backup if requested, verify other backups using the private key, merge data files and
+        delete expired backups.
+        """
         tools = self._copy.tools
         catalogue = read_catalogue(self._repository)
         facts = list(read_facts(self._repository))
@@ -414,7 +431,7 @@ class OpenRepositoryCopy:
         recalled = self._undelete_outdated(catalogue, wrong, key)
         if recalled:
             catalogue = read_catalogue(self._repository)
-        # If every writer may maintain, the agents mark old points.
+        # If the repository has no separate roles, the agents mark expired backups themselves.
         marked = RetentionResult()
         if self._repository.trust.has_roles:
             marked = self._mark_expired(catalogue, facts, key, now)
@@ -456,7 +473,7 @@ class OpenRepositoryCopy:
     def _verify_with_identity(
         self, catalogue: Catalogue, facts: list[Fact], now: datetime, *, rebuild: bool, within: timedelta
     ) -> CheckResult:
-        """Verify the points that are due, record the results, and append them to `facts`."""
+        """Verify the backups that are due, record the results and append them to `facts`."""
         points = self._points(catalogue)
         rebuilt = RepositoryVerification((), ())
         if rebuild and points:
@@ -514,11 +531,13 @@ class OpenRepositoryCopy:
 
     def _drill_own_backup(self, catalogue: Catalogue, name: str, now: datetime) -> OwnMaintenance:
         point = next((manifest for manifest in catalogue.points if manifest.id == name), None)
-        if point is None or readable_facts(self._repository, point) is None:  # the day of its key has just ended
+        # The daily key that encrypted the backup has just expired.
+        if point is None or readable_facts(self._repository, point) is None:
             return OwnMaintenance()
         rebuilt = self._test_restore(catalogue, point)
         facts = self._record_verification(rebuilt, REBUILT if self._copy.tools.drill is None else DRILLED, now)
-        # A host without an etcd program, or without the password of the restored etcd, has proven all that it can.
+        # Downgrade warnings to notes, because a host that has no etcd binary or no password for the restored etcd has
+        # verified all that it can.
         findings = tuple(
             finding if finding.severity is Severity.ERROR else replace(finding, severity=Severity.NOTE)
             for verified in rebuilt.points
@@ -544,9 +563,10 @@ class OpenRepositoryCopy:
         return writer is not None and writer.maintains
 
     def _undelete_outdated(self, catalogue: Catalogue, wrong: WrongMarks, key: SigningKey) -> int:
-        """Bring back the points that were marked under a shorter policy. Returns their number.
+        """Unmark the backups that were marked for deletion under a shorter retention policy, and return their number.
 
-        Afterwards, the previous policy explains no further mark, whatever date that mark claims.
+        Afterwards, the previous policy is no longer accepted as a reason for any other deletion mark, regardless of the
+        mark's timestamp.
         """
         self._state.remember_marks(wrong.inherited)
         remember_policy(self._state.directory, self._copy.cluster, self._copy.retention)
@@ -591,7 +611,9 @@ class OpenRepositoryCopy:
         return wrong_marks(catalogue, kept_by, self._copy.retention, find_previous, self._state.own_marks())
 
     def _ids_held_elsewhere(self, catalogue: Catalogue) -> Collection[str] | None:
-        """The points that another repository has too. None if points may be deleted without another copy."""
+        """Return the IDs of the backups that another repository also contains, or None if there are no other
+        repositories to check before deleting.
+        """
         others = self._copy.others
         every = (*catalogue.points, *catalogue.expired, *catalogue.swept)
         own = [manifest for manifest in every if manifest.cluster == self._copy.cluster]
@@ -619,7 +641,7 @@ class OpenRepositoryCopy:
         )
 
     def _record_verification(self, verified: RepositoryVerification, wanted: str, now: datetime) -> list[Fact]:
-        """Store the results as a fact if this host has a trusted key. Returns the stored facts."""
+        """Store the verification results if this host has a signing key, and return the stored entries."""
         if not verified.points or not self._state.has_signing_key():
             return []
         key = self._state.signing_key()
@@ -636,7 +658,8 @@ class OpenRepositoryCopy:
         last: datetime | None,
     ) -> CheckResult:
         since = last or now - REBUILD_EVERY
-        # Any host may mark what the policy no longer keeps. Other marks are disputed.
+        # Any host may mark backups that have expired under the retention policy. Other deletion marks are reported as
+        # disputed.
         marks = (commit for lineage in catalogue.lineages for commit in lineage.states.marks.values())
         marked = sum(commit.time >= since and commit.cluster == self._copy.cluster for commit in marks)
         points = self._points(catalogue)
@@ -657,7 +680,9 @@ class OpenRepositoryCopy:
 
 
 def _split_by_size(points: Sequence[Manifest]) -> Iterator[list[Manifest]]:
-    """Divide the points into parts of about `_PART_BYTES`. Each part has its own stored result. There is at least one part."""
+    """Split the backups into groups of about `_PART_BYTES` so that each group's results can be saved separately. At
+    least one group is always yielded.
+    """
     part = list[Manifest]()
     seen = set[str]()
     size = 0
@@ -675,12 +700,12 @@ def _split_by_size(points: Sequence[Manifest]) -> Iterator[list[Manifest]]:
 
 
 def _summary(points: Sequence[Manifest]) -> str:
-    """The number of points and the id of the first, as text."""
+    """Format the number of backups and the ID of the first one."""
     return f"{counted(len(points), 'backup')}: {points[0].id}{', ...' if len(points) > 1 else ''}"
 
 
 def _last_verifications(points: Sequence[Manifest], facts: Sequence[Fact], level: str) -> list[Checked]:
-    """The points with the time at which each last reached `level`."""
+    """Return each backup with the time at which it was last verified to at least `level`."""
     last: dict[str, datetime] = {}
     for fact in facts:
         for point in fact.points:

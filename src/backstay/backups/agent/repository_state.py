@@ -1,4 +1,4 @@
-"""Computes the state of a repository for `status`: its newest point, and the results of verification."""
+"""Compute the status of a repository for `backstay status`: its newest backup and the verification results."""
 
 import heapq
 from collections.abc import Callable, Collection, Iterator, Sequence
@@ -30,20 +30,24 @@ _CLOCKS_DIFFER = timedelta(minutes=10)
 
 
 def is_in_future(time: datetime, now: datetime) -> bool:
-    """Whether a backup of this `time` was made by a wrong clock, so that its age is unknown. Clocks may differ a little."""
+    """Check whether a backup's timestamp is too far in the future to be explained by normal clock skew, which makes its
+    age unknown.
+    """
     return time - now > _CLOCKS_DIFFER
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HostView:
-    """What the host that asks adds to the state of one cluster. `name` is the repository as the user types it."""
+    """The host-specific inputs for computing a cluster's status in a repository. `name` is the repository as the user
+    specifies it.
+    """
 
     name: str
     cluster: str
     max_key_loss: float
     remembered: Sequence[LastBackup]
     spare_lineages: Collection[str]
-    """The backups of a spare machine must not hide that those of this host have stopped."""
+    """The backup lineages of spare machines. They are excluded so that they do not hide that this host's backups have stopped."""
     breaks: Sequence[Finding]
     recent: Sequence[Entry]
     upkeep: Upkeep | None
@@ -52,7 +56,7 @@ class HostView:
 def repository_state(
     repository: Repository, catalogue: Catalogue, facts: Sequence[Fact], host: HostView, now: datetime
 ) -> CopyState:
-    """The state of one cluster's backups. Raises the errors of the storage."""
+    """Return the status of one cluster's backups in a repository. Storage errors are propagated."""
     points = [point for point in catalogue.points if point.cluster == host.cluster]
     own = [point for point in points if point.lineage not in host.spare_lineages]
     corrupt = corrupt_points(repository, points, facts)
@@ -103,10 +107,10 @@ def latest_of(
     extra: Collection[str] = (),
     corrupt: Collection[str] = (),
 ) -> Latest:
-    """The newest of `points` (oldest first), and the last results among the recorded verifications.
+    """Return the newest backup in `points` (sorted oldest first) and the latest recorded verification results.
 
-    The `extra` backups must not hide that the scheduled ones have stopped, nor make the other copies look late. A `corrupt` backup
-    is neither the newest nor a verified one.
+    `extra` backups are ignored so that they do not hide missed scheduled backups or make other destinations appear to
+    lag. `corrupt` backups are not counted as newest or as verified.
     """
     heads = Heads.of(points)
     own = [(fact, point) for fact in facts for point in fact.points if point.lineage in heads.lineages]
@@ -132,7 +136,7 @@ def latest_of(
     drill = max(reversed(drills), key=lambda both: both[0].time, default=None)
     past = [point for point in points if not is_in_future(point.time, now) and point.id not in extra]
     dated = Heads.of([point for point in past if not point.assessment.is_stale and point.id not in corrupt]).newest
-    # A backup that nobody has checked, such as that of a file, ends no warning.
+    # A backup that was not assessed, such as one taken from a file, does not clear an earlier warning.
     checked = [point for point in past if point.assessment.readable is not Answer.UNKNOWN]
     shown = checked if checked and Answer.NO in checked[-1].assessment else past
     return Latest(
@@ -154,56 +158,57 @@ def _verified(fact: Fact, point: PointFact) -> Verified:
 
 
 def recent_entries(repository: Repository, cluster: str, now: datetime) -> tuple[Entry, ...]:
-    """The entries of the record that may still count for the verdict; none if the record cannot be read."""
+    """Return the audit log entries that are recent enough to affect the status, or an empty tuple if the log cannot be read."""
     try:
         return read_recent(repository, cluster, now - report_lifetime(timedelta.max))
     except errors.BackstayError:
-        return ()  # the backups do not depend on the record
+        return ()  # Backups do not depend on the audit log.
 
 
 def newest_time(heads: Heads, now: datetime) -> datetime | None:
-    """The time of the newest point. Points with a time in the future count only if there are no others."""
+    """Return the time of the newest backup. Backups dated in the future are considered only if there are no others."""
     times = [manifest.time for manifest in heads.newest]
     return max((time for time in times if time <= now), default=max(times, default=None))
 
 
 # --- the newest backups ---
-#
-# Finds the newest backup without reading all manifests.
-#
-# An agent uses this to decide whether a backup is due. The chain of older manifests is not checked here, but by verification.
+# The functions below find the newest backup without reading all manifests, so that an agent can decide whether a backup
+# is due. They do not validate the chain of older manifests, which is left to verification.
 
 
 _MAX_SCANNED = 1000
-"""How many manifests of a lineage to read at most. The newest ones may belong to maintenance, and not to a backup."""
+"""The maximum number of manifests to read per backup lineage. More than one may be needed because the newest manifests
+can be maintenance commits rather than backups.
+"""
 
 _NO_HEAD = (*BROKEN, errors.ObjectMissing)
 
 
 @dataclass(frozen=True, slots=True)
 class Heads:
-    """The newest backup of each lineage, oldest first."""
+    """The newest backup of each backup lineage, ordered from oldest to newest."""
 
     newest: tuple[Manifest, ...]
 
     @classmethod
     def of(cls, points: Sequence[Manifest]) -> Heads:
-        """Select the heads from `points`, which are sorted from old to new."""
+        """Select the newest backup of each lineage from `points`, which must be sorted oldest first."""
         last = {point.lineage: point for point in points}
         return cls(tuple(sorted(last.values(), key=lambda manifest: manifest.time)))
 
     @property
     def lineages(self) -> frozenset[str]:
-        """The ids of the lineages."""
+        """The IDs of the backup lineages."""
         return frozenset(manifest.lineage for manifest in self.newest)
 
 
 def read_heads(repository: Repository, now: datetime, cluster: str = "", lineage: str = "") -> Heads:
-    """Read the newest head of `cluster` (empty for all) that is not after `now`, and those after `now`.
+    """Return the newest lineage head of `cluster` that is not after `now`, plus any heads dated after `now`. An empty
+    `cluster` matches all clusters.
 
-    All lineages are read backwards together, unless one `lineage` is named. So the commits that have followed the end of an old
-    lineage for months are not read.
-    Damaged manifests are skipped. Raises `RepositoryNewer`, and the store's own errors.
+    Unless `lineage` is given, all lineages are read backwards in a single merged pass, which avoids reading the months
+    of maintenance commits that can follow an old lineage's last backup. Corrupt manifests are skipped. Raises
+    `RepositoryNewer` and storage errors.
     """
     listed = listed_manifests(repository, f"{lineage}/" if lineage else "")
     tagged = cache(partial(tagged_as_extra, repository))
@@ -220,12 +225,14 @@ def read_heads(repository: Repository, now: datetime, cluster: str = "", lineage
 def _back_to_head(
     repository: Repository, lineage: str, sequences: Sequence[int], tagged: Callable[[], Collection[str]]
 ) -> Iterator[Manifest]:
-    """The last maintenance commits of a lineage, newest first, and then its newest backup that is neither stale nor extra."""
+    """Yield a lineage's trailing maintenance commits, newest first, followed by its newest backup that is neither stale
+    nor an extra backup.
+    """
     for sequence in reversed(sequences[-_MAX_SCANNED:]):
         try:
             manifest = read_manifest(repository, lineage, sequence, None)
         except _NO_HEAD:
-            continue  # verification reports damage; it must not prevent a new backup
+            continue  # Corruption is reported by verification and must not prevent a new backup.
         if manifest.kind != BACKUP:
             yield manifest
         elif manifest.public.extra or (manifest.format == FORMAT_1 and manifest.id in tagged()):
@@ -236,19 +243,20 @@ def _back_to_head(
 
 
 def corrupt_points(repository: Repository, points: Sequence[Manifest], facts: Sequence[Fact]) -> frozenset[str]:
-    """Return the IDs of those `points` that have a corrupt file or have failed verification. Raises the errors of the storage.
+    """Return the IDs of the backups in `points` that have a corrupt file or failed verification. Storage errors are
+    propagated.
 
-    Such backups stay listed, but count neither for the schedule nor for the RPO.
+    These backups are still listed, but are ignored for scheduling and for the RPO.
     """
     damaged = {point.id for point in damaged_points(repository, points)} | lost_points(repository, points)
     return frozenset(damaged | failed_verification(facts)) & {point.id for point in points}
 
 
 def failed_verification(facts: Sequence[Fact]) -> set[str]:
-    """Return the IDs of the backups whose data has failed a verification or a drill, and has not passed that check since.
+    """Return the IDs of the backups that failed a verification or restore test and have not passed it since.
 
-    A drill counts if the restore failed, or if etcd started and served different data. If etcd did not start, the etcd binary or
-    the host may be at fault.
+    A restore test counts as failed only if the restore failed or etcd started and served different data. If etcd did
+    not start, the fault may lie with the etcd binary or the host.
     """
     failed_level: dict[str, int] = {}
     for fact in facts:

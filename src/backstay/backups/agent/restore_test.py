@@ -1,7 +1,7 @@
-"""Restores the cluster that a run has just read, from a backup in a temporary repository: for `run --test` without a drill.
+"""Test a backup and restore in a temporary repository, for `run --test` when no drill is performed.
 
-An agent cannot read its own repositories, because it has no identity. So this repository has new keys, and is deleted with the
-snapshot.
+An agent has no private key and cannot read its own repositories, so the temporary repository uses newly generated keys.
+It is deleted together with the snapshot.
 """
 
 import random
@@ -27,7 +27,9 @@ _NAME = "test"
 
 
 def restore_as_test(source: ReadCluster, tools: Tools) -> RestoredPoint:
-    """Back up `source`, verify the backup, and restore it to a file without a name. Raises the errors of all these steps."""
+    """Back up `source` to a temporary repository, verify the backup and restore it to an anonymous file. Errors from
+    any step are propagated.
+    """
     directory = source.scratch / _NAME
     operator = identity_of(tools.entropy(32))
     disk = LocalDisk()

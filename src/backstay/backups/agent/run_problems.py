@@ -1,7 +1,8 @@
-"""Whatever backstay.toml promises and a run could not keep is a trouble. It shows in `status` and the metrics, and causes alerts.
+"""Collect the problems for each alert topic. A problem is any requirement in backstay.toml that a run could not meet;
+it appears in `status` and the metrics, and triggers an alert.
 
-The functions `of_...` find the troubles of one topic of `alerts` in the report of a run, or in the verdict after it. None means
-that the run has no news. Each finding names its alert in its declaration, with a `Route`.
+Each `of_...` function extracts the problems for one topic from a run's report or from the resulting status, and returns
+None if the run has no new information on that topic. Each finding declares its alert with a `Route`.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -48,13 +49,15 @@ lazy from backstay.repository.notes.turns import Heartbeat
 
 Problems = Iterator[Problem]
 INTERRUPTED = errors.Interrupted.kind.code
-"""The code of a run that has ended during its maintenance."""
+"""The problem code for a run that was interrupted during maintenance."""
 _ALERT_OF = {CHECKS: Alert.CHECKS, MAINTENANCE: Alert.CHECKS, PROMISES: Alert.PROMISES, RETENTION: Alert.RETENTION}
-"""The alerts that have news only after a backup or a check. Meanwhile, the verdict reports their findings."""
+"""The alerts that are updated only after a backup or verification, by topic. In between, their findings are reported by
+the general status alert.
+"""
 
 
 def of_backups(report: AgentReport) -> ProblemSet | None:
-    """The backups that a run could not make."""
+    """Return the backup failures of a run, or None if no backup was due."""
 
     def problems() -> Problems:
         if report.source_failure is not None:
@@ -69,7 +72,7 @@ def of_backups(report: AgentReport) -> ProblemSet | None:
 
 
 def of_breaks(report: AgentReport) -> ProblemSet | None:
-    """The breaks about which nobody has decided."""
+    """Return the unresolved history breaks that a run found, or None if it did not store a backup."""
     saved = {outcome.name: outcome.findings for outcome in report.outcomes if outcome.stored is not None}
     return _of_breaks(saved, report.copies, report.started) if saved else None
 
@@ -83,7 +86,9 @@ def _of_breaks(checked: Mapping[str, Iterable[Finding]], copies: Iterable[str], 
 
 
 def _with_events(copies: Mapping[Finding, str], now: datetime) -> Problems:
-    """The problem of each finding, in the words of its event. An alert leaves the host, so it names no namespace."""
+    """Yield a `Problem` for each finding, using the description of its data loss event if it has one. Namespace names
+    are omitted because alerts leave the host.
+    """
     events = {finding: event for event in find_events(copies) for finding in event.kept}
     for finding, copy in copies.items():
         problem = Problem.of_finding(finding, copy)
@@ -95,13 +100,13 @@ def _with_events(copies: Mapping[Finding, str], now: datetime) -> Problems:
 
 
 def of_promises(report: AgentReport, promised: Promised) -> ProblemSet | None:
-    """What the new backups lack, and drills that took too long."""
+    """Return the requirements that the new backups do not meet, including restore tests that exceeded the RTO."""
     drills = ((report.memory.of(name).levels.get(str(Level.REBUILT)), name) for name in report.copies)
     _, drilled_last = max(((time, name) for time, name in drills if time is not None), default=(None, ""))
 
     def problems(outcome: CopyOutcome) -> Problems:
         yield from _finding_problems(outcome.name, _broken_promises(outcome.findings))
-        if outcome.name == drilled_last:  # as in the verdict, the newest drill counts
+        if outcome.name == drilled_last:  # Only the most recent restore test counts, as in `backstay status`.
             seconds = report.memory.of(outcome.name).rebuilt_seconds
             yield from _finding_problems(outcome.name, _slow_restore(seconds, promised))
 
@@ -120,7 +125,7 @@ def _slow_restore(seconds: float | None, promised: Promised) -> Iterator[Finding
 
 
 def of_checks(report: AgentReport) -> ProblemSet | None:
-    """The verifications and drills that have failed."""
+    """Return the verification and restore test failures of a run."""
 
     def problems(outcome: CopyOutcome) -> Problems:
         yield from _error_problems(outcome.name, outcome.check_failure)
@@ -133,7 +138,9 @@ def of_checks(report: AgentReport) -> ProblemSet | None:
 
 
 def of_retention(report: AgentReport) -> ProblemSet | None:
-    """Why expired backups stay, and backups that leave although they should stay."""
+    """Return the retention problems of a run: expired backups that were not deleted, and backups that were removed
+    although they should be kept.
+    """
 
     def problems(outcome: CopyOutcome) -> Problems:
         yield from _finding_problems(outcome.name, _routed_to(Alert.RETENTION, outcome.findings))
@@ -143,7 +150,7 @@ def of_retention(report: AgentReport) -> ProblemSet | None:
 
 
 def of_maintenance(report: MaintenanceReport) -> ProblemSet:
-    """What a maintainer could not do, or has found."""
+    """Return the failures and findings of a maintenance run as alert problems."""
 
     def problems() -> Problems:
         for outcome in report.outcomes:
@@ -159,23 +166,25 @@ def of_maintenance(report: MaintenanceReport) -> ProblemSet:
 
 
 def of_error(problem: errors.BackstayError) -> ProblemSet:
-    """The trouble of a run that `problem` has ended."""
+    """Return the alert problem for a run that was aborted by the error `problem`."""
     return ProblemSet.of([Problem.of_error(problem)])
 
 
 def of_failed_run(finding: Finding, copies: Iterable[str]) -> ProblemSet:
-    """The trouble of a run that could not report anything about the `copies`."""
+    """Return the alert problem for a run that failed before it could check the destinations in `copies`."""
     return ProblemSet.of([Problem(code=finding.code, evidence=finding.evidence, remedy=finding.remedy)], copies)
 
 
 def of_interruption(copies: Iterable[str]) -> ProblemSet:
-    """The trouble of a run that has ended during its maintenance."""
+    """Return the alert problem for a run that was interrupted during maintenance."""
     evidence = "the run was interrupted during a restore test or while deleting expired backups"
     return ProblemSet.of([Problem(code=INTERRUPTED, evidence=evidence, remedy=RUN_KILLED.remedy)], copies)
 
 
 def of_silent_hosts(heartbeats: Iterable[Heartbeat], repositories: Sequence[str]) -> ProblemSet:
-    """The trouble with the hosts that have sent no heartbeat to these `repositories` after these."""
+    """Return an alert problem for each host that has stopped sending heartbeats. `heartbeats` contains the last
+    heartbeat of each such host.
+    """
 
     kit = f"recovery-{repositories[0]}.txt" if repositories else "recovery-kit.txt"
 
@@ -188,7 +197,9 @@ def of_silent_hosts(heartbeats: Iterable[Heartbeat], repositories: Sequence[str]
 
 
 def of_verdict(status: ClusterStatus, open_topics: Collection[Topic], reported: Collection[str]) -> ProblemSet:
-    """The troubles of the verdict that no other alert covers. Those whose keys are in `told` stay until they end."""
+    """Return the problems in `status` that no other alert covers. Problems whose keys are in `told` have already been
+    alerted and are kept until they are resolved.
+    """
     is_failing = BACKUPS in open_topics or any(_routed_to(Alert.BACKUPS, status.findings))
     open_alerts = {Alert.ARCHIVE if topic is STALLED_ARCHIVE else _ALERT_OF.get(topic) for topic in open_topics}
 
@@ -196,7 +207,8 @@ def of_verdict(status: ClusterStatus, open_topics: Collection[Topic], reported: 
         route = route_of(problem.code)
         if route.alert not in (Alert.VERDICT, *_ALERT_OF.values()):
             return False
-        if problem.code == RPO_BREACHED.code and status.is_silenced:  # the alert that explains it may be deferred
+        # Always report an RPO violation during a silence, because the alert for its cause may be deferred.
+        if problem.code == RPO_BREACHED.code and status.is_silenced:
             return True
         is_explained = is_failing or not open_alerts.isdisjoint(route.explained_by)
         return problem.key in reported or route.is_urgent or not is_explained
@@ -207,7 +219,9 @@ def of_verdict(status: ClusterStatus, open_topics: Collection[Topic], reported: 
 
 
 def of_unsaved_changes(status: ClusterStatus) -> ProblemSet | None:
-    """The changes that no repository has. A backup does not end this trouble: only an archive that works again does."""
+    """Return the alert problem for changes that have not been archived to any repository. It is resolved only when
+    archiving resumes, not by a backup.
+    """
     for finding in status.findings:
         if finding.code == CHANGES_UNSAVED.code:
             is_accepted = finding.severity is Severity.NOTE
@@ -216,38 +230,44 @@ def of_unsaved_changes(status: ClusterStatus) -> ProblemSet | None:
 
 
 def of_held_breaks(status: ClusterStatus) -> ProblemSet:
-    """The breaks in the verdict. Since the last backup, another host may have found one, or a person may have accepted one."""
+    """Return the history breaks in `status`. Since the last backup, another host may have detected a break or the
+    operator may have acknowledged one.
+    """
     read = {copy.name: copy.state.breaks for copy in status.copies if copy.state is not None}
     return _of_breaks(read, (copy.name for copy in status.copies), status.now)
 
 
 def problems_of(status: ClusterStatus) -> list[Problem]:
-    """The troubles of the verdict, in the form that alerts have."""
+    """Convert the warnings and errors in `status` to `Problem` objects for alerting."""
     return list(_with_events({finding: status.repository_of(finding) for finding in status.problems}, status.now))
 
 
 def failing_copies(state: Path, cluster: str, copies: Collection[str]) -> Collection[str]:
-    """The copies with a trouble whose end this host learns only from a backup of its own."""
+    """Return the destinations that have an open problem that this host can resolve only by taking a backup itself."""
     names = {own.copy for own in open_problems(state, cluster, (BACKUPS, BREAKS, CHECKS, PROMISES, RETENTION))}
     return copies if "" in names else names
 
 
 def copies_to_recheck(state: Path, cluster: str) -> frozenset[str]:
-    """The copies that are checked after each backup, so that the end of their trouble is noticed soon."""
+    """Return the destinations to verify after every backup, so that their open alerts are resolved promptly."""
     return frozenset(problem.copy for problem in open_problems(state, cluster, (CHECKS, PROMISES, RETENTION)))
 
 
 def host_problems(
     state: Path, cluster: str, plain_copies: Collection[str], source_problem: str, *, is_running: bool
 ) -> tuple[Problem, ...]:
-    """The open problems that only this host knows. The verdict finds the others in the storages, where they may have ended.
+    """Return the open problems that are known only to this host. Other problems are read from storage, where they may
+    already have been resolved.
 
-    `source_problem` is the code with which the last reading of etcd has failed; the verdict has that as a failed attempt.
+    `source_problem` is the error code of the last failed read from etcd. It is excluded because the status already
+    reports it as a failed attempt.
     """
     of_runs = (RUN_KILLED.code, UNIT_FAILED.code, DELETION_REFUSED.code, *(() if is_running else (INTERRUPTED,)))
 
     def is_unrecorded(own: Problem) -> bool:
-        """A repository records the results of its checks, but not what has hindered them."""
+        """Check whether a problem is not recorded in the repository, which stores verification results but not the
+        errors that prevented verification.
+        """
         is_promise = route_of(own.code).alert is Alert.PROMISES
         return is_promise or own.code in errors.catalogue() or own.code in of_runs or own.copy in plain_copies
 

@@ -1,8 +1,9 @@
-"""Retention in scheduled runs: an agent marks expired backups; a maintainer merges runs and sweeps old marked backups.
+"""Apply retention during scheduled runs. An agent marks expired backups for deletion, and a maintenance host merges
+data files and prunes the marked backups.
 
-If a plan looks like a mistake, the guards stop it, and a finding asks a person to check it. The guard against many deletions
-does not stop a run, because many backups expire at once after a pause. Instead, each run marks at most a fifth of all backups,
-the oldest first.
+If a retention plan looks like a mistake, safety checks block it and a finding asks the operator to review it. The
+mass-deletion check is an exception, because many backups expire at once after a pause. Instead, each run marks at most
+a fifth of the backups, oldest first.
 """
 
 import logging
@@ -34,20 +35,22 @@ from backstay.telemetry import Progress
 
 _log = logging.getLogger(__name__)
 HEAD_LEVEL = "intact"
-"""The level that the newest point needs before older ones are marked. An agent has no identity, so it cannot verify more."""
+"""The verification level that the newest backup must reach before older backups are marked for deletion. An agent
+cannot verify beyond this level because it has no private key.
+"""
 _BUSY = (errors.LeaseHeld, errors.RetentionChanged)
-"""These errors mean that another host is doing the same work. The next run tries again."""
+"""Errors that indicate that another host is applying retention concurrently. The next run retries."""
 
 
 @dataclass(frozen=True, slots=True)
 class RetentionResult:
-    """The number of changes, the freed bytes, and the problems."""
+    """The result of a retention step: the number of changes, the bytes freed and any findings."""
 
     count: int = 0
     freed_bytes: int = 0
     findings: tuple[Finding, ...] = ()
     points: int = 0
-    """How many backups a sweep has deleted. Its `count` is that of the objects."""
+    """The number of backups that pruning deleted. For pruning, `count` is the number of deleted repository files."""
     waiting: tuple[tuple[str, str], ...] = ()
     refusals: tuple[Finding, ...] = ()
 
@@ -64,12 +67,13 @@ def mark(
     state: WriterState,
     copied: Collection[str] | None = None,
 ) -> RetentionResult:
-    """Mark the points of `cluster` that `policy` no longer keeps, and drop the history of old ones.
+    """Mark the expired backups of `cluster` for deletion according to `policy`, and remove the revision history from
+    old backups.
 
-    If `copied` is given, only these points are changed.
+    If `copied` is given, only the backups with those IDs are affected.
     """
 
-    # This host can decrypt only the points of today, so the plan does not have the number of keys in older points.
+    # This host can decrypt only today's backups, so the plan does not include the key counts of older backups.
     plan = make_plan(
         repository,
         catalogue,
@@ -106,7 +110,7 @@ def mark(
 def recall(
     repository: Repository, catalogue: Catalogue, points: Sequence[Manifest], key: SigningKey, *, clock: Clock
 ) -> RetentionResult:
-    """Remove the marks of `points`, which the policy keeps since it has changed."""
+    """Remove the deletion marks from `points`, which are retained again after a policy change."""
     try:
         undelete(repository, catalogue, points, "the retention rules keep it now", key, now=clock.now(), clock=clock)
     except _BUSY as problem:
@@ -127,7 +131,7 @@ def merge(
     epoch: EpochKey | None = None,
     state: WriterState,
 ) -> RetentionResult:
-    """Merge the runs between kept points, and remember which merged runs are proven."""
+    """Merge the data files between retained backups, and record which merged files have been verified."""
     try:
         merged = retention_merge.merge(
             repository,
@@ -160,7 +164,7 @@ def sweep(
     copied: Collection[str] | None = None,
     confirmed: Collection[str] = (),
 ) -> RetentionResult:
-    """Delete points that were marked long enough ago. `policy` is checked again, because any agent can mark points."""
+    """Delete the backups whose deletion marks are old enough. `policy` is checked again because any agent can mark backups."""
     try:
         policies = [retention_sweep.ClusterPolicy(policy, cluster, copied)]
         swept = retention_sweep.sweep(

@@ -1,13 +1,15 @@
-"""One run of the agent: it reads the cluster once and makes every backup that is due. It needs no identity.
+"""A single run of the backup agent, which reads the cluster once and takes every backup that is due. No private key is
+required.
 
-    decide    find the copies that are `due`; a place is asked for its newest backup if this host has no record of it
-    reach     ask the due places first: if none needs a backup, or none answers, the cluster is not read
-    claim     if other hosts back up the cluster too, take the turn, or leave it to one of them
-    read      read the source once, and close the connection to it before anything is sent
-    store     make one backup at every place, independently
-    check     every few hours, verify backups and mark old ones
+1. Determine which destinations are due. A destination with no local history is queried for its newest backup.
+2. Contact those destinations. If none needs a backup or none responds, the cluster is not read.
+3. If other hosts also back up the cluster, claim the backup or leave it to one of them.
+4. Read the source once, and close the connection before uploading anything.
+5. Write a backup to each destination independently.
+6. Every few hours, verify backups and mark expired ones for deletion.
 
-If a place fails, the report has its error, and the run continues. `due` says when it is tried again.
+If a destination fails, its error is added to the report and the run continues. The `due` module decides when to retry
+it.
 """
 
 import logging
@@ -32,21 +34,25 @@ lazy from backstay.backups.agent.destination import CheckResult, Copy, OwnMainte
 
 _log = logging.getLogger(__name__)
 _CHECKS_EARLY = 10
-"""With a schedule, a check may come a tenth of its interval early, because runs start a little late."""
+"""With a cron schedule, verification may run up to a tenth of its interval early, because scheduled runs start slightly late."""
 _SAME_POINT = 20
-"""If the newest backup is later than this host's own by more than a twentieth of the interval, another host made it."""
+"""A backup is attributed to another host if it is newer than this host's last backup by more than a twentieth of the
+backup interval.
+"""
 _ROUNDS_WITHOUT_OWN = 4
-"""If other hosts make the backups, a host still makes one itself after four times `check_every`, or when each has had a turn."""
+"""Even if other hosts are taking the backups, a host takes its own after this many `check_every` intervals or after
+every host has had a turn, whichever is later.
+"""
 _SEVERE = (ExitStatus.TAMPERED, ExitStatus.VERIFICATION_FAILED)
-"""Errors of one copy that decide the exit status, although other copies succeeded."""
+"""Exit statuses that apply to the whole run if any destination fails with them, even if the other destinations succeeded."""
 
 
 @dataclass(frozen=True, slots=True)
 class CopyOutcome:
-    """The result of one copy in this run: its point, or the failure that prevented it.
+    """The result for one destination in a scheduled run: the new backup, or the error that prevented it.
 
-    `seconds` is the time from the start of reading until the point existed. It does not include waiting for other
-    copies.
+    `seconds` is the time from the start of reading etcd until the backup was stored. It does not include waiting for
+    other destinations.
     """
 
     name: str
@@ -59,27 +65,28 @@ class CopyOutcome:
 
     @property
     def findings(self) -> tuple[Finding, ...]:
-        """The findings about the new point, and about the older points that were verified."""
+        """The findings for the new backup and for the older backups that were verified."""
         parts = (self.stored, self.check, self.maintenance)
         return tuple(finding for part in parts if part is not None for finding in part.findings)
 
     @property
     def has_open_problem(self) -> bool:
-        """Whether the backup has failed, or has a warning."""
+        """Whether the backup failed or produced a warning."""
         return self.failure is not None or any(finding.severity > Severity.NOTE for finding in self.findings)
 
     @property
     def later_failures(self) -> tuple[errors.BackstayError, ...]:
-        """The errors of verifying, drilling and deleting."""
+        """The errors from the steps after the backup: verification, restore test and deletion."""
         own = self.maintenance or OwnMaintenance()
         return tuple(filter(None, (self.check_failure, own.drill_failure, own.delete_failure)))
 
 
 @dataclass(frozen=True, slots=True)
 class AgentReport:
-    """The result of a run. `due` has the reason for each copy that was due. `next_start` is when the next run is due.
+    """The result of a scheduled run. `due` maps each destination that was due to the reason, and `next_start` is when
+    the next run is due.
 
-    `copies` are all copies of the cluster, including those that were not due.
+    `copies` lists all of the cluster's destinations, including those that were not due.
     """
 
     cluster: str
@@ -92,17 +99,17 @@ class AgentReport:
     memory: RunMemory
     copies: tuple[str, ...]
     turn_of: str = ""
-    """The host to which this run has left a due backup."""
+    """The name of the other host that is taking the due backup instead of this one, if any."""
     extra: tuple[CopyOutcome, ...] = ()
-    """The results of an extra backup after a deletion."""
+    """The results of an extra backup that was triggered by a deletion."""
     with_new_changes: tuple[str, ...] = ()
     """The repositories in which this run has archived changes."""
     restarts: tuple[CopyOutcome, ...] = ()
-    """The extra backup with which the archive of a timer has begun again."""
+    """The results of the extra backup that was taken to restart timer-based archiving."""
 
     @property
     def has_verified_backup(self) -> bool:
-        """Whether a copy got a backup that was then verified without an error."""
+        """Whether a backup was stored and then verified without errors at one or more destinations."""
         return any(
             outcome.stored is not None
             and outcome.check is not None
@@ -114,12 +121,12 @@ class AgentReport:
 
     @property
     def has_saved(self) -> bool:
-        """Whether any copy got a point."""
+        """Whether a backup was stored at any destination."""
         return any(outcome.stored is not None for outcome in self.outcomes)
 
     @property
     def exit_status(self) -> ExitStatus:
-        """The status of the worst failure; 3 if some copies have their point and others do not."""
+        """The exit status of the most severe failure, or 3 if the backup succeeded at only some destinations."""
         if self.source_failure is not None:
             return self.source_failure.kind.exit_status
         failures = [outcome.failure for outcome in self.outcomes if outcome.failure is not None]
@@ -140,9 +147,10 @@ class AgentReport:
 
 @dataclass(frozen=True, slots=True)
 class AgentPlan:
-    """The plan of a run at `now`.
+    """The plan for a scheduled run at time `now`.
 
-    `due` has the copies that would get a point, each with the reason. `timeout` is the longest time to wait for them.
+    `due` maps each destination that needs a backup to the reason, and `timeout` is the maximum time to wait for those
+    destinations.
     """
 
     now: datetime
@@ -154,20 +162,21 @@ class AgentPlan:
     triggers: Triggers
     turn_of: str = ""
     is_extra_due: bool = False
-    """Whether a deletion needs an extra backup."""
+    """Whether an extra backup is needed because of a deletion in the cluster."""
 
     @property
     def next_start(self) -> datetime:
-        """When the next run is due."""
+        """The time at which the next run is due."""
         return min((plan.start for plan in self.plans.values()), default=self.now)
 
 
 class Agent[Source]:
-    """Makes the backups of one cluster. `open_source` reads the cluster once; its block ends when all copies are done.
+    """The backup agent for one cluster.
 
-    `find_triggers` looks for what has outdated the last backups in the named copies.
-    `before_work` is called if a backup is due. The copies in `recheck` are checked after their backup, even if no check is due.
-    With `defers_checks`, a person waits only for the backups, and the next scheduled run checks them.
+    `open_source` returns a context manager that reads the cluster once and stays open until all destinations are done.
+    `find_triggers` detects changes that make the given destinations' last backups outdated. `before_work` is called if
+    a backup is due. Destinations in `recheck` are verified after their backup even if verification is not due. If
+    `defers_checks` is true, verification is left to the next scheduled run so that the user waits only for the backups.
     """
 
     def __init__(
@@ -196,7 +205,9 @@ class Agent[Source]:
         self._workers = workers
 
     def plan(self, memory: RunMemory, *, at_once: bool = False) -> AgentPlan:
-        """Find the copies that are due now. Changes nothing. If `memory` has no run for a place, the place is asked."""
+        """Determine which destinations are due, without changing anything. Destinations that have no runs in `memory`
+        are queried for their newest backup.
+        """
         now = self._clock.now()
         memory, unreachable = self._ask_unknown_copies(memory, now)
         triggers = Triggers(is_requested=at_once)
@@ -205,7 +216,9 @@ class Agent[Source]:
         return self._decide(memory, triggers, now, unreachable)
 
     def run(self, memory: RunMemory, *, at_once: bool = False) -> AgentReport:
-        """Make every backup that is due. With `at_once`, every place gets a backup now and verifies its new ones."""
+        """Take every backup that is due. If `at_once` is true, back up to every destination immediately and verify the
+        new backups.
+        """
         began = self._clock.monotonic()
         plan = self.plan(memory, at_once=at_once)
         outcomes: dict[str, CopyOutcome] = {}
@@ -260,7 +273,9 @@ class Agent[Source]:
         began: float,
         read_from: float,
     ) -> errors.BackstayError | None:
-        """Read the cluster once, store it in these copies, and add their `outcomes`. Returns the error of reading, if any."""
+        """Read the cluster once, write the backup to the named destinations and add the results to `outcomes`. Returns
+        the error if the cluster could not be read.
+        """
         try:
             with self._open_source() as source:
                 saved: dict[str, CopyOutcome] = {}
@@ -292,9 +307,10 @@ class Agent[Source]:
         return {name: memory.of(name) for name in self._copies}
 
     def _ask_due_copies(self, plan: AgentPlan) -> tuple[AgentPlan, dict[str, CopyOutcome]]:
-        """Ask the due places for their newest point.
+        """Query the due destinations for their newest backup.
 
-        Returns the plan without the places that another host has served, and the outcomes of places that did not answer.
+        Returns the plan without the destinations that another host has already backed up, and a failed outcome for each
+        destination that did not respond.
         """
         answers = self._workers.work(
             {name: self._newest_job(name, plan.now) for name in plan.due}, self._promised.reach.total_seconds()
@@ -317,7 +333,9 @@ class Agent[Source]:
         return plan, {name: outcome for name, outcome in failed.items() if name in plan.due}
 
     def _take_turn(self, plan: AgentPlan, newest: Mapping[str, datetime], failed: Collection[str]) -> AgentPlan:
-        """Claim the backups in shared copies, or return the plan without them."""
+        """Claim the backups for destinations shared with other hosts, or remove them from the plan if it is another
+        host's turn.
+        """
         shared = {
             name: DueBackup(
                 copy=name,
@@ -332,19 +350,20 @@ class Agent[Source]:
             return plan
         may_wait = all(self._may_skip(plan.memory.of(name), name, plan.now) for name in shared)
         if may_wait and any(plan.now < due.after < plan.now + due.allowance for due in shared.values()):
-            host = "another host"  # it has just made the backup, or its clock is ahead
+            host = "another host"  # Another host has just taken the backup, or its clock is ahead.
         else:
             host = self._turns.take([*shared.values()], plan.now, may_wait=may_wait)
         if not host:
             return plan
         _log.info("leaving this backup to %s", host)
-        # That host also meets the failed copies first, and sends the one alert about them.
+        # Leave the failed destinations to that host as well, so that only one alert is sent for them.
         own = {name: why for name, why in plan.due.items() if name not in shared and name not in failed}
         return replace(plan, due=own, turn_of=host)
 
     def _may_skip(self, memory: CopyMemory, name: str, now: datetime) -> bool:
-        # Points of other hosts may be false: a thief may have a key, or another cluster may have the same name. So a
-        # host relies on them only after it has made a point itself, and only for a day, or until its own turn.
+        # Backups from other hosts cannot be fully trusted, because an attacker may have a key or another cluster may
+        # have the same name. A host therefore relies on them only after taking a backup itself, and only for a day or
+        # until its next turn.
         longest = _ROUNDS_WITHOUT_OWN * self._promised.check_every
         if (hosts := self._turns.hosts(name)) > 1:
             longest = max(longest, hosts * self._promised.interval_of(name))
@@ -353,16 +372,16 @@ class Agent[Source]:
     def _is_from_other_host(self, memory: CopyMemory, name: str, newest: datetime, now: datetime) -> bool:
         if not self._may_skip(memory, name, now):
             return False
-        # The time in a file name is rounded to seconds, so our own point may look a little newer.
+        # Timestamps in file names are rounded to seconds, so this host's own backup may appear slightly newer.
         tolerance = self._promised.interval_of(name) / _SAME_POINT
         return newest <= now and (memory.seen is None or newest - memory.seen > tolerance)
 
     def _ask_unknown_copies(
         self, memory: RunMemory, now: datetime
     ) -> tuple[RunMemory, Mapping[str, errors.BackstayError]]:
-        """Ask the places for which `memory` has no run.
+        """Query the destinations that have no runs in `memory` for their newest backup.
 
-        Returns the completed memory, and the errors of places that did not answer.
+        Returns the updated journal state and the errors of the destinations that did not respond.
         """
         unknown = [name for name in self._copies if not memory.of(name).runs]
         asked = self._workers.work(
@@ -392,9 +411,9 @@ class Agent[Source]:
         memory: CopyMemory,
         saved: dict[str, CopyOutcome],
     ) -> Callable[[], CopyOutcome]:
-        """The work for one copy.
+        """Return the job that backs up to one destination and then verifies it.
 
-        It adds the point to `saved` at once, because the later steps may take longer than the caller waits.
+        The job adds the backup to `saved` immediately because the later steps may outlast the caller's timeout.
         """
 
         def back_up() -> CopyOutcome:
@@ -414,10 +433,11 @@ class Agent[Source]:
         return back_up
 
     def _is_check_due(self, memory: CopyMemory, now: datetime) -> bool:
-        if self._defers_checks:  # unless a script makes so many backups that no scheduled one is ever due
+        # Verify anyway if overdue: a script may take backups so often that a scheduled one is never due.
+        if self._defers_checks:
             max_wait = 2 * max(self._promised.rpo, self._promised.check_every)
             return memory.checked is not None and now - memory.checked > max_wait
-        # If `checked` is in the future, the clock was wrong when it was stored.
+        # If `checked` is in the future, the clock was wrong when it was recorded.
         early = timedelta(0) if self._promised.schedule is None else self._promised.check_every / _CHECKS_EARLY
         return (
             memory.checked is None or memory.checked > now or now - memory.checked >= self._promised.check_every - early
@@ -444,12 +464,13 @@ def _updated_memory(
     was_read: bool,
 ) -> CopyMemory:
     problem = source_failure if outcome is None else outcome.failure
-    # The duration comes from a monotonic clock, because the system clock may have been set meanwhile.
+    # Use the duration from the monotonic clock, because the system clock may have been adjusted in the meantime.
     ended = taken + timedelta(seconds=outcome.seconds if outcome is not None and problem is None else seconds)
     code = "" if problem is None else problem.kind.code
     if outcome is not None and any(finding.code == STALE for finding in outcome.findings):
-        code = STALE  # it counts for no RPO, so it is repeated like a failed one
-    # An etcd that did not answer has had no load, and needs its backup as soon as it is back.
+        code = STALE  # A stale backup does not count towards the RPO, so it is retried like a failed one.
+    # Do not back off if etcd was unreachable: the attempt put no load on it, and it needs a backup as soon as it
+    # recovers.
     is_wasted = was_read and problem is not None and problem.kind.exit_status is not ExitStatus.SOURCE_UNREACHABLE
     memory = memory.after(Run(taken, ended, good=not code), code, is_wasted=is_wasted)
     if not code:

@@ -1,4 +1,4 @@
-"""Makes sure that the repositories of an archive service contain etcd's history, before a command compacts it."""
+"""Ensure that the archive service has saved etcd's revision history to the repositories before a command compacts it."""
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
@@ -17,10 +17,14 @@ from backstay.runtime.wait import poll
 from backstay.runtime.workers import Workers, outcome
 
 _FOLLOWED_BACKUPS = 3
-"""Each host follows its own last backup, which may be older than those of other hosts."""
+"""The number of recent backups whose archive batches are checked. Each host archives on top of its own last backup,
+which may be older than another host's.
+"""
 _STOPPED_AFTER_SECONDS = 60
 _WAITING_SECONDS = 20.0
-"""A running service stores a batch every eight seconds, even if nothing has changed."""
+"""How long to wait for a new archive batch. A running archive service stores one every eight seconds, even if nothing
+has changed.
+"""
 _POLL_SECONDS = 2.0
 _STORAGE_SECONDS = 30.0
 
@@ -33,10 +37,11 @@ def save_service_history(
     workers: Workers,
     backup_seconds: float,
 ) -> Mapping[str, str]:
-    """Wait until the service has archived the present moment, and take an extra backup in each repository where it has not.
+    """Wait for the archive service to catch up to the current time, and take an extra backup in each repository where
+    it does not.
 
-    Returns the repositories that are missing changes, each with the reason. One that does not respond gets no backup, because
-    that could delay the repair of a full etcd for an hour.
+    Returns the repositories that are still missing changes, with the reason for each. No backup is attempted for an
+    unresponsive repository, because that could delay the repair of a full etcd by an hour.
     """
     began = clock.now()
     jobs = {copy.name: partial(_await_batch, copy, began, clock) for copy in copies}
@@ -63,7 +68,9 @@ def save_service_history(
 
 
 def _await_batch(copy: RepositoryCopy, began: datetime, clock: Clock) -> bool:
-    """Wait for a new batch that ends after `began`, and return whether one has arrived. The service may run on any host."""
+    """Wait for a new archive batch that ends after `began`, and return whether one arrived. The archive service may be
+    running on any host.
+    """
     with copy.opened() as repository:
         points = [point for point in read_catalogue(repository).points if point.cluster == copy.cluster]
         last = [BatchName(point.lineage, point.sequence, 0, 0) for point in points[-_FOLLOWED_BACKUPS:]]
@@ -79,6 +86,8 @@ def _await_batch(copy: RepositoryCopy, began: datetime, clock: Clock) -> bool:
 
 
 def _last_batch(store: BlobStore, known: BatchName) -> BatchName:
-    """Return the name of the last batch in the chain of the `known` one. Listing names needs no key."""
+    """Return the name of the last archive batch in the same chain as `known`. This only lists file names, so no
+    decryption key is needed.
+    """
     stored = batches_from(store, known.lineage, known.root, known.number)
     return max(filter(None, (parse_batch(blob.name) for blob in stored)), default=known)

@@ -1,4 +1,4 @@
-"""Finds archives that have stopped without reporting it, for example because their process has ended."""
+"""Detect change archives that have stopped without reporting an error, for example because the archiving process exited."""
 
 from collections.abc import Sequence
 from datetime import datetime
@@ -15,14 +15,16 @@ from backstay.runtime.workers import outcome
 
 
 def stalled_archives(state: Path, cluster: str, copies: Sequence[RepositoryCopy], now: datetime) -> ProblemSet:
-    """The archives that have received nothing for minutes. `state` is the state directory of this host.
+    """Return a problem for each change archive that has not been updated for several minutes. `state` is this host's
+    state directory.
 
-    A repository is asked only if this host has no fresh report about it: another host may keep the archive.
+    If this host has no recent progress report for a repository, the repository is queried, because another host may be
+    doing the archiving.
     """
     reports = read_reports(state, cluster)
     failing = present_problems(state, cluster, now)
     found = list[Problem]()
-    unchecked = list(failing)  # an archive that is running sends its own alerts
+    unchecked = list(failing)  # A running archive process sends its own alerts.
     for copy in copies:
         until = reports[copy.name].until if copy.name in reports else None
         if copy.name in failing or _is_fresh(until, now):

@@ -1,8 +1,9 @@
-"""The one verdict on the backups of a cluster: `judge` turns its promise, its repositories and its record into findings. Pure.
+"""Assess the health of a cluster's backups. `judge` derives findings from the cluster's objectives, repositories and
+audit log, without performing I/O.
 
-A finding is a *trouble* if backstay.toml promises something that does not hold, and otherwise a note. `status` in all its forms,
-`doctor`, `report`, the console, the metrics and the alerts show these troubles, and judge nothing themselves. A level of
-verification always comes with its date and the programs that reached it.
+A finding is a problem if a requirement in backstay.toml is not met, and a note otherwise. `status`, `doctor`, `report`,
+the console, the metrics and the alerts all display this assessment instead of making their own. A verification level is
+always reported with its date and the software used.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -64,7 +65,7 @@ lazy from backstay.findings.backup_contents import HISTORY_BREAK
 lazy from backstay.history.events import Event, find_events
 lazy from backstay.history.holds import Suspicion
 
-# A dataclass resolves the lazy imports in its annotations, but not those behind an alias.
+# Use a type alias so that the dataclass does not trigger this lazy import when it evaluates its annotations.
 type _Deletions = DeletionSummary | None
 
 ARCHIVE_PAUSE = timedelta(minutes=2)
@@ -77,7 +78,7 @@ _STATUSES = (
     (RTO_BREACHED.code, ExitStatus.NOT_RESTORABLE),
     (NOTHING_SAVED.code, ExitStatus.NOT_RESTORABLE),
 )
-"""The exit status of each finding, the worst first."""
+"""Finding codes and their exit statuses, ordered from most to least severe."""
 _WORST_FIRST = (
     ExitStatus.TAMPERED,
     ExitStatus.VERIFICATION_FAILED,
@@ -89,16 +90,18 @@ _WORST_FIRST = (
 _OF_ONE_REPOSITORY = (COPY_BEHIND.code, COPY_TAMPERED.code, COPY_UNREACHABLE.code)
 _REPOSITORY = "repository"
 ENOUGH_COPIES = 2
-"""With this many up-to-date copies, no single failure loses the backups."""
+"""The number of up-to-date repositories needed to survive any single failure."""
 
 
 _WITHOUT_DRILL = frozenset(map(Cause, NO_DRILL_CODES))
-"""These explain why drills are overdue, and say what to do."""
+"""The causes that explain why restore tests are overdue. Their findings also include the remedy."""
 
 
 @dataclass(frozen=True, slots=True)
 class ClusterStatus:
-    """One cluster. `promised` is None without a configuration. `next_start` is when the next run is due."""
+    """The backup status of one cluster. `promised` holds the configured objectives, or None without a configuration
+    file. `next_start` is when the next run is due.
+    """
 
     cluster: str
     now: datetime
@@ -108,47 +111,49 @@ class ClusterStatus:
     missing: tuple[str, ...]
     findings: tuple[Finding, ...]
     is_running: bool = False
-    """Whether a run on this host is making a backup now."""
+    """Whether a backup is currently running on this host."""
     rpo: timedelta | None = None
-    """That of `promised`. Without a configuration, the last one in the record."""
+    """The configured RPO or, without a configuration file, the last RPO in the audit log."""
     causes: Mapping[Finding, Cause] = field(default_factory=dict)
     retired: Entry | None = None
-    """The entry of the record with which the promise to this cluster has ended, unless backups have followed it."""
+    """The audit log entry that retired or renamed this cluster, unless backups have been taken since."""
     config: str = ""
-    """The configuration file of this cluster, if another file in the same list has a cluster of the same name."""
+    """The cluster's configuration file. It is set only if another file defines a cluster with the same name."""
     assessed: str = ""
-    """What was found about the last backup, as a sentence; empty without a backup."""
+    """A sentence that describes the assessment of the last backup, or empty if there is no backup."""
     etcd: EtcdHealth | None = None
-    """None unless this host watches the etcd of the cluster, or a host has recorded an outage."""
+    """The health of etcd, or None if this host does not monitor the cluster's etcd and no host has logged an outage."""
     has_alert: bool | None = None
-    """Whether somebody is told when its backups fail. None without a configuration."""
+    """Whether alerting is configured for this cluster, or None without a configuration file."""
     undelivered: tuple[UndeliveredAlert, ...] = ()
     deletions: _Deletions = None
     kept_changes: Mapping[str, ArchiveReport] = field(default_factory=dict)
-    """What the runs of this host know about the changes in each repository, with `keep_changes`."""
+    """This host's archiving progress for each repository, when `keep_changes` is enabled."""
     auth_change: AuthChange | None = None
-    """The change to etcd's users or roles that no backup contains."""
+    """A change to etcd's users or roles that has not been backed up yet, if any."""
     defragmentation: str = ""
-    """The last and the next scheduled defragmentation, as far as this host knows; empty without a schedule."""
+    """A description of the last and next scheduled defragmentation as known to this host, or empty if none is scheduled."""
 
     @property
     def silence(self) -> Silence | None:
-        """The newest silence note in the repositories, which may have expired."""
+        """The most recent alert silence stored in the repositories, which may have expired."""
         return newest_silence([state.silence for state in _states_of(self.copies)], self.now)
 
     @property
     def is_silenced(self) -> bool:
-        """Whether availability alerts are deferred now."""
+        """Whether a silence is currently deferring availability alerts."""
         return self.silence is not None and self.silence.is_active(self.now)
 
     @property
     def label(self) -> str:
-        """The name that tells this cluster from the others in a list."""
+        """The cluster's display name, including its configuration file if the name is ambiguous."""
         return f"{self.cluster} ({PurePath(self.config).name})" if self.config else self.cluster
 
     @property
     def problems(self) -> tuple[Finding, ...]:
-        """The findings that rule out OK, the most urgent first. A rebuilt machine or an unread storage may explain the others."""
+        """The warnings and errors, most urgent first. A rebuilt machine or an unreadable repository sorts early because
+        it may explain the other findings.
+        """
 
         def urgency(finding: Finding) -> tuple[bool, bool, bool, Severity, bool, bool]:
             is_rebuilt = self.causes.get(finding) == Cause(errors.RecoveryUnfinished.kind.code)
@@ -163,29 +168,33 @@ class ClusterStatus:
 
     @property
     def sort_key(self) -> tuple[int, int, float, str]:
-        """Puts the worst cluster first. Lost data is worse than a late backup, and of two late ones the older is worse."""
+        """A sort key that orders clusters worst first. Data loss ranks above a late backup, and late backups are
+        ordered oldest first.
+        """
         rank = _WORST_FIRST.index(self.exit_status)
         has_break = any(finding.code == HISTORY_BREAK.code for finding in self.findings)
         newest = self.newest.timestamp() if self.problems and self.newest is not None else 0.0
         return 0 if has_break and rank else min(rank, 1), rank, newest, self.label
 
     def repository_of(self, finding: Finding) -> str:
-        """The name of the copy that `finding` is about; empty if it is about the cluster."""
+        """Return the name of the destination that `finding` refers to, or an empty string if it refers to the cluster."""
         return finding.subject if any(copy.name == finding.subject for copy in self.copies) else ""
 
     @property
     def newest(self) -> datetime | None:
-        """The time of the newest point of all copies."""
+        """The time of the newest backup across all destinations."""
         return _newest(self.copies)
 
     @property
     def events(self) -> list[Event]:
-        """The losses about which nobody has decided, each once for all repositories."""
+        """The unresolved data loss events, deduplicated across repositories."""
         return find_events(self.findings)
 
     @property
     def archived(self) -> datetime | None:
-        """The time up to which a recovery restores everything, including users and roles; None without an archive."""
+        """The latest time to which everything, including etcd users and roles, can be restored. None if there is no
+        change archive.
+        """
         keys = self._keys_archived
         if keys is None or self.auth_change is None:
             return keys
@@ -193,9 +202,11 @@ class ClusterStatus:
 
     @property
     def _keys_archived(self) -> datetime | None:
-        """The archive of some copy restores every change to a key up to this time; None without an archive.
+        """The latest time to which any destination's change archive can restore etcd keys, or None if there is no
+        archive.
 
-        A run without changes stores no batch, so only its host knows that nothing was missing then.
+        A run that finds no changes does not store an archive batch, so only the host that ran it knows that the archive
+        was up to date at that time.
         """
         states = {copy.name: copy.state for copy in self.copies if copy.state is not None}
         times = [state.archived for state in states.values()]
@@ -207,7 +218,9 @@ class ClusterStatus:
 
     @property
     def lost_now(self) -> timedelta | None:
-        """The time since the newest backup or archived change, whose writes a lost cluster would cost; None without a backup."""
+        """The time span of writes that would be lost if the cluster failed now, measured from the newest backup or
+        archived change. None if there is no backup.
+        """
         saved = self._saved_until(self.archived)
         return None if saved is None else self.now - saved
 
@@ -220,28 +233,31 @@ class ClusterStatus:
 
     @property
     def has_corrupt_newest(self) -> bool:
-        """Whether a corrupt backup is newer than every good one."""
+        """Whether a corrupt backup is newer than every intact backup."""
         times = (time for state in _states_of(self.copies) for time in state.corrupt_times)
         return any(self.newest is None or time >= self.newest for time in times)
 
     @property
     def changes_saved_until(self) -> datetime | None:
-        """The last time that is known to be saved, also in a repository that does not answer now. None without `keep_changes`."""
+        """The latest time up to which changes are known to be saved, including in repositories that are currently
+        unreachable. None if `keep_changes` is disabled.
+        """
         if self.promised is None or self.promised.changes_kept is None:
             return None
-        in_copies = self._saved_until(self._keys_archived)  # users and roles may wait an hour for their backup
+        # Ignore users and roles, whose backup can be delayed by up to an hour.
+        in_copies = self._saved_until(self._keys_archived)
         unread = [copy.name for copy in self.copies if copy.state is None]
         return unsaved_changes.saved_until(in_copies, self.kept_changes, unread)
 
     @property
     def has_old_changes(self) -> bool:
-        """Whether the last changes that are known to be saved are older than `keep_changes` promises."""
+        """Whether the last changes known to be archived are older than expected when `keep_changes` is enabled."""
         until = self.changes_saved_until
         return until is not None and self.now - until >= unsaved_changes.LONGEST_PAUSE
 
     @property
     def rebuilt(self) -> Verified | None:
-        """The newest complete rebuild of a backup, with its duration."""
+        """The most recent complete rebuild of a backup, including its duration."""
         found = [
             copy.state.rebuilt for copy in self.copies if copy.state is not None and copy.state.rebuilt is not None
         ]
@@ -249,7 +265,7 @@ class ClusterStatus:
 
     @property
     def exit_status(self) -> ExitStatus:
-        """The status of the worst finding."""
+        """The exit status that corresponds to the most severe finding."""
         codes = {finding.code for finding in self.findings}
         if self.copies and all(copy.state is None for copy in self.copies) and COPY_TAMPERED.code not in codes:
             return ExitStatus.STORAGE
@@ -262,17 +278,17 @@ class ClusterStatus:
 
 
 def worst_status(clusters: Iterable[ClusterStatus]) -> ExitStatus:
-    """The exit status for several clusters."""
+    """Return the most severe exit status among `clusters`."""
     return worst_exit_status(cluster.exit_status for cluster in clusters)
 
 
 def worst_exit_status(statuses: Iterable[ExitStatus]) -> ExitStatus:
-    """The worst of several exit statuses of `status`."""
+    """Return the most severe of several `backstay status` exit statuses."""
     return min(statuses, key=_WORST_FIRST.index, default=ExitStatus.OK)
 
 
 def _recent_entries(copies: Sequence[CopyStatus]) -> list[Entry]:
-    """The newest entries in the records of all copies, oldest first."""
+    """Return the recent audit log entries from all destinations, oldest first."""
     recent = {entry for copy in copies if copy.state is not None for entry in copy.state.recent}
     return sorted(recent, key=lambda entry: (entry.time, entry.host))
 
@@ -289,7 +305,9 @@ def judge(
     next_start: datetime | None = None,
     host: HostState | None = None,
 ) -> ClusterStatus:
-    """Compare the state of `copies` with the promise. Without a configuration, the record supplies the RPO."""
+    """Assess the destinations in `copies` against the cluster's objectives. Without a configuration file, the RPO is
+    taken from the audit log.
+    """
     host = host or HostState()
     entries = _recent_entries(copies)
     recorded_rpo = next((entry.promise.rpo for entry in reversed(entries) if entry.promise is not None), None)
@@ -334,7 +352,11 @@ def judge(
 
 
 def _as_seen_by_observer(copy: CopyStatus) -> CopyStatus:
-    """The same path on this machine is missing, or has the backups of other clusters. That says nothing about the host's disk."""
+    """Mark a local-directory destination as belonging to another host if its path is missing here or contains only
+    other clusters' backups.
+
+    On a machine that only monitors, that does not indicate a problem with the backup host's disk.
+    """
     is_missing = isinstance(copy.failure, errors.RepositoryMissing | errors.StorageAbsent)
     is_foreign = copy.state is not None and not copy.state.last_written and not copy.state.recent
     if copy.location.startswith("/") and (is_missing or is_foreign):
@@ -343,7 +365,9 @@ def _as_seen_by_observer(copy: CopyStatus) -> CopyStatus:
 
 
 def _without_overtaken(entries: Sequence[Entry], status: ClusterStatus) -> list[Entry]:
-    """`entries` without what data that was saved after them has disproved. Their host may be gone, and record no end."""
+    """Clear the outage and unsaved-changes reports from entries that predate the last saved data. The host that logged
+    them may no longer exist to log their resolution.
+    """
     if status.lost_now is None:
         return list(entries)
     saved = status.now - status.lost_now
@@ -355,7 +379,9 @@ def _without_overtaken(entries: Sequence[Entry], status: ClusterStatus) -> list[
 
 
 def _changes_findings(status: ClusterStatus, host: HostState, others: Sequence[Finding]) -> list[Finding]:
-    """If the `others` say that even the backups are overdue, unsaved changes are no news."""
+    """Return a finding if changes are not being archived. It is omitted as redundant if `others` already reports an RPO
+    violation.
+    """
     until = status.changes_saved_until
     is_overdue = any(finding.code == RPO_BREACHED.code for finding in others)
     if until is None or not status.has_old_changes or not host.kept_changes or is_overdue:
@@ -365,7 +391,7 @@ def _changes_findings(status: ClusterStatus, host: HostState, others: Sequence[F
 
 
 def future_finding(place: str, backup: str, time: datetime, now: datetime) -> Finding:
-    """The finding about a backup whose `time` is after `now`."""
+    """Return the finding for a backup whose timestamp is in the future."""
     return BACKUP_IN_FUTURE.at(
         place, f"{backup} is dated {span_text(time - now, units=1)} in the future, so its age is unknown"
     )
@@ -377,11 +403,14 @@ def _retirement(entries: Sequence[Entry], newest: datetime | None) -> Entry | No
 
 
 def _unread_findings(copies: Sequence[CopyStatus], entries: Sequence[Entry]) -> dict[Finding, Cause]:
-    """What the last run has recorded about the promised repositories that were not read now, as when the user has named one."""
+    """Return the problems that the last run logged for required repositories that were not read this time, for example
+    because the user specified only one.
+    """
     last = next((entry for entry in reversed(entries) if entry.promise is not None), None)
     if last is None or last.promise is None or len(last.promise.repositories) < ENOUGH_COPIES:
         return {}
-    if any(copy.place.system for copy in copies):  # backstay.toml describes them, and has the promise of today
+    # The repositories come from backstay.toml, which has the current policy.
+    if any(copy.place.system for copy in copies):
         elsewhere = {copy.name for copy in copies if copy.is_elsewhere}
         own = [problem for problem in last.troubles if problem.repository in elsewhere and not problem.cause]
     else:
@@ -397,7 +426,7 @@ def _recorded_finding(verdict: Entry, subject: str, code: str) -> Finding:
 
 
 def _without_backup(cluster: str, copies: Sequence[CopyStatus]) -> list[Finding]:
-    """The finding about copies without a backup. One from the future has its own."""
+    """Return the finding for a cluster that has no usable backup. Backups dated in the future are reported separately."""
     read = {copy.name: copy.state for copy in copies if copy.state is not None}
     if not read or any(state.future for state in read.values()):
         return []
@@ -409,7 +438,7 @@ def _without_backup(cluster: str, copies: Sequence[CopyStatus]) -> list[Finding]
 
 
 def _storage_findings(status: ClusterStatus, deadline: datetime | None) -> list[Finding]:
-    """The next backup is not late before `deadline`, whatever the present RPO is."""
+    """Return the findings for the destinations and the cluster's objectives. No RPO violation is reported before `deadline`."""
     cluster, promised, copies, now = status.cluster, status.promised, status.copies, status.now
     found = [finding for copy in copies if copy.state is not None for finding in copy.state.breaks]
     newest = _newest(copies)
@@ -426,9 +455,10 @@ def _storage_findings(status: ClusterStatus, deadline: datetime | None) -> list[
 
 
 def _copies_missing(status: ClusterStatus, promised: Promised) -> list[Finding]:
-    if not status.missing or any(copy.state is None for copy in status.copies):  # an unread one may be up to date
+    # A destination that could not be read may still be up to date.
+    if not status.missing or any(copy.state is None for copy in status.copies):
         return []
-    if len(status.copies) < ENOUGH_COPIES:  # backstay.toml promises no second one
+    if len(status.copies) < ENOUGH_COPIES:  # backstay.toml does not require a second repository.
         return [_as_note_if(COPIES_MISSING.at(status.cluster, "only one repository is configured"), is_advice=True)]
     is_safe = sum(_keeps_up(copy, promised, status.newest) for copy in status.copies) >= ENOUGH_COPIES
     evidence = describe_missing(status.missing) if is_safe else "fewer than two repositories are up to date"
@@ -438,7 +468,7 @@ def _copies_missing(status: ClusterStatus, promised: Promised) -> list[Finding]:
 def _host_findings(
     cluster: str, own: Sequence[Finding], problems: Sequence[Problem], entries: Sequence[Entry]
 ) -> dict[Finding, Cause]:
-    """What this host knows, and what each other host has recorded with its last verdict."""
+    """Return the findings for this host's problems and for those in each other host's last status entry."""
     findings = {finding: Cause(finding.code) for finding in own}
     for problem in problems:
         findings[PROBLEM_OPEN.at(problem.copy or cluster, problem.evidence, remedy=problem.remedy)] = Cause(
@@ -459,7 +489,7 @@ def _host_findings(
 
 
 def _with_recorded_attempts(copy: CopyStatus, entries: Sequence[Entry]) -> CopyStatus:
-    """`copy` with the runs of other hosts that have failed since its newest backup."""
+    """Return `copy` with the failed attempts that other hosts have logged since its newest backup."""
     if copy.attempts is not None or copy.state is None:
         return copy
     own = (entry for entry in entries if entry.kind is Kind.BACKUP and entry.repository == copy.name)
@@ -493,18 +523,20 @@ def _attempts_finding(copy: CopyStatus, attempts: FailedAttempts) -> Finding:
 
 
 def _absence_remedy(copy: CopyStatus) -> str:
-    """What to do about a repository that is missing or refuses access, such as mounting it or using sudo; else empty."""
+    """Return the remedy for a repository that is missing or denies access, such as mounting it or using sudo. Returns
+    an empty string otherwise.
+    """
     is_plain = isinstance(copy.failure, errors.RepositoryMissing | errors.StorageAbsent | errors.StorageDenied)
     return copy.failure.next_step if copy.failure is not None and is_plain else ""
 
 
 def _as_note_if(finding: Finding, *, is_advice: bool) -> Finding:
-    """The finding, as a note if it is only advice. A note does not change the exit status."""
+    """Downgrade `finding` to a note if `is_advice` is true. Notes do not affect the exit status."""
     return replace(finding, severity=Severity.NOTE) if is_advice else finding
 
 
 def missing_now(promised: Promised, copies: Sequence[CopyStatus]) -> tuple[str, ...]:
-    """The requirements of the 3-2-1 rule that the reachable, up-to-date copies do not meet."""
+    """Return the requirements of the 3-2-1 backup rule that the reachable, up-to-date destinations do not meet."""
     newest = _newest(copies)
     return missing(promised.site, [copy.place for copy in copies if _keeps_up(copy, promised, newest)])
 
@@ -519,7 +551,9 @@ def _keeps_up(copy: CopyStatus, promised: Promised, newest: datetime | None) -> 
 
 
 def is_current(own: datetime | None, newest: datetime | None, interval: timedelta) -> bool:
-    """Whether a copy is up to date: its newest point (`own`) is less than an `interval` older than the `newest` of all copies."""
+    """Check whether a destination is up to date, meaning that its newest backup (`own`) is less than `interval` behind
+    the `newest` backup overall.
+    """
     return own is not None and newest is not None and newest - own < interval
 
 
@@ -603,7 +637,7 @@ def _copy_findings(
 
 def _rpo_findings(status: ClusterStatus) -> list[Finding]:
     lost, rpo = status.lost_now, status.rpo
-    # The tier promises backups, so a fresh archive does not excuse missing ones.
+    # The tier requires backups, so an up-to-date change archive does not make up for missed ones.
     if rpo is None or lost is None or status.newest is None or (age := status.now - status.newest) <= rpo:
         return []
     what = f"{span_text(lost)} of writes are at risk"
@@ -642,5 +676,5 @@ def _drill_findings(status: ClusterStatus, promised: Promised) -> list[Finding]:
 
 
 def _remedy(promised: Promised) -> str:
-    """What to do if nobody drills or deletes."""
+    """Return the remedy for restore tests or deletions that are not being run."""
     return advice(ASK_RUN) if promised.maintains else advice(ADD_MAINTAIN, promised.cluster)

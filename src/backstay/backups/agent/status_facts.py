@@ -1,4 +1,4 @@
-"""The facts about a host and each of its destinations, from which `status.py` determines the status of a cluster."""
+"""The host and destination state from which `status.py` computes a cluster's backup status."""
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
@@ -19,39 +19,45 @@ lazy from backstay.backups.agent.destination import CopyState
 
 @dataclass(frozen=True, slots=True)
 class FailedAttempts:
-    """The runs that have failed since the last backup. `time`, the error `code` and `host` are those of the last run."""
+    """The failed attempts since the last successful backup. `time`, `code` and `host` describe the most recent failure."""
 
     count: int
     time: datetime
     code: str
     host: str = ""
-    """Empty for this host."""
+    """The host on which the last attempt failed, or empty for this host."""
 
 
 @dataclass(frozen=True, slots=True)
 class HostState:
-    """What this host knows, and no repository shows: the `problems` of its runs, and the files that its backups are `lacking`."""
+    """State that is known only to this host and is not stored in any repository, such as the `problems` from its runs
+    and the files missing from its backups (`lacking`).
+    """
 
     problems: tuple[Problem, ...] = ()
     lacking: tuple[Finding, ...] = ()
     setup: tuple[Finding, ...] = ()
-    """The findings about this host's private keys and alert receivers."""
+    """The findings for this host's private keys and alert receivers."""
     reports: Mapping[str, AssessmentReport] = field(default_factory=dict)
     is_running: bool = False
     differences: Mapping[str, float] = field(default_factory=dict)
-    """When the data of a member last differed from that of the others, by its id."""
+    """The last time at which each member's data was inconsistent with the other members, by member ID."""
     kept_changes: Mapping[str, ArchiveReport] = field(default_factory=dict)
     etcd: EtcdHealth | None = None
     accepted_codes: Collection[str] = ()
     configured: datetime | None = None
-    """When backstay.toml last changed."""
+    """The time at which backstay.toml was last modified."""
     is_observer: bool = False
-    """Whether this machine has backstay.toml, but has never made a backup of the cluster, and has no timer for it."""
+    """Whether this machine only monitors the cluster: it has backstay.toml, but has never taken a backup and has no
+    backup timer.
+    """
     auth_change: AuthChange | None = None
 
 
 class Cause(NamedTuple):
-    """The code of the error or finding behind a trouble that only a `host` could see; that is empty for this host."""
+    """The underlying error or finding code of a problem that only one host could detect. `host` names that host, and is
+    empty for the local host.
+    """
 
     code: str
     host: str = ""
@@ -59,7 +65,7 @@ class Cause(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class CopyStatus:
-    """One copy: its state, or the error if it could not be read. `location` comes from the configuration."""
+    """The status of one destination, or the error if it could not be read. `location` is taken from the configuration."""
 
     name: str
     form: str
@@ -68,10 +74,10 @@ class CopyStatus:
     state: CopyState | None
     failure: errors.BackstayError | None = None
     attempts: FailedAttempts | None = None
-    """None if the last run of this host succeeded, or if the copy has received a backup since then."""
+    """The recent failed attempts, or None if this host's last run succeeded or the destination has received a backup since."""
     runs: tuple[Run, ...] = ()
-    """The last runs of this host, the newest first."""
+    """This host's recent runs, newest first."""
     archive_problem: str = ""
-    """The problem of the archive that this host writes to this copy; empty if it has none."""
+    """The problem with this host's change archiving to the destination, or empty if there is none."""
     is_elsewhere: bool = False
-    """Whether it is a directory of another host, so that this machine cannot read it. Then it has no `state`."""
+    """Whether the destination is a local directory on another host and cannot be read from here. If so, `state` is None."""

@@ -1,4 +1,4 @@
-"""The verdict in a few words, for lists of clusters: on a terminal, in the console and in reports."""
+"""Summarise a cluster's backup status in a few words, for cluster lists in the terminal, the console and reports."""
 
 from collections.abc import Sequence
 from datetime import datetime
@@ -68,33 +68,35 @@ _PHRASES = {
 
 
 def needs_attention(status: ClusterStatus) -> bool:
-    """Whether anything is wrong with the backups, etcd or the alerts. Only the backups decide the exit status."""
+    """Check whether there is a problem with the backups, etcd or alert delivery. Only backup problems affect the exit status."""
     return bool(status.problems or beside_backups(status))
 
 
 def is_unconfirmed(status: ClusterStatus) -> bool:
-    """Check whether the saved changes are old, and this machine cannot tell an idle etcd from a timer that has stopped."""
+    """Check whether the last archived changes are old and this machine cannot determine whether etcd is idle or the
+    timer has stopped.
+    """
     is_reported = any(finding.code == CHANGES_UNSAVED.code for finding in status.findings)
     return status.has_old_changes and not (is_reported or status.problems or status.retired)
 
 
 def is_ok(status: ClusterStatus) -> bool:
-    """Check whether `status` reports OK for this cluster."""
+    """Check whether `backstay status` reports this cluster as OK."""
     return not needs_attention(status) and not is_unconfirmed(status)
 
 
 def has_outage(status: ClusterStatus) -> bool:
-    """Whether a member of etcd did not answer at the last look, or accepted no writes."""
+    """Check whether an etcd member was unreachable or not accepting writes at the last health check."""
     return status.etcd is not None and status.etcd.has_outage
 
 
 def overall_summary(status: ClusterStatus) -> str:
-    """The most urgent trouble of the backups, and what else is wrong; empty if all is well."""
+    """Summarise the most urgent backup problem and any etcd or alerting problems. Returns an empty string if there are none."""
     return "; ".join(filter(None, (summary(status), beside_backups(status))))
 
 
 def beside_backups(status: ClusterStatus) -> str:
-    """What is wrong with etcd and the alerts; empty if nothing is."""
+    """Summarise the problems with etcd and alert delivery. Returns an empty string if there are none."""
     phrases = []
     if status.etcd is not None and status.etcd.has_outage:
         is_timeout = status.etcd.has_only_timeouts
@@ -107,7 +109,9 @@ def beside_backups(status: ClusterStatus) -> str:
 
 
 def summary(status: ClusterStatus) -> str:
-    """The most urgent trouble of the backups, or the reason why they cannot be confirmed; empty if they are OK."""
+    """Summarise the most urgent backup problem, or why the backups cannot be confirmed as current. Returns an empty
+    string if they are OK.
+    """
     if is_unconfirmed(status) and status.changes_saved_until is not None:
         return f"no archived changes confirmed since {moment_text(status.changes_saved_until, status.now)} UTC"
     if not status.problems:
@@ -129,23 +133,23 @@ def summary(status: ClusterStatus) -> str:
 
 
 def problem_phrase(code: str, subject: str) -> str:
-    """The trouble with this code in a few words; empty if only its evidence describes it."""
+    """Return a short phrase for a problem code, or an empty string if the code has no standard phrase."""
     return _PHRASES.get(code, "").format(subject)
 
 
 def retirement_text(retired: Entry, now: datetime) -> str:
-    """How the promise to a cluster has ended."""
+    """Describe when a cluster was retired or renamed."""
     return f"{f'renamed to {retired.subject}' if retired.subject else 'retired'} on {day_text(retired.time, now)}"
 
 
 def headline_of(statuses: Sequence[ClusterStatus]) -> str:
-    """Return the first sentence about these clusters, without a full stop."""
+    """Return the headline for a list of cluster statuses, without a full stop."""
     unconfirmed = sum(is_unconfirmed(status) and not needs_attention(status) for status in statuses)
     return headline(sum(map(needs_attention, statuses)), len(statuses), unconfirmed)
 
 
 def headline(failing: int, clusters: int, unconfirmed: int = 0) -> str:
-    """The first sentence about several clusters, without a full stop."""
+    """Format the headline for a list of clusters from the given counts, without a full stop."""
     if unconfirmed and failing:
         return f"{headline(failing, clusters)}, and {unconfirmed} more may have unsaved changes"
     if unconfirmed:
@@ -156,10 +160,10 @@ def headline(failing: int, clusters: int, unconfirmed: int = 0) -> str:
 
 
 def worst_first(clusters: Sequence[ClusterStatus]) -> list[ClusterStatus]:
-    """The order of every list of clusters."""
+    """Sort clusters by urgency, worst first. All cluster lists use this order."""
     return sorted(clusters, key=urgency)
 
 
 def urgency(status: ClusterStatus) -> tuple[object, ...]:
-    """The key that sorts an outage first, and then the worst backups."""
+    """Return a sort key that puts clusters with an etcd outage first, followed by those with the worst backup status."""
     return not has_outage(status), not needs_attention(status), is_ok(status), status.sort_key

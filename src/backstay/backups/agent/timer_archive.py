@@ -1,12 +1,12 @@
-"""The archive that the runs of a timer keep, with `keep_changes` (decision 0101).
+"""Change archiving performed by timer-triggered runs when `keep_changes` is set (decision 0101).
 
-    catch_up      store the changes since the last run as one batch in each repository, unless another host does that
-    restart       make an extra backup where the archive cannot go on, a few times a day at most
-    save_history  catch up before a compaction, with an extra backup where this host cannot
-    meanwhile     go on during a long backup or drill, while no timer starts another run
+* `catch_up` stores the changes since the last run as one batch per repository, unless another host is archiving.
+* `restart` takes an extra backup where archiving cannot continue, at most a few times a day.
+* `save_history` catches up before a compaction, taking an extra backup where this host cannot archive.
+* `meanwhile` keeps archiving during a long backup or restore test, when the timer cannot start another run.
 
-This is a default, so it must never make things worse. Whatever fails is only noted in the report of its repository, which `status`
-shows. `unsaved_changes` makes it a trouble only after an hour.
+This feature is on by default, so it must not interfere with backups. Failures are only recorded in the repository's
+archive report, which `status` shows, and `unsaved_changes` reports them as a problem after an hour.
 """
 
 import logging
@@ -56,10 +56,12 @@ lazy from backstay.snapshot.preferred_members import with_majority_first
 _log = logging.getLogger(__name__)
 
 EVERY_SECONDS = 90.0
-"""The pause between two batches of a long run."""
+"""The interval between archive batches during a long-running backup or restore test."""
 _READING_SECONDS = 15.0
 _MOST_READINGS = 4
-"""A longer backlog is left to the next run, because a backup may be waiting. The readings of a run share their snapshot."""
+"""The maximum number of read passes per run, all of which share one snapshot. Any remaining backlog is left to the next
+run because a backup may be waiting.
+"""
 _WAIT_SECONDS = 30.0
 _WAITING_SECONDS = 0.5
 _CLAIM_LASTS = timedelta(minutes=3)
@@ -67,7 +69,7 @@ _MAX_SAMPLES = 8
 
 
 class _RevisionSample(NamedTuple):
-    """etcd had this revision at this time, or later."""
+    """The result of polling etcd. `revision` was read at or after `time`."""
 
     time: datetime
     revision: int
@@ -77,7 +79,7 @@ class _RevisionSample(NamedTuple):
 
 @dataclass(frozen=True, kw_only=True)
 class TimerArchive:
-    """The archive of one cluster in its repositories, during one run. No method raises an error."""
+    """Timer-based change archiving for one cluster's repositories during a single run. The methods do not raise errors."""
 
     promised: Promised
     copies: Sequence[RepositoryCopy]
@@ -86,24 +88,25 @@ class TimerArchive:
     clock: Clock
     workers: Workers
     pass_on: Callable[[Sequence[StoredRecord]], None]
-    """Gets the changes that were read, for the look for deletions."""
+    """A callback that receives the changes read from etcd, for deletion detection."""
     extended: set[str] = field(default_factory=set)
-    """The repositories that have got new changes."""
+    """The repositories to which new changes have been archived."""
     _ended: dict[str, HistoryEndsError] = field(default_factory=dict)
-    """Why the archive cannot go on, by repository."""
+    """The reason why archiving cannot continue, by repository name."""
     _unfinished: set[str] = field(default_factory=set)
-    """The repositories whose backlog was too long for one reading."""
+    """The repositories whose backlog was too long to read in one pass."""
     _working: threading.Lock = field(default_factory=threading.Lock)
 
     @property
     def has_ended(self) -> bool:
-        """Whether it needs a new backup in some repository."""
+        """Whether any repository needs a new backup before archiving can continue."""
         return bool(self._ended)
 
     def catch_up(self, *, is_backup_running: bool = False, waits: bool = False) -> Mapping[str, ArchiveReport]:
-        """Store what has changed, and return the report of each repository.
+        """Archive the new changes and return each repository's archive report.
 
-        A running backup needs the batches of the spool, to begin its own. A command `waits` for a run that is catching up.
+        If `is_backup_running` is true, spooled batches are not pruned because the backup needs them to start its own
+        chain of batches. If `waits` is true, wait for another process that is already archiving.
         """
         with self._working:
             for _ in poll(self.clock, timeout=_WAIT_SECONDS if waits else 0.0, interval=_WAITING_SECONDS):
@@ -111,20 +114,24 @@ class TimerArchive:
                 results = self._catch_up_in_all(before, prunes=not is_backup_running)
                 reports = {name: _report_of(result, before[name]) for name, result in results.items()}
                 at_work = {name for name, result in results.items() if isinstance(result, errors.RunAtWork)}
-                for name in reports.keys() - at_work:  # the other reports belong to the process at work
+                # The remaining reports are owned by the process that holds the lock.
+                for name in reports.keys() - at_work:
                     self._save(name, reports[name])
                 if not at_work:
                     break
             return reports
 
     def save_history(self, open_source: Callable[[], AbstractContextManager[ReadCluster]]) -> Mapping[str, str]:
-        """Save every revision that etcd has now. Returns the repositories that lack some, each with the reason.
+        """Save every revision that etcd currently has. Returns the repositories that are still missing revisions, with
+        the reason for each.
 
-        Where this host cannot continue the archive, it makes an extra backup. After a compaction, a run would make one anyway.
+        An extra backup is taken wherever this host cannot continue the archive. The next run would have to take one
+        after a compaction anyway.
         """
         reports = self.catch_up(waits=True)
         reasons = {name: report.paused for name, report in reports.items() if report.paused}
-        # A storage that has not answered gets no backup: if it hangs, it would hold up the repair of a full etcd.
+        # Skip the backup for unresponsive storage, because a hang would delay the repair of an etcd that is out of
+        # space.
         kept_by_others = {name for name, report in reports.items() if report.other_batch and not report.paused}
         copies = [copy for copy in self.copies if copy.name in self._ended or copy.name in kept_by_others]
         if not copies:
@@ -133,12 +140,12 @@ class TimerArchive:
         for copy in copies:
             result = results if isinstance(results, errors.BackstayError) else results[copy.name]
             reasons[copy.name] = "" if isinstance(result, Stored) else str(result)
-        self.catch_up()  # the other hosts learn from a batch that they must leave the archive to this one
+        self.catch_up()  # Write an archive batch so that the other hosts see that this host has taken over archiving.
         return {name: reason for name, reason in reasons.items() if reason}
 
     @contextmanager
     def meanwhile(self) -> Iterator[None]:
-        """Catch up regularly during the block."""
+        """Archive changes periodically in a background thread for the duration of the `with` block."""
         is_over = threading.Event()
 
         def repeat() -> None:
@@ -151,12 +158,15 @@ class TimerArchive:
             yield
         finally:
             is_over.set()
-        thread.join()  # not after an error or a signal: a batch is written whole, or not at all
+        # Not reached after an error or signal, which is safe because archive batches are written atomically.
+        thread.join()
 
     def restart(
         self, names: Collection[str], open_source: Callable[[], AbstractContextManager[ReadCluster]]
     ) -> tuple[CopyOutcome, ...]:
-        """Make one extra backup for those of these repositories whose archive has ended. Returns the stored ones."""
+        """Take one extra backup to restart archiving in the named repositories where it has stopped. Returns the
+        outcomes of the backups that were stored.
+        """
         now = self.clock.now()
         tried = [time for report in self._reports().values() for time in report.restarts]
         ended = [copy for copy in self.copies if copy.name in names and copy.name in self._ended]
@@ -197,7 +207,8 @@ class TimerArchive:
                 bool(result.paused) if isinstance(result, ArchiveReport) else not isinstance(result, errors.RunAtWork)
             )
             if is_unchanged and has_failed and name not in self._ended:
-                results[name] = replace(before[name], until=sample.time)  # no change is waiting, so none is at risk
+                # No changes are pending, so no data is at risk.
+                results[name] = replace(before[name], until=sample.time)
         return results
 
     @cached_property
@@ -215,11 +226,14 @@ class TimerArchive:
     def _catch_up_in(
         self, copy: RepositoryCopy, before: ArchiveReport, sample: _RevisionSample, *, prunes: bool
     ) -> ArchiveReport:
-        """Continue the archive, even at an unchanged revision: that is also what a host sees after it was reverted."""
+        """Continue archiving to one repository. This runs even if the revision is unchanged, because a host that was
+        reverted to an earlier state also sees an unchanged revision.
+        """
         with self._only_one(copy), (copy.opened_for_changes or copy.opened)() as repository:
             state = copy.state_of(repository)
             root = newest_root(archive_directory(state.directory, copy.cluster))
-            if root is None and not state.lineage(copy.cluster):  # a pod without a state would restart in every run
+            # Pause, because a pod without persistent state would otherwise restart the archive on every run.
+            if root is None and not state.lineage(copy.cluster):
                 return replace(
                     before,
                     paused="continuous archiving needs a backup as its starting point, but this host has no record "
@@ -263,7 +277,8 @@ class TimerArchive:
         report = replace(before, waiting_bytes=status.waiting_bytes)
         if status.known is None and not status.waiting:
             reason = str(status.problem or "etcd has too many new changes to read in a single run")
-            if status.revision == before.stuck_at:  # every later run would fail in the same way
+            # No progress since the last run, so later runs would fail in the same way.
+            if status.revision == before.stuck_at:
                 raise HistoryEndsError(f"the changes after revision {status.revision} cannot be read: {reason}")
             if status.problem is None:
                 self._unfinished.add(copy.name)
@@ -300,9 +315,10 @@ class TimerArchive:
     def _check_before_handover(
         self, copy: RepositoryCopy, repository: Repository, sample: _RevisionSample
     ) -> HistoryEndsError | None:
-        """Return the reason for an extra backup if etcd may have lost changes that this host has archived.
+        """Return the reason for an extra backup if etcd may have lost changes that this host archived, or None.
 
-        The host that takes over cannot read these batches. If the check is inconclusive, the next backup of this host repeats it.
+        The host that takes over archiving cannot decrypt this host's batches. If the check is inconclusive, this host's
+        next backup repeats it.
         """
         try:
             with self._follower(copy, repository, sample) as follower:
@@ -316,7 +332,7 @@ class TimerArchive:
     def _stand_by(
         self, copy: RepositoryCopy, before: ArchiveReport, sample: _RevisionSample, batch: str
     ) -> ArchiveReport:
-        """Leave the archive to the host that has stored `batch`, unless that host has stopped."""
+        """Leave archiving to the host that stored `batch`, unless that host has stopped archiving."""
         name = object_names.parse_batch(batch)
         assert name is not None
         samples = (*before.looks, (int(sample.time.timestamp()), sample.revision))[-_MAX_SAMPLES:]
@@ -332,7 +348,9 @@ class TimerArchive:
         return replace(report, paused=f"{end}; a new backup is required")
 
     def _claim(self, copy: RepositoryCopy, now: datetime) -> bool:
-        """Whether this host may make the backup. The limit holds for all hosts together."""
+        """Try to claim the extra backup that restarts archiving, and return whether this host may take it. The daily
+        limit is shared by all hosts.
+        """
         with copy.open() as opened:
             backups = opened.extra_backups(now - DAY)
         times = [backup.time for backup in backups]
@@ -349,7 +367,8 @@ class TimerArchive:
         taken: datetime,
     ) -> Mapping[str, Stored | errors.BackstayError]:
         reports = self._reports()
-        for copy in copies:  # an attempt counts before it begins, or a full disk or a kill would repeat it in every run
+        # Count the attempt before starting it, or a full disk or a killed process would cause a retry on every run.
+        for copy in copies:
             report = reports[copy.name]
             restarts = tuple(of_last_day([*report.restarts, taken], taken))
             put_report(self.state, copy.cluster, copy.name, replace(report, restarts=restarts, holes=report.holes + 1))
@@ -366,7 +385,9 @@ class TimerArchive:
 
     @contextmanager
     def _only_one(self, copy: RepositoryCopy) -> Iterator[None]:
-        """While a share hangs, a service must not leave one more thread behind in each run. Raises `RunAtWork`."""
+        """Hold the repository's archive lock, or raise `RunAtWork` if it is taken. This stops a service from leaking
+        another thread on every run while a network share hangs.
+        """
         descriptor = lock_file(StateDirectory(self.state).cluster(copy.cluster).archive_lock(copy.name))
         try:
             yield
@@ -375,7 +396,9 @@ class TimerArchive:
                 os.close(descriptor)
 
     def _reports(self) -> dict[str, ArchiveReport]:
-        """`problem` is left from a service, and would be reported as a failure."""
+        """Read each repository's archive report. `problem` is cleared because it can only be left over from an archive
+        service and would be reported as a failure.
+        """
         stored = read_reports(self.state, self.promised.cluster)
         return {copy.name: replace(stored.get(copy.name, ArchiveReport()), problem="") for copy in self.copies}
 

@@ -1,10 +1,13 @@
-"""The hosts of one cluster take turns, through the repositories that trust several of them.
+"""Coordinate backups between the hosts of one cluster, using the repositories that they share.
 
-    order      the host whose own backup is the oldest has a head start, so each host keeps proving that it can make one
-    claim      a host claims a backup before it begins; the others wait, but only for as long as a backup may take
-    heartbeat  after each due backup, a host notes that it is alive, and which alerts it has sent
+* Order: the host whose last backup is oldest gets a head start, so that every host regularly shows that it can take
+  one.
+* Claim: a host claims a backup before starting it. The others wait, but only for as long as a backup is allowed to
+  take.
+* Heartbeat: after each due backup, a host records that it is alive and which alerts it has sent.
 
-In doubt, two backups are better than none: a host that cannot read or write these notes makes its backup.
+A host that cannot read or write this coordination data takes the backup anyway, because a duplicate is better than a
+missed backup.
 """
 
 import logging
@@ -24,12 +27,14 @@ lazy from backstay.repository.notes.turns import Claim, Heartbeat, TurnNotes
 
 _log = logging.getLogger(__name__)
 _SHORTEST_SILENCE = timedelta(hours=1)
-"""A host may be off for this long without an alert, for example to be upgraded."""
+"""The minimum time for which a host can be offline, for example for an upgrade, without triggering an alert."""
 
 
 @dataclass(frozen=True, slots=True)
 class DueBackup:
-    """A backup that is due `since` a time, and follows the one of the time `after`. It may take as long as `allowance`."""
+    """A backup that has been due since `since` and follows the backup taken at `after`. `allowance` is how long it is
+    allowed to take.
+    """
 
     copy: str
     after: datetime
@@ -39,7 +44,7 @@ class DueBackup:
 
 @dataclass(frozen=True, slots=True)
 class _Shared:
-    """What this `host` has read in a repository that trusts other hosts too."""
+    """The coordination state read from a repository that is shared with other hosts. `host` is this host's label."""
 
     host: str
     own: Heartbeat | None
@@ -48,7 +53,9 @@ class _Shared:
 
 
 class Turns:
-    """The turns of one run. In the `troubled` copies, this host makes each backup itself, to see the end of its trouble."""
+    """Coordination with other hosts during one run. This host always backs up to the destinations in `troubled` itself,
+    so that it can detect when their problems are resolved.
+    """
 
     def __init__(
         self, promised: Promised, copies: Sequence[RepositoryCopy], workers: Workers, failing: Collection[str] = ()
@@ -60,23 +67,27 @@ class Turns:
         self._read: dict[str, _Shared | None] = {}
 
     def read(self, names: Iterable[str]) -> None:
-        """Read the heartbeats in these copies, once in each run."""
+        """Read the heartbeats from the named destinations, at most once per run."""
         self._read |= self._in_each(_read_shared, [name for name in names if name not in self._read])
 
     def is_shared(self, name: str) -> bool:
-        """Whether other hosts may write to this copy."""
+        """Check whether other hosts are authorised to write to the destination."""
         return name in self._shared
 
     def hosts(self, name: str) -> int:
-        """How many hosts take turns in this copy."""
+        """Return the number of hosts that take turns backing up to the destination."""
         return 1 + len(self._shared[name].others) if name in self._shared else 1
 
     def may_skip(self, name: str) -> bool:
-        """Whether another host's backup can replace this host's. After a break, each host must hold its own last backup."""
+        """Check whether another host's backup can replace this host's. It cannot after a history break, because each
+        host must put its own last backup on hold.
+        """
         return name not in self._failing and not (name in self._shared and self._shared[name].has_break)
 
     def take(self, backups: Sequence[DueBackup], now: datetime, *, may_wait: bool) -> str:
-        """Claim these backups in shared copies. Returns the host for which this one has to wait instead, if any."""
+        """Claim the due backups in shared destinations. Returns the name of the host to wait for instead, or an empty
+        string if this host should proceed.
+        """
         first, *others = backups
         if may_wait and (host := self._host_with_head_start(first, now)):
             return host
@@ -88,7 +99,9 @@ class Turns:
         return ""
 
     def put_heartbeats(self, memory: RunMemory, alerts: Iterable[str], now: datetime, *, may_join: bool) -> None:
-        """Tell the other hosts about this run. Without `may_join`, only if they already expect this host."""
+        """Write this host's heartbeat to the shared repositories. Unless `may_join` is true, it is written only where
+        this host already has a heartbeat.
+        """
         sent = tuple(sorted(alerts))
 
         def put(copy: RepositoryCopy) -> None:
@@ -99,21 +112,24 @@ class Turns:
         self._in_each(put, [name for name, shared in self._shared.items() if may_join or shared.own is not None])
 
     def alerts_of_others(self, now: datetime) -> frozenset[str]:
-        """The alerts that living hosts have sent, and not ended."""
+        """Return the unresolved alerts that other active hosts have sent."""
         living = (other for other in self._newest_of_others() if abs(now - other.time) <= self._promised.rpo)
         return frozenset(alert for other in living for alert in other.alerts)
 
     def silent_hosts(self, now: datetime) -> list[Heartbeat] | None:
-        """The last heartbeats of the hosts that have missed two backups. None if this run cannot tell."""
+        """Return the last heartbeat of each host that has missed two backups, or None if this run cannot determine that."""
         own = [shared.own.time for shared in self._shared.values() if shared.own is not None]
         if not own:
             return [] if self._read and self._read.keys() == self._copies.keys() else None
-        # Only a host that was there can miss another one: all of them may have been off.
+        # Report a host as missing only if this host was running at the time, because all hosts may have been offline
+        # together.
         missed = (other for other in self._newest_of_others() if max(own) - other.time > self._promised.interval / 2)
         return [other for other in missed if now - other.time > self._longest_silence(other)]
 
     def _longest_silence(self, other: Heartbeat) -> timedelta:
-        """A host is judged by the schedule that it had, so that a shorter one on this host does not make it silent."""
+        """Return how long another host may go without a heartbeat. Its own RPO is taken into account so that a shorter
+        RPO on this host does not cause a false alert.
+        """
         rpo = max(self._promised.rpo, other.rpo or self._promised.rpo)
         return max(rpo * 1.5, _SHORTEST_SILENCE)
 
@@ -129,7 +145,7 @@ class Turns:
         shared = self._shared[backup.copy]
         if shared.own is None or shared.own.saved is None or now >= backup.since + backup.allowance / 3:
             return ""
-        # Those that were there at the last backup, and have not yet tried this one.
+        # Consider the hosts that were active at the last backup and have not yet attempted this one.
         ready = [
             (other.saved, other.host)
             for other in shared.others.values()
@@ -139,7 +155,7 @@ class Turns:
         return "" if host == shared.host else host
 
     def _claim(self, backup: DueBackup, now: datetime) -> str:
-        """Returns the other host that works on this backup, if any."""
+        """Claim `backup`. Returns the name of the host that is already taking it, or an empty string."""
         shared = self._shared[backup.copy]
 
         def claim(copy: RepositoryCopy) -> str:
@@ -157,7 +173,7 @@ class Turns:
         return self._in_each(claim, [backup.copy]).get(backup.copy, "")
 
     def _in_each[Result](self, work: Callable[[RepositoryCopy], Result], names: Iterable[str]) -> dict[str, Result]:
-        """The results of those repositories that answer in time."""
+        """Run `work` on the named repositories, and return the results of the calls that succeed within the timeout."""
         jobs = {name: partial(work, self._copies[name]) for name in names if name in self._copies}
         results: dict[str, Result] = {}
         if not jobs:
@@ -184,6 +200,6 @@ def _read_shared(copy: RepositoryCopy) -> _Shared | None:
 
 
 def _has_failed(claim: Claim, heartbeats: Mapping[str, Heartbeat]) -> bool:
-    """Whether the run that made `claim` has ended without a backup."""
+    """Check whether the run that made `claim` finished without taking a backup."""
     last = heartbeats.get(claim.host)
     return last is not None and last.time >= claim.time and (last.saved is None or last.saved < claim.time)

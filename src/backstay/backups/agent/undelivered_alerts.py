@@ -1,6 +1,8 @@
-"""The receivers that did not get their last message. No alert can report that, so `status` does.
+"""Track the alert receivers whose last message could not be delivered. `backstay status` reports these failures because
+an alert cannot.
 
-Each has a file in the state directory, until a message reaches it. All clusters of a host share these files.
+Each failing receiver has a file in the state directory until a delivery succeeds. The files are shared by all clusters
+on the host.
 """
 
 import contextlib
@@ -23,19 +25,19 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UndeliveredAlert:
-    """The last attempt to reach a `receiver`, which is named without the secret in its address."""
+    """The last failed delivery to an alert receiver. `receiver` is a display name that omits any secret in the address."""
 
     receiver: str
     time: datetime
     why: str
 
     def sentence(self, now: datetime) -> str:
-        """What has failed, when and why."""
+        """Describe the failed delivery, including its time and cause."""
         return f"the alert from {moment_text(self.time, now)} UTC was not delivered to {self.receiver}: {self.why}"
 
 
 def note_undelivered(state: Path, receiver: Receiver, why: str, now: datetime) -> None:
-    """Remember that a message did not reach `receiver`."""
+    """Record that a message could not be delivered to `receiver`."""
     content = json.dumps({"time": now.isoformat(), "why": why})
     try:
         write_note(LocalDisk(), _file(state, receiver), content.encode())
@@ -44,12 +46,12 @@ def note_undelivered(state: Path, receiver: Receiver, why: str, now: datetime) -
 
 
 def note_delivered(state: Path, receiver: Receiver) -> None:
-    """Forget an earlier failure, because `receiver` has accepted a message."""
+    """Clear the recorded delivery failure for `receiver` after a successful delivery."""
     remove_note(_file(state, receiver))
 
 
 def read_undelivered(state: Path, receivers: Iterable[Receiver]) -> Iterator[UndeliveredAlert]:
-    """The failures of these `receivers`. Those of a receiver that is no longer configured do not count."""
+    """Yield the recorded delivery failures for `receivers`. Failures of receivers that are no longer configured are ignored."""
     for receiver in receivers:
         with contextlib.suppress(OSError, ValueError, TypeError, KeyError):
             stored = json.loads(read_note(_file(state, receiver)))

@@ -1,6 +1,8 @@
-"""The promise of `keep_changes`: some repository has etcd's changes up to the last run. Pure.
+"""Check that, with `keep_changes`, at least one repository has etcd's changes up to the last run. This module performs
+no I/O.
 
-Only a host that runs the timer can tell an archive that has stopped from an etcd without changes. Elsewhere, that is unknown.
+Only a host that runs the timer can distinguish a stopped archive from an idle etcd. On other hosts, the result is
+unknown.
 """
 
 from collections.abc import Collection, Mapping
@@ -13,11 +15,13 @@ from backstay.text.plural import enumerated
 from backstay.text.times import moment_text
 
 LONGEST_PAUSE = timedelta(hours=1)
-"""A rolling reboot or upgrade ends well before."""
+"""How long archiving may be paused before it is reported as a problem. A rolling reboot or upgrade finishes well within
+this time.
+"""
 
 
 def last_success(report: ArchiveReport) -> datetime | None:
-    """When a run of this host last knew that the repository had etcd's changes, stored by itself or by another host."""
+    """Return the last time at which this host confirmed that the repository had etcd's changes, whichever host archived them."""
     times = [report.until]
     if report.other_batch and report.looks and not report.is_abandoned:
         times.append(datetime.fromtimestamp(report.looks[-1][0], UTC))
@@ -25,7 +29,9 @@ def last_success(report: ArchiveReport) -> datetime | None:
 
 
 def is_behind(reports: Mapping[str, ArchiveReport], now: datetime) -> bool:
-    """Whether the runs of this host have had no success for too long. Only the repositories can tell whether another host has."""
+    """Check whether this host has gone too long without archiving successfully. Another host may still have succeeded,
+    which only the repositories can show.
+    """
     successes = filter(None, map(last_success, reports.values()))
     return bool(reports) and not any(now - time < LONGEST_PAUSE for time in successes)
 
@@ -33,7 +39,9 @@ def is_behind(reports: Mapping[str, ArchiveReport], now: datetime) -> bool:
 def saved_until(
     in_copies: datetime | None, reports: Mapping[str, ArchiveReport], unread: Collection[str]
 ) -> datetime | None:
-    """The last time that is known to be saved. `in_copies` is what the repositories show, except those that are `unread`."""
+    """Return the latest time up to which changes are known to be saved. `in_copies` is the time according to the
+    repositories, excluding those in `unread`.
+    """
     times = [in_copies]
     for name, report in reports.items():
         if name in unread or report.other_batch:
@@ -42,14 +50,14 @@ def saved_until(
 
 
 def unsaved_finding(cluster: str, until: datetime, reports: Mapping[str, ArchiveReport], now: datetime) -> Finding:
-    """The finding about the changes after `until`, with the reasons that the last run has noted."""
+    """Return the finding for changes after `until` that have not been archived, including the reasons recorded by the last run."""
     reasons = [f"in {enumerated(names)}, {why}" for why, names in pauses(reports).items()]
     why = "; ".join(reasons) or "no run on this host has archived them"
     return CHANGES_UNSAVED.at(cluster, f"no changes have been archived since {moment_text(until, now)} UTC: {why}")
 
 
 def pauses(reports: Mapping[str, ArchiveReport]) -> dict[str, list[str]]:
-    """The repositories whose archive pauses, by the reason."""
+    """Return the repositories in which archiving is paused, grouped by reason."""
     found: dict[str, list[str]] = {}
     for name, report in reports.items():
         if report.paused:

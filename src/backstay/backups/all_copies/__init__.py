@@ -1,7 +1,8 @@
-"""Backups as people see them: one snapshot, however many places have a copy of it. For `list`, `tag`, `hold` and `delete`.
+"""A view of backups in which each snapshot appears once, however many destinations store it. Used by `list`, `tag`,
+`hold` and `delete`.
 
-backups            matches the copies of one backup, and finds the backup that a word names
-holds              matches the copies of one hold
-place              what a repository and a folder of plain files both offer; `repository_place` and `plain_place` implement it
-deletion           decides whether a backup may be deleted by hand, and says where its records remain
+* `backups` groups the copies of a backup and looks up backups by ID, tag or time.
+* `holds` groups the copies of a retention hold.
+* `place` defines the destination interface that `repository_place` and `plain_place` implement.
+* `deletion` decides whether a backup can be deleted manually, and reports where its data will remain.
 """

@@ -1,7 +1,7 @@
-"""A backup and its copies. Pure.
+"""Match the copies of a backup across destinations. This module performs no I/O.
 
-Each place gives its copy another id. Copies belong together if they have the same cluster and the same time, to the microsecond,
-because a run gives the time of its one snapshot to all places.
+Each destination assigns its own ID to a backup. Copies are matched by cluster and timestamp, to the microsecond,
+because a run uses the same snapshot time for all destinations.
 """
 
 import re
@@ -19,13 +19,17 @@ lazy from backstay.text.time_syntax import read_relative, read_time
 
 _LATEST = re.compile(r"latest(?:~([0-9]{1,5}))?")
 _SHORT_ID = re.compile(r"([0-9a-f]{6,15})-([1-9][0-9]*)")
-"""A shorter beginning could be a year and its month."""
+"""Matches an abbreviated backup ID. At least six hex digits are required because a shorter prefix could be mistaken for
+a year and month.
+"""
 _MOST_SECONDS_LATE = 60
-"""A plain file is dated whole seconds later if the name of its own second is taken (`file_names.free_time`)."""
+"""The maximum offset of a plain file's timestamp from its snapshot time. The timestamp is advanced by whole seconds if
+the file name is taken (see `file_names.free_time`).
+"""
 
 
 class State(IntEnum):
-    """How far the deletion of a copy has come."""
+    """The deletion state of a backup at one destination."""
 
     KEPT = 0
     MARKED = 1
@@ -34,7 +38,7 @@ class State(IntEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BackupCopy:
-    """A backup in one place. `id` is its id in a repository, or the name of its file."""
+    """A backup at one destination. `id` is its repository ID or its file name."""
 
     place: str
     id: str
@@ -47,21 +51,23 @@ class BackupCopy:
     assessment: Assessment = NOT_ASSESSED
     is_extra: bool = False
     has_failed: bool = False
-    """Whether it has failed a check."""
+    """Whether the backup has failed verification."""
     manifest: Manifest | None = None
-    """None for a plain file, as are `facts` and `verified`."""
+    """The backup's manifest. This field, `facts` and `verified` are None for a plain-file backup."""
     facts: PointFacts | None = None
     verified: tuple[Fact, PointFact] | None = None
 
     @property
     def is_good(self) -> bool:
-        """Whether a person can rely on it for as long as the retention rules say."""
+        """Whether this is a valid, current, regular backup that will be kept for the full retention period."""
         return self.state is State.KEPT and not (self.has_failed or self.is_extra or self.assessment.is_stale)
 
 
 @dataclass(frozen=True, slots=True)
 class Backup:
-    """One snapshot. `copies` are in the order of the places, and the `first` one gives the backup its id."""
+    """One snapshot, stored at one or more destinations. `copies` is in destination order, and its first element
+    provides the backup's ID.
+    """
 
     copies: tuple[BackupCopy, ...]
 
@@ -71,28 +77,31 @@ class Backup:
 
     @property
     def places(self) -> list[str]:
-        """The names of the places that have it."""
+        """The names of the destinations that store this backup."""
         return [copy.place for copy in self.copies]
 
     @property
     def tags(self) -> tuple[str, ...]:
-        """The tags of all copies."""
+        """The backup's tags, combined from all destinations."""
         return tuple(dict.fromkeys(tag for copy in self.copies for tag in copy.tags))
 
     def has_id(self, name: str) -> bool:
-        """Whether any copy has this id."""
+        """Check whether the backup has the ID `name` at any destination."""
         return any(copy.id == name for copy in self.copies)
 
 
 def match_copies(places: Sequence[Sequence[BackupCopy]]) -> list[Backup]:
-    """The backups in these places, oldest first. Repositories must come before plain files.
+    """Group the copies from all destinations into backups, oldest first. Repositories must be listed before plain-file
+    destinations.
 
-    The first place keeps its own order, because a clock may have been set back.
+    The first destination's order is preserved even if its timestamps are out of order, because a clock may have been
+    set back.
     """
     matched: dict[tuple[str, datetime, int], list[BackupCopy]] = {}
     for copies in places:
         seen = Counter[tuple[str, datetime]]()
-        for copy in sorted(copies, key=lambda copy: copy.state):  # a repair gives a marked backup's time to a new one
+        # Sort by state, because a repair reuses a marked backup's timestamp for its replacement.
+        for copy in sorted(copies, key=lambda copy: copy.state):
             known = (time for time in _possible_times(copy) if (copy.cluster, time, 0) in matched)
             snapshot = copy.cluster, next(known, copy.time)
             matched.setdefault((*snapshot, seen[snapshot]), []).append(copy)
@@ -103,14 +112,20 @@ def match_copies(places: Sequence[Sequence[BackupCopy]]) -> list[Backup]:
 
 
 def _possible_times(copy: BackupCopy) -> Iterable[datetime]:
-    """When the snapshot of `copy` may have been taken. Without a fraction of a second, a later date would prove nothing."""
+    """Return the times at which the snapshot for `copy` may have been taken.
+
+    A plain file's timestamp may be whole seconds late. Earlier times are tried only if it has a fractional second,
+    since a match could otherwise be a coincidence.
+    """
     if copy.manifest is not None or not copy.time.microsecond:
         return [copy.time]
     return (copy.time - timedelta(seconds=late) for late in range(_MOST_SECONDS_LATE))
 
 
 def _ranks(places: Sequence[Sequence[BackupCopy]]) -> dict[tuple[str, str], tuple[datetime, int]]:
-    """A key that sorts by time, but never puts a copy before an earlier one of the same place and state."""
+    """Return sort keys that order backups by time while preserving their original order within each destination and
+    deletion state.
+    """
     ranks = {}
     for copies in places:
         latest: dict[State, datetime] = {}
@@ -121,25 +136,25 @@ def _ranks(places: Sequence[Sequence[BackupCopy]]) -> dict[tuple[str, str], tupl
 
 
 def only_copies(backups: Iterable[Backup], is_wanted: Callable[[BackupCopy], bool]) -> list[Backup]:
-    """`backups` with only the wanted copies. A backup without any is left out."""
+    """Filter the copies of each backup with `is_wanted`, dropping backups that have no copies left."""
     narrowed = (tuple(filter(is_wanted, backup.copies)) for backup in backups)
     return [Backup(copies) for copies in narrowed if copies]
 
 
 def in_state(backups: Iterable[Backup], *states: State) -> list[Backup]:
-    """`backups` with only their copies in one of these `states`."""
+    """Filter `backups` to the copies whose deletion state is one of `states`."""
     return only_copies(backups, lambda copy: copy.state in states)
 
 
 def copies_in(place: str, backups: Iterable[Backup]) -> list[BackupCopy]:
-    """The copies of `backups` in one place."""
+    """Return the copies of `backups` that are stored at the destination `place`."""
     return [copy for backup in backups for copy in backup.copies if copy.place == place]
 
 
 def named_backups(backups: Sequence[Backup], word: str, now: datetime) -> list[Backup]:
-    """The backups that have `word` as their id, their tag or their time; never merely the nearest one.
+    """Return the backups whose ID, tag or time matches `word`. There is no fallback to the nearest backup in time.
 
-    The id of a deleted copy still names the copies that remain elsewhere.
+    The ID of a deleted copy still matches the remaining copies at other destinations.
     """
     if with_id := [backup for backup in backups if backup.has_id(word)]:
         return with_id
@@ -157,13 +172,13 @@ def named_backups(backups: Sequence[Backup], word: str, now: datetime) -> list[B
 
 
 def _fits(backup: Backup, beginning: str, number: str) -> bool:
-    """Whether a copy has this number in a series whose id has this beginning."""
+    """Check whether a copy of `backup` has the sequence number `number` in a lineage whose ID starts with `beginning`."""
     points = (copy.manifest for copy in backup.copies if copy.manifest is not None)
     return any(point.lineage.startswith(beginning) and str(point.sequence) == number for point in points)
 
 
 def _latest(backups: Sequence[Backup], skipped: int) -> list[Backup]:
-    """Of each cluster, the newest backup before the `skipped` ones."""
+    """Return the newest backup of each cluster after skipping the `skipped` most recent ones."""
     clusters: dict[str, list[Backup]] = {}
     for backup in reversed(in_state(backups, State.KEPT)):
         clusters.setdefault(backup.first.cluster, []).append(backup)

@@ -1,4 +1,6 @@
-"""The plan for deleting backups by hand in one place: what stops it, and where their records remain (decision 0100)."""
+"""Plan the manual deletion of backups at one destination: what blocks the deletion, and where the data will remain
+(decision 0100).
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -14,7 +16,7 @@ from backstay.telemetry import Progress
 
 
 class Protection(Enum):
-    """Why a backup cannot be deleted."""
+    """The reason why a backup cannot be deleted."""
 
     HOLD = "hold"
     LOSS = "loss"
@@ -23,7 +25,7 @@ class Protection(Enum):
 
 
 class Obstacle(NamedTuple):
-    """What protects a copy. `until` is the end of a lock."""
+    """A protection that blocks the deletion of a backup. `until` is the expiry time of a storage lock."""
 
     protection: Protection
     copy: BackupCopy
@@ -32,17 +34,19 @@ class Obstacle(NamedTuple):
 
 
 class Holder(Enum):
-    """What may still have the records of a deleted backup."""
+    """A place where the data of a deleted backup may remain."""
 
     SHARED_FILES = "shared-files"
-    """Later backups need its data files, so all its records stay in the storage."""
+    """Later backups depend on the deleted backup's data files, so all of its data remains in storage."""
     LATER_BACKUPS = "later-backups"
     EARLIER_BACKUPS = "earlier-backups"
     ARCHIVE = "archive"
 
 
 class Remainder(NamedTuple):
-    """Records that stay in a place, with the ids of their `backups`. `until` is a forecast; None if no end is known."""
+    """Data that remains at a destination after a deletion, with the IDs of the `backups` that contain it. `until` is
+    its estimated expiry, or None if unknown.
+    """
 
     holder: Holder
     backups: tuple[str, ...]
@@ -52,7 +56,9 @@ class Remainder(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DeletionPlan:
-    """The deletion of `copies`, which are of one cluster and in one place. With `obstacles`, nothing else is filled in."""
+    """A plan for deleting `copies`, which belong to one cluster at one destination. If there are `obstacles`, the
+    remaining fields are not populated.
+    """
 
     copies: Sequence[BackupCopy]
     obstacles: Sequence[Obstacle] = ()
@@ -62,7 +68,7 @@ class DeletionPlan:
 
 
 def plan_deletion(place: Place, copies: Sequence[BackupCopy], now: datetime, progress: Progress) -> DeletionPlan:
-    """Changes nothing. Raises the errors of the storage, and `SigningKeyInvalid`."""
+    """Plan the deletion of `copies` without changing anything. Raises `SigningKeyInvalid` and storage errors."""
     place.require_may_delete()
     cluster = copies[0].cluster
     ids = {copy.id for copy in copies}
@@ -98,7 +104,9 @@ def _holds_and_locks(place: Place, copies: Sequence[BackupCopy], now: datetime) 
 def _last_good(
     place: Place, copies: Sequence[BackupCopy], kept: Sequence[BackupCopy], progress: Progress
 ) -> BackupCopy | None:
-    """The one of `copies` that no later backup replaces. That backup is read now, because it may be the only one left."""
+    """Return the backup in `copies` that must be kept because no valid later backup replaces it, or None. The
+    replacement is verified now because it may become the only backup left.
+    """
     needed = last_readable({copy.id: copy.assessment for copy in kept if not copy.is_extra})
     for copy in copies:
         if copy.id in needed:
@@ -110,7 +118,7 @@ def _last_good(
 
 
 def is_later(copy: BackupCopy, other: BackupCopy) -> bool:
-    """Whether `copy` was made after `other`, in the same place."""
+    """Check whether `copy` was taken after `other` at the same destination."""
     if copy.manifest is None or other.manifest is None:
         return copy.time > other.time
     return copy.manifest.is_after(other.manifest)
@@ -119,7 +127,9 @@ def is_later(copy: BackupCopy, other: BackupCopy) -> bool:
 def _remainders(
     place: Place, copies: Sequence[BackupCopy], staying: Sequence[BackupCopy], now: datetime
 ) -> Iterator[Remainder]:
-    """No key is needed for this, so it cannot tell which backup has a certain value. It names all that may have one."""
+    """Yield every place where the deleted backups' data may remain. This works without a decryption key, so it cannot
+    determine which backups contain a particular value.
+    """
     cluster = copies[0].cluster
     deleted = {copy.id for copy in copies}
     sharing = {name for copy in copies for name in place.built_on(copy)}

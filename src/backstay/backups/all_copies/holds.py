@@ -1,4 +1,4 @@
-"""A hold and its copies in several places. Pure."""
+"""Match the copies of a retention hold across destinations. This module performs no I/O."""
 
 from collections import Counter
 from collections.abc import Hashable, Mapping, Sequence
@@ -11,7 +11,7 @@ from backstay.repository.retention.holds import Hold
 
 @dataclass(frozen=True, slots=True)
 class SharedHold:
-    """The holds of several places that protect the same backups for the same reason."""
+    """A group of retention holds at different destinations that protect the same backups for the same reason."""
 
     by_place: Mapping[str, Hold]
 
@@ -21,24 +21,26 @@ class SharedHold:
 
     @property
     def places(self) -> list[str]:
-        """The names of the places that have it."""
+        """The names of the destinations that have this retention hold."""
         return list(self.by_place)
 
     def has_id(self, name: str) -> bool:
-        """Whether it has this id in any place."""
+        """Check whether the retention hold has the ID `name` at any destination."""
         return any(hold.id == name for hold in self.by_place.values())
 
     def protects(self, backup: Backup) -> bool:
-        """Whether it names a copy of `backup`."""
+        """Check whether the retention hold covers `backup` at any destination."""
         return any(backup.has_id(name) for hold in self.by_place.values() for name in hold.points)
 
     def ends_with(self, other: SharedHold) -> bool:
-        """Whether a release of `other` ends this hold too."""
+        """Check whether releasing `other` also releases this retention hold."""
         return self is other or bool(same_holds(other.first, [self.first]))
 
 
 def match_holds(places: Mapping[str, Sequence[Hold]], backups: Sequence[Backup]) -> list[SharedHold]:
-    """The holds of all places, oldest first. Their ids differ if they were added one place at a time."""
+    """Group the matching retention holds of all destinations, oldest first. They are matched by content because holds
+    that were added separately have different IDs.
+    """
     common_ids = {copy.id: backup.first.id for backup in backups for copy in backup.copies}
     matched: dict[Hashable, dict[str, Hold]] = {}
     for name, holds in places.items():

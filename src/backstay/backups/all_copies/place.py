@@ -1,4 +1,4 @@
-"""The interface of an open repository or folder, for the commands that work on all copies of a backup."""
+"""The interface to an open repository or backup directory, for commands that act on a backup across all destinations."""
 
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
@@ -18,7 +18,7 @@ from backstay.telemetry import Progress
 
 @dataclass(frozen=True, slots=True)
 class Rules[RetentionRules]:
-    """What backstay.toml says about one cluster in one place."""
+    """The backstay.toml settings for one cluster at one destination."""
 
     retention: RetentionRules
     next_backup: NextBackup
@@ -27,89 +27,99 @@ class Rules[RetentionRules]:
 
 
 class ArchivedChanges(NamedTuple):
-    """The batches of an archive. The rules will have deleted them by `until`, which is None if that is unknown."""
+    """The archived changes at a destination. `until` is the time by which retention will have deleted them, or None if unknown."""
 
     until: datetime | None
 
 
 class Place(Protocol):
-    """It only reads and stores; `deletion` has the rules. All methods raise the errors of the storage."""
+    """An open destination. It only reads and writes data; the deletion rules are in the `deletion` module. All methods
+    propagate storage errors.
+    """
 
     @property
     def name(self) -> str:
-        """The place as the user types it."""
+        """The destination's name as the user specifies it."""
 
     def copies(self) -> list[BackupCopy]:
-        """The backups of all clusters; those in one state come oldest first."""
+        """Return the backups of all clusters, oldest first within each deletion state."""
 
     def size(self) -> int:
-        """The bytes of all files."""
+        """Return the total size of all files, in bytes."""
 
     def add_tag(self, copy: BackupCopy, tag: str) -> None:
-        """Store a tag that everybody with access to the storage can read."""
+        """Add a tag to a backup. Tags are readable by anyone with access to the storage."""
 
     def holds(self) -> Sequence[Hold]:
-        """All holds, oldest first."""
+        """Return all retention holds, oldest first."""
 
     def add_hold(self, copy: BackupCopy, hold: Hold) -> Hold:
-        """Store `hold` for `copy`. Returns it as it is stored."""
+        """Add a retention hold to a backup and return the stored hold."""
 
     def protect_holds(self) -> Sequence[Finding]:
-        """Guard the holds against the removal of their files. Returns a finding if they could not be locked."""
+        """Protect the retention hold files against deletion. Returns a finding if they could not be locked."""
 
     def release_hold(self, hold: Hold, reason: str) -> Hold:
-        """End a hold. Returns it with its release."""
+        """Release a retention hold and return the updated hold."""
 
     def uncompared(self) -> Collection[str]:
-        """The ids of the backups that stay because no later one was compared with them."""
+        """Return the IDs of the backups that are retained because they have not been checked for data loss against a
+        later backup.
+        """
 
     def release_backup(self, copy: BackupCopy, reason: str) -> None:
-        """Let one of the `uncompared` backups expire."""
+        """Allow a backup returned by `uncompared` to expire."""
 
     def require_may_delete(self) -> None:
-        """Raise `SigningKeyInvalid` unless this host may mark backups."""
+        """Raise `SigningKeyInvalid` if this host is not allowed to mark backups for deletion."""
 
     def before_losses(self, cluster: str) -> Collection[str]:
-        """The ids of the backups that have no hold, although data seems to be lost after them."""
+        """Return the IDs of the backups that precede an apparent data loss but have no retention hold."""
 
     def locked_until(self, copy: BackupCopy) -> datetime | None:
-        """The end of the storage's lock; None without a lock."""
+        """Return the expiry time of the backup's storage lock, or None if it is not locked."""
 
     def is_intact(self, copy: BackupCopy, progress: Progress) -> bool:
-        """Read every byte of `copy`, and compare the checksums."""
+        """Read the whole backup and check whether its checksums match."""
 
     def built_on(self, copy: BackupCopy) -> Collection[str]:
-        """The ids of the later backups that need the data files of `copy`."""
+        """Return the IDs of the later backups that depend on the data files of `copy`."""
 
     def archived_changes(self, cluster: str, without: Collection[str]) -> ArchivedChanges | None:
-        """None if the place has no batches of `cluster`. `without` is as for `expected_end`."""
+        """Return the cluster's archived changes, or None if there are none. See `expected_end` for `without`."""
 
     def expected_end(self, ids: Collection[str], cluster: str, without: Collection[str]) -> datetime | None:
-        """When the rules will have deleted all these backups, if those in `without` are gone; None if that is unknown."""
+        """Estimate when retention will have deleted all backups in `ids`, assuming that those in `without` are already
+        deleted. Returns None if unknown.
+        """
 
     def other_hosts(self, cluster: str) -> Sequence[str]:
-        """The other hosts that would report a mark of this host."""
+        """Return the other hosts that would raise a warning about a deletion mark set by this host."""
 
     def is_swept_by_runs(self, cluster: str) -> bool:
-        """Whether the scheduled runs of this host delete marked backups."""
+        """Check whether this host's scheduled runs prune the backups that are marked for deletion."""
 
     def mark(self, copies: Sequence[BackupCopy]) -> datetime:
-        """Mark `copies` for deletion, unless they are marked, and confirm their marks. Returns when the first grace ends."""
+        """Mark `copies` for deletion if they are not already marked, and confirm the marks. Returns the time at which
+        the earliest grace period ends.
+        """
 
     def recallable(self) -> Collection[str]:
-        """The ids of the backups that have a mark, of any host, which `unmark` can remove."""
+        """Return the IDs of the backups whose deletion marks can be removed with `unmark`, whichever host set them."""
 
     def unmark(self, copies: Sequence[BackupCopy], reason: str) -> None:
-        """Keep `copies` after all."""
+        """Remove the deletion marks from `copies`."""
 
 
 def kept_backups(findings: Iterable[Finding]) -> set[str]:
-    """The ids of the last backups before the losses in `findings`."""
+    """Return the ID of the last backup before each data loss in `findings`."""
     return {one.kept.name for one in findings if isinstance(one, LossFinding) and one.kept is not None}
 
 
 def end_of_locks(store: BlobStore, names: Iterable[str]) -> datetime | None:
-    """When the last lock on these files ends. If the credentials may not read locks, the sweep finds out."""
+    """Return the latest lock expiry time among the given files. Locks that the credentials cannot read are ignored here
+    and detected during pruning.
+    """
     ends = []
     for name in names:
         with suppress(errors.LockUnsupported, errors.BlobNotFound, errors.StorageDenied):

@@ -1,4 +1,4 @@
-"""A folder or bucket of plain files as a `Place`."""
+"""The `Place` implementation for a directory or bucket of plain backup files."""
 
 import os
 from collections.abc import Callable, Collection, Iterable, Sequence
@@ -32,7 +32,9 @@ from backstay.telemetry import Progress
 
 @dataclass(frozen=True, kw_only=True)
 class PlainPlace:
-    """An open place with plain files. Only the files of a cluster in backstay.toml count, because only its runs delete them."""
+    """An open plain-file destination. It includes only the files of clusters in backstay.toml, because only those
+    clusters' scheduled runs delete files.
+    """
 
     name: str
     destination: Destination
@@ -53,7 +55,9 @@ class PlainPlace:
         return LastBackups(self.state_directory, cluster, self.destination.store.location, LocalDisk())
 
     def require_present(self, clusters: Iterable[str]) -> None:
-        """Raise `StorageAbsent` if the files of these `clusters` have vanished: a share that is not mounted still has them."""
+        """Raise `StorageAbsent` if the backup files of `clusters` have disappeared, because they may still exist on a
+        share that is not mounted.
+        """
         store = self.destination.store
         names = [blob.name for blob in store.list(PREFIX)]
         if any(vanished_findings(self.name, names, self._last_backups(cluster)) for cluster in clusters):
@@ -93,7 +97,7 @@ class PlainPlace:
         self._notes().add_tag(copy.id, tag)
 
     def holds(self) -> Sequence[Hold]:
-        """A file `NAME.hold` has its own name as its id."""
+        """Return all retention holds, oldest first. A `NAME.hold` file uses its file name as the hold ID."""
         holds = self._notes().holds()
         for name, held in self._files.items():
             if held.file.is_held:
@@ -126,7 +130,7 @@ class PlainPlace:
         self.destination.store.put(copy.id + RELEASE_SUFFIX, f"{reason}\n".encode())
 
     def require_may_delete(self) -> None:
-        """Plain files have no signatures, so the storage's credentials decide."""
+        """Do nothing. Plain files are not signed, so only the storage credentials restrict deletion."""
 
     def before_losses(self, cluster: str) -> Collection[str]:
         rules = self.rules(cluster)
@@ -156,10 +160,11 @@ class PlainPlace:
         examined = examine(self.destination, Origin(name=cluster)).backups
         files = [held.file for held in examined if held.file.name not in without]
         expired = expiry_of_files(ids, files, rules.retention, rules.next_backup, self.now)
-        return None if expired is None else rules.next_backup(expired)  # runs start a little late
+        # Use the following run, because scheduled runs start slightly late.
+        return None if expired is None else rules.next_backup(expired)
 
     def other_hosts(self, cluster: str) -> Sequence[str]:
-        """Other hosts ignore the marks of this one."""
+        """Return no hosts, because other hosts ignore this host's deletion marks on plain files."""
         return ()
 
     def is_swept_by_runs(self, cluster: str) -> bool:

@@ -1,4 +1,4 @@
-"""A repository as a `Place`."""
+"""The `Place` implementation for a repository."""
 
 import os
 from collections.abc import Callable, Collection, Sequence
@@ -46,12 +46,16 @@ lazy from backstay.repository.points.extra_backups import extra_backups
 lazy from backstay.snapshot.verification_level import Level
 
 _RUN_TAKES = timedelta(minutes=1)
-"""A run marks a backup after its own backup, so a run that starts exactly a day later may be too early to delete it."""
+"""A margin for estimating when a marked backup is deleted. A run sets marks only after taking its backup, so a run that
+starts exactly one day later may be too early to delete.
+"""
 
 
 @dataclass(frozen=True, kw_only=True)
 class RepositoryPlace:
-    """An open repository. `rules` are those of backstay.toml, by cluster. With `locks`, the storage must lock new holds."""
+    """An open repository. `rules` returns a cluster's settings from backstay.toml. If `locks` is true, new retention
+    holds must be locked in storage.
+    """
 
     name: str
     repository: Repository
@@ -63,7 +67,7 @@ class RepositoryPlace:
 
     @cached_property
     def catalogue(self) -> Catalogue:
-        """The manifests, as they were at the first use."""
+        """The repository's manifests, cached on first access."""
         return read_catalogue(self.repository)
 
     def copies(self) -> list[BackupCopy]:
@@ -103,7 +107,8 @@ class RepositoryPlace:
     def _facts(self, point: Manifest, state: State) -> PointFacts | None:
         if state is State.KEPT:
             return readable_facts(self.repository, point)
-        with suppress(*DAMAGE):  # a repair marks the backups that it has written off
+        # A repair marks unrecoverable backups for deletion, so a marked backup may be corrupt.
+        with suppress(*DAMAGE):
             return readable_facts(self.repository, point) if state is State.MARKED else None
         return None
 
@@ -127,7 +132,8 @@ class RepositoryPlace:
             hold.until,
             self.state.signing_key(),
             now=hold.time,
-            entropy=lambda _: bytes.fromhex(hold.id),  # so that it has one id in all places
+            # Reuse the hold's ID so that it is the same at every destination.
+            entropy=lambda _: bytes.fromhex(hold.id),
         )
 
     def protect_holds(self) -> Sequence[Finding]:
@@ -159,7 +165,9 @@ class RepositoryPlace:
         return kept_backups(gap_findings(self.repository, self.catalogue, self.name, cluster, remembered, limit))
 
     def locked_until(self, copy: BackupCopy) -> datetime | None:
-        """Its manifest is locked for longest, but a sweep need not delete that. Nor does it delete what other backups need."""
+        """Return the latest lock expiry of the data files that only this backup uses. The manifest and shared files are
+        ignored because pruning does not need to delete them.
+        """
         shared = {run.name for point in self.catalogue.points if point.id != copy.id for run in point.runs}
         return end_of_locks(self.repository.store, (run.name for run in _point(copy).runs if run.name not in shared))
 
@@ -193,7 +201,8 @@ class RepositoryPlace:
         if rules is None or backups_end is None:
             return ArchivedChanges(until=None)
         old_enough = max(batch.modified for batch in batches) + BATCH_AGE
-        # A sweep deletes batches only if it finds their backup gone. So that is the run after the one that deletes the backup.
+        # Pruning deletes archive batches only once their backup no longer exists, which is one run after the backup is
+        # deleted.
         return ArchivedChanges(until=rules.next_backup(max(backups_end, old_enough)))
 
     def expected_end(self, ids: Collection[str], cluster: str, without: Collection[str]) -> datetime | None:
@@ -223,7 +232,8 @@ class RepositoryPlace:
         return rules is not None and rules.maintain and bool(self.state.lineage(cluster))
 
     def mark(self, copies: Sequence[BackupCopy]) -> datetime:
-        confirm_marks(self.state.host_directory, ())  # fail before a mark exists that this host would report
+        # Fail early if confirmations cannot be saved, because this host would warn about an unconfirmed deletion mark.
+        confirm_marks(self.state.host_directory, ())
         points = [_point(copy) for copy in copies]
         marks = mark_by_hand(self.repository, self.catalogue, points, self.state.maintaining_key(), now=self.now)
         confirm_marks(self.state.host_directory, (confirmation(name, mark.sha256) for name, mark in marks.items()))

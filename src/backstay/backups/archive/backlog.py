@@ -1,6 +1,8 @@
-"""Reads a long backlog from a snapshot, where that costs etcd less than watches do. A snapshot has the same history.
+"""Read a long backlog of revisions from a snapshot when that puts less load on etcd than watches would. Both contain
+the same history.
 
-etcd blocks all writes while it reads a backlog for a watch. A snapshot blocks none, but it sends the whole database.
+etcd blocks all writes while it reads a backlog for a watch. A snapshot does not block writes, but transfers the whole
+database.
 """
 
 import logging
@@ -28,24 +30,30 @@ lazy from backstay.snapshot.save.stream import receive
 _log = logging.getLogger(__name__)
 
 _REVISION_COST = 2048
-"""To send one revision to a watch costs etcd about as much as so many bytes of a snapshot."""
+"""The approximate cost to etcd of sending one revision to a watch, expressed in equivalent bytes of snapshot."""
 _COMPARISON_COST = 128
-"""The same for comparing one revision with one watch, which etcd does for all pairs while it blocks writes."""
+"""The cost of matching one revision against one watch, in equivalent bytes of snapshot. etcd does this for every pair
+while blocking writes.
+"""
 _AVOIDED_SECONDS = 600.0
-"""After a snapshot has failed, or was too slow for its reader, the watches do the work for so long."""
+"""How long to use watches instead of snapshots after a snapshot has failed or was too slow."""
 _PORTION_BYTES = 256 << 10
 
 
 def is_snapshot_cheaper(revisions: int, database_bytes: int, readers: int) -> bool:
-    """Whether one snapshot costs etcd less than watches, if each of the `readers` lacks so many `revisions`."""
+    """Check whether one snapshot costs etcd less than watches would, given that each of `readers` is `revisions`
+    revisions behind.
+    """
     parts = revisions // PART_REVISIONS
     return parts > 0 and database_bytes < readers * revisions * (_REVISION_COST + parts * _COMPARISON_COST)
 
 
 class SharedSnapshot:
-    """One snapshot for the archives of a cluster in all its repositories, which usually lack the same revisions.
+    """A snapshot shared by the change archives of all of a cluster's repositories, which are usually missing the same
+    revisions.
 
-    The file has no name, and is in memory or on the disk of `scratch`. It is deleted when nobody holds it any more.
+    It is stored in an anonymous file, in memory or on the file system of `scratch`, and is deleted when the last user
+    releases it.
     """
 
     def __init__(self, scratch: Path, readers: int = 1) -> None:
@@ -60,7 +68,7 @@ class SharedSnapshot:
 
     @contextmanager
     def held(self) -> Iterator[None]:
-        """Keep the snapshot, if one is saved, for the readers that come later in the block."""
+        """Keep any downloaded snapshot available for the duration of the `with` block so that later readers can reuse it."""
         with self._counting:
             self._holders += 1
         try:
@@ -74,17 +82,22 @@ class SharedSnapshot:
                     self._revision = 0
 
     def suits(self, client: Client, start: int, newest: int) -> bool:
-        """Whether the revisions from `start` on should come from a snapshot. If etcd does not tell, they come from watches."""
+        """Check whether the revisions from `start` onwards should be read from a snapshot instead of watches. Returns
+        False if etcd cannot be queried.
+        """
         if time.monotonic() < self._avoided_until or not is_snapshot_cheaper(newest - start, 0, self._readers):
             return False
         try:
-            client.kv.range(FIRST_KEY, revision=Revision(start), count_only=True)  # fails if it is compacted
+            # Raises an error if the revision has been compacted.
+            client.kv.range(FIRST_KEY, revision=Revision(start), count_only=True)
             return is_snapshot_cheaper(newest - start, client.maintenance.status().database_size_bytes, self._readers)
         except errors.BackstayError:
             return False
 
     def portions(self, client: Client, start: int, newest: int) -> Generator[Portion]:
-        """The records from `start` on. After a failure they just end, because a watch can read the rest, or tell what is wrong."""
+        """Yield the key-value records from revision `start` onwards. On failure, stop without raising, because a watch
+        can read the rest or report the error.
+        """
         try:
             with self.held(), self._opened(client, start, newest) as store:
                 if store.compact_revision <= start:
@@ -101,7 +114,8 @@ class SharedSnapshot:
             with ExitStack() as on_failure:
                 file = on_failure.enter_context(_saved(client, self._scratch))
                 store = on_failure.enter_context(open_nameless(file.fileno()))
-                if store.revision < newest:  # a balancer has chosen another member, or the database file was replaced
+                # A load balancer picked a different member, or the database file was replaced.
+                if store.revision < newest:
                     raise errors.SnapshotInvalid("etcd sent a snapshot that is missing its latest writes")
                 on_failure.pop_all()
             if self._file is not None:
@@ -112,7 +126,9 @@ class SharedSnapshot:
 
 
 def _saved(client: Client, scratch: Path) -> NamelessFile:
-    """A snapshot whose SHA-256 is right. No member is asked for a hash, which would block writes; a watch proves no more."""
+    """Download a snapshot and verify its SHA-256 checksum. HashKV is not checked because requesting it would block
+    writes, and data from a watch is not checked that way either.
+    """
     with translated(scratch), ExitStack() as on_failure:
         nameless = on_failure.enter_context(NamelessFile(scratch))
         with client.maintenance.snapshot() as chunks:
@@ -135,8 +151,8 @@ def _portions_of(store: OpenedStore, start: int) -> Iterator[Portion]:
             yield Portion(records, is_fragment=True)
             records = []
             size = 0
-            store.release()  # each reader would keep its own mapped pages
-        # A record without a key only raises the revision, and no watch sends it.
+            store.release()  # Release the mapped pages, which would otherwise accumulate for each reader.
+        # Skip records without a key, which only bump the revision and are not sent to watches.
         if key := mvcc.decode_key_value(value).key:
             main, sub, is_deletion = mvcc.decode_revision(element)
             records.append(StoredRecord(key, main, sub, is_deletion, value))

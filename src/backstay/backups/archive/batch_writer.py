@@ -1,4 +1,4 @@
-"""The tail of the archive, which is the changes that are not in a batch yet, and the cutter, which writes them as a batch."""
+"""Buffer the changes that have not been archived yet (`Tail`) and write them to the spool as archive batches (`Cutter`)."""
 
 import contextlib
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -30,20 +30,22 @@ _LEFT_BY_PRUNING = 3
 
 @dataclass(slots=True)
 class Tail:
-    """Records above revision `cut`, at which the last batch ends. `before` is the SHA-256 in the name of that batch."""
+    """The buffered key-value records that follow the last archive batch. That batch ends at revision `cut`, and
+    `before` is its SHA-256.
+    """
 
     root: Root
     end: End
     cut: int
     before: str = ""
     batches: int = 0
-    """How many batches follow the root. The name of the next batch has the next number."""
+    """The number of archive batches written since the root backup. It determines the number in the next batch's name."""
     records: list[StoredRecord] = field(default_factory=list)
     seconds: list[Pair] = field(default_factory=list)
     leases: dict[int, int] = field(default_factory=dict)
     size: int = 0
     known: datetime | None = None
-    """Every revision up to this second is known."""
+    """The time up to which all revisions have been read, to the second."""
     _seen: set[int] = field(default_factory=set)
 
     def add(
@@ -52,7 +54,9 @@ class Tail:
         seconds: Sequence[Pair],
         granted: Callable[[Sequence[int]], Mapping[int, int]],
     ) -> None:
-        """Add whole revisions in any order, and the notes of their seconds. `granted` returns the time to live of new leases."""
+        """Add complete revisions, in any order, and their (second, revision) samples. `granted` is called to look up
+        the TTLs of new leases.
+        """
         if records:
             self.end = end_of(max(record.main for record in records), records)
         self.records += records
@@ -66,7 +70,7 @@ class Tail:
 
 
 class Cutter:
-    """Writes the batches of one cluster to the spool, and finds where they end."""
+    """The writer of one cluster's archive batches to the local spool, which also tracks where the last batch ends."""
 
     def __init__(
         self,
@@ -88,18 +92,20 @@ class Cutter:
         self._clock, self._entropy, self._spill, self._cut_bytes = clock, entropy, spill, cut_bytes
         self._trust = repository.trust.number
         self.last_revision = 0
-        """The revision at which the last batch ends."""
+        """The revision at which the last archive batch ends."""
         self.last_second: datetime | None = None
-        """The batches have every change up to this second. None until this process has written a batch."""
+        """The time up to which the archive batches contain every change, or None until this process has written a batch."""
 
     def last(self) -> Tail | None:
-        """An empty tail after the last batch, or after the last backup if it has no batches. None if this host has no backup."""
+        """Return an empty `Tail` positioned after the last archive batch, or after the last backup if it has no
+        batches. Returns None if this host has no backup.
+        """
         roots = read_roots(self._spool.directory)
         if not roots:
             return None
         tail = self._after(roots[-1])
-        # The last process may have ended before it moved its newest batches to the newest backup. If it has moved some of
-        # them, moving them again would begin a second chain, so the rest is read from etcd.
+        # The previous process may have exited before rebasing its newest batches onto the newest backup. If it rebased
+        # some of them, rebasing again would fork the chain, so the remaining changes are read from etcd instead.
         unmoved = [] if tail.batches else roots[:-1]
         for older in (self._after(root) for root in unmoved if root.lineage == tail.root.lineage):
             if older.cut > tail.cut:
@@ -109,39 +115,45 @@ class Cutter:
         return tail
 
     def cut(self, tail: Tail) -> None:
-        """Write everything in the tail as a batch. A batch without records shows that nothing has changed."""
+        """Write the buffered changes as an archive batch. A batch with no records indicates that nothing changed in
+        that period.
+        """
         if tail.records or tail.seconds:
             self._cut(tail)
             self.last_revision, self.last_second = tail.cut, tail.known
             self._forget(tail.root)
 
     def prune(self, tail: Tail) -> None:
-        """Remove the sent batches from the spool, except the last few. On etcd's disk, they would take the room of a backup."""
+        """Remove all but the last few uploaded batches from the spool. They would otherwise use as much space on etcd's
+        disk as a backup.
+        """
         self._forget(tail.root)
         sent = [entry for entry in self._spool.entries() if self._sender.is_sent(entry.name)]
         self._spool.remove(sent[:-_LEFT_BY_PRUNING])
 
     def has_newer_root(self, tail: Tail) -> bool:
-        """Whether this host has made another backup since the one that the tail follows."""
+        """Check whether this host has taken a newer backup than the one on which `tail` is based."""
         return newest_root(self._spool.directory) not in (None, tail.root)
 
     def forget_overtaken(self, tail: Tail) -> None:
-        """Remove the sent batches of `tail` from the spool, if a newer backup has overtaken all of them."""
+        """Remove the uploaded batches of `tail` from the spool if a newer backup covers all of them."""
         root = newest_root(self._spool.directory)
         if root is not None and root != tail.root and tail.cut <= root.end.revision:
             self._forget(root)
 
     def rebased(self, tail: Tail) -> Tail:
-        """Make the tail follow the newest backup of this host. Returns `tail` itself until it has reached that backup.
+        """Rebase `tail` onto this host's newest backup. Returns `tail` unchanged if it has not yet reached that
+        backup's revision.
 
-        Records that are newer than the new backup are written again, as the first batches after it. If the spool no longer has all
-        of them, or if the backup does not name a key that has encrypted one of them, the new tail begins at the backup. Then they
-        are read from etcd and checked again. Raises `OtherHistoryError` if the new backup has another history.
+        Records newer than the backup are rewritten as the first batches after it. If the spool no longer has all of
+        them, or one uses an encryption key that the backup does not list, the new tail starts at the backup, and the
+        records are read from etcd and checked again. Raises `OtherHistoryError` if the backup has a different revision
+        history.
         """
         root = newest_root(self._spool.directory)
         if root is None or root == tail.root or tail.end.revision < root.end.revision:
             return tail
-        self.cut(tail)  # then the batches after the old backup have all changes up to now
+        self.cut(tail)  # Flush first, so that the old backup's batches contain all changes up to now.
         at, old = root.end.revision, tail.root
         chain = self._spool.chain(old.lineage, old.sequence, old.end.revision)
         new = None
@@ -155,13 +167,14 @@ class Cutter:
         return new
 
     def follow_trust(self, tail: Tail | None) -> None:
-        """After a change of trust, write the unsent batches again with the present keys.
+        """Rewrite the batches that have not been uploaded with the current keys if the repository's trust document has
+        changed.
 
-        Raises `WriterRevoked` or `SigningKeyInvalid` if the repository does not trust the key of this host.
+        Raises `WriterRevoked` or `SigningKeyInvalid` if the repository does not trust this host's signing key.
         """
         if self._sender.held is None and self._repository.trust.number == self._trust:
             return
-        self._repository.refresh_trust()  # this host may have got its new key a moment ago
+        self._repository.refresh_trust()  # This host may have just been given a new signing key.
         number = self._repository.trust.number
         trusted_key(self._repository, self._state)
         self._state.see_trust(self._repository)
@@ -173,7 +186,9 @@ class Cutter:
         self._sender.wake()
 
     def _replace_outdated(self, tail: Tail | None) -> None:
-        """Replace each unsent batch that has outdated keys or continues a replaced one. The old ones go when all new ones exist."""
+        """Rewrite each pending batch that uses outdated keys or follows a rewritten batch. The old batches are removed
+        only after all replacements have been written.
+        """
         sealing, trust = self._sealing()
         self._spool.keep_key(sealing.epoch, trust)
         numbers, hashes, replaced = dict[str, int](), dict[str, str](), list[Entry]()
@@ -191,7 +206,7 @@ class Cutter:
         self._spool.remove(replaced[::-1])
 
     def _after(self, root: Root) -> Tail:
-        """An empty tail after the last readable batch that follows `root`."""
+        """Return an empty `Tail` positioned after the last readable archive batch that follows the backup `root`."""
         chain = list(self._spool.chain(root.lineage, root.sequence, root.end.revision))
         while (last := next((entry for entry in reversed(chain) if entry.start < entry.end), None)) is not None:
             if self._spool.is_intact(last):
@@ -200,12 +215,14 @@ class Cutter:
         end = root.end if last is None else end_of(last.end, self._spool.open(last).reader.records())
         if not chain or (
             last is None and chain[0].start != end.revision
-        ):  # a pruned chain may have lost all its records
+        ):  # After pruning, the chain may contain only empty batches.
             return Tail(root, end, end.revision)
         return Tail(root, end, end.revision, chain[-1].sha256, _number_of(chain[0], {}) - 1 + len(chain))
 
     def _moved(self, entries: Iterable[Entry], old: Root, root: Root) -> Tail | None:
-        """A tail after `root` with the newer records of `entries`, which are read one at a time. None if a key is not named."""
+        """Return a new tail based on `root` that contains the newer records from `entries`, reading one batch at a
+        time. Returns None if a record uses an encryption key that `root` does not list.
+        """
         at = root.end.revision
         new = Tail(root, root.end, at)
         for entry in entries:
@@ -237,22 +254,26 @@ class Cutter:
         self._sender.wake()
 
     def _write(self, records: Sequence[StoredRecord], notes: Notes, number: int) -> str:
-        """Add a batch to the spool, as the `number`th of its chain. Returns its SHA-256."""
+        """Write a batch to the spool at position `number` in its chain, and return its SHA-256."""
         (sealing, trust), salt = self._sealing(), self._entropy(SALT_SIZE)
         with write_batch(records, notes, sealing, salt=salt, spill=self._spill) as written:
             self._spool.add(notes.batch_name(number, written.sha256), written, sealing.epoch, trust)
             return written.sha256
 
     def _sealing(self) -> tuple[Sealing, int]:
-        """The present keys, and the number of the trust document under which the epoch was made."""
-        while True:  # the sender may find a new document meanwhile
+        """Return the current encryption and signing keys, and the number of the trust document under which the
+        encryption key was created.
+        """
+        while True:  # Retry if the uploader loads a new trust document in the meantime.
             trust = self._repository.trust.number
             epoch = self._state.archive_epoch(self._repository, self._cluster, self._clock.now(), self._entropy)
             if trust == self._repository.trust.number:
                 return Sealing(self._repository.id, epoch, self._state.signing_key()), trust
 
     def _forget(self, root: Root) -> None:
-        """Remove the files of older backups than `root`, and the batches of other backups that need no upload any more."""
+        """Remove the root files of backups older than `root`, and the batches of other backups that no longer need to
+        be uploaded.
+        """
         old = (entry for entry in self._spool.entries() if (entry.lineage, entry.root) != (root.lineage, root.sequence))
         waiting = {entry.name for entry in self._sender.waiting()}
         self._spool.remove([entry for entry in old if entry.name not in waiting])
@@ -260,6 +281,6 @@ class Cutter:
 
 
 def _number_of(entry: Entry, numbers: Mapping[str, int]) -> int:
-    """The position of a batch in its chain. `numbers` has those of the batches before it, by their SHA-256."""
+    """Return the position of a batch in its chain. `numbers` maps the SHA-256 of each earlier batch to its position."""
     parts = object_names.parse_batch(entry.name)
     return numbers.get(entry.before, 0) + 1 if parts is None else parts.number

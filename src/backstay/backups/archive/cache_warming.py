@@ -1,4 +1,6 @@
-"""Keeps the host's cache of last changes up to date, so that the first command after an accident does not unpack a whole day."""
+"""Keep this host's cache of recent changes up to date, so that the first command after an incident does not have to
+unpack a full day of archive batches.
+"""
 
 import logging
 
@@ -14,13 +16,14 @@ _log = logging.getLogger(__name__)
 
 _EVERY_BATCHES = 64
 _LEAST_REVISIONS = 50_000
-"""Fewer changes than this are read quickly without a cache."""
+"""The minimum number of revisions worth caching. Fewer can be read quickly without a cache."""
 
 
 def warm_cache(repository: Repository, root: Root, batches: int, revision: int) -> None:
-    """Update the cache if that is due after a new batch. `batches` now follow the backup `root`, and they end at `revision`.
+    """Update the cache of recent changes after a new archive batch, if an update is due. `batches` is the number of
+    batches since the backup `root`, and `revision` is where they end.
 
-    A remote repository is skipped, because the batches would have to be downloaded. Errors are only logged.
+    Remote repositories are skipped because the batches would have to be downloaded. Errors are logged, not raised.
     """
     is_due = batches % _EVERY_BATCHES == 0 and revision - root.end.revision >= _LEAST_REVISIONS
     if not is_due or repository.changes_cache is None or parse_location(repository.store.location).scheme != "file":

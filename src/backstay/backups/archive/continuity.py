@@ -1,7 +1,7 @@
-"""The proof that etcd continues the history that the archive has.
+"""Verify that etcd's revision history is a continuation of the change archive.
 
-The revision number alone proves nothing: a restored etcd has the same address and ids, and continues with the same
-numbers. So each new watch begins with the last known revision, which etcd must send again, byte for byte.
+Comparing revision numbers is not enough, because a restored etcd has the same address and IDs and reuses the same
+revision numbers. Each new watch therefore starts at the last known revision, which etcd must resend byte for byte.
 """
 
 from collections.abc import Sequence
@@ -11,17 +11,21 @@ from backstay.repository.records import StoredRecord
 
 
 class HistoryEndsError(Exception):
-    """The archive cannot continue from its last revision. A new backup must be made."""
+    """Raised when archiving cannot continue from its last revision and a new backup is required."""
 
 
 class OtherHistoryError(HistoryEndsError):
-    """etcd has another history than the archive: etcd was restored, or has lost writes. The next backup begins a new lineage."""
+    """Raised when etcd's revision history has diverged from the change archive because etcd was restored or lost
+    writes. The next backup starts a new lineage.
+    """
 
 
 class ForkError(HistoryEndsError):
-    """The repository has batches that the spool does not continue, because the host was reverted or has lost its spool.
+    """Raised when the repository contains archive batches that the local spool does not continue, because the host was
+    reverted or lost its spool.
 
-    That says nothing about etcd yet. The next backup compares its snapshot with these batches.
+    This does not necessarily mean that etcd lost data. The next backup checks that by comparing its snapshot with these
+    batches.
     """
 
     def __init__(self) -> None:
@@ -29,7 +33,9 @@ class ForkError(HistoryEndsError):
 
 
 def require_reached(newest: int, end: End) -> None:
-    """Raise `OtherHistoryError` if `newest`, the result of a linearizable read, is older than `end`."""
+    """Raise `OtherHistoryError` if etcd's current revision `newest`, from a linearizable read, is lower than the
+    archived revision `end`.
+    """
     if newest < end.revision:
         raise OtherHistoryError(
             f"etcd is at revision {newest} but previously reached revision {end.revision}, so it was restored or has "
@@ -38,7 +44,9 @@ def require_reached(newest: int, end: End) -> None:
 
 
 def require_same(sent: Sequence[StoredRecord], end: End) -> None:
-    """Raise `OtherHistoryError` unless `sent` are the records of `end`, or those that a compaction has left of them."""
+    """Raise `OtherHistoryError` unless the records that etcd `sent` match the archived records of `end`, allowing for
+    records removed by compaction.
+    """
     if (not sent and not end.is_deletion) or not end.hashes.issuperset(map(hash_of, sent)):
         raise OtherHistoryError(
             f"the content of revision {end.revision} has changed, so etcd was restored or has lost writes"

@@ -1,7 +1,9 @@
-"""Makes a backup while the follower goes on: if nobody else has made one for a day, or if the storage has lost a batch for good.
+"""Take a backup in the background during continuous archiving if there has been none for a day, or if the storage has
+permanently lost a batch.
 
-The batches stay on this host until the next backup, and a restore must read all of them. So without backups, the state directory
-would grow for ever. Usually `backstay run` or a timer makes backups more often, and this thread does nothing.
+Archive batches stay on this host until the next backup, and a restore must read all of them, so without backups the
+state directory would grow indefinitely. Normally `backstay run` or a timer takes backups more often, and this thread
+stays idle.
 """
 
 import threading
@@ -14,20 +16,20 @@ from backstay.runtime.workers import unexpected
 
 
 class DailyBackups(Closing):
-    """Calls `make_backup` whenever `is_due`. Use it as a context manager."""
+    """A background thread that calls `make_backup` whenever `is_due` returns true. Use it as a context manager."""
 
     def __init__(self, is_due: Callable[[], bool], make_backup: Callable[[], None], intervals: Intervals) -> None:
         self._is_due, self._make_backup, self._intervals = is_due, make_backup, intervals
         self._is_over = threading.Event()
         self.problem: errors.BackstayError | None = None
-        """The error of the last attempt; None if it succeeded."""
+        """The error from the last backup attempt, or None if it succeeded."""
         self.is_working = False
-        """Whether a backup is being made now. `close` would wait for it."""
+        """Whether a backup is in progress, in which case `close` blocks until it finishes."""
         self._thread = threading.Thread(target=self._run, name="backstay-daily", daemon=True)
         self._thread.start()
 
     def close(self) -> None:
-        """Let a running backup finish, then end the thread. Idempotent."""
+        """Wait for any running backup to finish, then stop the thread. Safe to call more than once."""
         self._is_over.set()
         self._thread.join()
 
@@ -43,7 +45,8 @@ class DailyBackups(Closing):
             try:
                 self._make_backup()
                 self.problem = None
-            except Exception as defect:  # any error: without this thread, no further backup would be made
+            except Exception as defect:
+                # Catch all errors, because no further backups would be taken if this thread died.
                 self.problem = defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
             finally:
                 self.is_working = False

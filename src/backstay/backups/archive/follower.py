@@ -1,12 +1,13 @@
-"""The follower: it watches etcd, and writes the changes as a batch every eight seconds.
+"""The archive follower, which watches etcd and writes the changes as a batch every eight seconds.
 
-    start   find the last backup of this host, and the batches after it         -> read, or base if there is no backup
-    base    make a backup, from which the archive can continue                  -> start
-    read    take the changes of a second from the watch                         -> read, cut, or base
-    cut     write a batch to the spool; `uploader` copies it to the repository   -> read
+    step   action                                                  next step
+    start  find this host's last backup and the batches after it   read, or base if there is no backup
+    base   take a backup from which archiving can continue         start
+    read   read one second of changes from the watch               read, cut or base
+    cut    write a batch to the spool for `uploader` to upload     read
 
-Changes that are not in a batch yet are only in memory. After a crash, the follower reads them from etcd again. The
-follower never writes to etcd, compacts it, or creates a lease.
+Changes are held only in memory until they are written to a batch, and are read from etcd again after a crash. The
+follower never writes to etcd, compacts it or creates a lease.
 """
 
 import time
@@ -30,20 +31,22 @@ from backstay.runtime.clock import Clock
 __all__ = ["Follower", "FollowerStatus", "Intervals", "State"]
 
 _MOST_FAILED_READS = 3
-"""After this many failures at one revision, a new backup is made. Every later attempt would fail in the same way."""
+"""The number of failed reads at the same revision after which a new backup is taken, since further attempts would fail
+in the same way.
+"""
 _UNREADABLE = (errors.EventsWrong, errors.MemberLags, errors.RequestRefused)
-"""etcd answers, but does not send the next changes."""
+"""Errors that indicate that etcd is reachable but is not delivering the next changes."""
 _WITHOUT_SNAPSHOT = (
     errors.EndpointUnreachable,
     errors.NoHealthyEndpoint,
     errors.StorageUnreachable,
     errors.StorageAbsent,
 )
-"""A backup that fails like this has put no load on etcd, so the pause after it does not grow."""
+"""Backup errors that occur before any load is put on etcd and therefore do not increase the retry backoff."""
 
 
 class State(Enum):
-    """The states of the follower."""
+    """The states of the archive follower."""
 
     STARTING = "starting"
     BACKING_UP = "backing up"
@@ -52,30 +55,30 @@ class State(Enum):
 
 @dataclass(frozen=True, slots=True)
 class FollowerStatus:
-    """The progress of the follower. It has read every change up to the time `known`, but may not have stored them all yet."""
+    """The progress of the archive follower. All changes up to the time `known` have been read, but not necessarily stored."""
 
     state: State
     revision: int
-    """The newest revision that is known."""
+    """The newest revision that has been read from etcd."""
     stored: int
-    """The newest revision that the repository has."""
+    """The newest revision that has been stored in the repository."""
     known: datetime | None
     until: datetime | None
-    """The repository has every change up to this second."""
+    """The time up to which the repository contains every change."""
     waiting: int
     waiting_bytes: int
     problem: errors.BackstayError | None
     resent: int = 0
-    """How many files the storage had lost or cut short, and has got again from this follower."""
+    """The number of files that this follower uploaded again because the storage had lost or truncated them."""
     batches: int = 0
-    """How many batches follow the last backup."""
+    """The number of archive batches since the last backup."""
 
 
 class Follower:
-    """Follows one cluster for one repository.
+    """The follower that archives one cluster's changes to one repository.
 
-    `make_backup` backs up the cluster to that repository. Its argument is the reason why the backup must begin a new lineage; it
-    is empty if the backup continues the last one.
+    `make_backup` backs up the cluster to that repository. Its argument is the reason for starting a new backup lineage,
+    or an empty string to continue the current one.
     """
 
     def __init__(
@@ -98,7 +101,7 @@ class Follower:
             most_bytes,
         )
         self.pass_on: Callable[[Sequence[StoredRecord]], None] = lambda _: None
-        """Gets the records of each step, in etcd's order."""
+        """A callback that receives the key-value records read in each step, in revision order."""
         self._keys = KeyCheck(members.value_at)
         self._tail: Tail | None = None
         self._state = State.STARTING
@@ -112,7 +115,7 @@ class Follower:
 
     @property
     def status(self) -> FollowerStatus:
-        """The present progress."""
+        """The follower's current progress."""
         waiting, unsent = self._sender.waiting(), self._sender.problem
         if not waiting and unsent is None and self._tail is not None and not self._is_forked(self._tail):
             self._stored, self._until = self._cutter.last_revision, self._cutter.last_second
@@ -130,12 +133,12 @@ class Follower:
         )
 
     def has_lost_batch(self) -> bool:
-        """Whether the storage has lost a batch after the last backup, and does not take it again."""
+        """Check whether the storage has lost an archive batch since the last backup and uploading it again has failed."""
         tail, lost = self._tail, {(entry.lineage, entry.root) for entry in self._sender.given_up()}
         return tail is not None and (tail.root.lineage, tail.root.sequence) in lost
 
     def wants_backup(self) -> bool:
-        """Whether a backup should be made while the follower goes on. Another thread may call this."""
+        """Check whether a background backup is needed while archiving continues. Safe to call from another thread."""
         tail = self._tail
         if tail is None or not (
             tail.batches * self._intervals.batch >= self._intervals.own_backup_after or self.has_lost_batch()
@@ -144,10 +147,11 @@ class Follower:
         return not self._cutter.has_newer_root(tail)
 
     def run(self, is_over: Callable[[], bool], report: Callable[[FollowerStatus], None] = lambda _: None) -> None:
-        """Follow the cluster until `is_over` returns true. It is called before each step.
+        """Archive changes until `is_over` returns true. `is_over` is checked before each step, and `report` is called
+        with the status after each step.
 
-        `report` is called with the status after each step. After an error of etcd or of the storage, the step is repeated, and the
-        status has the error until changes can be read again. Raises `WriterRevoked`.
+        A step that fails with an etcd or storage error is retried, and the status includes the error until changes can
+        be read again. Raises `WriterRevoked` if this host's signing key has been revoked.
         """
         while not is_over():
             try:
@@ -165,13 +169,15 @@ class Follower:
             report(self.status)
 
     def catch_up(self, seconds: float, *, attempts: int, prunes: bool) -> None:
-        """Store the changes up to now, or as many as can be read within `seconds`. Without a change, no batch is written.
+        """Archive all changes up to now, or as many as can be read within `seconds`. No batch is written if nothing has
+        changed.
 
-        Each of the `attempts` asks another member. This makes no backup, but raises `HistoryEndsError` if one is needed.
+        Each of the `attempts` uses a different member. Raises `HistoryEndsError` instead of taking a backup if one is
+        needed.
         """
         self._tail = self._resume()
         if sum(entry.size for entry in self._sender.waiting()) > self._intervals.batch_bytes:
-            return  # the repository takes nothing, and the spool must not grow
+            return  # Uploads are not getting through, so do not let the spool grow.
         deadline = self._clock.monotonic() + seconds
         try:
             while self._tail.known is None and attempts and self._clock.monotonic() < deadline:
@@ -190,14 +196,17 @@ class Follower:
             self._cutter.prune(self._tail)
 
     def check_history(self, seconds: float) -> None:
-        """Check that etcd continues the archive of this host, without archiving new changes.
+        """Check that etcd's revision history continues this host's change archive, without archiving new changes.
 
-        Raises `HistoryEndsError` as `catch_up` does, and the errors of etcd. `MemberLags` means that `seconds` did not suffice.
+        Raises `HistoryEndsError` if a new backup is needed, and `MemberLags` if the check takes longer than `seconds`.
+        etcd errors are propagated.
         """
         self._members.require_continued(self._resume().end, seconds)
 
     def _resume(self) -> Tail:
-        """Upload the batches of earlier runs, and return the tail after them. Raises `HistoryEndsError`."""
+        """Upload the batches left by earlier runs and return the `Tail` that follows them. Raises `HistoryEndsError` if
+        archiving cannot continue.
+        """
         tail = self._cutter.last()
         if tail is None:
             raise HistoryEndsError("this host has not taken a backup yet")
@@ -209,7 +218,7 @@ class Follower:
     def _check_chain(self, tail: Tail) -> None:
         if self._is_forked(tail):
             return
-        with suppress(errors.BackstayError):  # the sender repeats the check before it uploads a batch
+        with suppress(errors.BackstayError):  # The uploader repeats this check before it uploads a batch.
             self._sender.check_chain(tail.root.lineage, tail.root.sequence, tail.batches, tail.before)
 
     def _is_forked(self, tail: Tail) -> bool:
@@ -220,7 +229,7 @@ class Follower:
             raise ForkError
 
     def _send(self, tail: Tail) -> None:
-        """Wait a few seconds for the batches to be sent."""
+        """Wait a few seconds for the pending batches to be uploaded."""
         self._sender.finish()
         if self._sender.held is not None:
             self._cutter.follow_trust(tail)
@@ -240,13 +249,14 @@ class Follower:
                 )
             self._follow(self._tail)
         except errors.TargetFull:
-            # Old batches normally go after the next one is written. If they have taken its room, that would never happen.
+            # Old batches are normally removed after the next one is written. If they have filled the disk, that would
+            # never happen, so remove them now.
             self._cutter.forget_overtaken(self._tail)
             raise
         except HistoryEndsError as problem:
             ended, self._tail = self._tail, None
             self._cutter.cut(ended)
-            if not self._cutter.has_newer_root(ended):  # another process may have made a backup since
+            if not self._cutter.has_newer_root(ended):  # Another process may have taken a backup in the meantime.
                 self._back_up(str(problem), is_other=isinstance(problem, OtherHistoryError))
 
     def _start(self) -> Tail | None:
@@ -278,9 +288,11 @@ class Follower:
             raise
 
     def _follow(self, tail: Tail) -> None:
-        """Read the changes of a second, and write a batch if it is time for that."""
+        """Read up to one second of changes, and write an archive batch if one is due."""
         self._state, intervals = State.FOLLOWING, self._intervals
-        self._cut_if_due(tail)  # before more is read: on a full disk, this fails, and the tail must not grow in memory
+        # Write before reading more, so that a full disk raises an error here instead of letting the in-memory buffer
+        # grow.
+        self._cut_if_due(tail)
         if self._is_spool_full(tail):
             self._clock.sleep(intervals.poll)
             return
@@ -294,7 +306,8 @@ class Follower:
         tail.add(changes.records, changes.seconds, self._members.granted_seconds)
         self._tail = tail = self._cutter.rebased(tail)
         self._cut_if_due(tail)
-        self._problem = None  # only now, because a step that leads to the same problem again may succeed too
+        # Clear the error only after a complete read, because other steps can succeed while the problem persists.
+        self._problem = None
         self._wasted_backups = 0
         self._backup_failure = ""
         if changes.records:
@@ -307,13 +320,15 @@ class Follower:
             self._cut_at = now
 
     def _is_spool_full(self, tail: Tail) -> bool:
-        """Whether the follower must wait for the sender. Raises `HistoryEndsError` if the repository takes nothing."""
+        """Check whether the spool is full, so that the follower must wait for uploads. If uploads keep failing, discard
+        the spool and raise `HistoryEndsError`.
+        """
         if sum(entry.size for entry in self._sender.waiting()) <= self._most_bytes:
             return False
         since = self._sender.failing_since
         if since is None or time.monotonic() - since < self._intervals.between_backups:
             return True
-        # Delete all batches in the spool: one long gap is clearer than many short ones.
+        # Discard all spooled batches, because one long gap in the archive is easier to understand than many short ones.
         self._cutter.cut(tail)
         self._spool.remove(self._spool.entries()[::-1])
         raise HistoryEndsError(

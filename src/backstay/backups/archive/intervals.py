@@ -1,33 +1,35 @@
-"""How often the archive does each of its jobs."""
+"""Timing settings for continuous archiving."""
 
 from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True)
 class Intervals:
-    """The intervals of the follower, in seconds."""
+    """The archive follower's timing settings, in seconds."""
 
     poll: float = 1.0
-    """Between two requests for the newest revision."""
+    """The interval between requests for etcd's current revision."""
     watch_overdue: float = 2.0
-    """A watch that had caught up is replaced when a change is overdue for so long."""
+    """How long an expected change can be overdue before a watch that had caught up is reopened."""
     batch: float = 8.0
-    """Between two batches."""
+    """The interval between archive batches."""
     retry: float = 1.0
-    """Before a failed step is repeated."""
+    """The delay before a failed step is retried."""
     between_backups: float = 60.0
-    """The least time between two backups, each of which reads the whole cluster."""
+    """The minimum time between backups, each of which reads the whole cluster."""
     own_backup_after: float = 86_400.0
-    """After the batches of this time, the archive makes a backup if nobody else has made one."""
+    """How long archiving can continue without a new backup before the follower takes one itself."""
     batch_bytes: int = 4 << 20
-    """A batch of this size is written at once."""
+    """The size in bytes at which an archive batch is written immediately."""
 
     def pause_after(self, attempts: int) -> float:
-        """The time until the next backup, after one or more that have not helped. It doubles, up to 16 times the first."""
+        """Return the delay before the next backup after `attempts` unsuccessful ones. The delay doubles with each
+        attempt, up to 16 times `between_backups`.
+        """
         return self.between_backups * 2.0 ** min(attempts - 1, 4)
 
     def faster(self, times: float) -> Intervals:
-        """These intervals, divided by `times`."""
+        """Return a copy with all intervals divided by `times`."""
         return Intervals(
             self.poll / times,
             self.watch_overdue / times,

@@ -1,8 +1,9 @@
-"""Compares a new backup with the changes that this host has archived since its last one, which etcd may have lost.
+"""Detect changes that etcd has lost by comparing a new backup with the changes that this host archived since its last
+backup.
 
-The batches come from the spool and from the repository, because the spool may have been reverted together with etcd. Normally the
-last batch decides. If etcd has compacted its revisions, all batches are compared with the keys of the snapshot.
-`history.break_check` then holds the last backup.
+Archive batches are read from both the spool and the repository, because the spool may have been reverted along with
+etcd. The last batch is normally sufficient. If etcd has compacted that batch's revisions, all batches are compared with
+the keys in the snapshot. If a loss is found, `history.break_check` puts the last backup on hold.
 """
 
 import logging
@@ -32,11 +33,13 @@ from backstay.telemetry.log import describe_failure
 _log = logging.getLogger(__name__)
 
 _MOST_AT_ONCE = 2
-"""The number of batches that are read in parallel. Twice as many are in memory, and each may have 8 MiB of records or more."""
+"""The maximum number of archive batches to read in parallel. Twice as many are held in memory, and each can contain 8
+MiB of records or more.
+"""
 
 
 class Changes(NamedTuple):
-    """The records of one batch: all changes above the revision `start` up to `end`."""
+    """The key-value records of one archive batch, covering the revisions after `start` up to and including `end`."""
 
     start: int
     end: int
@@ -44,9 +47,9 @@ class Changes(NamedTuple):
 
 
 class OwnBatches:
-    """The batches that this host has written after its backup with the ID `backup`. `directory` contains its spool.
+    """The archive batches that this host wrote after the backup with ID `backup`. `directory` is the spool directory.
 
-    Creating the object lists the batches, and raises the errors of the storage.
+    The constructor lists the batches and propagates storage errors.
     """
 
     def __init__(self, directory: Path, repository: Repository, state: WriterState, backup: str) -> None:
@@ -57,7 +60,7 @@ class OwnBatches:
         self._openers: dict[str, Callable[[], Batch | None]] = {
             blob.name: partial(self._open_stored, blob) for blob in batches_from(repository.store, *self._root, 0)
         }
-        with suppress(errors.BackstayError):  # a damaged spool must not prevent the backup
+        with suppress(errors.BackstayError):  # A corrupt spool must not prevent the backup.
             self._spool = spool = Spool(directory, repository)
             for entry in spool.entries():
                 if (entry.lineage, entry.root) == self._root:
@@ -66,20 +69,23 @@ class OwnBatches:
         state.lend_epochs(repository)
         numbers = [number for number in map(_number_of, self._openers) if number]
         self.is_forked = len(set(numbers)) < len(numbers)
-        """Whether the batches form several chains."""
+        """Whether the archive batches form more than one chain."""
 
     def newest_first(self) -> Iterator[Changes]:
-        """Yield the changes of each batch that has some and can be read. An unreadable batch is not evidence of a loss."""
+        """Yield the changes in each non-empty archive batch, newest first. Unreadable batches are skipped because they
+        are not evidence of data loss.
+        """
         reads = [partial(self._read, name) for name in sorted(self._openers, key=_number_of, reverse=True)]
         at_once = min(self._repository.store.features().reads_at_once, _MOST_AT_ONCE)
-        for calls in (reads[:1], ahead(reads[1:], at_once)):  # the last batch usually decides
+        # Read the newest batch on its own first, because it is usually conclusive.
+        for calls in (reads[:1], ahead(reads[1:], at_once)):
             for call in calls:
                 try:
                     changes = call()
                 except errors.BackstayError as problem:
                     _log.info("an archive batch was not compared with etcd: %s", describe_failure(problem))
                     if problem.kind.retryable:
-                        return  # each further batch would wait for the same timeout
+                        return  # Stop here, because every remaining batch would hit the same timeout.
                     continue
                 if changes is not None:
                     yield changes
@@ -91,12 +97,15 @@ class OwnBatches:
         return Changes(batch.notes.start, batch.notes.end, list(batch.reader.records()))
 
     def _open_stored(self, blob: Blob) -> Batch | None:
-        """Open a batch of the repository, or return None if this host did not write it after that backup."""
+        """Open an archive batch in the repository. Returns None if it was written by another host or is based on a
+        different backup.
+        """
         batch = open_batch(self._repository, blob.name, blob.size, keys=self._key_of)
         trust = self._repository.trust
         writer = trust.writer(batch.notes.writer)
         own = trust.writer(self._state.signing_key().public)
-        is_own = writer is not None and own is not None and writer.label == own.label  # the key may have been rotated
+        # Compare labels because the signing key may have been rotated.
+        is_own = writer is not None and own is not None and writer.label == own.label
         return batch if is_own and batch.notes.root == self._root[1] else None
 
     def _key_of(self, epoch: EpochId, where: str) -> EpochKey | None:
@@ -114,10 +123,11 @@ def find_lost_changes(
     differs: str,
     needs_user_keys: bool,
 ) -> str:
-    """Return the evidence that the etcd of `snapshot` has lost changes that are in `batches`, or an empty string.
+    """Describe the evidence that etcd, as captured in `snapshot`, has lost changes contained in `batches`. Returns an
+    empty string if there is none.
 
-    `differs` is the evidence that the follower has already found. With `needs_user_keys`, the loss does not count if only a
-    control plane has written the archived keys.
+    `differs` is any evidence that the archive follower has already found. If `needs_user_keys` is true, the loss is
+    ignored when all archived keys were written by the control plane.
     """
     if needs_user_keys and not any(_has_user_keys(changes.records) for changes in batches.newest_first()):
         return ""
@@ -127,7 +137,7 @@ def find_lost_changes(
         if evidence := differs or comparison.contradiction(*changes):
             return evidence
         if changes.end > reached:
-            # The archive may have continued since the snapshot, so only the running etcd can decide.
+            # Archiving may have continued after the snapshot was taken, so check against the running etcd.
             if (newest := newest_revision()) is not None and newest < changes.end:
                 return f"the change archive contains changes up to revision {changes.end}, but etcd is only at revision {newest}"
             reached = changes.end
@@ -146,6 +156,6 @@ def _has_user_keys(records: Iterable[StoredRecord]) -> bool:
 
 
 def _number_of(name: str) -> int:
-    """Return the position of a batch in its chain, or 0 for a batch of version 0.2, whose name does not contain it."""
+    """Return the position of a batch in its chain, or 0 for batches written by version 0.2, whose names do not include it."""
     parts = object_names.parse_batch(name)
     return 0 if parts is None else parts.number

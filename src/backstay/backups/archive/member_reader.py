@@ -1,7 +1,8 @@
-"""Reads the changes of a cluster from one member. If this member fails or lags behind, the next one is used.
+"""Read a cluster's changes from one member, failing over to the next member if it fails or lags.
 
-A member that lags behind looks like a member without new changes. So the watch is compared with the linearizable reads of
-`seconds`. The watch and the notes of one connection end together, because the next connection may reach a restored etcd.
+A lagging member looks the same as an idle one, so the watch is compared with the linearizable reads made by `Seconds`.
+The watch and the revision samples are discarded together when a connection closes, because the next connection may
+reach a restored etcd.
 """
 
 from collections import deque
@@ -29,22 +30,24 @@ from backstay.snapshot.preferred_members import with_majority_first
 from backstay.text.values import Revision
 
 _WAIT_SECONDS, _MAX_WAIT_SECONDS = 10.0, 320.0
-"""How long a member may take to send the next changes. The time doubles after each failure."""
+"""The initial and maximum timeout for a member to send the next changes. The timeout doubles after each failure."""
 _REVISIONS_A_SECOND = 100
-"""A member gets one more second for this many missing revisions, because etcd reads a whole backlog before it sends any."""
+"""The number of outstanding revisions that adds one second to the timeout, because etcd reads the whole backlog before
+it sends anything.
+"""
 
 
 class Changes(NamedTuple):
-    """Whole revisions in etcd's order, and the notes of all seconds up to the last of them."""
+    """Complete revisions in order, with the (second, revision) samples up to the last of them."""
 
     records: Sequence[StoredRecord]
     seconds: Sequence[Pair]
 
 
 class Members(Closing):
-    """The members of one cluster. Use it as a context manager, which closes the connection.
+    """A reader of changes from the members of one cluster. Use it as a context manager to close the connection.
 
-    The directory `state` tells which members have other data than the backups; they come last.
+    Members that the state directory `state` lists as inconsistent with the backups are tried last.
     """
 
     def __init__(
@@ -63,20 +66,21 @@ class Members(Closing):
         self._client: Client | None = None
         self._seconds: Seconds | None = None
         self._notes = deque[Pair](maxlen=MOST_NOTES)
-        """The notes whose revisions the watch has not reached."""
+        """The (second, revision) samples for revisions that the watch has not reached yet."""
         self._watch: Watch | None = None
         self._end: End | None = None
-        """The last revision that the watch has sent; None until it has proven that it continues the archive."""
+        """The last revision received from the watch, or None until the watch has been verified to continue the archive."""
         self._opened_at = 0
-        """The newest revision when the watch was opened."""
+        """etcd's current revision at the time the watch was opened."""
         self._heard = (0, 0.0)
-        """The number of responses, and since when the next one is due."""
+        """The number of watch responses received, and the time at which the wait for the next one began."""
 
     def read(self, end: End, seconds: float) -> Changes | None:
-        """The changes after `end` that arrive within `seconds`, a few MiB at most. None until etcd has proven its history.
+        """Return the changes after `end` that arrive within `seconds`, up to a few MiB. Returns None until etcd's
+        history has been verified to continue the archive.
 
-        Raises `HistoryEndsError` if etcd has another history or has compacted `end`, `MemberLags` if this member does not
-        send its changes in time, `EventsWrong`, and the errors of the client.
+        Raises `HistoryEndsError` if etcd's history has diverged or `end` has been compacted, `MemberLags` if the member
+        does not send its changes in time, `EventsWrong`, and client errors.
         """
         try:
             return self._read(end, seconds)
@@ -86,7 +90,8 @@ class Members(Closing):
                 and self._watch.start < end.revision
                 and problem.compact_revision <= end.revision
             ):
-                self._close_watch()  # a new watch can begin at `end`
+                # The last archived revision has not been compacted, so a new watch can start there.
+                self._close_watch()
                 return None
             self.close()
             raise HistoryEndsError(
@@ -98,39 +103,43 @@ class Members(Closing):
             raise
 
     def require_continued(self, end: End, seconds: float) -> None:
-        """Check that etcd's history contains `end`. Raises as `read` does, and `MemberLags` if that takes more than `seconds`."""
+        """Verify that etcd's revision history contains `end`. Raises the same errors as `read`, and `MemberLags` if the
+        check takes longer than `seconds`.
+        """
         deadline = self._clock.monotonic() + seconds
         while self.read(end, self._intervals.poll) is None:
             if self._clock.monotonic() >= deadline:
                 raise errors.MemberLags(f"etcd did not send revision {end.revision} within {seconds:g} seconds")
 
     def watch_from_now(self) -> None:
-        """Begin to read before a backup is made, so that no second and no revision after its snapshot is missed."""
+        """Start watching before a backup is taken so that there is no gap after its snapshot."""
         self.close()
         try:
             self._opened_at = newest_revision(self._connected().kv)
         except errors.BackstayError:
-            self._use_next()  # the backup tries all members, and reports what is wrong
+            self._use_next()  # The backup tries all members and reports any error.
         else:
             self._noting()
             self._open(self._opened_at)
 
     def granted_seconds(self, leases: Sequence[int]) -> Mapping[int, int]:
-        """The seconds that each lease was granted for. Leases that do not exist any more are left out."""
+        """Return the granted TTL of each lease, in seconds. Leases that no longer exist are omitted."""
         found = {}
         for lease in leases:
             try:
                 granted = self._connected().lease.time_to_live(lease).granted_ttl_seconds
             except errors.BackstayError as problem:
                 if problem.kind.retryable:
-                    break  # each further lease would wait for the same timeout
-                continue  # a restore uses a default time for such keys
+                    break  # Stop here, because every remaining lease would hit the same timeout.
+                continue  # A restore uses a default TTL for keys whose lease TTL is unknown.
             if granted > 0:
                 found[lease] = granted
         return found
 
     def value_at(self, key: bytes, revision: int) -> bytes | None:
-        """The value that a client gets for `key` at `revision`; None if the revision is compacted, or has deleted the key again."""
+        """Return the value of `key` at `revision` as a client sees it, or None if the revision is compacted or the key
+        was deleted in that revision.
+        """
         try:
             items = self._connected().kv.range(key, revision=Revision(revision)).items
         except errors.RevisionCompacted:
@@ -138,7 +147,7 @@ class Members(Closing):
         return items[0].value if items else None
 
     def close(self) -> None:
-        """Close the connection. Idempotent."""
+        """Close the connection. Safe to call more than once."""
         self._close_watch()
         if self._seconds is not None:
             self._seconds.close()
@@ -163,11 +172,12 @@ class Members(Closing):
             watch.end(noting.problem)
         if watch.problem is not None:
             return Changes(records, ()) if records else None
-        # Some releases of etcd send nothing for a deletion that they have compacted. Then the next backup proves the history.
+        # Some etcd releases send no event for a deletion that has been compacted. In that case, the next backup
+        # verifies the history instead.
         is_proven = self._end is not None or (end.is_deletion and self._opened_at == end.revision)
         reached = max(watch.taken, end.revision) if is_proven else watch.taken
         if was_proven and any(revision < end.revision for _, revision in notes):
-            self.close()  # the watch and the reads contradict each other; the next watch must prove the history again
+            self.close()  # The watch and the linearizable reads disagree, so reconnect and verify the history again.
             return Changes(records, ())
         self._check_silence(watch, reached, max(noting.newest, end.revision))
         if not is_proven:
@@ -175,14 +185,16 @@ class Members(Closing):
         return Changes(records, self._take_notes(reached))
 
     def _take_notes(self, reached: int) -> list[Pair]:
-        """Remove the notes up to the revision that was `reached`, and return them."""
+        """Remove and return the (second, revision) samples up to revision `reached`."""
         taken = []
         while self._notes and self._notes[0][1] <= reached:
             taken.append(self._notes.popleft())
         return taken
 
     def _after(self, end: End, records: list[StoredRecord], last: int) -> list[StoredRecord]:
-        """The records after `end`. Raises `OtherHistoryError` if the records of `end` itself are different now."""
+        """Return the records that are newer than `end`. Raises `OtherHistoryError` if the records of revision `end`
+        differ from the archived ones.
+        """
         if self._end is None and last >= end.revision:
             require_same([record for record in records if record.main == end.revision], end)
             self._end, self._timeout_seconds = end, _WAIT_SECONDS
@@ -192,20 +204,23 @@ class Members(Closing):
         return records
 
     def _check_silence(self, watch: Watch, reached: int, newest: int) -> None:
-        """End a watch that sends nothing although it has only `reached` a revision before `newest`."""
+        """Close the watch if it has stalled at revision `reached` although etcd is already at revision `newest`."""
         now, (responses, since) = self._clock.monotonic(), self._heard
         timeout = min(self._timeout_seconds + (newest - reached) // _REVISIONS_A_SECOND, _MAX_WAIT_SECONDS)
         if reached >= newest or watch.responses != responses:
             self._heard = (watch.responses, now)
         elif reached >= self._opened_at and now - since >= self._intervals.watch_overdue:
-            self._close_watch()  # `backstay serve` ends a sealed watch without a message (see `WatchRequest`)
+            # With encryption enabled, `backstay serve` can end a watch without sending a message (see `WatchRequest`).
+            self._close_watch()
         elif now - since >= timeout:
             what = f"etcd did not send the changes up to revision {newest} within {timeout:g} seconds"
             watch.end(errors.MemberLags(what, why=f"the last revision received was {reached}"))
             self._timeout_seconds = min(2 * self._timeout_seconds, _MAX_WAIT_SECONDS)
 
     def _open(self, start: int, *, follows_snapshot: bool = False) -> Watch:
-        """A snapshot is always followed by a watch, so that one that does not help is not repeated."""
+        """Start reading at revision `start`, from a snapshot if that is cheaper than a watch. A snapshot is always
+        followed by a watch, so that an unhelpful snapshot is not downloaded repeatedly.
+        """
         self._close_watch()
         client = self._connected()
         if not follows_snapshot and self._snapshot.suits(client, start, self._opened_at):

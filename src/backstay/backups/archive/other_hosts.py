@@ -1,7 +1,7 @@
-"""The archive of another host, as far as the names of its batches tell. This needs no key.
+"""Detect whether another host is archiving, using only the names of its batches. No decryption key is needed.
 
-Of several hosts, the one whose batches follow the latest backup keeps the archive. The others stop only when they see such a batch,
-so a backup by a laptop, or by an earlier release, does not end the archive.
+Among several hosts, the one whose batches follow the latest backup does the archiving. The others stop only when they
+see one of those batches, so a backup taken from a laptop or by an older release does not interrupt archiving.
 """
 
 from backstay.backups.archive.root_backup import Root
@@ -13,9 +13,10 @@ _NO_HASH = "0" * 64
 
 
 def last_batch_after(store: BlobStore, root: Root, known: str) -> str:
-    """The name of the last batch that follows a later backup than `root`; empty if there is none.
+    """Return the name of the last archive batch that is based on a newer backup than `root`, or an empty string if
+    there is none.
 
-    `known` is the previous answer, which keeps the listing short. Raises the errors of the storage.
+    Pass the previous result as `known` to shorten the listing. Storage errors are propagated.
     """
     prefix = f"{object_names.RUNS}{root.lineage}/log/"
     first = object_names.batch(BatchName(root.lineage, root.sequence + 1, 0, 0), _NO_HASH)

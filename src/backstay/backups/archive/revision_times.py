@@ -1,8 +1,9 @@
-"""Notes the newest revision of etcd in every second. A thread does this, so that no other work of the follower costs a second.
+"""Sample etcd's current revision once per second. Sampling runs in its own thread so that the follower's other work
+does not cause missed samples.
 
-A note (second, revision) means that etcd was at this revision at some instant of this second. So the revision has every write
-that was acknowledged before the second began, and no write that began after its end. Notes are in the order in which they were
-taken, however the clock of the host jumps.
+A sample (second, revision) means that etcd was at that revision at some instant during that second. The revision
+therefore includes every write acknowledged before the second began, and no write that started after it ended. Samples
+stay in the order in which they were taken, even if the host's clock jumps.
 """
 
 import threading
@@ -14,13 +15,14 @@ from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import Closing
 
 MOST_NOTES = 86_400
-"""How many notes wait for their revisions at most. Older ones are dropped."""
+"""The maximum number of revision samples to buffer until the watch catches up. Older samples are dropped."""
 
 
 def note(newest_revision: Callable[[], int], clock: Clock, known: int) -> tuple[int | None, int]:
-    """Read the newest revision, and return its second and the revision. `known` is the result of the read before.
+    """Read etcd's current revision and return it as (second, revision). `known` is the revision from the previous read.
 
-    The second is None if the answer came in another second and has a new revision, which may then belong to either second.
+    The second is None if the revision has changed and the read crossed a second boundary, because the revision could
+    then belong to either second.
     """
     second = int(clock.now().timestamp())
     revision = newest_revision()
@@ -28,27 +30,31 @@ def note(newest_revision: Callable[[], int], clock: Clock, known: int) -> tuple[
 
 
 class Seconds(Closing):
-    """Calls `newest_revision`, which must be a linearizable read, whenever the clock reaches a multiple of `every_seconds`."""
+    """A background thread that calls `newest_revision` at every multiple of `every_seconds`. The callback must perform
+    a linearizable read.
+    """
 
     def __init__(self, newest_revision: Callable[[], int], clock: Clock, every_seconds: float) -> None:
         self._newest_revision, self._clock, self._every_seconds = newest_revision, clock, every_seconds
         self._notes = deque[Pair](maxlen=MOST_NOTES)
         self._reading, self._is_closed = threading.Lock(), threading.Event()
         self.newest = 0
-        """The result of the last read."""
+        """The revision returned by the most recent read."""
         self.problem: Exception | None = None
-        """The error that has ended the thread."""
+        """The error that stopped the sampling thread, if any."""
         threading.Thread(target=self._run, name="backstay-seconds", daemon=True).start()
 
     def take(self) -> list[Pair]:
-        """The notes since the last call. This waits for a running read, so every later note is from a read that begins later."""
+        """Return the samples taken since the last call. Waits for any read in progress, so that later samples come from
+        reads that start after this call.
+        """
         with self._reading:
             notes = list(self._notes)
             self._notes.clear()
         return notes
 
     def close(self) -> None:
-        """End the thread after its running read. Idempotent."""
+        """Stop the thread once its current read finishes. Safe to call more than once."""
         self._is_closed.set()
 
     def _run(self) -> None:
@@ -57,13 +63,15 @@ class Seconds(Closing):
             with self._reading:
                 try:
                     second, self.newest = note(self._newest_revision, self._clock, self.newest)
-                except Exception as problem:  # any error: the follower raises it in its own thread
+                except Exception as problem:
+                    # Catch all errors so that the follower can re-raise them in its own thread.
                     self.problem = problem
                     return
                 if second is not None and (second, self.newest) != last:
                     last = (second, self.newest)
                     self._notes.append(last)
             now = self._clock.now().timestamp()
-            # If a new second has begun meanwhile, it needs its own read. The short pause lets `take` get the lock.
+            # If a new second has already begun, sample again almost immediately. The short pause lets `take` acquire
+            # the lock.
             pause = self._every_seconds - now % self._every_seconds if second == int(now) else self._every_seconds / 50
             self._is_closed.wait(pause)

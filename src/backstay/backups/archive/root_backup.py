@@ -1,11 +1,12 @@
-"""The root: the backup that the batches of this host follow. Every backup of this host becomes the next root.
+"""Track the root backup, which is the backup on which this host's archive batches are based. Each backup that this host
+takes becomes the new root.
 
-    STATE/<repository>/archive-<cluster>/root-<lineage>-<sequence>     JSON: number, revision, hashes of its records
+    STATE/<repository>/archive-<cluster>/root-<lineage>-<sequence>     JSON: number, revision, record hashes
 
-`backup` writes the file after each commit, if the directory exists. So the follower learns of backups that another process
-makes, and can compare its records with them. The file contains no keys and no values.
+`backup` writes this file after each commit if the directory exists, which lets the follower detect backups taken by
+other processes and compare its records with them. The file does not contain etcd keys or values.
 
-Within a lineage, the sequence orders the roots. `number` orders lineages: each file has a higher one than all files before it.
+Roots are ordered by sequence within a lineage. Lineages are ordered by `number`, which increases with each new file.
 """
 
 import contextlib
@@ -27,45 +28,49 @@ _NAME = re.compile(rf"root-({object_names.LINEAGE})-([0-9]{{16}})")
 
 
 class End(NamedTuple):
-    """The last known revision, and a hash of each of its records."""
+    """The last known revision, with a hash of each of its key-value records."""
 
     revision: int
     hashes: frozenset[bytes]
     is_deletion: bool
-    """Whether the revision deletes every key that it changes. If so, some releases of etcd remove its records in a compaction."""
+    """Whether the revision deletes every key that it changes. Some etcd releases remove the records of such a revision
+    during compaction.
+    """
 
 
 def end_of(revision: int, records: Iterable[StoredRecord]) -> End:
-    """The end of a history whose last revision is `revision`. `records` must contain all records of that revision."""
-    # A record without a key only raises the revision, and no watch sends it.
+    """Build the `End` for a history whose last revision is `revision`. `records` must include all records of that revision."""
+    # Skip records without a key, which only bump the revision and are not sent to watches.
     last = [record for record in records if record.main == revision and record.key]
     is_deleted = {record.key: record.tombstone for record in sorted(last, key=lambda record: record.sub)}
     return End(revision, frozenset(map(hash_of, last)), all(is_deleted.values()))
 
 
 def hash_of(record: StoredRecord) -> bytes:
-    """The hash of a record without its sub revision, which is unknown after a compaction."""
+    """Hash a key-value record. The sub-revision is excluded because it is unknown after a compaction."""
     return hashlib.sha256(bytes((record.tombstone,)) + record.value).digest()
 
 
 @dataclass(frozen=True, slots=True)
 class Root:
-    """A backup, and its last revision."""
+    """A backup on which archive batches are based, with its last revision."""
 
     lineage: str
     sequence: int
     end: End
     keys: frozenset[str] | None = None
-    """The names of the keys in the backup's note about its encryption. None if an earlier version has written the file."""
+    """The names of the encryption keys that the backup lists, or None if the root file was written by an earlier version."""
 
 
 def archive_directory(state: Path, cluster: str) -> Path:
-    """The directory of the archive of `cluster`. `state` is the state directory of the repository."""
+    """Return the local archive directory for `cluster`. `state` is the repository's state directory."""
     return state / f"archive-{cluster}"
 
 
 def expect_archive(state: Path, cluster: str) -> None:
-    """Let the next backup become a root although no archive has run yet, so that the archive need not begin with another one."""
+    """Create the archive directory so that the next backup is recorded as a root. Archiving can then start from that
+    backup without taking another one.
+    """
     with contextlib.suppress(OSError):
         archive_directory(state, cluster).mkdir(mode=0o700, exist_ok=True)
 
@@ -79,9 +84,10 @@ def put_root(
     records: Iterable[StoredRecord],
     keys: Iterable[str] = (),
 ) -> None:
-    """Make a backup the root. Does nothing if this host has no archive.
+    """Record a backup as the root for subsequent archive batches. Does nothing if this host has no archive directory.
 
-    `records` must contain the records of the last revision. `keys` are the names of the keys that encrypt the store.
+    `records` must include the records of the last revision. `keys` are the names of the embedded server's encryption
+    keys.
     """
     if not file_status.is_dir(directory):
         return
@@ -98,20 +104,20 @@ def put_root(
 
 
 def read_roots(directory: Path) -> list[Root]:
-    """All roots, oldest first. Unreadable files are ignored."""
+    """Return all root backups, oldest first. Unreadable files are ignored."""
     files = list(_files(directory))
-    # Files of version 0.2 have no number. Only their times tell which of two lineages came later.
+    # Files written by version 0.2 have no number, so their lineages are ordered by modification time.
     lineages = {file.root.lineage: file[:2] for file in sorted(files, key=lambda file: file[:2])}
     return sorted((file.root for file in files), key=lambda root: (lineages[root.lineage], root.lineage, root.sequence))
 
 
 def newest_root(directory: Path) -> Root | None:
-    """The root of the last backup of this host."""
+    """Return the `Root` for this host's most recent backup, or None if there is none."""
     return next(reversed(read_roots(directory)), None)
 
 
 def forget_roots_before(directory: Path, root: Root) -> None:
-    """Remove the files of older roots."""
+    """Remove the files of the root backups that are older than `root`."""
     roots = read_roots(directory)
     with translated(directory):
         for old in roots[: roots.index(root)] if root in roots else ():

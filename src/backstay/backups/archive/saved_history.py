@@ -1,6 +1,6 @@
-"""Checks, without access to a repository, whether this host has already saved etcd's history up to a revision.
+"""Check, without accessing a repository, whether this host has already saved etcd's history up to a given revision.
 
-The revision number alone is not enough, because a reverted etcd assigns the same numbers to different changes.
+Comparing revision numbers is not enough, because a reverted etcd assigns the same numbers to different changes.
 """
 
 import logging
@@ -30,7 +30,9 @@ _READING_SECONDS = 15.0
 def is_history_saved(
     state: Path, cluster: str, options: ConnectionOptions, revision: int, *, clock: Clock, scratch: Path
 ) -> bool:
-    """Check whether etcd continues a backup or an uploaded archive batch of this host that contains `revision`."""
+    """Check whether `revision` is contained in one of this host's backups or uploaded archive batches, and etcd's
+    history still matches it.
+    """
     uploaded = {report.revision for report in read_reports(state, cluster).values()}
     ends = {end for writer in writer_states(state) for end in _saved_ends(writer, cluster, uploaded)}
     for end in sorted((end for end in ends if end.revision >= revision), key=lambda end: end.revision, reverse=True):
@@ -41,13 +43,13 @@ def is_history_saved(
             _log.info("ignoring saved revision %d: %s", end.revision, describe_failure(problem))
             continue
         except HistoryEndsError:
-            pass  # etcd has already compacted beyond `revision`, so no change is left to lose
+            pass  # etcd has already compacted past `revision`, so there is nothing left to lose.
         return True
     return False
 
 
 def _saved_ends(writer: WriterState, cluster: str, uploaded: Collection[int]) -> Iterator[End]:
-    """Yield the end of the last backup, and of each spooled batch that ends at one of the `uploaded` revisions."""
+    """Yield the last revision of the newest backup, and of each spooled batch that ends at one of the `uploaded` revisions."""
     with suppress(OSError, errors.BackstayError):
         for parent in (writer.directory, *file_status.glob(writer.directory, "copies/*")):
             directory = archive_directory(parent, cluster)

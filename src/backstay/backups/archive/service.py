@@ -1,7 +1,7 @@
-"""Keeps one archive up to date for as long as its process runs, or lets it catch up once.
+"""Run change archiving for one repository, either continuously or as a one-off catch-up.
 
-Every hour the repository is opened again, so that the follower learns of changed credentials. The watch stands meanwhile. If
-the repository cannot be opened, the follower continues with the one that is open, and the spool keeps what cannot be sent.
+The repository is reopened every hour to pick up new credentials, while the watch stays open. If reopening fails, the
+follower keeps using the open repository, and batches that cannot be uploaded remain in the spool.
 """
 
 import contextlib
@@ -39,14 +39,16 @@ lazy from backstay.backups.create.live_snapshot import read_cluster
 _RENEWED_AFTER = 3600.0
 _RETRIES_BEFORE_RENEWAL = 30
 _ASKED_AGAIN_AFTER = 300.0
-"""Seconds until the next attempt to open the repository, if one has failed."""
+"""The delay in seconds before retrying after the repository could not be reopened."""
 _ONE_BATCH = Intervals(poll=0.02, batch=3600.0, batch_bytes=8 << 20)
-"""For a follower that ends as soon as it has caught up."""
+"""Timing settings for a follower that exits as soon as it has caught up."""
 
 
 @dataclass(frozen=True, slots=True)
 class ArchiveJob:
-    """One cluster, and the repository for its archive. `opened` opens it, and `state_of` returns the state of this host."""
+    """The configuration for archiving one cluster to one repository. `opened` opens the repository, and `state_of`
+    returns this host's state for it.
+    """
 
     settings: BackupSettings
     opened: Callable[[], AbstractContextManager[Repository]]
@@ -56,9 +58,11 @@ class ArchiveJob:
     intervals: Intervals | None = None
     state_directory: Path | None = None
     snapshot: SharedSnapshot | None = None
-    """That of the other archives of this cluster."""
+    """The backlog snapshot shared with the cluster's other archive jobs."""
     retention: Policy | None = None
-    """It tells how much room the scheduled backups need, which come first."""
+    """The retention policy, used to estimate the disk space to reserve for scheduled backups, which take priority over
+    archiving.
+    """
 
 
 def keep_archive(
@@ -71,12 +75,12 @@ def keep_archive(
     backed_up: Callable[[str], None],
     began: Callable[[str], None] | None = None,
 ) -> None:
-    """Follow the cluster until `is_stopped`.
+    """Archive the cluster's changes until `is_stopped` returns true.
 
-    `report` is called with each status, and `backed_up` with the id of each backup that was needed because the archive could not
-    continue. If `began` is given, it gets the first backup of an archive instead.
+    `report` is called with each status update. `backed_up` is called with the ID of each backup that was taken because
+    archiving could not continue. If `began` is given, it is called instead for the archive's initial backup.
 
-    Raises the errors of opening the repository for the first time, and of the key and the state of this host.
+    Errors from first opening the repository, and from this host's signing key or state, are propagated.
     """
     intervals = job.intervals or Intervals()
     snapshot = job.snapshot or SharedSnapshot(job.scratch)
@@ -99,7 +103,9 @@ def timer_follower(
     spill: Path,
     snapshot: SharedSnapshot,
 ) -> Iterator[Follower]:
-    """Open the follower for one run of a timer. It takes no backups. Raises as `opened_follower` and `trusted_key` do."""
+    """Open an archive follower for a single timer run. This follower does not take backups. Propagates errors from
+    `opened_follower` and `trusted_key`.
+    """
     trusted_key(repository, state)
     with (
         Members(options, clock, Intervals(), snapshot) as members,
@@ -121,7 +127,7 @@ def timer_follower(
 
 @dataclass(frozen=True, slots=True)
 class _Backups:
-    """Makes and reports the backups of one archive."""
+    """A helper that takes and reports the backups required by one change archive."""
 
     job: ArchiveJob
     repository: Repository
@@ -132,22 +138,24 @@ class _Backups:
     began: Callable[[str], None] | None
 
     def make_base(self, differs: str) -> None:
-        """Make a backup while the follower waits for it."""
+        """Take a base backup for the archive while the follower is paused."""
         is_first = newest_root(archive_directory(self.state.directory, self.job.settings.cluster)) is None
         made = self._make(BackupOptions(differs=differs, waits_for_archive=False))
         (self.began if is_first and self.began else self.backed_up)(made)
 
     def make_beside(self, follower: Follower) -> None:
-        """Make a backup that takes over the batches of the running `follower`."""
+        """Take a backup while `follower` keeps running. The backup incorporates the follower's archive batches."""
         if follower.has_lost_batch():
-            self.state.end_epoch()  # the lost file may be a slot of today's key, which the last backup needs too
+            # Start a new daily key, because the lost file may be a key slot that the last backup also needs.
+            self.state.end_epoch()
             self.backed_up(self._make(BackupOptions(full_because="an archive file is missing from the storage")))
         else:
             self._make(BackupOptions())
 
     def _make(self, options: BackupOptions) -> str:
         self.repository.refresh_trust()
-        trusted_key(self.repository, self.state)  # first, because reading the cluster may take minutes
+        # Check the signing key first, because reading the cluster can take minutes.
+        trusted_key(self.repository, self.state)
         target = BackupTarget(self.repository, self.state, self.job.settings, self.clock, self.entropy)
         options = replace(options, taken=self.clock.now())
         with read_cluster(
@@ -167,7 +175,7 @@ def _follow(
     is_stopped: Callable[[], bool],
     report: Callable[[FollowerStatus], None],
 ) -> None:
-    """Follow the cluster until `is_stopped`, or until it is time to open the repository again."""
+    """Archive changes until `is_stopped` returns true or it is time to reopen the repository."""
     job, repository, state = backups.job, backups.repository, backups.state
     state.pin(repository.description.root)
     trusted_key(repository, state)
@@ -178,7 +186,9 @@ def _follow(
         require_spare_room(repository, lineage, job.retention, configured=job.settings.locations)
 
     def is_backup_due() -> bool:
-        """The archive must not run ahead of the keys, so they are read once for each batch."""
+        """Check whether a background backup is due. The encryption keys are checked once per batch interval so that
+        archived changes do not depend on keys that have not been backed up.
+        """
         nonlocal keys_read
         if backups.clock.monotonic() - keys_read < intervals.batch:
             return follower.wants_backup()
@@ -199,31 +209,35 @@ def _follow(
 
         try:
             follower.run(
-                # `daily.close` waits for a running backup, and meanwhile nobody would follow the cluster.
+                # Do not reopen during a background backup, because `daily.close` would wait for it and archiving would
+                # pause.
                 lambda: (is_stopped() or not daily.is_working) and renewal.is_due(),
                 report_status,
             )
         except errors.BackstayError as problem:
-            # The follower ends with the old credentials. What it could not send stays in the spool, for the next one.
+            # If the old credentials were rejected, stop this follower. Batches that were not uploaded stay in the spool
+            # for the next one.
             if not errors.is_refusal(problem):
                 raise
 
 
 class _Renewal:
-    """Decides when to open the repository again."""
+    """A timer that decides when to reopen the repository."""
 
     def __init__(self, job: ArchiveJob, clock: Clock, is_stopped: Callable[[], bool]) -> None:
         self._job, self._clock, self._is_stopped = job, clock, is_stopped
         self._at = clock.monotonic() + _RENEWED_AFTER
 
     def note_problem(self, problem: errors.BackstayError | None) -> None:
-        """After a refusal, open the repository again soon: somebody may have replaced the credentials or the certificate."""
+        """Reopen the repository sooner if access was denied, because the credentials or the certificate may have been replaced."""
         if problem is not None and errors.is_refusal(problem):
             retry_seconds = (self._job.intervals or Intervals()).retry
             self._at = min(self._at, self._clock.monotonic() + _RETRIES_BEFORE_RENEWAL * retry_seconds)
 
     def is_due(self) -> bool:
-        """Whether the archive is stopped, or the time has come and the repository can be opened."""
+        """Check whether the follower should exit, either because archiving was stopped or because reopening is due and
+        the repository is accessible.
+        """
         if self._is_stopped():
             return True
         if self._clock.monotonic() < self._at:
@@ -235,8 +249,7 @@ class _Renewal:
 
 
 # --- setup ---
-#
-# Opens the follower of one cluster, with its spool and its sender. Only one follower of a cluster can work on a host.
+# Open a cluster's archive follower with its spool and uploader. Only one follower per cluster can run on a host.
 
 
 @contextmanager
@@ -255,11 +268,13 @@ def opened_follower(
     is_of_timer: bool = False,
     require_room: Callable[[str], None] = lambda _: None,
 ) -> Iterator[Follower]:
-    """The follower of `cluster`. `state` must exist. See `Follower` for `make_backup`, and `Sender` for `require_room`.
+    """Open the archive follower for `cluster`. The `state` directory must exist. See `Follower` for `make_backup` and
+    `Sender` for `require_room`.
 
-    The spool holds at most `most_bytes`. `options` may be open `Members`, whose watch then outlives this follower.
+    The spool is limited to `most_bytes`. `options` may be an open `Members` instance, whose watch then outlives this
+    follower.
 
-    Raises `RunAtWork` if another process follows the cluster, and the errors of the state directory.
+    Raises `RunAtWork` if another process is archiving the cluster. State directory errors are propagated.
     """
     directory = archive_directory(state.directory, cluster)
     with translated(directory):

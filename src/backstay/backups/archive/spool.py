@@ -1,15 +1,15 @@
-"""The spool: the batches on the disk of this host since the last backup.
+"""The spool, a local directory that holds the archive batches written since the last backup.
 
-    STATE/<repository>/archive-<cluster>/runs/...        the batches, with the names and the bytes that they have in the repository
-    STATE/<repository>/archive-<cluster>/keys/...        copies of their key slots
-    STATE/<repository>/archive-<cluster>/epoch-<id>      the keys that open them
-    STATE/<repository>/archive-<cluster>/trust-<id>      the number of the trust document under which that key was made
+    STATE/<repository>/archive-<cluster>/runs/...     the batches, with the same names and contents as in the repository
+    STATE/<repository>/archive-<cluster>/keys/...     copies of their key slots
+    STATE/<repository>/archive-<cluster>/epoch-<id>   the keys that decrypt them
+    STATE/<repository>/archive-<cluster>/trust-<id>   the number of the trust document under which each key was created
 
-The next backup needs the records of the batches, but this host cannot read them from an encrypted repository. So the
-batches stay here until that backup exists. Only the owner can read the state directory. Each day has its own key. After
-this key is deleted, nobody can decrypt the batches of that day in this directory.
+The next backup needs the records in these batches, but this host cannot read them back from an encrypted repository, so
+they are kept here until that backup exists. The state directory is readable only by its owner. Each day has its own
+key, and once that key is deleted, the day's batches in this directory can no longer be decrypted.
 
-The order of the batches follows from their notes, never from times.
+Batches are ordered by their metadata, never by timestamps.
 """
 
 import contextlib
@@ -35,7 +35,7 @@ MOST_BYTES = 2 << 30
 
 
 class Entry(NamedTuple):
-    """The facts about one batch of the spool that stay in memory. See `Notes` for the fields."""
+    """The in-memory metadata of one spooled archive batch. See `Notes` for the fields."""
 
     name: str
     size: int
@@ -49,14 +49,15 @@ class Entry(NamedTuple):
 
     @property
     def sha256(self) -> str:
-        """The hash in its name; the next batch refers to it."""
+        """The SHA-256 from the batch's name, by which the next batch refers to it."""
         return self.name[-64:]
 
 
 class Spool:
-    """The batches in `directory`, which must exist. They belong to `repository`. Only the follower adds and removes batches.
+    """The archive batches for `repository` in the local `directory`, which must exist. Only the follower adds and
+    removes batches.
 
-    A spool that `is_pruned` keeps only the end of a chain, so no backup can take that chain over.
+    If `is_pruned` is true, the spool keeps only the end of each chain, so a backup cannot incorporate the chain.
     """
 
     def __init__(
@@ -73,7 +74,7 @@ class Spool:
         self.refresh()
 
     def refresh(self) -> None:
-        """Read the directory again. Batches that cannot be opened are left out."""
+        """Rescan the spool directory, skipping batches that cannot be opened."""
         found, self._unreadable = list[Entry](), []
         for blob in self.store.list(object_names.RUNS):
             try:
@@ -84,14 +85,15 @@ class Spool:
         self._entries = {entry.name: entry for entry in _in_order(found)}
 
     def entries(self) -> Sequence[Entry]:
-        """All batches, each after the one that it continues."""
+        """Return all spooled batches in chain order."""
         with self._lock:
             return list(self._entries.values())
 
     def add(self, name: str, written: WrittenRun, epoch: EpochKey | None, trust: int) -> None:
-        """Store a batch durably. `epoch` is its key, which was made under the trust document `trust`.
+        """Durably write a batch to the spool. `epoch` is its encryption key, which was created under trust document
+        number `trust`.
 
-        Raises `TargetFull`.
+        Raises `TargetFull` if there is not enough disk space.
         """
         step = "free up space on this disk, or move the state directory to another disk and set `state_dir` in backstay.toml"
         require_room(self.directory, written.size + STEP_BYTES + NOTE_BYTES, "the archive spool", next_step=step)
@@ -101,14 +103,14 @@ class Spool:
             self._entries[name] = entry
 
     def keep_key(self, epoch: EpochKey | None, trust: int) -> None:
-        """Store the key of an epoch, which was made under the trust document `trust`."""
+        """Save an encryption key in the spool, along with the number of the trust document under which it was created."""
         if epoch is not None:
             for kind, text in (("trust", str(trust)), ("epoch", epoch.secret.hex())):
                 if not file_status.exists(path := self.directory / f"{kind}-{epoch.id}"):
                     write_durable(self._disk, path, f"{text}\n".encode())
 
     def chain(self, lineage: str, sequence: int, revision: int) -> Sequence[Entry]:
-        """The longest series of batches that continues a backup, whose number is `sequence` and whose revision is `revision`."""
+        """Return the longest chain of batches that continues the backup with the given lineage, sequence number and revision."""
         reached: dict[str, tuple[int, int, Entry]] = {}
         for entry in self.entries():
             end, count, _ = reached.get(entry.before, (-1 if entry.before else revision, 0, None))
@@ -123,15 +125,15 @@ class Spool:
         return chain[::-1]
 
     def open(self, entry: Entry) -> Batch:
-        """Open a batch. Raises `ObjectMissing`, `ObjectDamaged`, `KeyUnavailable`."""
+        """Open a spooled batch. Raises `ObjectMissing`, `ObjectDamaged` or `KeyUnavailable` if it cannot be read."""
         return self._open(entry.name, entry.size)
 
     def content(self, entry: Entry) -> Iterator[bytes]:
-        """The bytes of a batch. Raises `BlobNotFound`."""
+        """Return the raw contents of a batch in chunks. Raises `BlobNotFound` if the file is missing."""
         return self.store.get(entry.name)
 
     def is_intact(self, entry: Entry) -> bool:
-        """Whether the file of a batch exists, and has the SHA-256 in its name."""
+        """Check whether a batch's file exists and its contents match the SHA-256 in its name."""
         digest = hashlib.sha256()
         with contextlib.suppress(errors.BackstayError):
             for piece in self.content(entry):
@@ -139,7 +141,9 @@ class Spool:
         return digest.hexdigest() == entry.sha256
 
     def key_of(self, epoch: EpochId, where: str) -> EpochKey | None:
-        """The key of an epoch. Raises `KeyUnavailable`."""
+        """Return the encryption key for `epoch`, or None if the repository is not encrypted. Raises `KeyUnavailable` if
+        the key is missing.
+        """
         if not self._repository.is_sealed:
             return None
         try:
@@ -153,7 +157,9 @@ class Spool:
             ) from problem
 
     def is_outdated(self, entry: Entry) -> bool:
-        """Whether the batch is signed by a key that is not trusted now, or encrypted with a key from before a change of trust."""
+        """Check whether the batch was signed with a key that is no longer trusted, or encrypted with a key that
+        predates the current trust document.
+        """
         trust = self._repository.trust
         writer = trust.writer(entry.writer)
         if writer is None or writer.revoked is not None:
@@ -161,11 +167,11 @@ class Spool:
         try:
             number = int((self.directory / f"trust-{entry.epoch}").read_bytes())
         except OSError, ValueError:
-            number = 1  # version 0.2 did not write the file
+            number = 1  # Version 0.2 did not write this file.
         return self._repository.is_sealed and number < trust.number
 
     def remove(self, batches: Collection[Entry]) -> None:
-        """Delete batches in this order, then all unreadable ones, and the keys that no other batch needs."""
+        """Delete `batches` in the given order, then delete any unreadable batches and the keys that are no longer needed."""
         if not batches:
             return
         for entry in batches:
@@ -184,13 +190,15 @@ class Spool:
                 self._delete(slot.name)
 
     def _delete(self, name: str) -> None:
-        """Delete a file, and its folder if that is empty: each backup begins a new folder, and `refresh` reads all of them."""
+        """Delete a file, and its directory if that is now empty. Each backup starts a new directory, and leftover
+        directories would slow down `refresh`.
+        """
         self.store.delete(name)
         with contextlib.suppress(OSError):
             (self.directory / name).parent.rmdir()
 
     def _open(self, name: str, size: int) -> Batch:
-        # This host has written the batch, so it counts here even if the repository no longer trusts its key.
+        # This host wrote the batch, so accept it even if the repository no longer trusts its signing key.
         return open_batch(self._repository, name, size, store=self.store, keys=self.key_of, is_named=True)
 
     def _entry(self, name: str, size: int) -> Entry:
@@ -200,7 +208,7 @@ class Spool:
 
 
 def _in_order(entries: Iterable[Entry]) -> Iterator[Entry]:
-    """Each batch after the one that it continues, and the batches of older backups first."""
+    """Yield the batches in chain order, starting with the batches of the oldest backup."""
     rest = {entry.sha256: entry for entry in sorted(entries, key=lambda entry: (entry.root, entry.start, entry.end))}
     for sha256 in list(rest):
         path = list[Entry]()

@@ -1,7 +1,8 @@
-"""Gives the next backup all records since the last backup, from the archive of this host.
+"""Supply a new backup with all key-value records since the previous backup, read from this host's archive spool.
 
-The follower writes a batch every few seconds, so a backup waits until the batches reach the revision of its snapshot. Without a
-follower, or if that takes too long, the backup is made without these records, and the batches stay in the repository.
+The follower writes a batch every few seconds, so the backup waits until the batches reach its snapshot's revision. If
+no follower is running or the wait times out, the backup is taken without these records and the batches remain in the
+repository.
 """
 
 import os
@@ -26,17 +27,19 @@ _POLL_SECONDS = 0.5
 
 @dataclass(frozen=True, slots=True)
 class SpooledHistory:
-    """The archive in `directory`, which need not exist."""
+    """A reader for the archive spool in `directory`, which does not have to exist."""
 
     directory: Path
     repository: Repository
     clock: Clock
     wait_seconds: float = WAIT_SECONDS
     needs_follower: bool = False
-    """Whether to leave the batches of a timer alone. They stay in the repository anyway, and must not make a backup larger."""
+    """Whether to ignore the spool unless a follower is running. Batches written by a timer stay in the repository
+    anyway, so including them would only make the backup larger.
+    """
 
     def __call__(self, memory: WriterMemory, revision: int) -> Archived | None:
-        """All records after the last backup, which `memory` describes, up to `revision`; None if a record is missing."""
+        """Return all records between the last backup, described by `memory`, and `revision`. Returns None if any are missing."""
         if not file_status.is_dir(self.directory) or (self.needs_follower and not _is_followed(self.directory)):
             return None
         spool = Spool(self.directory, self.repository)
@@ -54,7 +57,7 @@ class SpooledHistory:
 
 @dataclass(frozen=True, slots=True)
 class _Opened:
-    """Opens the batches of a chain one at a time, whenever it is iterated."""
+    """A reusable iterable that opens the batches of a chain one at a time."""
 
     spool: Spool
     chain: Sequence[Entry]
@@ -64,7 +67,7 @@ class _Opened:
 
 
 def _is_followed(directory: Path) -> bool:
-    """Whether a follower is running."""
+    """Check whether an archive follower is running, by testing its lock file."""
     try:
         descriptor = lock_file(directory / "lock")
     except errors.BackstayError:

@@ -1,8 +1,10 @@
-"""Reports of the archives of this host: a small file for each copy, which is replaced every ten seconds and after each new problem.
+"""Status reports for this host's change archives. There is one small file per repository, rewritten every ten seconds
+and whenever a new problem occurs.
 
-    STATE/archives/<cluster>/<copy>     JSON of an `ArchiveReport`
+    STATE/archives/<cluster>/<copy>     an `ArchiveReport` as JSON
 
-`backstay run` publishes the numbers as metrics, even if another process writes the archives. `backstay status` shows the problem.
+`backstay run` publishes the values as metrics, even if another process does the archiving, and `backstay status` shows
+any problem.
 """
 
 import contextlib
@@ -20,44 +22,49 @@ lazy from backstay.durable import LocalDisk, rewrite
 
 _MODE = 0o600
 _FRESH_SECONDS = 100.0
-"""A working archive reports every ten seconds, and one that cannot start every minute."""
+"""The age after which an archive report is considered stale. A healthy archive process reports every ten seconds, and
+one that cannot start reports every minute.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class ArchiveReport:
-    """The state of one archive. The copy has every change up to `until`, and `waiting_bytes` of changes are not sent yet.
+    """The status of one change archive. The repository has every change up to `until`, and `waiting_bytes` of changes
+    have not been uploaded yet.
 
-    `holes` counts how often the archive could not continue, and needed a new backup. `problem` is empty if everything works.
+    `holes` counts how often archiving had to restart from a new backup. `problem` is empty if archiving is healthy.
     """
 
     until: datetime | None = None
     waiting_bytes: int = 0
     holes: int = 0
     problem: str = ""
-    # The other fields are for the archive that a timer keeps.
+    # The remaining fields apply only to timer-based archiving.
     paused: str = ""
-    """Why the last run has not stored the changes. Unlike a `problem`, that is no failure."""
+    """The reason why the last run did not archive the changes. Unlike `problem`, this is not treated as a failure."""
     revision: int = 0
-    """The newest revision that this host has stored; 0 while another host keeps the archive."""
+    """The newest revision that this host has archived, or 0 while another host is archiving."""
     restarts: tuple[datetime, ...] = ()
-    """When this host has tried to make a backup for the archive, during the last day."""
+    """The times in the last 24 hours at which this host attempted a backup to restart archiving."""
     other_batch: str = ""
-    """The last batch of the other host that keeps the archive."""
+    """The name of the last batch written by the other host, if another host is archiving."""
     looks: tuple[tuple[int, int], ...] = ()
-    """The last seconds and revisions that this host has seen meanwhile."""
+    """The recent (second, revision) samples that this host took while another host was archiving."""
     is_abandoned: bool = False
     last_batch: int = 0
-    """The second of the batch with `revision`; 0 if a backup has that revision."""
+    """The Unix timestamp of the archive batch that contains `revision`, or 0 if that revision is in a backup."""
     stuck_at: int = 0
-    """The revision after which the last run could not read etcd's changes; 0 if it has read them all."""
+    """The revision after which the last run failed to read etcd's changes, or 0 if it read all of them."""
 
     def is_confirmed_by(self, archived: datetime | None) -> bool:
-        """Whether a repository whose archive ends at `archived` still has the last batch."""
+        """Check whether a repository whose change archive ends at `archived` still contains this host's last batch."""
         return not self.last_batch or (archived is not None and archived.timestamp() >= self.last_batch)
 
 
 def resent_text(before: FollowerStatus | None, status: FollowerStatus) -> str:
-    """A warning about the files that were sent again since the status `before`; empty if there are none."""
+    """Return a warning about the files that had to be uploaded again since the status `before`, or an empty string if
+    there were none.
+    """
     count = status.resent - (0 if before is None else before.resent)
     if count <= 0:
         return ""
@@ -66,7 +73,7 @@ def resent_text(before: FollowerStatus | None, status: FollowerStatus) -> str:
 
 
 def put_report(state: Path, cluster: str, copy: str, report: ArchiveReport) -> None:
-    """Replace the report of a copy. Raises the errors of writing."""
+    """Write the archive report for a repository, replacing the previous one. Write errors are propagated."""
     value = {
         "until": None if report.until is None else report.until.timestamp(),
         "waiting_bytes": report.waiting_bytes,
@@ -85,7 +92,7 @@ def put_report(state: Path, cluster: str, copy: str, report: ArchiveReport) -> N
 
 
 def read_reports(state: Path, cluster: str) -> Mapping[str, ArchiveReport]:
-    """The reports of a cluster by copy. Unreadable files are ignored."""
+    """Return a cluster's archive reports, keyed by repository name. Unreadable files are ignored."""
     found = {}
     for path in sorted(file_status.glob(StateDirectory(state).archive_reports(cluster), "*")):
         try:
@@ -96,7 +103,7 @@ def read_reports(state: Path, cluster: str) -> Mapping[str, ArchiveReport]:
 
 
 def _decode(value: Any) -> ArchiveReport:
-    """Earlier releases have written only the first fields."""
+    """Parse an `ArchiveReport` from JSON. Most fields are optional because earlier releases did not write them."""
     return ArchiveReport(
         until=None if value["until"] is None else datetime.fromtimestamp(value["until"], UTC),
         waiting_bytes=int(value["waiting_bytes"]),
@@ -114,7 +121,9 @@ def _decode(value: Any) -> ArchiveReport:
 
 
 def present_problems(state: Path, cluster: str, now: datetime) -> Mapping[str, str]:
-    """The problems of the archives that are running on this host, by copy. The report of a stopped archive does not count."""
+    """Return the problems of the archive processes running on this host, keyed by repository name. Stale reports from
+    stopped processes are ignored.
+    """
     found = {}
     for copy, report in read_reports(state, cluster).items():
         with contextlib.suppress(OSError):

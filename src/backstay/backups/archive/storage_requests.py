@@ -1,4 +1,4 @@
-"""Requests for single objects of a storage, which the sender makes for batches and for key slots."""
+"""Storage helpers that the archive uploader uses to check and write individual batches and key slots."""
 
 import contextlib
 from collections.abc import Collection, Sequence
@@ -10,11 +10,11 @@ from backstay.repository import object_names
 from backstay.repository.lineage.commit import put_run
 
 _FEW_NAMES = 16
-"""Asking for each of so many names is quicker than listing a folder with the batches of a day."""
+"""The maximum number of objects for which individual requests are faster than listing a directory that holds a day's batches."""
 
 
 def size_in(store: BlobStore, name: str) -> int | None:
-    """The size of an object; None if it does not exist."""
+    """Return the size of an object, or None if it does not exist."""
     try:
         return store.stat(name).size
     except errors.BlobNotFound:
@@ -22,7 +22,9 @@ def size_in(store: BlobStore, name: str) -> int | None:
 
 
 def sizes_in(store: BlobStore, names: Collection[str]) -> dict[str, int]:
-    """The sizes of those of the `names` that exist. The requests do not depend on how many older objects their folders have."""
+    """Return the sizes of the named objects that exist. The number of requests does not depend on how many older
+    objects their directories contain.
+    """
     if len(names) <= _FEW_NAMES and store.features().lists_whole_folders:
         return {name: size for name in names if (size := size_in(store, name)) is not None}
     sizes: dict[str, int] = {}
@@ -33,16 +35,17 @@ def sizes_in(store: BlobStore, names: Collection[str]) -> dict[str, int]:
 
 
 def batches_from(store: BlobStore, lineage: str, root: int, number: int) -> Sequence[Blob]:
-    """List the batches after the backup with the sequence `root`, from the position `number` in their chain on."""
+    """List the archive batches that follow the backup with sequence number `root`, starting at position `number` in the chain."""
     first = object_names.batch(object_names.BatchName(lineage, root, number, 0), "")
     listed = list_after(store, f"{first.rpartition('/')[0]}/", first)
     return [blob for blob in listed if object_names.parse_batch(blob.name)]
 
 
 def store_new(store: BlobStore, name: str, content: Content, size: int) -> int:
-    """Store an object unless it exists, and return its size in the storage. Raises `BlobNotFound` if the storage dropped it.
+    """Upload an object unless it already exists, and return its stored size. Raises `BlobNotFound` if the storage
+    dropped it.
 
-    The size is checked because a storage may consider an upload complete although it timed out.
+    The size is checked because the storage may treat an upload that timed out as complete.
     """
     with contextlib.suppress(errors.BlobExists):
         put_run(store, name, content, size)
@@ -50,7 +53,9 @@ def store_new(store: BlobStore, name: str, content: Content, size: int) -> int:
 
 
 def store_again(store: BlobStore, name: str, content: Content, size: int, *, replaces: bool) -> None:
-    """Store an object that is missing, or that `replaces` a damaged one. Raises `ObjectDamaged`, and the errors of the storage."""
+    """Upload a missing object again, or overwrite a corrupt one if `replaces` is true. Raises `ObjectDamaged` if the
+    stored size is wrong, and propagates storage errors.
+    """
     if replaces:
         store.put(name, content, create_only=False)
     if (store.stat(name).size if replaces else store_new(store, name, content, size)) != size:

@@ -1,11 +1,11 @@
-"""Checks that the last backup names every key with which `backstay serve` has encrypted newer values.
+"""Check that the last backup lists every encryption key that `backstay serve` has used for newer values.
 
-A moment is restored with the note about the keys from the last backup. If the note lacks a key, the restored store starts without
-this key, and clients get encrypted values. The server writes the note before it uses a new key. So a backup that contains a value
-with this key also names the key.
+A point-in-time restore takes its list of encryption keys from the last backup. If a key is not listed, the restored
+server starts without it and returns encrypted values to clients. The server updates the list before using a new key, so
+any backup that contains a value encrypted with a key also lists that key.
 
-With an EncryptionConfiguration, the store's values look like those that an API server has encrypted itself, whose keys no backup
-names. An ordinary read tells them apart: the store decrypts only its own values.
+With an EncryptionConfiguration, the server's encrypted values look the same as values encrypted by the API server,
+whose keys are not listed in backups. A normal read distinguishes them because the server decrypts only its own values.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -17,25 +17,29 @@ lazy from backstay.formats import mvcc
 lazy from backstay.formats.encryption_metadata import MARK, name_of
 
 ReadValue = Callable[[bytes, int], bytes | None]
-"""The value that a client gets for a key at a revision; None if etcd does not have it any more."""
+"""A function that returns a key's value at a revision as a client sees it, or None if etcd no longer has the value."""
 
 
 def lacks_keys(root: Root, earlier: Root, records: Iterable[StoredRecord]) -> bool:
-    """Whether `records`, which may follow the backup `earlier`, need a key that `root` does not name."""
+    """Check whether `records` use an encryption key that is listed in the backup `earlier` but not in `root`."""
     dropped = (earlier.keys or frozenset()) - (root.keys or frozenset())
     return bool(dropped) and any(name in dropped for name, _, _ in _encrypted(records))
 
 
 class KeyCheck:
-    """Ends the history if the store has encrypted a value with a new key."""
+    """A check that stops archiving until the next backup if the embedded server has encrypted a value with a new key."""
 
     def __init__(self, read: ReadValue) -> None:
         self._read = read
         self._of_clients: set[str] = set()
-        """The keys whose last checked value a client had encrypted."""
+        """The names of the encryption keys whose most recently checked value was encrypted by a client rather than by
+        the server.
+        """
 
     def require_named(self, records: Iterable[StoredRecord], root: Root) -> None:
-        """Raise `HistoryEndsError` if the next backup may name a key that `root` does not name."""
+        """Raise `HistoryEndsError` if the server may have encrypted one of `records` with a key that the backup `root`
+        does not list.
+        """
         if root.keys is None:
             return
         newest = {
@@ -56,9 +60,9 @@ class KeyCheck:
 
 
 def _encrypted(records: Iterable[StoredRecord]) -> Iterator[tuple[str, StoredRecord, bytes]]:
-    """The records with an encrypted value, each with the name of its key and with this value."""
+    """Yield (encryption key name, record, value) for each record whose value is encrypted."""
     for record in records:
-        if not record.tombstone and MARK in record.value:  # the search is faster than decoding
+        if not record.tombstone and MARK in record.value:  # A substring search is faster than decoding every record.
             value = mvcc.decode_key_value(record.value).value
             if value.startswith(MARK):
                 yield name_of(value), record, value

@@ -1,13 +1,14 @@
-"""Copies the batches of the spool to the repository in a separate thread, and checks that the repository keeps them.
+"""Upload spooled archive batches to the repository in a background thread, and check that they remain there.
 
-A batch counts as sent when the repository has an object with its name and size. After a failure the same batch is tried again, so
-that the repository never gets a batch before the ones that it continues. Before each batch, the sender looks for a new trust
-document. It never sends a batch with outdated keys: the cutter writes such a batch again.
+A batch counts as uploaded once the repository has an object with its name and size. A failed upload is retried before
+moving on, so batches always arrive in chain order. The uploader checks for a new trust document before each batch and
+never uploads a batch with outdated keys; `Cutter` rewrites those batches.
 
-The sender never forks a chain. If the repository already has other batches at the position of the next one, it refuses all
-further batches after that backup, and the follower restarts the archive with a new backup.
+The uploader never forks a chain. If the repository already has a different batch at the next position, all further
+batches for that backup are rejected and the follower restarts archiving from a new backup.
 
-Every few seconds, a listing shows whether the storage has lost a batch of the spool or cut it short. Such a batch is sent again.
+Every few seconds, the repository is listed to detect spooled batches that the storage has lost or truncated, and these
+are uploaded again.
 """
 
 import threading
@@ -34,19 +35,23 @@ CHECK_SECONDS = 8.0
 _FINISH_SECONDS = 10.0
 _POLL_SECONDS = 0.01
 _LISTED_AT_ONCE = 2000
-"""A check of this many batches takes two requests to S3. With more batches, checks become rarer, so their cost stays the same."""
+"""The number of batches that can be checked with two S3 requests. With more batches, checks run less often to keep
+their cost constant.
+"""
 _LONGEST_CHECK_PAUSE = 6
-"""The pause between two checks grows at most by this factor."""
+"""The maximum factor by which the interval between storage checks can grow."""
 _ATTEMPTS = 3
-"""After this many failed attempts to replace a lost file, the archive needs a new backup."""
+"""The number of failed attempts to replace a lost file after which the change archive needs a new backup."""
 type _Backup = tuple[str, int]
-"""The lineage and the sequence of a backup."""
+"""A backup's lineage ID and sequence number."""
 
 
 class Sender(Closing):
-    """Sends the batches of the spool. Call `wake` after each new batch. Use it as a context manager, which ends the thread.
+    """The background uploader for spooled archive batches. Call `wake` after adding a batch. Use it as a context
+    manager to stop the thread.
 
-    `require_room` gets the lineage of the next batch, and raises `TargetFull` if that batch has to wait.
+    `require_room` is called with the next batch's lineage, and raises `TargetFull` if the upload must wait for disk
+    space.
     """
 
     def __init__(
@@ -62,41 +67,45 @@ class Sender(Closing):
         self._repository, self._spool = repository, spool
         self._retry_seconds, self._check_seconds = retry_seconds, check_seconds
         self._sent = set[str]()
-        """The batches that the repository has, or had once."""
+        """The names of the batches that have been uploaded, even if the storage has since lost them."""
         self._lost: Mapping[str, errors.BackstayError] = {}
-        """The sent batches that cannot be restored now, each with the reason."""
+        """The uploaded batches that are currently not restorable, with the reason for each."""
         self._failures = Counter[str]()
         self._epochs = set[EpochId]()
         self._refused = set[_Backup]()
-        """The backups whose chain in the repository the spool does not continue."""
+        """The backups whose batch chain in the repository has diverged from the chain in the spool."""
         self._continued = set[_Backup]()
-        """The backups whose chain was checked for the batches that are being sent now."""
+        """The backups whose batch chain has been checked for forks during the current round of uploads."""
         self._check_at = float("-inf")
         self._has_checked = False
         self._wake, self._is_closed = threading.Event(), threading.Event()
         self._problem: errors.BackstayError | None = None
         self.failing_since: float | None = None
-        """Since when nothing could be sent, by `time.monotonic`; None if the last attempt succeeded."""
+        """The `time.monotonic` time at which uploads started failing, or None if the last attempt succeeded."""
         self.held: Entry | None = None
-        """The next batch, if it cannot be sent because its keys are outdated."""
+        """The next batch, if it cannot be uploaded because its keys are outdated."""
         self.resent = 0
-        """How many files the storage had lost or cut short, and has again."""
+        """The number of files that were uploaded again because the storage had lost or truncated them."""
         self.sending = threading.Lock()
-        """The cutter holds this lock while it replaces batches, so that no batch is chosen meanwhile."""
+        """A lock that `Cutter` holds while it rewrites batches, so that no batch is selected for upload in the meantime."""
         self._thread = threading.Thread(target=self._run, name="backstay-sending", daemon=True)
         self._thread.start()
 
     @property
     def problem(self) -> errors.BackstayError | None:
-        """The error of the last attempt, or of a file that is still lost; None if the repository has all that was sent."""
+        """The error from the last upload attempt or for a file that is still missing. None if the repository has
+        everything that was uploaded.
+        """
         return self._problem or next(iter(self._lost.values()), None)
 
     def wake(self) -> None:
-        """Send the new batches now."""
+        """Wake the upload thread so that it uploads new batches immediately."""
         self._wake.set()
 
     def finish(self) -> None:
-        """Wait a few seconds for the waiting batches to be sent. If an attempt fails, leave the rest to the next process."""
+        """Wait a few seconds for the pending batches to be uploaded. If an upload fails, the remaining batches are left
+        for the next process.
+        """
         self.wake()
         for _ in range(int(_FINISH_SECONDS / _POLL_SECONDS)):
             waiting = self.waiting()
@@ -105,24 +114,24 @@ class Sender(Closing):
             self._is_closed.wait(_POLL_SECONDS)
 
     def close(self) -> None:
-        """Let a running upload finish, then end the thread. Idempotent."""
+        """Wait for any running upload to finish, then stop the thread. Safe to call more than once."""
         self._is_closed.set()
         self._wake.set()
         self._thread.join()
 
     def waiting(self) -> Sequence[Entry]:
-        """The batches that are still to be sent, in the order of sending."""
+        """Return the batches that have not been uploaded yet, in upload order."""
         unsent = (entry for entry in self._spool.entries() if entry.name not in self._sent)
         return [entry for entry in unsent if not self.is_refused(entry.lineage, entry.root)]
 
     def is_refused(self, lineage: str, root: int) -> bool:
-        """Check whether further batches after this backup were found to fork its chain."""
+        """Check whether uploads for the given backup are rejected because they would fork its batch chain."""
         return (lineage, root) in self._refused
 
     def check_chain(self, lineage: str, root: int, length: int, last: str) -> None:
-        """Refuse further batches after a backup if its chain in the repository leaves the local one.
+        """Reject further batches for a backup if its chain in the repository has diverged from the local chain.
 
-        The local chain has `length` batches, and `last` is the SHA-256 of the last one. Raises the errors of the storage.
+        The local chain has `length` batches, and `last` is the SHA-256 of the last one. Storage errors are propagated.
         """
         is_pending = any((entry.lineage, entry.root) == (lineage, root) for entry in self.waiting())
         stored = batches_from(self._repository.store, lineage, root, length)
@@ -132,11 +141,11 @@ class Sender(Closing):
             self._continued.add((lineage, root))
 
     def is_sent(self, name: str) -> bool:
-        """Whether the batch was sent."""
+        """Check whether the named batch has been uploaded."""
         return name in self._sent
 
     def given_up(self) -> Sequence[Entry]:
-        """The batches that are lost in the repository, after several attempts to replace them."""
+        """Return the batches that are still missing from the repository after several attempts to upload them again."""
         lost = {name for name in self._lost if self._failures[name] >= _ATTEMPTS}
         return [entry for entry in self._spool.entries() if entry.name in lost] if lost else []
 
@@ -147,7 +156,7 @@ class Sender(Closing):
                 self._send_waiting()
                 self._problem = self.failing_since = None
                 pause = self._check_at - time.monotonic()
-            except Exception as defect:  # any error: without this thread, nothing would be sent and nothing reported
+            except Exception as defect:  # Catch all errors, because uploads would stop silently if this thread died.
                 self._problem = defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
                 self.failing_since, pause = self.failing_since or time.monotonic(), self._retry_seconds
             self._wake.wait(pause)
@@ -169,11 +178,13 @@ class Sender(Closing):
             if not self.is_refused(entry.lineage, entry.root):
                 self._send(entry)
             if not self.waiting():
-                self._continued.clear()  # a virtual machine may be reverted together with this process
+                # Check the chain again next time, because a VM may be reverted to a snapshot while this process is
+                # running.
+                self._continued.clear()
             self._problem = self.failing_since = None
 
     def _check_position(self, entry: Entry) -> None:
-        """Refuse `entry` if the repository has another batch at its position in the chain, or at a later one."""
+        """Reject `entry` if the repository has a different batch at the same or a later position in the chain."""
         backup = (entry.lineage, entry.root)
         if backup in self._continued or (name := object_names.parse_batch(entry.name)) is None:
             return
@@ -190,7 +201,7 @@ class Sender(Closing):
         if not self._spool.is_intact(entry) or store_new(store, entry.name, content, entry.size) != entry.size:
             try:
                 self._send_again(entry)
-            except errors.BackstayError as problem:  # waiting would not help, so the batches after it go on
+            except errors.BackstayError as problem:  # Retrying would not help, so continue with the following batches.
                 self._lost = {**self._lost, entry.name: _loss(f"`{entry.name}`", problem)}
         self._sent.add(entry.name)
 
@@ -201,11 +212,11 @@ class Sender(Closing):
             self._epochs.add(epoch)
 
     def _check(self) -> None:
-        """Compare the spool with the repository, and send again what the repository has lost."""
+        """Compare the spool with the repository, and upload any files that the repository has lost."""
         began, entries = time.monotonic(), self._spool.entries()
         sizes = sizes_in(self._repository.store, [entry.name for entry in entries])
         listed = time.monotonic() - began
-        if self._has_checked:  # before that, the repository was just opened
+        if self._has_checked:  # Skip the refresh on the first check, because the repository has just been opened.
             self._repository.refresh_trust()
         self._has_checked = True
         self._sent = _sent_of(entries, self._sent | sizes.keys())
@@ -224,18 +235,19 @@ class Sender(Closing):
             except errors.BackstayError as problem:
                 lost[entry.name] = _loss(f"`{entry.name}`", problem)
                 if problem.kind.retryable:
-                    break  # each further batch would wait for the same timeout
-        # The cutter may have removed batches and their keys meanwhile.
+                    break  # Stop here, because every remaining batch would hit the same timeout.
+        # Ignore batches that were removed from the spool, along with their keys, during this check.
         lost = {entry.name: lost[entry.name] for entry in self._spool.entries() if entry.name in lost}
-        # While the storage takes no new batches either, a backup would not help.
+        # Do not count a failure while new uploads are failing too, because a new backup would not help.
         counts = Counter({name: self._failures[name] + (self._problem is None) for name in lost})
         self._failures, self._lost = counts, lost
-        # Listings take a tenth of the time at most, because some storages list slowly.
+        # Aim to spend at most a tenth of the time on listings, which are slow on some storage backends.
         longer = max(1.0, len(sizes) / _LISTED_AT_ONCE, 10 * listed / self._check_seconds)
         self._check_at = time.monotonic() + self._check_seconds * min(longer, _LONGEST_CHECK_PAUSE)
 
     def _send_again(self, entry: Entry) -> None:
-        size = size_in(self._repository.store, entry.name)  # a listing may be out of date
+        # Check the object directly, because the listing may be stale.
+        size = size_in(self._repository.store, entry.name)
         if size == entry.size:
             return
         if not self._spool.is_intact(entry):
@@ -249,7 +261,9 @@ class Sender(Closing):
 
 
 def _sent_of(entries: Sequence[Entry], stored: set[str]) -> set[str]:
-    """The names of the `entries` that are `stored`, or that come before a stored one: these were sent, even if they are missing."""
+    """Return the names of the batches that are in `stored` or precede a stored batch in its chain. The preceding
+    batches must have been uploaded, even if they are now missing.
+    """
     sent, needed = set[str](), set[str]()
     for entry in reversed(entries):
         if entry.name in stored or entry.sha256 in needed:
@@ -271,10 +285,11 @@ def _loss(what: str, problem: errors.BackstayError) -> errors.BackstayError:
 
 
 def create_slots(repository: Repository, spool: Spool, epoch: EpochId) -> None:
-    """Create the slots of `epoch` that the repository never had, and keep a copy of each.
+    """Create the key slots for `epoch` that have never been written to the repository, and keep a copy of each in the
+    spool.
 
-    A batch cannot be decrypted without its key slots. The spool keeps the copies because a backup of the same day records the
-    SHA-256 of each slot, and a new slot for the same key would have different bytes.
+    A batch cannot be decrypted without its key slots. Copies are kept because a backup from the same day records each
+    slot's SHA-256, and regenerating a slot would produce different bytes.
     """
     if all(size_in(spool.store, name) is not None for name in _slot_names(repository, epoch)):
         return
@@ -285,9 +300,9 @@ def create_slots(repository: Repository, spool: Spool, epoch: EpochId) -> None:
 
 
 def restore_slots(repository: Repository, spool: Spool, epoch: EpochId) -> int:
-    """Store each slot of `epoch` again that the storage has lost or cut short. Returns how many there were.
+    """Upload the key slots of `epoch` that the storage has lost or truncated, and return how many were uploaded.
 
-    The slots of removed recipients are left alone. Raises the errors of the storage.
+    Slots of removed recipients are skipped. Storage errors are propagated.
     """
     copies = sizes_in(spool.store, _slot_names(repository, epoch))
     listed = sizes_in(repository.store, copies)
@@ -295,10 +310,10 @@ def restore_slots(repository: Repository, spool: Spool, epoch: EpochId) -> int:
     for name, size in copies.items():
         if (
             listed.get(name) == size or (stored := size_in(repository.store, name)) == size
-        ):  # a listing may be out of date
+        ):  # Check the object directly as well, because the listing may be stale.
             continue
         own = read_all(spool.store, name, limit_bytes=LARGEST_DOCUMENT)
-        # A slot with other content was written by a backup or by `recipient rewrap`.
+        # Do not overwrite a slot with different content, because it was written by a backup or by `recipient rewrap`.
         if stored is None or (stored < size and own.startswith(repository.fetch(name))):
             store_again(repository.store, name, own, size, replaces=stored is not None)
             count += 1

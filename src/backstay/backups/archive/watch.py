@@ -1,8 +1,8 @@
-"""A standing watch of all keys, which a thread reads into a buffer of limited size.
+"""A long-lived watch on all keys, which a background thread reads into a bounded buffer.
 
-etcd sends each revision to a watch that has caught up before it answers the write, so no compaction can overtake such a watch
-(docs/decisions/0090). While the buffer is full, the thread waits, and the flow control of HTTP/2 makes etcd wait too. So a backlog
-of any size needs a few MiB.
+Once a watch has caught up, etcd sends it each revision before acknowledging the write, so a compaction cannot overtake
+it (decision 0090). When the buffer is full, the thread blocks and HTTP/2 flow control applies backpressure to etcd, so
+a backlog of any size needs only a few MiB of memory.
 """
 
 import threading
@@ -21,22 +21,25 @@ lazy from backstay.repository.records import StoredRecord
 
 BUFFER_BYTES = 4 << 20
 _RECORD_COST = 200
-"""The memory of a record without its key and value."""
+"""The memory overhead of one record in bytes, excluding its key and value."""
 _WAITED_SECONDS, _GATHER_SECONDS = 0.001, 0.05
-"""After the thread had to wait for a response, it lets the next ones gather: waking up costs more than a revision."""
+"""If the watch thread had to wait for a response, it sleeps briefly to let further responses accumulate, because a
+wakeup costs more than processing one revision.
+"""
 
 
 class Portion(NamedTuple):
-    """Records in etcd's order. After one that `is_fragment`, more records of its last revision may follow."""
+    """A chunk of key-value records in revision order. If `is_fragment` is true, more records of the last revision may follow."""
 
     records: Sequence[StoredRecord]
     is_fragment: bool
 
 
 class Watch(Closing):
-    """All records from revision `start` on. A compaction may have removed the records of `start` itself.
+    """A buffered stream of all key-value records from revision `start` onwards. The records of `start` itself may have
+    been removed by compaction.
 
-    `cancel` interrupts a wait for the next of the `portions`.
+    `cancel` is called to interrupt a blocking read from `portions`.
     """
 
     def __init__(
@@ -49,11 +52,11 @@ class Watch(Closing):
     ) -> None:
         self.start = start
         self.taken = start - 1
-        """The last revision that `take` has returned."""
+        """The last revision returned by `take`."""
         self.responses = 0
-        """How many responses with events have arrived."""
+        """The number of responses received that contained events."""
         self.problem: BaseException | None = None
-        """Why the watch has ended; None while it stands."""
+        """The error that ended the watch, or None while it is active."""
         self._buffer_bytes = buffer_bytes
         self._cancel = cancel
         self._has_read_all = False
@@ -65,20 +68,21 @@ class Watch(Closing):
 
     @classmethod
     def of_etcd(cls, client: Client, start: int, *, buffer_bytes: int = BUFFER_BYTES) -> Watch:
-        """The watch of a running etcd, which stands until it is closed or fails."""
+        """Open a watch on a running etcd. It stays active until it is closed or fails."""
         changes = client.changes(start)
         return cls(start, _portions_of(changes), changes.cancel, buffer_bytes=buffer_bytes)
 
     @property
     def is_exhausted(self) -> bool:
-        """Whether the portions have ended, as those of a snapshot do, and all whole revisions were taken."""
+        """Whether the source has ended, as a snapshot does, and all complete revisions have been consumed."""
         with self._changed:
             return self._has_read_all and not self._buffer
 
     def take(self, seconds: float) -> list[StoredRecord]:
-        """The whole revisions that arrive within `seconds`, or as many as fill the buffer.
+        """Return the complete revisions that arrive within `seconds`, returning early if the buffer fills.
 
-        If the watch has ended, this returns the rest of the buffer, and then raises `problem`.
+        After the watch has ended, the remaining buffered records are returned first, and the next call raises
+        `problem`.
         """
         with self._changed:
             self._changed.wait_for(self._has_no_more_for_now, seconds)
@@ -91,14 +95,14 @@ class Watch(Closing):
         return records
 
     def end(self, problem: BaseException) -> None:
-        """End the watch because of `problem`. The records in the buffer can still be taken."""
+        """End the watch with the error `problem`. Records that are already buffered can still be read."""
         with self._changed:
             self.problem = self.problem or problem
             self._changed.notify_all()
         self._cancel()
 
     def close(self) -> None:
-        """End the watch. Idempotent."""
+        """Stop the watch. Safe to call more than once."""
         self.end(errors.StreamBroken("the archiver has stopped watching etcd for changes"))
 
     def _has_no_more_for_now(self) -> bool:
@@ -112,7 +116,7 @@ class Watch(Closing):
                     self._add(self._whole_revisions(portion))
                     if self.problem is not None:
                         return
-        except Exception as problem:  # any error: `take` raises it in the thread of the follower
+        except Exception as problem:  # Catch all errors so that `take` can re-raise them in the follower's thread.
             self.end(problem)
         else:
             with self._changed:
@@ -128,7 +132,7 @@ class Watch(Closing):
                 self._changed.wait_for(lambda: self._size < self._buffer_bytes or self.problem is not None)
 
     def _whole_revisions(self, portion: Portion) -> list[StoredRecord]:
-        """The revisions that `portion` completes. A fragment may end in the middle of a revision."""
+        """Return the records of the revisions that `portion` completes. A fragment can end in the middle of a revision."""
         whole = list[StoredRecord]()
         for record in portion.records:
             if record.main == self._last + 1:
@@ -142,7 +146,7 @@ class Watch(Closing):
         return whole
 
     def _require_next(self, record: StoredRecord) -> None:
-        """Raise `EventsWrong` if a revision is missing, comes twice, or puts a key twice."""
+        """Raise `EventsWrong` if a revision is skipped or repeated, or writes the same key twice."""
         if record.main != self._last or self._is_last_whole or (not record.tombstone and record.key in self._puts):
             raise errors.EventsWrong(
                 f"etcd skipped or repeated watch events: revision {self._last} was followed by revision "
@@ -153,11 +157,10 @@ class Watch(Closing):
 
 
 # --- events as records ---
+# Convert watch events to key-value records that are byte-identical to those that etcd stores.
 #
-# Makes records out of the events of a watch, byte for byte as etcd stores them.
-#
-# An event does not contain its sub revision. etcd numbers the changes of a transaction in the order in which it sends them, so the
-# place of an event in its revision is the sub revision.
+# Events do not include a sub-revision. etcd sends a transaction's changes in the order in which it numbers them, so an
+# event's position within its revision is its sub-revision.
 
 
 def _portions_of(batches: Iterable[WatchBatch]) -> Generator[Portion]:
@@ -173,13 +176,15 @@ def _portions_of(batches: Iterable[WatchBatch]) -> Generator[Portion]:
 
 
 class Numbering:
-    """Counts the events of the last revision, because one revision may arrive in several messages."""
+    """A counter that assigns sub-revisions to watch events. It keeps state between calls because one revision can span
+    several messages.
+    """
 
     def __init__(self) -> None:
         self._main, self._next = 0, 0
 
     def records(self, events: Iterable[Event]) -> Iterator[StoredRecord]:
-        """The records of `events`. Pass the events of a watch in order, in one or more calls."""
+        """Convert watch events to key-value records. Events must be passed in order, in one or more calls."""
         for kind, item, _ in events:
             main = int(item.mod_revision)
             if main != self._main:

@@ -1,8 +1,8 @@
-"""Judges whether a backup brings its cluster back: is it current, readable and complete?
+"""Assess whether a backup can restore its cluster, by checking that it is current, readable and complete.
 
-checks       judges a backup while it is made, when the data and the files are at hand
-readable     decrypts its values with its own keys
-lost_files   compares its manifests and keys with those of its predecessor
-findings     the result in words, for every command that shows it
-last_report  the details of the last result. They have names of Secrets and files, so they stay on the host
+* `checks` assesses a backup while it is being taken, when the data and files are available.
+* `readable` checks that the backup's values can be decrypted with the keys that it contains.
+* `lost_files` compares the backup's manifests and keys with those in the previous backup.
+* `findings` describes the result for the commands that display it.
+* `last_report` stores the details of the last result, which stay on the host because they name Secrets and files.
 """

@@ -1,4 +1,6 @@
-"""Judges a backup while it is made. Every result is only a finding, because a poor backup is better than none."""
+"""Assess a backup while it is being taken. Problems are reported as findings rather than errors, because an imperfect
+backup is better than none.
+"""
 
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
@@ -24,7 +26,7 @@ _KEYS = (ENCRYPTION, TOKEN, PKI)
 
 
 class Assessed(NamedTuple):
-    """The companions to store, and the result for a backup with them."""
+    """The control-plane files to store, and the assessment of a backup that includes them."""
 
     companions: CompanionSet | None
     assessment: Assessment
@@ -32,9 +34,10 @@ class Assessed(NamedTuple):
 
 
 def assess(source: BackupSource, store: OpenedStore, settings: BackupSettings) -> Assessed:
-    """Read the companions, and judge the backup of `store`. The copies of one source share the result.
+    """Read the control-plane files and assess the backup of `store`. The result is cached and shared by all
+    destinations of the same source.
 
-    The trial backup of `run --test` does not, because it has no companions.
+    The trial backup of `run --test` is assessed separately because it has no control-plane files.
     """
     return source.computing.once(
         (assess, settings.cluster, *settings.companions), lambda: _assess(source, store, settings)
@@ -50,12 +53,13 @@ def _assess(source: BackupSource, store: OpenedStore, settings: BackupSettings) 
     if report.lost:
         lacking += lost_findings(report, settings, reported={finding.subject for finding in lacking})
     readable, complete = Readable(Answer.UNKNOWN), Answer.UNKNOWN
-    if current is not Answer.UNKNOWN or files:  # of a file alone, nobody knows where its keys are
+    # For a snapshot file on its own, the location of its encryption keys is unknown.
+    if current is not Answer.UNKNOWN or files:
         readable = check_readable(store, files, settings)
         is_incomplete = any(finding.severity > Severity.NOTE for finding in lacking)
         complete = Answer.NO if is_incomplete else _check_cluster_keys(store, companions)
     if complete is Answer.YES and any(finding.severity > Severity.NOTE for finding in lacking_files(settings)):
-        complete = Answer.UNKNOWN  # backstay.toml leaves files out, which `status` reports
+        complete = Answer.UNKNOWN  # backstay.toml omits required files, which `status` reports separately.
     findings = (
         *findings_of(Assessment(current=current), settings.cluster),
         *source.differences,
@@ -67,7 +71,9 @@ def _assess(source: BackupSource, store: OpenedStore, settings: BackupSettings) 
 
 
 def lacking_files(settings: BackupSettings) -> list[Finding]:
-    """The files of this host that a backup would lack, unless a person has accepted that."""
+    """Return findings for the control-plane files that a backup from this host would be missing, except for omissions
+    that the operator has acknowledged.
+    """
     if not settings.endpoints:
         return []
     found = gaps(settings.root, settings.endpoints, settings.cacert, settings.companions)
@@ -76,7 +82,7 @@ def lacking_files(settings: BackupSettings) -> list[Finding]:
 
 
 def changed_keys(settings: BackupSettings, kinds: Sequence[str]) -> list[str]:
-    """The paths of the keys that this host's last backup does not have as they are now."""
+    """Return the paths of the key files that are new or have changed since this host's last backup."""
     report = read_report(settings.report_file) if settings.report_file else None
     if report is None or (companions := settings.read_companions()[0]) is None:
         return []
@@ -84,7 +90,9 @@ def changed_keys(settings: BackupSettings, kinds: Sequence[str]) -> list[str]:
 
 
 def has_better_files(settings: BackupSettings) -> bool:
-    """Whether a new backup would have a key or a static pod that this host's last one lacks, or would miss fewer files."""
+    """Check whether a new backup would include a key or static pod manifest that this host's last backup does not, or
+    would be missing fewer files.
+    """
     last = read_report(settings.report_file) if settings.report_file else None
     if last is None or (companions := settings.read_companions()[0]) is None:
         return False
@@ -95,7 +103,7 @@ def has_better_files(settings: BackupSettings) -> bool:
 
 
 def lacks_manifest(settings: BackupSettings) -> bool:
-    """Whether the manifest of a static pod is away now, or was away during this host's last backup."""
+    """Check whether a static pod manifest is missing now or was missing during this host's last backup."""
     last = read_newest_report(settings.report_file)
     if last is None or all(file.kind != MANIFEST for file in last.expected.values()):
         return False
@@ -107,7 +115,7 @@ def lacks_manifest(settings: BackupSettings) -> bool:
 def _compare_files(
     files: Sequence[CompanionFile], previous: AssessmentReport | None, settings: BackupSettings
 ) -> AssessmentReport:
-    """What the report of a backup with `files` says about them."""
+    """Build the file section of the assessment report by comparing `files` with the previous report."""
     if not settings.companions:
         return AssessmentReport(findings=(), secrets=0, key_files={})
     expected = usable_files(files)
@@ -119,7 +127,9 @@ def _compare_files(
 
 
 def _hashes(files: Iterable[CompanionFile], kinds: Sequence[str]) -> dict[str, str]:
-    """With the kind, because a stored file changes its kind when a flag begins to name it."""
+    """Return the kind and SHA-256 of each key file, by path. The kind is included because it changes when a flag starts
+    referring to the file.
+    """
     keys = (file.listed for file in files if file.listed.kind in kinds or has_encryption_keys("", file.content))
     return {key.path: f"{key.kind} {key.sha256}" for key in keys}
 

@@ -1,4 +1,4 @@
-"""An `Assessment` in words."""
+"""Convert a backup `Assessment` to findings and human-readable text."""
 
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
@@ -8,7 +8,9 @@ from backstay.text.plural import enumerated, plural
 
 
 def findings_of(assessment: Assessment, subject: str) -> tuple[Finding, ...]:
-    """A warning for each failed check, without the details that only the backup's host has."""
+    """Return a warning for each failed check. The warnings are generic because the details are stored only on the host
+    that took the backup.
+    """
     again = advice("run `sudo backstay doctor` on the etcd hosts, then run `backstay run --now` once etcd is healthy")
     findings = (
         SNAPSHOT_STALE.at(
@@ -25,7 +27,9 @@ def findings_of(assessment: Assessment, subject: str) -> tuple[Finding, ...]:
 
 
 def describe(assessment: Assessment, secrets: int = 0) -> str:
-    """Describe the backup in a phrase without a subject. `secrets` is the number of decrypted Secrets, if it is known."""
+    """Describe the assessment as a short phrase, such as "readable and up to date when taken". `secrets` is the number
+    of decrypted Secrets, if known.
+    """
     if set(assessment) == {Answer.UNKNOWN}:
         return "keys and certificates not checked"
     current = {Answer.YES: "current at backup time", Answer.NO: "may be missing recent writes"}

@@ -1,4 +1,4 @@
-"""What this host has found about its last backup in each copy."""
+"""Store the detailed assessment of this host's last backup to each destination."""
 
 import contextlib
 import json
@@ -18,29 +18,33 @@ lazy from backstay.backups.companions.paths import UsableFile
 
 
 class AssessmentReport(NamedTuple):
-    """The details of one `Assessment`. `backup` is the id or the file name, once the backup has one."""
+    """The details behind an `Assessment`. `backup` is the backup's ID or file name, once it has been assigned."""
 
     findings: tuple[Finding, ...]
     secrets: int
-    """How many Secrets were decrypted."""
+    """The number of Secrets that were decrypted."""
     key_files: Mapping[str, str]
-    """The kind and the SHA-256 of each stored key, certificate and token, by its path."""
+    """The kind and SHA-256 of each backed-up key, certificate and token, by path."""
     backup: str = ""
     expected: Mapping[str, UsableFile] = {}
-    """The usable files and the `lost` ones, which the next backup should have. Releases up to 0.7.0 have noted none."""
+    """The files that the next backup is expected to contain: the usable files plus the `lost` ones. Empty in reports
+    written by 0.7.0 or earlier.
+    """
     lost: Mapping[str, datetime] = {}
-    """Since when each of these paths is missed."""
+    """The time at which each missing file was first found to be missing, by path."""
     member: str = ""
-    """The id of the member that has sent the snapshot; empty if that is unknown."""
+    """The ID of the member that the snapshot was taken from, or empty if unknown."""
 
 
 def report_file(state_directory: Path, cluster: str, copy: str) -> Path:
-    """The place of the report about one copy."""
+    """Return the path of the assessment report for one destination."""
     return StateDirectory(state_directory).cluster(cluster).assessments / copy
 
 
 def save_report(file: Path | None, report: AssessmentReport, backup: str) -> None:
-    """Replace the report. On a full disk none is left: with the old one, a changed key would make a backup due for ever."""
+    """Save the assessment report. If it cannot be written, the old report is deleted, because a changed key would
+    otherwise trigger a backup on every run.
+    """
     if file is None:
         return
     findings = [[one.code, one.subject, one.evidence] for one in report.findings]
@@ -61,7 +65,9 @@ def save_report(file: Path | None, report: AssessmentReport, backup: str) -> Non
 
 
 def read_report(file: Path) -> AssessmentReport | None:
-    """None if the file is missing or damaged: the backup itself has the result."""
+    """Read an assessment report. Returns None if the file is missing or corrupt, since the overall result is also
+    stored in the backup.
+    """
     try:
         fields = json.loads(file.read_bytes())
         return AssessmentReport(
@@ -80,9 +86,10 @@ def read_report(file: Path) -> AssessmentReport | None:
 
 
 def _read_findings(fields: Mapping[str, Any]) -> tuple[Finding, ...]:
-    """The findings, with commands for the reader's shell: a unit needs no sudo, but its administrator does.
+    """Decode the stored findings. Remedies are rendered for the current shell, because an administrator needs sudo
+    where a systemd unit does not.
 
-    0.7.0 stored only the text of each remedy, as the fourth column of its row.
+    Version 0.7.0 stored only the remedy text, in the fourth column of each row.
     """
     rows = fields["findings"]
     remedies = fields.get("remedies") or [[text] for *_, text in rows]
@@ -93,7 +100,9 @@ def _read_findings(fields: Mapping[str, Any]) -> tuple[Finding, ...]:
 
 
 def read_newest_report(file: Path | None) -> AssessmentReport | None:
-    """The report about this host's last backup in any copy of the cluster. `file` is that of one copy."""
+    """Read the report for this host's most recent backup of the cluster, across all destinations. `file` is the report
+    path of any one destination.
+    """
     if file is None:
         return None
     with contextlib.suppress(OSError):
@@ -103,7 +112,7 @@ def read_newest_report(file: Path | None) -> AssessmentReport | None:
 
 
 def read_reports(state_directory: Path, cluster: str) -> dict[str, AssessmentReport]:
-    """The reports about `cluster`, by their backups."""
+    """Return the assessment reports for `cluster`, keyed by backup ID or file name."""
     try:
         files = list(StateDirectory(state_directory).cluster(cluster).assessments.iterdir())
     except OSError:
@@ -112,5 +121,5 @@ def read_reports(state_directory: Path, cluster: str) -> dict[str, AssessmentRep
 
 
 def warnings_about(cluster: str, assessment: Assessment, report: AssessmentReport | None) -> tuple[Finding, ...]:
-    """The warnings about one backup, with their details if this host has its `report`."""
+    """Return the warnings for a backup, with details if this host has the backup's `report`."""
     return report.findings if report is not None and report.findings else findings_of(assessment, cluster)

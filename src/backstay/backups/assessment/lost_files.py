@@ -1,6 +1,7 @@
-"""The manifests and keys that a backup has lost since its predecessor on the same host.
+"""Detect manifests and keys that were in this host's previous backup but are now missing.
 
-The host alone cannot show such a loss: without its manifest, no flag of the API server names a missing file.
+Inspecting the host alone cannot reveal this: once the API server's manifest is missing, there are no flags that refer
+to the missing files.
 """
 
 import json
@@ -17,13 +18,13 @@ from backstay.host.discovery import HostFiles
 from backstay.host.discovery.installation import CONTROL_PLANE
 
 MISSED_FOR = timedelta(days=7)
-"""A host that has run for so long without a file no longer misses it, unless the file is essential."""
+"""How long a missing file is reported. Essential files are reported indefinitely."""
 
 
 def find_lost(
     previous: AssessmentReport, present: Mapping[str, UsableFile], settings: BackupSettings, now: datetime
 ) -> dict[str, datetime]:
-    """The paths that a backup with the `present` files has lost, and since when."""
+    """Return the previously backed-up paths that are not among the `present` files, with the time at which each went missing."""
     lost = {}
     for path in missing_files(previous.expected, present):
         file = previous.expected[path]
@@ -35,7 +36,7 @@ def find_lost(
 
 
 def lost_findings(report: AssessmentReport, settings: BackupSettings, reported: Collection[str]) -> Iterator[Finding]:
-    """A warning for each lost file of `report`, except for the paths that are `told` already."""
+    """Yield a warning for each missing file in `report`, skipping the paths in `told`, which have already been reported."""
     given_up = json.dumps([*settings.given_up, *report.lost], ensure_ascii=False)
     for path in sorted(report.lost.keys() - reported):
         wait = "" if _is_essential(path, report.expected[path]) else f"wait {MISSED_FOR.days} days, or "
@@ -48,15 +49,20 @@ def lost_findings(report: AssessmentReport, settings: BackupSettings, reported: 
 
 
 def _is_essential(path: str, file: UsableFile) -> bool:
-    """Only a person gives these up. A program can run for months with a key that is in no file any more."""
+    """Check whether a missing file must be reported until the operator acknowledges it. A process can run for months
+    with a key whose file no longer exists.
+    """
     if file.kind == MANIFEST:
         return file.identity in CONTROL_PLANE
     return file.kind == TOKEN or path.endswith((*SERVICE_ACCOUNT_KEYS, "ca.key", "ca-key.pem"))
 
 
 def _is_lost_on_host(path: str, file: UsableFile, host: HostFiles) -> bool:
-    """A file that is still there is only no longer chosen, by a flag or by `companions`."""
+    """Check whether a file is missing or unusable on the host. A file that is intact has merely been deselected by a
+    flag or by the `companions` setting.
+    """
     try:
         return not is_usable(path, file.kind, host.read_bytes(path))
     except OSError, ValueError:
-        return not path.endswith((".crt", ".pub"))  # these are public, and a flag names each one that matters
+        # Certificates and public keys are not secret, and the ones that matter are referenced by a flag.
+        return not path.endswith((".crt", ".pub"))

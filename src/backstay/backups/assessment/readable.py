@@ -1,7 +1,8 @@
-"""Whether the files of a backup decrypt its values.
+"""Check whether the encryption keys stored in a backup can decrypt its values.
 
-For the values of this host's API server, only the file that its flag names counts, because a new machine starts with that one.
-For the values of an API server on another host, any stored copy of its EncryptionConfiguration will do.
+Values from this host's API server must be decryptable with the EncryptionConfiguration that its flag specifies, because
+a rebuilt machine starts with that file. For an API server on another host, any stored copy of its
+EncryptionConfiguration is accepted.
 """
 
 import json
@@ -30,7 +31,7 @@ _MOST_NAMED = 5
 
 
 class Readable(NamedTuple):
-    """The answer, its warning, and the number of decrypted Secrets."""
+    """The result of the decryption check, with any warnings and the number of Secrets decrypted."""
 
     answer: Answer
     findings: tuple[Finding, ...] = ()
@@ -38,7 +39,7 @@ class Readable(NamedTuple):
 
 
 def check_readable(store: OpenedStore, files: Sequence[CompanionFile], settings: BackupSettings) -> Readable:
-    """Decrypt every encrypted value of `store` with the EncryptionConfigurations among `files`."""
+    """Try to decrypt every encrypted value in `store` with the EncryptionConfigurations in `files`."""
     stored = list(encryption_configurations(files))
     server = _api_server(files, settings)
     own = next((text for text in stored if server is None or text == server.text), "")
@@ -66,7 +67,9 @@ def check_readable(store: OpenedStore, files: Sequence[CompanionFile], settings:
 
 
 def _api_server(files: Sequence[CompanionFile], settings: BackupSettings) -> HostKeys | None:
-    """The keys of this host's API server, if the backup has its files."""
+    """Return the encryption configuration of this host's API server, or None if the backup does not include the API
+    server's files.
+    """
     if not has_cluster_keys(file.listed.path for file in files):
         return None
     keys = read_host_keys(HostFiles(settings.root), discover(settings.root))
@@ -75,7 +78,7 @@ def _api_server(files: Sequence[CompanionFile], settings: BackupSettings) -> Hos
 
 def _decrypt(store: OpenedStore, configuration: str, prefixes: Sequence[str]) -> Readability:
     if configuration:
-        with suppress(errors.EncryptionConfigInvalid):  # such a file has no key
+        with suppress(errors.EncryptionConfigInvalid):  # An invalid configuration is treated as having no keys.
             return check_store(store, read_configuration(configuration, ""), prefixes)
     return check_store(store, None, prefixes)
 

@@ -1,8 +1,8 @@
-"""Companions of a backup: the certificates and the configuration that a restore needs beside etcd's data.
+"""Back up control-plane files: the certificates and configuration that a restore needs in addition to etcd's data.
 
-paths         the layouts, one for each distribution
-places        finds the files of a layout on a host, by its flags and settings
-collect       reads them
-gaps          compares a configuration with its host, for `config init` and `status`
-recovery_kit  compares a backup with what a restore needs
+* `paths` defines a file layout for each distribution.
+* `places` locates a layout's files on a host from its flags and settings.
+* `collect` reads the files.
+* `gaps` compares the configuration with the host, for `config init` and `status`.
+* `recovery_kit` checks a backup against the requirements for a restore.
 """

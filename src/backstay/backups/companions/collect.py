@@ -1,6 +1,6 @@
-"""Reads the companions of a backup from the host: the files of a layout, or those at specified paths.
+"""Read the control-plane files for a backup from the host, selected by distribution layout or by path.
 
-Symbolic links are stored as links. If a setting names a link, its target is stored too.
+Symbolic links are stored as links. If a setting refers to a link, its target is also stored.
 """
 
 import grp
@@ -28,10 +28,11 @@ _MOST_LINKS = 8
 
 
 def collect(root: Path, wanted: Sequence[str], recipients: Sequence[str]) -> tuple[CompanionSet, tuple[Finding, ...]]:
-    """Read the companions.
+    """Read the control-plane files specified by `wanted`.
 
-    `wanted` has names of layouts, and absolute paths of files or directories on the host below `root`. Raises
-    `CompanionUnreadable` for a path that does not exist, a layout without any file on this host, and too many files.
+    `wanted` contains layout names and absolute file or directory paths, which are resolved under `root`. Raises
+    `CompanionUnreadable` if a path does not exist, none of a layout's files are on this host, or there are too many
+    files.
     """
     finder = _Finder(root)
     for word in wanted:
@@ -42,7 +43,9 @@ def collect(root: Path, wanted: Sequence[str], recipients: Sequence[str]) -> tup
 def collect_available(
     root: Path, wanted: Sequence[str], recipients: Sequence[str]
 ) -> tuple[CompanionSet | None, tuple[Finding, ...]]:
-    """Like `collect`, for a scheduled backup: each problem is only a finding, and the other files are stored."""
+    """Read the control-plane files for a scheduled backup. Unlike `collect`, this reports problems as findings and
+    returns the files that could be read.
+    """
     finder = _Finder(root)
     finder.add_available(wanted)
     try:
@@ -53,7 +56,9 @@ def collect_available(
 
 
 def survey(root: Path, wanted: Sequence[str], found: EtcdHost) -> tuple[dict[str, str], tuple[Finding, ...]]:
-    """The kinds of the companions by path, and findings about missing ones. Reads none of them, so any user can call it."""
+    """Return the kind of each control-plane file by path, and findings for missing files. The files are not read, so no
+    special privileges are needed.
+    """
     finder = _Finder(root, found)
     finder.add_available(wanted)
     return finder.kinds, () if finder.is_forbidden else tuple(finder.findings)
@@ -64,13 +69,15 @@ def _left_out(problem: errors.BackstayError) -> Finding:
 
 
 class _Finder:
-    """Finds the paths of companions. `is_forbidden` is true if this user may not look into one of their places."""
+    """A helper that locates control-plane files. `is_forbidden` is set if the current user is denied access to one of
+    the locations.
+    """
 
     def __init__(self, root: Path, found: EtcdHost | None = None) -> None:
         self.files = HostFiles(root)
         self.kinds: dict[str, str] = {}
         self.named: set[str] = set()
-        """The paths that a setting names, and the targets of such links."""
+        """The paths that a flag or setting refers to explicitly, including the targets of symbolic links."""
         self.is_forbidden = False
         self._found = found
         self._problems: list[Finding] = []
@@ -79,7 +86,9 @@ class _Finder:
 
     @property
     def findings(self) -> list[Finding]:
-        """What is left out. A large directory is not, if a person has chosen the files to store from it."""
+        """Findings for the files that were skipped. An oversized directory is not reported if the user has selected
+        specific files from it.
+        """
         left = (
             place
             for place in self._too_large
@@ -125,7 +134,8 @@ class _Finder:
                 where=str(self.files.root),
                 why=f"for example, {examples.get(lacking[0], 'the etcd configuration')} was not found",
             )
-        # A path that the user names has the kind `other`, but a restore looks for the real kind.
+        # Replace the kind `other` of user-specified paths with the detected kind, because a restore looks up files by
+        # kind.
         self.kinds |= {path: kind for path, kind in found.items() if self.kinds.get(path, OTHER) == OTHER}
         self._problems += [LAYOUT_INCOMPLETE.at(name, f"no {kind} ({examples.get(kind)})") for kind in lacking]
         for place in missing.values():
@@ -140,7 +150,9 @@ class _Finder:
                 self._problems.append(_of_missing(place))
 
     def _is_out_of_sight(self, path: str, layout: str) -> bool:
-        """Whether this is a container whose mounts lack `path`. They are the same on all nodes, so they cannot name each file."""
+        """Check whether backstay is running in a container that does not mount `path`. The mounts are the same on all
+        nodes, so they cannot cover every host-specific file.
+        """
         mounts = LAYOUTS[layout].mounts
         has_mounts = os.path.ismount(self.files.path("/etc/kubernetes")) and not self.files.is_present(
             "/run/systemd/system"
@@ -161,18 +173,18 @@ class _Finder:
             self._chosen.append(path)
 
     def _matches(self, pattern: str) -> Iterator[str]:
-        """The paths on the host that match `pattern`, in order."""
+        """Yield the paths on the host that match `pattern`, in order."""
         directory, name = posixpath.split(pattern)
         if name == "**":
             yield from self._below(directory)
         elif "*" in name:
-            self._exists(f"{directory}/{name}")  # notices a forbidden directory
+            self._exists(f"{directory}/{name}")  # Called only to detect a permission error on the directory.
             yield from self.files.names(directory, name)
         else:
             yield from filter(self._exists, self._with_targets(posixpath.normpath(pattern)))
 
     def _with_targets(self, path: str) -> list[str]:
-        """`path` and, if it is a link, each link that follows and the file at the end."""
+        """Return `path` followed by each target in its chain of symbolic links."""
         chain = [path]
         while len(chain) <= _MOST_LINKS and os.path.islink(link := self.files.path(chain[-1])):
             chain.append(posixpath.normpath(posixpath.join(posixpath.dirname(chain[-1]), os.readlink(link))))
@@ -232,9 +244,11 @@ def _of_too_large(place: Place) -> Finding:
 def _read(
     finder: _Finder, wanted: Sequence[str], recipients: Sequence[str], must: Sequence[str] = ()
 ) -> tuple[CompanionSet, tuple[Finding, ...]]:
-    """Read the files that `finder` has found. Raises `CompanionUnreadable` for too many, and for an unreadable one in `must`."""
+    """Read the files that `finder` located. Raises `CompanionUnreadable` if there are too many, or if a file in `must`
+    cannot be read.
+    """
     reader = _Reader(finder.files)
-    # A restore writes no file through a link, so a link is left out if files below it are stored.
+    # Skip a symbolic link if files beneath it are stored, because a restore does not write through links.
     directories = {str(parent) for path in finder.kinds for parent in Path(path).parents}
     for path in sorted(finder.kinds.keys() - directories, key=os.fsencode):
         reader.add(path, finder.kinds[path], must=path in must)
@@ -279,7 +293,7 @@ class _Reader:
         if stat.S_ISLNK(found.st_mode):
             link = os.readlink(host)
         elif not stat.S_ISREG(found.st_mode):
-            return None  # a directory, a socket or a pipe
+            return None  # Skip directories, sockets and pipes.
         elif found.st_size > LARGEST_FILE:
             self.findings.append(
                 COMPANION_LEFT_OUT.at(

@@ -1,4 +1,6 @@
-"""Compares the companions of a configuration with this host: what would a restore lack? `config init` and `status` ask."""
+"""Compare the configured control-plane files with this host to find what a restore would be missing. Used by
+`config init` and `status`.
+"""
 
 from collections.abc import Sequence
 from pathlib import Path
@@ -12,25 +14,28 @@ from backstay.host.discovery import EtcdHost, HostFiles, Installation, discover
 lazy from backstay.backups.companions.collect import survey
 
 _SECRETS = (ENCRYPTION, TOKEN, PKI)
-"""The kinds that nobody can create again, the most important first."""
+"""The kinds of file that cannot be regenerated, most important first."""
 _MOST_NAMED = 3
 
 
 def layout_for(root: Path, endpoints: Sequence[str], cacert: Path | None) -> str | None:
-    """The layout of this host; None if the cluster with these `endpoints` and `cacert` is not the cluster of this host."""
+    """Return this host's distribution layout, or None if `endpoints` and `cacert` do not belong to this host's cluster."""
     found = discover(root)
     return layout_of(HostFiles(root), found) if _is_here(found, endpoints, cacert) else None
 
 
 def gaps(root: Path, endpoints: Sequence[str], cacert: Path | None, companions: Sequence[str]) -> tuple[Finding, ...]:
-    """What a backup with `companions` would lack if this host made it now; nothing if the cluster is not that of this host."""
+    """Return findings for the files that a backup taken now with the given `companions` setting would be missing.
+    Returns no findings if the cluster is not this host's.
+    """
     files, found = HostFiles(root), discover(root)
     layout = layout_of(files, found)
     if layout is None or found.chosen is None or not _is_here(found, endpoints, cacert):
         return ()
     stored, findings = survey(root, companions, found)
     needed, _ = survey(root, (layout,), found)
-    real = {files.path(path).resolve() for path in stored}  # kubespray has two paths for its certificates
+    # Resolve symbolic links, because kubespray exposes its certificates under two paths.
+    real = {files.path(path).resolve() for path in stored}
     lacking = [
         path
         for kind in _SECRETS
@@ -60,7 +65,8 @@ def _is_here(found: EtcdHost, endpoints: Sequence[str], cacert: Path | None) -> 
 
 def _of_authority(files: HostFiles, etcd: Installation, layout: str) -> tuple[Finding, ...]:
     authority = etcd.paths.get("trusted-ca-file")
-    if authority is None or etcd.data_dir is None or layout == "openshift":  # OpenShift keeps that key in etcd itself
+    # OpenShift stores the CA key in etcd itself.
+    if authority is None or etcd.data_dir is None or layout == "openshift":
         return ()
     certificate = files.host_path(authority)
     if any(files.may_exist(key) for key in keys_of(certificate)):

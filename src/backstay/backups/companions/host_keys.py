@@ -1,4 +1,4 @@
-"""The EncryptionConfiguration with which the API server of this host starts."""
+"""Read the EncryptionConfiguration that this host's API server is configured to use."""
 
 from dataclasses import dataclass, field
 
@@ -12,7 +12,9 @@ from backstay.kube.keys import REGISTRY, clean_prefix
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HostKeys:
-    """The EncryptionConfiguration of an API server. `path` is empty if it has none, and `text` also if the file is missing."""
+    """An API server's EncryptionConfiguration. `path` is empty if none is configured, and `text` is also empty if the
+    file is missing.
+    """
 
     path: str = ""
     text: str = field(default="", repr=False)
@@ -21,7 +23,7 @@ class HostKeys:
 
 
 def read_host_keys(files: HostFiles, found: EtcdHost) -> HostKeys | None:
-    """The keys of the API server that this host has; None if they are unknown."""
+    """Read the EncryptionConfiguration of this host's API server. Returns None if it cannot be determined."""
     try:
         server = read_api_server(found, files)
         prefix = server.flags.get("etcd-prefix", REGISTRY) if server is not None else REGISTRY

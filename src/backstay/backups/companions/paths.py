@@ -1,6 +1,8 @@
-"""The layouts for `--with-companions`: what a restore of each distribution needs beside etcd's data.
+"""The file layouts for `--with-companions`, which define what a restore of each distribution needs in addition to
+etcd's data.
 
-This module has only the table, because every command that reads backstay.toml loads it. `places` finds the files on a host.
+This module is kept minimal because every command that reads backstay.toml imports it. The `places` module locates the
+files on a host.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -20,27 +22,29 @@ CONFIGURATION = "configuration"
 OTHER = "other"
 
 KUBELET_INSTANCE = "/var/lib/kubelet/instance-config.yaml"
-"""Only newer releases of kubeadm write this file, so a pod can mount it only if `companions` names it."""
+"""The kubelet's instance configuration. Only newer kubeadm releases write this file, so a pod mounts it only if it is
+listed in `companions`.
+"""
 
 DATA = "DATA"
-"""In `mounts`, this word stands for the data directory of the distribution."""
+"""The placeholder for the distribution's data directory in `mounts`."""
 _FILE, _DIRECTORY, _OPTIONAL = "File", "Directory", "DirectoryOrCreate"
 _UNITS = {"/etc/systemd/system": _OPTIONAL}
 
 
 class UsableFile(NamedTuple):
-    """The manifest of a static pod, a key, a certificate or a token."""
+    """A usable static pod manifest, key, certificate or token."""
 
     kind: str
     identity: str
-    """The name of the pod, or else the SHA-256. A renamed file keeps it."""
+    """The pod name for a manifest, or the SHA-256 for other files. It does not change if the file is renamed."""
 
 
 class CompanionLayout(NamedTuple):
-    """One distribution. `needed` are the kinds of files that every restore needs.
+    """The control-plane file layout of one distribution. `needed` lists the kinds of file that every restore requires.
 
-    `mounts` are the paths that a pod must see to find the files, each with its type of hostPath volume. `data_dir` is the default
-    of the distribution's --data-dir, and `authority` is the path of etcd's CA certificate below that directory.
+    `mounts` maps the paths that a pod must mount to their hostPath volume types. `data_dir` is the distribution's
+    default --data-dir, and `authority` is the path of etcd's CA certificate relative to that directory.
     """
 
     needed: tuple[str, ...]
@@ -66,7 +70,8 @@ LAYOUTS: Mapping[str, CompanionLayout] = {
             "/var/lib/kubelet/config.yaml": _FILE,
             "/var/lib/kubelet/kubeadm-flags.env": _FILE,
             "/var/lib/kubelet/pki": _OPTIONAL,
-            f"{DATA}/certs": _DIRECTORY,  # for minikube; by default, the first path includes it
+            # Needed for minikube. With the default data directory, the first path already covers it.
+            f"{DATA}/certs": _DIRECTORY,
         },
         "/etc/kubernetes",
         "/certs/etcd/ca.crt",
@@ -93,25 +98,31 @@ LAYOUTS: Mapping[str, CompanionLayout] = {
     "microk8s": CompanionLayout((PKI,), {"/var/snap/microk8s": _DIRECTORY}),
     "etcd": CompanionLayout((CONFIGURATION,), _UNITS),
 }
-"""The layouts by name. `etcd` is any other etcd: a unit or a container, and a control plane that runs in the same way beside it."""
+"""The supported layouts by name. `etcd` is the generic layout, for etcd and any control plane that run as systemd units
+or containers.
+"""
 
 SERVICE_ACCOUNT_KEYS = ("/sa.key", "/service.key", "/serviceaccount.key")
 
 
 def has_cluster_keys(paths: Iterable[str]) -> bool:
-    """Whether these companions are those of an API server. A host with only etcd has certificates too."""
+    """Check whether `paths` include an API server's files. Certificates alone are not enough, because an etcd-only host
+    also has them.
+    """
     return any("kube-apiserver" in path or path.endswith(SERVICE_ACCOUNT_KEYS) for path in paths)
 
 
 def has_encryption_keys(kind: str, content: bytes) -> bool:
-    """Whether a companion is an EncryptionConfiguration, or Talos' source of one. A copy that no flag names has another `kind`."""
+    """Check whether a file is an EncryptionConfiguration or the Talos configuration from which one is generated. The
+    content is inspected because a file that no flag refers to has a different `kind`.
+    """
     has_keys = (b"EncryptionConfig" in content and b"providers" in content) or b"EncryptionSecret:" in content
     return bool(content) and (kind == ENCRYPTION or has_keys)
 
 
 def encryption_configurations(files: Iterable[CompanionFile]) -> Iterator[str]:
-    """The text of each EncryptionConfiguration among `files`."""
+    """Yield the text of each EncryptionConfiguration in `files`."""
     for file in files:
         if has_encryption_keys(file.listed.kind, file.content):
-            with suppress(ValueError):  # such as an editor's swap file
+            with suppress(ValueError):  # Skip files that cannot be parsed, such as editor swap files.
                 yield as_encryption_configuration(yaml_text(file.content))

@@ -1,7 +1,8 @@
-"""Finds the places of a layout's files on one host.
+"""Locate the control-plane files of a distribution layout on a host.
 
-Wherever a flag, a mount or a setting says where a file is, the place comes from there; fixed paths only add the files that nothing
-names. If several places match a file, the first decides its kind. This module reads settings, but no keys and no certificates.
+Locations are taken from flags, mounts and settings where possible, and fixed paths only add files that are not
+referenced anywhere. If several locations match a file, the first determines its kind. This module reads configuration
+files, but not keys or certificates.
 """
 
 import contextlib
@@ -44,42 +45,51 @@ lazy from backstay.formats.go_yaml import load_yaml
 lazy from backstay.text.file_references import POD_SECRETS, referenced_file
 
 STATIC_POD_RESOURCES = "/etc/kubernetes/static-pod-resources"
-"""OpenShift has a directory here for each revision of each static pod."""
+"""The directory in which OpenShift keeps a subdirectory for each revision of each static pod."""
 
 _ENCRYPTION_FLAG = "encryption-provider-config"
 _ENCRYPTION_SETTING = re.compile(
     r"""^[^#\n]*?encryption[-_]provider[-_]config["']?(?:=|:?\s+)["']?(/[^\s"',\]}]+)""", re.MULTILINE
 )
 _FILE_FLAG = re.compile(r"(?!log-|encryption-(?!provider)).*(?:file|config|-key|-certificate|-authority)")
-"""The flags that name a file to store. Backups never contain the key with which `backstay serve` encrypts their values."""
+"""Matches the flags whose value is a file to back up. The encryption key of `backstay serve` is excluded so that
+backups never contain it.
+"""
 _PATH = re.compile(r"/|\./|(?:etc|var|opt|srv)/")
 _DIRECTORY_FIELD = "staticManifestsDir"
-"""Names a directory of admission policies. The API server does not start without it."""
+"""The configuration field that specifies a directory of admission policies. The API server does not start if the
+directory is missing.
+"""
 _FILE_FIELDS = frozenset((
     "path", "kubeConfigFile", "kubeconfig", "certificate-authority", "client-certificate", "client-key", "tokenFile", "caBundle",
     "clientCert", "clientKey", _DIRECTORY_FIELD,
 ))  # fmt: skip
-"""The fields that name a file in a kubeconfig, and in the configurations of admission, authorization, egress and the scheduler."""
+"""The fields that contain file paths in a kubeconfig and in the admission, authorisation, egress and scheduler
+configuration files.
+"""
 _PKI_ENDINGS = (".crt", ".key", ".pem", ".pub")
 _ETCD_ENVIRONMENT, _ETCD_CERTIFICATES = "/etc/etcd.env", "/etc/ssl/etcd/ssl"
-"""Only kubespray has both."""
+"""Paths that identify a kubespray installation when both exist."""
 _REPEATED_FLAGS = ("service-account-key-file", "tls-sni-cert-key")
-"""Each occurrence adds files. Of any other flag, the last one counts."""
+"""Flags that can be repeated to add more files. For all other flags, the last occurrence wins."""
 _OF_SYSTEM = re.compile(
     r"/(?:etc|var|var/lib)?|/etc/(?:hosts|hostname|localtime|timezone|resolv\.conf|machine-id|os-release|passwd|group|ssl|pki)"
     r"|/(?:boot|dev|proc|run|sys|tmp|s?bin|lib|lib64|usr(?!/local/(?:etc|s?bin/))|var/(?:log|run|cache|tmp)"
     r"|etc/(?:ca-certificates|pki/ca-trust))(?:/.*)?|/etc/(?:ssl|pki/tls)/certs(?:/ca-(?:certificates|bundle).*)?"
     r"|.*\.(?:log|sock|lock)"
 )
-"""Mounts that every machine has of its own, and that a recovery must not replace."""
+"""Matches mounted system paths that are specific to each machine and must not be overwritten by a recovery."""
 _MOST_SETTINGS, _MOST_SETTINGS_BYTES = 200, 8 << 20
-"""A mounted directory with more may hold a pod's data, so a person decides whether it is stored."""
+"""The file count and size limits for backing up a mounted directory automatically. A larger directory may contain
+application data, so the operator must decide whether to include it.
+"""
 
 
 class Place(NamedTuple):
-    """A file or a pattern, and the kind of its files. `DIRECTORY/**` matches everything below the directory.
+    """A file path or glob pattern, with the kind of the matching files. `DIRECTORY/**` matches recursively.
 
-    `named_by` is set for a file that must exist, and says which setting names it. A directory that `is_too_large` is not stored.
+    `named_by` is set if the file is required, and identifies the setting that refers to it. A directory marked
+    `is_too_large` is not backed up.
     """
 
     pattern: str
@@ -87,20 +97,22 @@ class Place(NamedTuple):
     named_by: str = ""
     is_too_large: bool = False
     is_of_add_on: bool = False
-    """Whether only a static pod beside the control plane needs it, such as a load balancer."""
+    """Whether the file is needed only by a static pod that is not part of the control plane, such as a load balancer."""
 
 
 def places_of(layout: str, files: HostFiles, found: EtcdHost) -> list[Place]:
-    """The places of `layout` on the host that `found` describes."""
+    """Return the file locations for `layout` on the host described by `found`."""
     return list(dict.fromkeys((*_FINDERS[layout](files, found), *_of_alert_references(files))))
 
 
 def _of_alert_references(files: HostFiles) -> Iterator[Place]:
-    """Yield the files that `alert` in the host's backstay.toml refers to. A pod's Secrets are already in the backup of etcd."""
+    """Yield the files referenced by `alert` in the host's backstay.toml. Secrets mounted into a pod are skipped because
+    they are already in the etcd backup.
+    """
     try:
         alert = tomllib.loads(_text(files, str(SYSTEM_CONFIGURATION))).get("alert", [])
     except ValueError, RecursionError:
-        return  # the run reports an invalid backstay.toml
+        return  # An invalid backstay.toml is reported by the scheduled run.
     settings = alert if isinstance(alert, list) else [alert]
     for setting in settings:
         file = referenced_file(str(setting))
@@ -109,7 +121,7 @@ def _of_alert_references(files: HostFiles) -> Iterator[Place]:
 
 
 def layout_of(files: HostFiles, found: EtcdHost) -> str | None:
-    """The layout that fits this host; None if the host has no etcd and uses none."""
+    """Detect this host's distribution layout. Returns None if the host neither runs nor uses etcd."""
     if found.chosen is None:
         return None
     if found.chosen.kind is InstallationKind.OPENSHIFT:
@@ -126,13 +138,15 @@ def layout_of(files: HostFiles, found: EtcdHost) -> str | None:
 
 
 def needed_kinds(layout: str, files: HostFiles) -> tuple[str, ...]:
-    """The kinds of files that a restore of this host needs. kubespray also installs etcd on hosts without a control plane."""
+    """Return the kinds of file that are required to restore this host. A kubespray host that runs only etcd needs just
+    the certificates.
+    """
     has_only_etcd = layout == "kubespray" and not files.may_exist("/etc/kubernetes/ssl/apiserver.crt")
     return (PKI,) if has_only_etcd else LAYOUTS[layout].needed
 
 
 def keys_of(certificate: str) -> tuple[str, ...]:
-    """The usual paths of the key of a certificate: as kubeadm and openssl name it, and as cfssl does."""
+    """Return the conventional private key paths for a certificate, using the kubeadm/openssl and cfssl naming schemes."""
     stem = posixpath.splitext(certificate)[0]
     return f"{stem}.key", f"{stem}-key.pem"
 
@@ -144,7 +158,8 @@ def _kubeadm(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
     yield Place("/etc/kubernetes/pki/**", PKI)
     yield Place("/etc/kubernetes/*.conf", KUBECONFIG)
     yield from _of_unit(files, "kubelet")
-    yield Place("/var/lib/kubelet/pki/*", KUBECONFIG)  # kubelet.conf has only the path of its certificate
+    # kubelet.conf refers to its certificate by path instead of embedding it.
+    yield Place("/var/lib/kubelet/pki/*", KUBECONFIG)
     for path in (
         "/var/lib/kubelet/config.yaml",
         KUBELET_INSTANCE,
@@ -158,7 +173,7 @@ def _kubeadm(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
 
 
 def _kubespray(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
-    """`pki` is a link to `ssl` here, so it is stored as a link."""
+    """Yield the file locations for kubespray. There, `pki` is a symbolic link to `ssl` and is stored as a link."""
     for place in _kubeadm(files, found):
         yield place._replace(pattern=place.pattern.replace("/etc/kubernetes/pki/**", "/etc/kubernetes/ssl/**"))
     yield Place("/etc/kubernetes/pki", CONFIGURATION)
@@ -195,13 +210,14 @@ def _rancher(files: HostFiles, distribution: k3s_rke2.Distribution) -> Iterator[
         yield Place(f"{data_dir}/{pattern}", kind)
     yield Place(f"/etc/rancher/{name}/{name}.yaml", KUBECONFIG)
     yield Place(f"/etc/rancher/{name}/**", CONFIGURATION)
-    yield Place("/etc/rancher/node/password", CONFIGURATION)  # the cluster refuses a known node with a new password
+    # The cluster rejects a known node that presents a new password.
+    yield Place("/etc/rancher/node/password", CONFIGURATION)
     yield Place(f"/etc/systemd/system/{name}*.service*", CONFIGURATION)
     yield from (Place(path, CONFIGURATION) for path in sources)
 
 
 def _k0s(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
-    """The content of `k0s backup`, without the bundles of images, which are too large."""
+    """Yield the file locations that `k0s backup` covers, except for the image bundles, which are too large."""
     controller = found.k0s or k0s_snap.USUAL_CONTROLLER
     yield from _encryption_in(files, [controller.configuration])
     yield Place(f"{controller.data_dir}/pki/**", PKI)
@@ -211,7 +227,9 @@ def _k0s(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
 
 
 def _openshift(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
-    """The content of the archive of `cluster-backup.sh`: the resources of the revision of each static pod that runs."""
+    """Yield the file locations that OpenShift's `cluster-backup.sh` archives: the resources of each static pod's
+    current revision.
+    """
     for program in CONTROL_PLANE:
         manifest = f"{files.host_path(found.manifests)}/{program}-pod.yaml"
         yield Place(manifest, MANIFEST, "the OpenShift restore procedure")
@@ -242,14 +260,16 @@ _FINDERS: Mapping[str, Callable[[HostFiles, EtcdHost], Iterator[Place]]] = {
 
 
 def _of_control_plane(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
-    """The files that the flags of the static pods name, and those of the control plane's units and containers."""
+    """Yield the files referenced by the flags of static pods and of the control plane's systemd units and containers."""
     for manifest in files.names(files.host_path(found.manifests), "[!.]*"):
         try:
             for container in read_pod(files.read_bytes(manifest)).containers:
                 program = next((name for name in CONTROL_PLANE if container.arguments_of(name) is not None), "")
                 words = container.arguments_of(program) if program else container.words
                 yield from places_of_flags(files, program, words or (), container.on_host)
-        except OSError, ValueError:  # discovery reports it; the backup must still have the key of its Secrets
+        except OSError, ValueError:
+            # Host discovery reports the invalid manifest. Search it for the EncryptionConfiguration anyway, so that
+            # Secrets remain decryptable.
             yield from _encryption_in(files, [manifest])
     for program in CONTROL_PLANE:
         if program != "etcd":
@@ -259,12 +279,13 @@ def _of_control_plane(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
 
 
 def _of_mounts(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
-    """The files that static pods mount, such as the settings of a load balancer.
+    """Yield the files that static pods mount, such as a load balancer's configuration.
 
-    The flags of the control plane say which files of its directories matter. A store's mounts have its data, and may have its key.
+    Directories mounted by control-plane pods are skipped because their flags identify the relevant files. etcd and
+    backstay pods are skipped because their mounts contain the database and possibly its encryption key.
     """
     for manifest in files.names(files.host_path(found.manifests), "[!.]*"):
-        with contextlib.suppress(OSError, ValueError):  # discovery reports it
+        with contextlib.suppress(OSError, ValueError):  # Host discovery reports invalid manifests.
             for container in read_pod(files.read_bytes(manifest)).containers:
                 programs = [name for name in (*CONTROL_PLANE, "backstay") if container.arguments_of(name) is not None]
                 if "etcd" in programs or "backstay" in programs:
@@ -288,7 +309,9 @@ def _has_only_settings(files: HostFiles, directory: str) -> bool:
 
 
 def file_flags(words: Sequence[str]) -> Iterator[tuple[str, str]]:
-    """Each flag that names a file, with its path. Kubernetes' programs read `_` as `-`, and start in the root directory."""
+    """Yield (flag, path) for each flag that refers to a file. As in Kubernetes components, `_` is treated as `-`, and
+    relative paths are resolved from the root directory.
+    """
     values: dict[str, list[str]] = {}
     for word, following in pairwise((*words, "")):
         name, equals, value = word.partition("=")
@@ -297,13 +320,13 @@ def file_flags(words: Sequence[str]) -> Iterator[tuple[str, str]]:
             earlier = values.get(flag, []) if flag in _REPEATED_FLAGS else []
             values[flag] = [*earlier, value if equals else following]
     for flag, own in values.items():
-        if flag == "tls-sni-cert-key":  # CERTIFICATE,KEY:DOMAINS
+        if flag == "tls-sni-cert-key":  # The value has the form CERTIFICATE,KEY:DOMAINS.
             own = [path.strip() for pair in own for path in pair.partition(":")[0].split(",")]
         yield from ((flag, posixpath.normpath(posixpath.join("/", path))) for path in own if _PATH.match(path))
 
 
 def _of_unit(files: HostFiles, program: str) -> Iterator[Place]:
-    """The files that the flags of a program's unit name, and the parts of the unit that no package has installed."""
+    """Yield the files referenced by the flags in a component's systemd unit, and the unit's own files under /etc."""
     unit = systemd_unit.find_unit(files, f"{program}.service")
     if unit is not None:
         with contextlib.suppress(OSError, ValueError):
@@ -315,7 +338,9 @@ def _of_unit(files: HostFiles, program: str) -> Iterator[Place]:
 def places_of_flags(
     files: HostFiles, program: str, words: Sequence[str], on_host: Callable[[str], str | None] = lambda path: path
 ) -> Iterator[Place]:
-    """The files that flags name. Keys and certificates of the control plane's programs must exist, and all of the API server."""
+    """Yield the files referenced by a component's flags. All of the API server's files are required, as are the keys
+    and certificates of the other control-plane components.
+    """
     for flag, value in file_flags(words):
         if flag == _ENCRYPTION_FLAG:
             kind = ENCRYPTION
@@ -332,13 +357,15 @@ def places_of_flags(
 
 
 def _of_configuration(files: HostFiles, first: str, on_host: Callable[[str], str | None]) -> Iterator[Place]:
-    """The files that a configuration file names, and those that these name. A relative path begins beside its file."""
+    """Yield the files that a configuration file refers to, recursively. Relative paths are resolved against the
+    directory of the referring file.
+    """
     paths = [first]
-    for path in paths:  # the list grows
+    for path in paths:  # The loop appends newly discovered files to the list.
         try:
             fields = list(_file_fields(load_yaml(_text(files, on_host(path) or path))))
         except ValueError:
-            continue  # the program does not start with this file either
+            continue  # Skip invalid YAML, with which the component could not start either.
         for field, value in fields:
             named = posixpath.normpath(posixpath.join(posixpath.dirname(path), value))
             if field == _DIRECTORY_FIELD:
@@ -373,14 +400,17 @@ def _of_etcds(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
 
 
 def _of_etcd(files: HostFiles, etcd: Installation) -> Iterator[Place]:
-    """The settings of an etcd, its certificates and keys, the key of its CA, and the certificate of its administrator."""
+    """Yield the locations of an etcd installation's configuration, certificates and keys, including the CA key and the
+    admin client certificate.
+    """
     for flag, path in etcd.paths.items():
         if flag.endswith("-file") and flag != "config-file" and flag not in etcd.unmounted:
             named = files.host_path(path)
             yield Place(named, PKI, f"the etcd flag --{flag}")
             if flag.endswith("trusted-ca-file"):
                 yield from (Place(key, PKI) for key in keys_of(named))
-            if "etcd" in (directory := posixpath.dirname(named)):  # not a directory such as /etc/ssl/certs
+            # Do not include the contents of shared directories such as /etc/ssl/certs.
+            if "etcd" in (directory := posixpath.dirname(named)):
                 for certificate in (*files.names(directory, "*.crt"), *files.names(directory, "*.pem")):
                     yield from (Place(own, PKI) for own in (certificate, *keys_of(certificate)))
     for client in filter(None, (etcd.credentials.cert, etcd.credentials.key)):
@@ -390,7 +420,9 @@ def _of_etcd(files: HostFiles, etcd: Installation) -> Iterator[Place]:
 
 
 def _encryption_in(files: HostFiles, settings: Iterable[str]) -> Iterator[Place]:
-    """The EncryptionConfiguration that a distribution passes on to its API server, in any of the spellings of its settings."""
+    """Yield the EncryptionConfiguration that a distribution passes to its API server, recognising the different
+    spellings of the setting.
+    """
     for path in settings:
         text = _text(files, path).replace("${SNAP_DATA}", microk8s.DIRECTORY)
         for named in _ENCRYPTION_SETTING.findall(text):

@@ -1,8 +1,8 @@
-"""Checks the recovery kit while the cluster still runs: reports everything that a restore needs and that is missing.
+"""Check, while the cluster is still running, that everything needed for a restore is available.
 
-A verified point restores etcd's data, but a cluster needs more: an identity that opens the backup, the keys that encrypt values,
-the certificates and tokens of the control plane, a second copy, and the right release of etcd. Each missing part is a finding.
-Without an identity, the contents of the backup cannot be checked.
+A verified backup restores etcd's data, but a cluster also needs a private key for the backup, the keys that encrypt its
+values, the control plane's certificates and tokens, a second repository and the right etcd version. Each missing item
+is reported as a finding. The backup's contents cannot be checked without a private key.
 """
 
 from collections.abc import Mapping, Sequence
@@ -41,7 +41,9 @@ PROVEN_WITHIN = timedelta(days=180)
 
 @dataclass(frozen=True, slots=True)
 class Kit:
-    """The facts about a restore of the newest point of a cluster. A field is None if it could not be checked."""
+    """The information used to check whether a cluster's newest backup can be restored. A field is None if it could not
+    be checked.
+    """
 
     point: Manifest
     facts: PointFacts | None
@@ -52,28 +54,30 @@ class Kit:
     providers: frozenset[str] | None
     missing_copies: tuple[str, ...] | None
     host_layout: str | None = None
-    """The kind of installation for --with-companions that fits this host."""
+    """The `--with-companions` layout that matches this host."""
 
     @property
     def release(self) -> str:
-        """The release of etcd that the point came from; empty if unknown."""
+        """The etcd version from which the backup was taken, or empty if unknown."""
         return self.facts.source.get("version", "") if self.facts is not None else ""
 
     @property
     def kinds(self) -> frozenset[str]:
-        """The kinds of companions in the backup."""
+        """The kinds of control-plane file in the backup."""
         return frozenset(file.kind for file in self.companions.files) if self.companions is not None else frozenset()
 
 
 def slots_of_epoch(slot_names: Sequence[str], point: Manifest) -> frozenset[str]:
-    """The recipients who have a slot for the key of `point`."""
+    """Return the recipients that have a key slot for the backup's encryption key."""
     epochs = {object_names.slot_epoch(slot.name) for slot in point.slots}
     found = (object_names.slot_recipient(name) for name in slot_names if object_names.slot_epoch(name) in epochs)
     return frozenset(key_name for key_name in found if key_name is not None)
 
 
 def encryption_providers(point: PointReader, progress: Progress) -> frozenset[str]:
-    """The providers (such as `kms`) and the store keys (such as `store-630dcd29`) with which values of the point are encrypted."""
+    """Return the encryption providers (such as `kms`) and embedded server keys (such as `store-630dcd29`) that the
+    backup's values are encrypted with.
+    """
     progress.begin("scanning for encrypted values", None)
     found: set[str] = set()
     for record in point.state():
@@ -88,7 +92,7 @@ def encryption_providers(point: PointReader, progress: Progress) -> frozenset[st
 
 
 def judge(kit: Kit, *, now: datetime, within: timedelta = PROVEN_WITHIN) -> tuple[Finding, ...]:
-    """A finding for each thing that a restore would lack."""
+    """Return a finding for each item that a restore would be missing."""
     found: list[Finding] = []
     for recipient in kit.recipients:
         proven = kit.proven.get(recipient.id)
@@ -112,7 +116,9 @@ def _with_layout(finding: Finding, layout: str | None) -> Finding:
 
 
 def second_key_findings(backup: str, companions: Listing | None) -> list[Finding]:
-    """The note that the keys of the repository do not open the `companions`."""
+    """Return a note if the control-plane files are encrypted to separate recipients, so that the repository's keys
+    alone cannot decrypt them.
+    """
     if companions is None or not companions.recipients:
         return []
     keys = " or ".join(companions.recipients)

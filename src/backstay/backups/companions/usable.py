@@ -1,4 +1,4 @@
-"""Which companions a control plane lives on, and whether their content can still serve it. Pure."""
+"""Identify the files that a control plane depends on and check whether their contents are usable. This module performs no I/O."""
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
@@ -11,11 +11,13 @@ from backstay.repository.points.companions import CompanionFile
 _PEM_BLOCK = re.compile(rb"-----BEGIN ([A-Z0-9 ]+)-----[^\0]+?-----END \1-----")
 _KIND_POD = re.compile(rb"kind\W+Pod\b")
 _REVISION = re.compile(r"-pod-\d+/")
-"""OpenShift moves the files of a static pod to a new directory with each change."""
+"""Matches the revision suffix of an OpenShift static pod directory. OpenShift moves the pod's files to a new directory
+on every change.
+"""
 
 
 def usable_files(files: Iterable[CompanionFile]) -> dict[str, UsableFile]:
-    """The usable ones of `files`, by their paths. The manifests of add-ons do not count: etcd has their objects."""
+    """Return the usable files, keyed by path. Add-on manifests are excluded because their objects are stored in etcd."""
     found = {}
     for file in files:
         listed = file.listed
@@ -26,14 +28,16 @@ def usable_files(files: Iterable[CompanionFile]) -> dict[str, UsableFile]:
 
 
 def missing_files(earlier: Mapping[str, UsableFile], present: Mapping[str, UsableFile]) -> list[str]:
-    """The paths of the `earlier` files that have neither a successor in their place, nor another name."""
+    """Return the paths of the `earlier` files that are no longer present and were neither replaced nor renamed."""
     places = {_REVISION.sub("", path) for path in present}
     kept = set(present.values())
     return [path for path, file in earlier.items() if _REVISION.sub("", path) not in places and file not in kept]
 
 
 def with_lost_files(files: Sequence[CompanionFile], earlier: Sequence[CompanionFile]) -> Sequence[CompanionFile]:
-    """`files`, and those that they have lost of the `earlier` ones. A manifest takes along the files that only it has named."""
+    """Return `files` plus the `earlier` files that have since gone missing. If a manifest is missing, the files that
+    only that manifest referred to are included too.
+    """
     lost = missing_files(usable_files(earlier), usable_files(files))
     has_lost_pod = any(file.listed.kind == MANIFEST and file.listed.path in lost for file in earlier)
     merged = {file.listed.path: file for file in earlier if has_lost_pod and file.listed.kind != MANIFEST}
@@ -43,7 +47,9 @@ def with_lost_files(files: Sequence[CompanionFile], earlier: Sequence[CompanionF
 
 
 def is_usable(path: str, kind: str, content: bytes) -> bool:
-    """Whether this is a whole `UsableFile`. The kubelet ignores a manifest whose name begins with a dot."""
+    """Check whether a file is a complete static pod manifest, key, certificate or token. Manifests whose names start
+    with a dot are excluded because the kubelet ignores them.
+    """
     name = PurePosixPath(path).name
     if kind == MANIFEST:
         return not name.startswith(".") and bool(_pod_name(content))
@@ -53,7 +59,7 @@ def is_usable(path: str, kind: str, content: bytes) -> bool:
 
 
 def is_truncated(kind: str, content: bytes) -> bool:
-    """Whether a key or a certificate is empty or cut short, as a full disk or a power cut leaves it."""
+    """Check whether a key or certificate file is empty or truncated, as can happen after a full disk or a power failure."""
     if kind == PKI and b"-----BEGIN" in content:
         return _PEM_BLOCK.search(content) is None
     return kind in (PKI, ENCRYPTION) and _is_blank(content)
@@ -64,8 +70,11 @@ def _is_blank(content: bytes) -> bool:
 
 
 def _pod_name(content: bytes) -> str:
-    """Empty unless `content` is a pod with a container."""
-    if not _KIND_POD.search(content):  # the manifests of add-ons are large, and every run comes here
+    """Return the name of the pod defined in `content`, or an empty string if it is not a pod manifest with at least one
+    container.
+    """
+    # Check cheaply before parsing, because add-on manifests are large and this runs on every scheduled run.
+    if not _KIND_POD.search(content):
         return ""
     try:
         pod = read_pod(content.decode())

@@ -1,5 +1,5 @@
-"""Copies a repository to another place, object by object.
+"""Copy a repository to another location, object by object.
 
-`plan` compares both, and `transfer` copies and verifies the missing objects. `verified_copy` also verifies and repairs the objects
-that the target already has, before a switch.
+`plan` compares the source and the target, and `transfer` copies and verifies the missing objects. Before a switch to
+the target, `verified_copy` also verifies and repairs the objects that it already has.
 """

@@ -1,9 +1,9 @@
-"""Compares a repository with its copy: lists what the copy lacks, and checks that the common objects are equal.
+"""Compare a repository with a copy of it, listing the missing objects and checking that the shared objects match.
 
-A copy is the same repository at another place, with the same id and the same bytes. Encrypted objects stay encrypted,
-so no identity is needed. Maintenance runs only at the source, and its commits are copied. A sweep of the copy then
-deletes what the source has deleted. Runs that no point needs are not copied, nor are leases and pins, which belong to
-one place. Called by `run`, and by `copy --dry-run`.
+A copy is the same repository at another location, with the same ID and identical contents. Objects stay encrypted, so
+no private key is needed. Maintenance runs only at the source and its commits are copied, so pruning the copy deletes
+what the source has deleted. Unreferenced data files are not copied, and neither are leases and pins, which are specific
+to one location. Used by `run` and `copy --dry-run`.
 """
 
 from collections.abc import Iterator, Mapping, Set
@@ -25,14 +25,15 @@ from backstay.repository.repository import Repository, sha256_text
 from backstay.repository.retention import holds
 
 _STAYS = ("gc/", "pins/", object_names.FORWARDING, object_names.SILENCES)
-"""The prefixes of leases, pins, the forwarding note and silences, which describe one location and are not copied."""
+"""The name prefixes of leases, pins, the forwarding note and silences. These are specific to one location and are not copied."""
 
 
 @dataclass(frozen=True, slots=True)
 class CopyPlan:
-    """The `missing` objects of the target, in the order of copying.
+    """A plan for copying a repository. `missing` lists the objects to copy, in order.
 
-    `present` is how many objects the target already has. `absent` are runs that the source itself lacks.
+    `present` is the number of objects that the target already has, and `absent` lists the data files that are missing
+    from the source itself.
     """
 
     source: str
@@ -41,25 +42,28 @@ class CopyPlan:
     present: int
     absent: tuple[str, ...]
     points: int
-    """How many points the copy will add to the target."""
+    """The number of backups that will be added to the target."""
     batches: frozenset[str] = frozenset()
-    """The names of the archive's batches. A damaged batch must not keep the backups from being copied."""
+    """The names of the archive batches. They are tracked separately so that a corrupt batch does not prevent the
+    backups from being copied.
+    """
     cut_short: tuple[str, ...] = ()
-    """The batches that are damaged at the target."""
+    """The archive batches that are truncated at the target."""
     objects: tuple[Blob, ...] = ()
-    """All objects of the source that belong in the copy, in the order of copying."""
+    """All source objects that the target should contain, in copy order."""
 
     @property
     def missing_bytes(self) -> int:
-        """Bytes to copy."""
+        """The total number of bytes to copy."""
         return sum(blob.size for blob in self.missing)
 
 
 def make_plan(repository: Repository, catalogue: Catalogue, target: BlobStore, *, repairs: bool = False) -> CopyPlan:
-    """Compare `repository` with `target`. If its `catalogue` is corrupt, the plan includes every run and manifest.
+    """Compare `repository` with `target` and return the copy plan. If `catalogue` is corrupt, the plan includes every
+    data file and manifest.
 
-    Sizes are not compared if the caller `repairs` the objects that differ.
-    Raises `CopyDiverged` if an object differs, and the stores' own errors.
+    Raises `CopyDiverged` if an object differs, although size differences are tolerated if `repairs` is true. Storage
+    errors are propagated.
     """
     here = {blob.name: blob for blob in repository.store.list() if not blob.name.startswith(_STAYS)}
     there = {blob.name: blob for blob in target.list() if not blob.name.startswith(_STAYS)}
@@ -101,7 +105,7 @@ def make_plan(repository: Repository, catalogue: Catalogue, target: BlobStore, *
 
 
 def repository_objects(store: BlobStore) -> dict[str, Blob]:
-    """List the objects that a copy may contain, by name."""
+    """Return the objects in `store` that are eligible for copying, keyed by name."""
     prefixes = (object_names.DESCRIPTION, *object_names.PREFIXES)
     return {
         blob.name: blob for blob in store.list() if blob.name.startswith(prefixes) and not blob.name.startswith(_STAYS)
@@ -111,7 +115,9 @@ def repository_objects(store: BlobStore) -> dict[str, Blob]:
 def _batches(
     repository: Repository, catalogue: Catalogue, here: Mapping[str, Blob], there: Mapping[str, Blob]
 ) -> set[str]:
-    """The batches of the archive that the timeline may need. Those that the target has already are not judged."""
+    """Return the archive batches that may be needed for point-in-time recovery. Batches that the target already has are
+    always included.
+    """
     batches = batches_in(here.values(), catalogue.named_runs)
     new = [blob for blob in batches if blob.name not in there]
     garbage = garbage_batches(repository, catalogue, list(here.values()), new)
@@ -119,9 +125,9 @@ def _batches(
 
 
 def _runs_awaiting_sweep(catalogue: Catalogue, sizes: Mapping[str, int]) -> set[str]:
-    """The replaced runs and dropped history that still exist at the source.
+    """Return the superseded data files and dropped history files that still exist at the source.
 
-    They are copied too, until a sweep has confirmed that they can be deleted.
+    They are copied as well until pruning has confirmed that they can be deleted.
     """
     named = {manifest.where: manifest for manifest in chain(catalogue)}
     found = set()
@@ -132,7 +138,7 @@ def _runs_awaiting_sweep(catalogue: Catalogue, sizes: Mapping[str, int]) -> set[
 
 
 def _refuse_another(repository: Repository, target: BlobStore, there: Mapping[str, Blob]) -> None:
-    """Raise `CopyDiverged` if the target is another repository, and `RepositoryExists` if it has only unrelated files."""
+    """Raise `CopyDiverged` if the target is a different repository, or `RepositoryExists` if it contains only unrelated files."""
     public = [name for name in there if name == object_names.DESCRIPTION or object_names.trust_number(name) is not None]
     for name in public:
         if _content(target, name) != _content(repository.store, name):
@@ -147,9 +153,11 @@ def _refuse_another(repository: Repository, target: BlobStore, there: Mapping[st
 
 
 def _refuse_diverged(catalogue: Catalogue, target: BlobStore, there: Mapping[str, Blob], here: Set[str]) -> None:
-    """Raise `CopyDiverged` unless each manifest of the target is equal to that of the source, or was removed at the source.
+    """Raise `CopyDiverged` unless every manifest at the target matches the source's or has been removed from the
+    source.
 
-    A manifest that is `here` but not in the catalogue was made after the catalogue was read, and another process has copied it.
+    A manifest that is in the source listing (`here`) but not in the catalogue is accepted, because it was written after
+    the catalogue was read and then copied by another process.
     """
     known = {(manifest.lineage, manifest.sequence): manifest.sha256 for manifest in chain(catalogue)}
     first: dict[str, int] = {}
@@ -163,33 +171,38 @@ def _refuse_diverged(catalogue: Catalogue, target: BlobStore, there: Mapping[str
             if name in here or (catalogue.damage and _is_followed(position, here)):
                 continue
             raise diverged(target, f"the manifest `{name}` exists at the target but not at the source")
-        # Each manifest holds the hash of its predecessor, so comparing the newest one of a lineage is enough.
+        # Each manifest contains the hash of its predecessor, so it is enough to compare the newest manifest of each
+        # lineage.
         following = object_names.manifest(position[0], position[1] + 1)
         if following not in there and sha256_text(_content(target, name) or b"") != known[position]:
             raise diverged(target, f"the content of `{name}` differs at the target")
 
 
 def _is_followed(position: tuple[str, int], here: Set[str]) -> bool:
-    """Check whether the source has a later manifest of the same lineage, which shows that it has lost this one."""
+    """Check whether the source has a later manifest in the same lineage, which means that it has lost the manifest at
+    `position`.
+    """
     positions = filter(None, map(object_names.parse_manifest_name, here))
     return any(lineage == position[0] and sequence > position[1] for lineage, sequence in positions)
 
 
 def chain(catalogue: Catalogue) -> Iterator[Manifest]:
-    """Every manifest, including those of revoked writers, in the order of each lineage."""
+    """Yield every manifest in sequence order within each lineage, including manifests signed by revoked hosts."""
     for lineage in catalogue.lineages:
         yield from sorted((*lineage.manifests, *lineage.ignored), key=lambda manifest: manifest.sequence)
 
 
 def _order(here: Mapping[str, Blob], catalogue: Catalogue, needed: Set[str]) -> Iterator[str]:
-    """The names of all objects for the copy. An object comes after those that it refers to, so all runs come before manifests."""
+    """Yield the names of the objects to copy in dependency order, so that data files are copied before the manifests
+    that refer to them.
+    """
     yield from sorted(name for name in here if object_names.trust_number(name) is not None)
     if object_names.DESCRIPTION in here:
         yield object_names.DESCRIPTION
     yield from sorted(name for name in here if name.startswith(object_names.CONFIRMATIONS))
     yield from sorted(name for name in here if object_names.slot_kind(name) is not None)
     yield from sorted(name for name in here if name in needed)
-    # An interrupted copy must not have a backup without its hold.
+    # Copy retention holds before manifests, so that an interrupted copy does not leave a backup without its hold.
     yield from sorted(name for name in here if name.startswith(holds.PREFIX))
     if catalogue.damage:
         yield from sorted(filter(object_names.parse_manifest_name, here))
@@ -214,7 +227,7 @@ def _content(store: BlobStore, name: str) -> bytes | None:
 
 
 def diverged(target: BlobStore, why: str) -> errors.BackstayError:
-    """Return the error for a target that is not a copy of the source."""
+    """Return the error to raise when the target is not a copy of the source."""
     return errors.CopyDiverged(
         "the repository at the target is not a copy of the source, so nothing was copied",
         where=target.location,

@@ -1,8 +1,8 @@
-"""Copies the missing objects.
+"""Copy the missing objects of a repository to the target.
 
-Each object is hashed while it is copied, and is not stored if its SHA-256 is wrong. Runs are copied before the manifests that
-name them. So an interrupted copy lists only complete points, and the next call continues it. Nothing at the target is overwritten
-or deleted.
+Each object is hashed in transit and is not stored if its SHA-256 does not match. Data files are copied before the
+manifests that refer to them, so an interrupted copy lists only complete backups and can be resumed. Existing objects at
+the target are never overwritten or deleted.
 """
 
 import hashlib
@@ -26,7 +26,9 @@ from backstay.telemetry import Progress
 
 @dataclass(frozen=True, slots=True)
 class CopyReport:
-    """The copied objects, and the target with its new catalogue, opened without an identity."""
+    """The result of copying a repository: what was copied, and the target (opened without a private key) with its
+    updated catalogue.
+    """
 
     plan: CopyPlan
     copied_objects: int
@@ -34,17 +36,17 @@ class CopyReport:
     target: Repository
     catalogue: Catalogue
     damaged_batches: tuple[str, ...] = ()
-    """The batches that the target does not have intact."""
+    """The archive batches that are missing or truncated at the target."""
 
 
 def copy_repository(
     repository: Repository, target: BlobStore, *, progress: Progress, begin: Callable[[], None] = lambda: None
 ) -> CopyReport:
-    """Copy everything to `target` that it lacks.
+    """Copy all missing objects to `target`. No private key is needed.
 
-    No identity is needed. `begin` is called after the comparison, before anything is written. Raises the errors of `make_plan`,
-    an error for a damaged catalogue, `ObjectDamaged` for an object with a wrong SHA-256, `ObjectMissing` if the target has
-    lost an object that it accepted, and the stores' own errors.
+    `begin` is called after the comparison and before anything is written. Raises `ObjectDamaged` if an object's SHA-256
+    does not match, `ObjectMissing` if the target loses an object after accepting it, and an error if the catalogue is
+    corrupt. Errors from `make_plan` and from storage are propagated.
     """
     catalogue = read_catalogue(repository).require_intact()
     plan = make_plan(repository, catalogue, target)
@@ -67,19 +69,23 @@ def copy_repository(
 
 
 def _documents(catalogue: Catalogue) -> dict[str, str]:
-    """The SHA-256 of every manifest in the checked chains, by its name."""
+    """Return the SHA-256 of every manifest in the catalogue, keyed by object name."""
     return {manifest.where: manifest.sha256 for manifest in chain(catalogue)}
 
 
 def known_hashes(repository: Repository, catalogue: Catalogue) -> Callable[[str], str]:
-    """Return a function that gives the SHA-256 that an object must have, or an empty string if no signed document lists it."""
+    """Return a function that maps an object name to its expected SHA-256, or to an empty string if no signed document
+    lists the object.
+    """
     slots = {slot.name: slot.sha256 for manifest in chain(catalogue) for slot in manifest.slots}
     hashes = slots | dict(written_off(repository).slots) | _documents(catalogue)
     return lambda name: object_names.run_sha256(name) if object_names.is_run(name) else hashes.get(name, "")
 
 
 def checked_content(source: BlobStore, blob: Blob, sha256: str, progress: Progress) -> Iterator[bytes]:
-    """Yield the content of an object. Raises `ObjectDamaged` at the end if it is wrong, so that `put` does not store it."""
+    """Yield an object's content in chunks. Raises `ObjectDamaged` after the last chunk if the size or hash is wrong, so
+    that `put` does not store the object.
+    """
     digest = hashlib.sha256()
     size = 0
     try:
@@ -90,16 +96,18 @@ def checked_content(source: BlobStore, blob: Blob, sha256: str, progress: Progre
                 progress.advance(len(chunk))
                 yield chunk
     except errors.BlobNotFound as problem:
-        raise missing(blob.name, source) from problem  # a sweep may have deleted it since it was listed
+        raise missing(blob.name, source) from problem  # The object may have been pruned since it was listed.
     if size != blob.size or (sha256 and digest.hexdigest() != sha256):
         raise damaged(blob.name, f"its size is {size} bytes and its SHA-256 checksum is {digest.hexdigest()}")
 
 
 def store_object(target: BlobStore, blob: Blob, content: Callable[[], Iterator[bytes]]) -> None:
-    """Store an object unless it exists. Raises `CopyDiverged`, `ObjectMissing`, and the errors of `content`."""
+    """Store an object at the target unless it already exists. Raises `CopyDiverged` or `ObjectMissing`, and propagates
+    errors from `content`.
+    """
     name = blob.name
     if object_names.parse_manifest_name(name) is not None:
-        # Another process may have stored this manifest meanwhile. Then both must be equal.
+        # Another process may have stored this manifest in the meantime, in which case the contents must match.
         if not put_once(target, name, b"".join(content())):
             raise errors.CopyDiverged(
                 "another process modified the target during the copy",
@@ -119,7 +127,7 @@ def store_object(target: BlobStore, blob: Blob, content: Callable[[], Iterator[b
 
 
 def compared_target(repository: Repository, catalogue: Catalogue, target: BlobStore) -> tuple[Repository, Catalogue]:
-    """Open the target, and check that it has all manifests of the source."""
+    """Open the target repository and verify that it contains all of the source's manifests."""
     opened = open_repository(target, (), roots=repository.description.root)
     copied = read_catalogue(opened)
     if not catalogue.damage:

@@ -1,8 +1,8 @@
-"""Makes a copy that can replace its source, for `copy --switch`.
+"""Create a verified copy of a repository that can replace the source, for `copy --switch`.
 
-Unlike `copy_repository`, this reads every object back from the target, and repairs corrupt objects from the source. An object that
-is corrupt on both sides is copied as it is and reported, because users must be able to leave a failing storage, and because the
-intact frames of a corrupt run can still be read.
+Unlike `copy_repository`, this reads every object back from the target and repairs corrupt objects from the source. An
+object that is corrupt on both sides is copied as is and reported, because users must be able to migrate off failing
+storage and the intact frames of a corrupt data file are still readable.
 """
 
 import errno
@@ -30,15 +30,17 @@ from backstay.repository.run.reader import missing
 from backstay.telemetry import Progress, SilentProgress
 
 _SIGNED = re.compile(r"(?!keys/|runs/).*[0-9a-f]{8}")
-"""The names of signed documents. Files that other programs have left in the repository do not match."""
+"""Matches the names of signed documents, but not files that other tools have left in the repository."""
 _ATTEMPTS = 2
-"""A faulty transfer is not evidence that an object is corrupt, so the source is read again."""
+"""The number of attempts to read an object from the source. A single faulty transfer does not prove that the object is corrupt."""
 
 _Listing = Mapping[str, Blob]
 
 
 class VerifiedCopy:
-    """The copy of a repository in `target`. Each `update` copies and verifies only the objects that have changed since the last."""
+    """A verified copy of a repository in `target`. Each call to `update` copies and verifies only the objects that have
+    changed since the previous call.
+    """
 
     def __init__(self, target: BlobStore, progress: Progress) -> None:
         self._target = target
@@ -48,16 +50,18 @@ class VerifiedCopy:
         self._corrupt: set[str] = set()
         self._report: CopyReport | None = None
         self.plans: list[CopyPlan] = []
-        """The plan of each update that found changes."""
+        """The plans of all updates that found changes."""
         self.repaired: list[str] = []
         """The objects that were corrupt at the target and have been replaced."""
         self.damage: tuple[str, ...] = ()
         """The objects that are corrupt or missing on both sides."""
 
     def update(self, source: Repository, begin: Callable[[], None] = lambda: None) -> CopyReport:
-        """Bring the target up to date. `begin` is called after the comparison and before anything is written.
+        """Bring the target up to date with `source`. `begin` is called after the comparison and before anything is
+        written.
 
-        Raises the errors of `make_plan` and of the storages, and `ObjectDamaged` if the target does not return what it stored.
+        Raises `ObjectDamaged` if the data read back from the target differs from what was written. Errors from
+        `make_plan` and from storage are propagated.
         """
         here = repository_objects(source.store)
         there = repository_objects(self._target)
@@ -79,7 +83,7 @@ class VerifiedCopy:
     def _transfer(self, source: Repository, catalogue: Catalogue, plan: CopyPlan, there: _Listing) -> None:
         hashes = known_hashes(source, catalogue)
         wanted: dict[str, Blob | None] = {blob.name: blob for blob in plan.objects}
-        # An earlier copy may still have files that the source has lost.
+        # The target may still have files from an earlier copy that the source has since lost.
         wanted |= {name: None for name in _needed(source, catalogue) if name in there and name not in wanted}
         self._corrupt &= wanted.keys()
         pending = {name: blob for name, blob in wanted.items() if self._checked.get(name) != (blob, there.get(name))}
@@ -92,13 +96,13 @@ class VerifiedCopy:
             except errors.ObjectMissing:
                 if _stat(source.store, name) is not None:
                     raise
-                continue  # a sweep or a key replacement has deleted it since it was listed
+                continue  # The object was deleted by pruning or a key replacement after it was listed.
             if not is_intact:
                 self._corrupt.add(name)
             self._checked[name] = (blob, _stat(self._target, name))
 
     def _update_object(self, source: BlobStore, name: str, blob: Blob | None, sha256: str, *, is_there: bool) -> bool:
-        """Store an intact object at the target if either side has one, and return whether that succeeded."""
+        """Ensure that the target has an intact version of an object if either side has one, and return whether it does."""
         if blob is None:
             return stored_sha256(self._target, name, self._progress.advance) == sha256
         sha256 = sha256 or _intact_sha256(source, name)
@@ -116,7 +120,9 @@ class VerifiedCopy:
         return False
 
     def _is_intact_at_target(self, name: str, sha256: str) -> bool:
-        """Check an object at the target. `sha256` is empty if the source has no intact version."""
+        """Check whether the object at the target is intact. `sha256` is its expected hash, or empty if the source has
+        no intact version.
+        """
         if stored_sha256(self._target, name, self._progress.advance) == sha256:
             return True
         if not _SIGNED.fullmatch(name) or not _intact_sha256(self._target, name):
@@ -126,7 +132,7 @@ class VerifiedCopy:
         return True
 
     def _copy(self, source: BlobStore, blob: Blob, sha256: str, *, replaces: bool) -> bool:
-        """Copy an object and read it back. Returns False if the source did not return content with the hash `sha256`."""
+        """Copy an object and read it back to verify it. Returns False if the source's content does not match `sha256`."""
         content = partial(_source_content, source, blob, sha256, self._progress)
         try:
             if replaces:
@@ -146,18 +152,23 @@ class VerifiedCopy:
 
 
 def _source_content(source: BlobStore, blob: Blob, sha256: str, progress: Progress) -> Iterator[bytes]:
-    """Yield the content of an object. Raises `ObjectDamaged` for a wrong hash, and for a bad sector in a readable repository."""
+    """Yield an object's content from the source. Raises `ObjectDamaged` on a hash mismatch, or on an I/O error if the
+    rest of the repository is readable.
+    """
     try:
         yield from checked_content(source, blob, sha256, progress)
     except errors.StorageFailed as problem:
         if getattr(problem.__cause__, "errno", None) != errno.EIO:
             raise
-        read_all(source, object_names.DESCRIPTION, limit_bytes=LARGEST_DOCUMENT)  # fails if the whole storage is down
+        # Raises an error if the whole storage is unavailable.
+        read_all(source, object_names.DESCRIPTION, limit_bytes=LARGEST_DOCUMENT)
         raise damaged(blob.name, problem.why) from problem
 
 
 def _readable_sha256(source: BlobStore, name: str) -> str:
-    """Return the hash of an object. Raises as `_source_content` does, and `ObjectMissing`."""
+    """Compute the SHA-256 of an object. Raises `ObjectMissing` if it does not exist and `ObjectDamaged` if it cannot be
+    read in full.
+    """
     blob = _stat(source, name)
     if blob is None:
         raise missing(name, source)
@@ -168,7 +179,9 @@ def _readable_sha256(source: BlobStore, name: str) -> str:
 
 
 def _intact_sha256(store: BlobStore, name: str) -> str:
-    """Return the hash of an object that no manifest lists, or an empty string if it is unreadable or has an invalid signature."""
+    """Compute the SHA-256 of an object that is not listed in any manifest. Returns an empty string if the object is
+    unreadable or has an invalid signature.
+    """
     for _ in range(_ATTEMPTS):
         with suppress(errors.ObjectDamaged, errors.SignatureWrong, errors.BlobTooLarge):
             sha256 = _readable_sha256(store, name)
@@ -188,14 +201,16 @@ def _stat(store: BlobStore, name: str) -> Blob | None:
 
 
 def _needed(repository: Repository, catalogue: Catalogue) -> set[str]:
-    """Return the names of the runs and slots that the backups need, except those that a repair has written off."""
+    """Return the names of the data files and key slots that the backups need, excluding those that a repair has
+    recorded as lost.
+    """
     runs = {run.name for point in catalogue.points for run in point.runs}
     slots = {slot.name for point in catalogue.points for slot in needed_slots(repository, point)}
     return (runs | slots) - written_off(repository).files
 
 
 def _missing(source: Repository, target: Repository, catalogue: Catalogue, there: _Listing) -> Iterator[str]:
-    """Yield the objects that the backups at the target need, but that neither side has."""
+    """Yield the objects that the target's backups need but that are missing on both sides."""
     yield from _needed(target, catalogue) - there.keys()
     yield from (problem.where or problem.what for problem in catalogue.damage)
     sides = [batch_chains(repository.store, catalogue.named_runs) for repository in (source, target)]

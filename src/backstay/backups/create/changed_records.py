@@ -1,12 +1,13 @@
-"""The costly part of a backup: finds the records to keep, and computes the file that every restore must produce.
+"""The expensive part of a backup: determine which records to keep, and compute the canonical database file that every
+restore must reproduce.
 
     computing = Computing()
-    saved = save(..., beside=computing.begin)      a thread builds the file while `save` verifies the snapshot
-    computing.learn(saved.classification)          `save` has read and hashed every record already
-    computing.of(store)                            returns the result, the same for every repository
+    saved = save(..., beside=computing.begin)   a thread builds the file while `save` verifies the snapshot
+    computing.learn(saved.classification)       reuses the records that `save` has already read and hashed
+    computing.of(store)                         returns the result
 
-The result depends on the source alone, so it is computed once for all repositories. If the thread fails, `of` builds the file
-again, and raises an error if that fails too.
+The result depends only on the source, so it is computed once and shared by all repositories. If the background thread
+fails, `of` builds the file again and raises an error if that also fails.
 """
 
 import threading
@@ -26,18 +27,18 @@ lazy from backstay.snapshot import native_walk
 
 
 class Computed(NamedTuple):
-    """The facts that every repository needs about one source."""
+    """The results computed from a backup source, which are shared by all repositories."""
 
     classification: Classification
     file: CanonicalFile
 
 
 class _LeftError(Exception):
-    """The caller no longer needs the file."""
+    """Raised in the background thread to abort the build when the result is no longer needed."""
 
 
 class Computing(Closing):
-    """Computes the result for one source, once. Use it as a context manager, which ends the thread."""
+    """A cache of the results computed from one backup source. Use it as a context manager to stop its background thread."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -50,23 +51,28 @@ class Computing(Closing):
         self._is_left = False
 
     def close(self) -> None:
-        """End the thread if it is still at work; idempotent."""
+        """Stop the background thread if it is still running. Safe to call more than once."""
         self._is_left = True
         if self._thread is not None:
             self._thread.shutdown()
 
     def begin(self, path: Path) -> None:
-        """Begin to build the file from the snapshot at `path`, which must be complete but need not be proven yet."""
-        if native.absent is None:  # without the Rust extension, this thread would only slow down the others
+        """Start building the canonical file in the background from the snapshot at `path`, which must be complete but
+        does not have to be verified yet.
+        """
+        # Without the Rust extension, a background thread would only slow down the other threads.
+        if native.absent is None:
             self._thread = ThreadPoolExecutor(1, thread_name_prefix="backstay-building")
             self._building = self._thread.submit(self._build, path)
 
     def learn(self, classification: Classification | None) -> None:
-        """Take the classification from a caller that has already read the source."""
+        """Reuse a record classification from a caller that has already read the source."""
         self._classification = classification
 
     def of(self, store: OpenedStore) -> Computed:
-        """The result for `store`, which must be the source that `begin` got. Raises `FormatError` for damage."""
+        """Return the computed result for `store`, which must be the snapshot that was passed to `begin`. Raises
+        `FormatError` if it is corrupt.
+        """
         with self._lock:
             if self._computed is None:
                 self._computed = compute(store, self._classification, self._built())
@@ -74,7 +80,9 @@ class Computing(Closing):
             return self._computed
 
     def fingerprint(self, store: OpenedStore) -> Fingerprint:
-        """The fingerprint of `store`, which must be the source that `begin` got. Raises `FormatError` for damage."""
+        """Return the fingerprint of `store`, which must be the snapshot that was passed to `begin`. Raises
+        `FormatError` if it is corrupt.
+        """
         with self._lock:
             if self._fingerprint is None:
                 known = self._computed.classification if self._computed is not None else self._classification
@@ -82,7 +90,7 @@ class Computing(Closing):
             return self._fingerprint
 
     def once[Result](self, name: Hashable, work: Callable[[], Result]) -> Result:
-        """The result of `work`, which only the first caller with this `name` does."""
+        """Call `work` once per `name` and return the cached result on later calls."""
         with self._lock:
             if name not in self._results:
                 self._results[name] = work()
@@ -109,10 +117,10 @@ class Computing(Closing):
 def compute(
     store: OpenedStore, classification: Classification | None = None, built: CanonicalFile | None = None
 ) -> Computed:
-    """Compute the result for `store`. Parts that the caller already has are not computed again.
+    """Compute the record classification and canonical file for `store`, reusing whichever the caller provides.
 
-    If a compaction was running in the source, the records that it has not deleted yet are known only after all records were read.
-    Then the file is built again without them.
+    If the source was in the middle of a compaction, the records still to be deleted are known only after all records
+    have been read, so the file is rebuilt without them.
     """
     page_size = store.database.page_size
     if classification is None and native.absent is None:

@@ -1,4 +1,4 @@
-"""Sets up the `BreakCheck` of a backup in a repository, with what this host's state has besides its fingerprints."""
+"""Set up the history break check (`BreakCheck`) for a repository backup, using this host's fingerprints and other local state."""
 
 from collections.abc import Callable
 from functools import partial
@@ -17,7 +17,7 @@ from backstay.repository.lineage.catalogue import read_catalogue
 def break_check(
     ledger: RepositoryLedger, settings: BackupSettings, lost_changes: Callable[[LastBackup, bool], str]
 ) -> BreakCheck:
-    """The check of the next backup. Raises `StateUnusable`."""
+    """Create the history break check for the next backup. Raises `StateUnusable` if the state directory cannot be read."""
     host = ledger.state.last_backups(ledger.cluster)
     return BreakCheck(
         ledger,
@@ -31,7 +31,7 @@ def break_check(
 
 
 def _indexed_backup(ledger: RepositoryLedger) -> LastBackup | None:
-    """The last backup, as far as the index for incremental backups describes it. backstay 0.3.0 stored nothing else."""
+    """Reconstruct the last backup from the incremental backup index, which is all that backstay 0.3.0 stored."""
     if (memory := ledger.state.memory(ledger.cluster)) is None:
         return None
     name = f"{memory.lineage}-{memory.sequence}"
@@ -47,7 +47,7 @@ def _indexed_backup(ledger: RepositoryLedger) -> LastBackup | None:
 
 
 def _compare_with_earlier_host(ledger: RepositoryLedger, max_key_loss: float, found: Compared) -> Break | None:
-    """The first backup of a host may continue the last one of an earlier host, which `admit` has read."""
+    """Check a host's first backup for a history break against the last backup of a previous host, which `admit` recorded."""
     if found.memory.remembered:
         return None
     first = found.new
@@ -62,7 +62,9 @@ def _compare_with_earlier_host(ledger: RepositoryLedger, max_key_loss: float, fo
 
 
 def _hold_if_broken(ledger: RepositoryLedger, older: LastBackup, found: Compared, max_key_loss: float) -> Break | None:
-    """A fall in the number of keys is left to `history.retained`, which knows the backups between the two."""
+    """Put the `older` backup on hold if the new backup does not continue its history. Drops in the key count are left
+    to `history.retained`, which also sees the backups in between.
+    """
     broken = find_break(found.new.state, older.fingerprint(), older.id, max_key_loss)
     if broken is None or broken.kind.is_deletion or ledger.open_holds():
         return None

@@ -1,6 +1,6 @@
-"""Makes one backup in a repository, for `run`, `backup`, `repair`, `recover` and the archive.
+"""Take a single backup in a repository. Used by `run`, `backup`, `repair`, `recover` and the change archive.
 
-`create_backup` and `_commit` are the outline, and the steps follow them in their order.
+`create_backup` and `_commit` give the overall flow, and the individual steps follow in execution order.
 """
 
 import contextlib
@@ -73,12 +73,14 @@ lazy from backstay.snapshot.opened.downloads import shown
 lazy from backstay.sources.key_text import key_text
 
 _HARMLESS = frozenset(("bbolt-freelist-damaged", "bbolt-page-lost"))
-"""Damage of the list of free pages, which is not needed to read records."""
+"""Finding codes for bbolt freelist corruption, which is harmless here because the freelist is not needed to read records."""
 
 
 @dataclass(frozen=True, slots=True)
 class BackupReport:
-    """The new point, the duration, and the findings. `broken` is the break between the last backup and this one."""
+    """The result of a backup: the new backup, its duration and any findings. `broken` is the history break since the
+    previous backup, if any.
+    """
 
     point: CommittedPoint
     seconds: float
@@ -88,7 +90,7 @@ class BackupReport:
 
 @dataclass(frozen=True, slots=True)
 class BackupPlan:
-    """The plan of a backup."""
+    """A prediction of what a backup would contain, as returned by `plan_backup`."""
 
     cluster: str
     revision: int
@@ -103,7 +105,7 @@ class BackupPlan:
 def plan_backup(
     source: BackupSource, cluster: str, state: WriterState, now: datetime, progress: Progress
 ) -> BackupPlan:
-    """Predict what `create_backup` would do; writes nothing. Raises `SourceUnsound`, `StateUnusable`."""
+    """Predict what `create_backup` would do, without writing anything. Raises `SourceUnsound` or `StateUnusable`."""
     with source.open() as store:
         inspection, found = examine(store, progress)
     memory = state.memory(cluster)
@@ -124,7 +126,7 @@ def plan_backup(
 
 @dataclass(frozen=True, slots=True)
 class BackupTarget:
-    """An open repository, with this host's state of it and the settings of one cluster."""
+    """An open repository, together with this host's state for it and the backup settings of one cluster."""
 
     repository: Repository
     state: WriterState
@@ -134,17 +136,18 @@ class BackupTarget:
 
     @property
     def ledger(self) -> RepositoryLedger:
-        """The backups and holds of the cluster."""
+        """The cluster's backups and retention holds in the repository."""
         return RepositoryLedger(self.repository, self.state, self.settings.cluster, self.clock, self.entropy)
 
 
 def create_backup(
     target: BackupTarget, source: BackupSource, options: BackupOptions, progress: Progress
 ) -> BackupReport:
-    """Make a point of `source`. If an archive follows the cluster on this host, the point gets every record since the last one.
+    """Back up `source` to the repository. If continuous archiving runs on this host, the backup includes every record
+    since the previous backup.
 
-    Raises `SourceUnsound`, `SigningKeyInvalid`, `StateUnusable`, `TargetFull`, the errors of `back_up`, and `FormatError`
-    for a file that changed while it was read.
+    Raises `SourceUnsound`, `SigningKeyInvalid`, `StateUnusable` or `TargetFull`, and `FormatError` if a file changes
+    while it is being read. Errors from `back_up` are propagated.
     """
     repository, state, settings = target.repository, target.state, target.settings
     require_cluster(settings.cluster)
@@ -182,7 +185,7 @@ def _commit(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Content:
-    """An open source, and what was computed from it. It is the same for every repository."""
+    """An open backup source and the values computed from it, which are the same for every repository."""
 
     source: BackupSource
     store: OpenedStore
@@ -193,12 +196,13 @@ class _Content:
 
 
 def _read(source: BackupSource, store: OpenedStore, settings: BackupSettings, progress: Progress) -> _Content:
-    """Refuse an unsound store, assess it, and compute the records to keep."""
+    """Verify the source database, assess it and determine which records to keep."""
     hash_kv = _prove(source, store, progress)
     progress.begin("computing checksums", None)
     assessed = assess(source, store, settings)
     if native.absent is None:
-        source.computing.fingerprint(store)  # while a thread still builds the file
+        # Compute the fingerprint while the background thread is still building the file.
+        source.computing.fingerprint(store)
     return _Content(
         source=source,
         store=store,
@@ -210,12 +214,12 @@ def _read(source: BackupSource, store: OpenedStore, settings: BackupSettings, pr
 
 
 def _prove(source: BackupSource, store: OpenedStore, progress: Progress) -> HashFacts:
-    """The HashKV of a sound store. A snapshot that `save` has just proven is not inspected again."""
+    """Verify the source database and return its HashKV. A snapshot that `save` has just verified is not inspected again."""
     if isinstance(source, ReadCluster):
         refuse_too_large(store)
         proven = source.saved.hash_kv or examine(store, progress)[0].hash_kv
     else:
-        if not file_status.is_dir(store.path):  # `begin` does not read the log of a data directory
+        if not file_status.is_dir(store.path):  # Skip data directories, because `begin` does not read the WAL.
             source.computing.begin(store.place)
         inspection, _ = examine(store, progress, classifies=True)
         source.computing.learn(inspection.classification)
@@ -229,7 +233,9 @@ def _prove(source: BackupSource, store: OpenedStore, progress: Progress) -> Hash
 
 
 def _compare(target: BackupTarget, check: BreakCheck, content: _Content, options: BackupOptions) -> Compared:
-    """Compare the content with the last backup of this host. The new backup gets its time here, and its id when it is written."""
+    """Compare the new content with this host's last backup. The new backup's time is set here, and its ID is assigned
+    when it is written.
+    """
     new = LastBackup(
         id="",
         name="",
@@ -253,8 +259,11 @@ def _compare(target: BackupTarget, check: BreakCheck, content: _Content, options
 def _lost_changes(
     target: BackupTarget, content: _Content, options: BackupOptions, last: LastBackup, needs_user_keys: bool
 ) -> str:
-    """The evidence that the running etcd lacks what this host has archived after its `last` backup; empty if there is none."""
-    if not isinstance(content.source, ReadCluster):  # a file may be of any age
+    """Describe the evidence that the running etcd has lost changes that this host archived after its `last` backup.
+    Returns an empty string if there is none.
+    """
+    # Skip this check for a snapshot file, which may be arbitrarily old.
+    if not isinstance(content.source, ReadCluster):
         return ""
     directory = archive_directory(target.state.directory, target.settings.cluster)
     if not file_status.is_dir(directory):
@@ -276,9 +285,10 @@ def _write(
     options: BackupOptions,
     progress: Progress,
 ) -> CommittedPoint:
-    """Write the runs, the companions and the manifest. Only then does the backup exist.
+    """Write the data files, control-plane files and manifest. The backup exists only once the manifest is written.
 
-    The memory of the last point ends with this function, before the new one is stored: with millions of records, each is large.
+    The previous backup's index is freed when this function returns, before the new one is saved, because each can be
+    large with millions of records.
     """
     repository = target.repository
     state = target.state
@@ -290,11 +300,13 @@ def _write(
         size = content.computed.file.size
         require_room_for_base(content.store.database.buffer, size, scratch, repository.store.location)
     if memory is not None and lineage_of(found.interrupted) not in ("", memory.lineage):
-        memory = None  # a killed run has left that lineage
+        memory = None  # An interrupted backup had already switched to a different lineage.
     draft = _draft(target, content, found, options, has_memory=memory is not None)
-    repository.refresh_trust()  # a key that was replaced during the snapshot must not be the only one that opens it
+    # Reload the recipients, so that the backup is not encrypted only to a key that was replaced during the snapshot.
+    repository.refresh_trust()
     epoch = state.epoch(repository, now, entropy)
-    # A new day makes no extra backup a full one, after which this host would drop the key of last night's backup.
+    # Keep an extra backup incremental even on a new day, because a full backup would make this host discard the key for
+    # last night's backup.
     rule = replace(options.rule, kept_epochs=state.kept_epochs(repository) if options.is_extra else ())
     writer = Writer(key=key, epoch=epoch, now=now, entropy=entropy, spill=scratch, progress=progress, rule=rule)
     return back_up(repository, content.store, content.computed.classification, draft, memory, writer)
@@ -332,13 +344,15 @@ def _draft(
 
 
 def _store_keys(store: OpenedStore) -> tuple[str, ...]:
-    """The names of the keys with which `backstay serve` encrypts the values; none for other stores."""
+    """Return the names of the encryption keys that `backstay serve` uses for values, or an empty tuple for other databases."""
     note = store.item(schema.META, schema.SEALING)
     return decode_sealing_note(note).names if note is not None else ()
 
 
 def _remember(target: BackupTarget, committed: CommittedPoint, content: _Content) -> tuple[Finding, ...]:
-    """Remember a point. A failure is only a finding: as an error, it would make the host repeat the backup again and again."""
+    """Record the new backup in this host's state. A failure is returned as a finding, because an error would make the
+    host retry the backup indefinitely.
+    """
     state = target.state
     companions = content.assessed.companions
     state.keep_holds(target.repository)
@@ -356,7 +370,9 @@ def _remember(target: BackupTarget, committed: CommittedPoint, content: _Content
 
 
 def _notify_archive(state: WriterState, committed: CommittedPoint, store: OpenedStore) -> None:
-    """If this host has an archive, let it continue from the new point. After an error, it still follows the previous point."""
+    """Make the new backup the base of this host's change archive, if there is one. On error, archiving continues from
+    the previous backup.
+    """
     manifest, revision = committed.manifest, committed.facts.revision
     directory = archive_directory(state.directory, manifest.cluster)
     if file_status.is_dir(directory):
@@ -366,7 +382,7 @@ def _notify_archive(state: WriterState, committed: CommittedPoint, store: Opened
 
 
 def _record(repository: Repository, key: SigningKey, manifest: Manifest, found: Compared, seconds: float) -> None:
-    """Add the backup to the repository's record, with the recoveries since the last one that a run has finished."""
+    """Add the backup to the repository's audit log, along with any recoveries completed since the previous backup."""
     new = found.new
     record_backup(
         repository,
@@ -382,13 +398,15 @@ def _record(repository: Repository, key: SigningKey, manifest: Manifest, found: 
 def _findings(
     repository: Repository, manifest: Manifest, content: _Content, unstored: Iterable[Finding]
 ) -> tuple[Finding, ...]:
-    """What the backup lacks, and what could not be stored beside it. One full disk fails several steps, and is told once."""
+    """Return findings for what the backup is missing and for related state that could not be saved. The latter are
+    deduplicated because a full disk fails several steps.
+    """
     by_code = {finding.code: finding for finding in unstored}
     return (*content.assessed.report.findings, *_missing_slots(repository, manifest), *by_code.values())
 
 
 def _missing_slots(repository: Repository, manifest: Manifest) -> list[Finding]:
-    """A finding for each recipient whose key service did not answer."""
+    """Return a finding for each recipient whose key service did not respond."""
     there = {object_names.slot_recipient(slot.name) for slot in manifest.slots}
     return [
         SLOT_MISSING.at(
@@ -401,7 +419,9 @@ def _missing_slots(repository: Repository, manifest: Manifest) -> list[Finding]:
 
 
 def require_ready(repository: Repository, state: WriterState, cluster: str) -> None:
-    """Make the checks that need no snapshot, and try to write. Raises the error with which the next backup would fail."""
+    """Run the preflight checks that do not need a snapshot, including a test write. Raises the error with which the
+    next backup would fail.
+    """
     state.see_trust(repository)
     trusted_key(repository, state)
     if (memory := state.memory(cluster)) is None:
@@ -414,11 +434,13 @@ def require_ready(repository: Repository, state: WriterState, cluster: str) -> N
 def examine(
     store: OpenedStore, progress: Progress, *, classifies: bool = False
 ) -> tuple[Inspection, tuple[Finding, ...]]:
-    """Inspect a store, and refuse one that must not be backed up. `classifies` as in `inspect`.
+    """Inspect a database and reject it if it is not fit to be backed up. See `inspect` for `classifies`.
 
-    Raises `SourceUnsound`, and `RecordTooLarge` before the whole store is read.
+    Raises `SourceUnsound` if the database is corrupt. `RecordTooLarge` is raised early, before the whole database is
+    read.
     """
-    with contextlib.suppress(FormatError):  # the inspection describes damage better
+    # Let the full inspection report corruption, because its message is more precise.
+    with contextlib.suppress(FormatError):
         refuse_too_large(store)
     inspection = inspect(store, with_hash_kv=CURRENT_RULE, classifies=classifies, progress=progress)
     level = Level.COHERENT
@@ -436,18 +458,17 @@ def examine(
 
 
 # --- the largest record ---
+# Reject a database that contains a record too large for a repository, before the backup reads all of it.
 #
-# Refuses a store with a record that is too large for a repository, before the backup reads the whole store.
-#
-# etcd accepts values of any size that `--max-request-bytes` allows. A repository has a limit, so that readers need a bounded amount
-# of memory (`docs/reference/limits.md`).
+# etcd accepts values up to `--max-request-bytes`, but repositories limit the record size to bound the memory that
+# readers need (see `docs/reference/limits.md`).
 
 
 def refuse_too_large(store: OpenedStore) -> None:
-    """Raise `RecordTooLarge` for a record above the limit, and `FormatError` for a damaged page.
+    """Raise `RecordTooLarge` if a record exceeds the size limit, or `FormatError` if a page is corrupt.
 
-    A large record takes many pages, and only the first one has a number in the tree. So only pages before a gap in these numbers
-    are read.
+    A large record spans overflow pages, and the B+tree refers only to the first of them. It is therefore enough to read
+    the pages that precede a large gap in the page numbers.
     """
     database, limit = store.database, compression.LARGEST_CONTENT
     for number, following in pairwise((*sorted(store.leaf_numbers()), database.meta.high_water)):
@@ -465,11 +486,11 @@ def refuse_too_large(store: OpenedStore) -> None:
 
 
 # --- free space ---
+# Check for free space before writing a full backup: in the repository if it is a local directory, and otherwise in this
+# host's scratch directory.
 #
-# Checks for free space before a full backup is written: in a repository on a disk, else in the scratch directory of this host.
-#
-# The packed size is estimated from samples of the source. Sorted by key, records compress better than the samples, so only half of
-# the estimate is required. A backup that fits is never refused.
+# The compressed size is estimated from samples of the source. Records compress better once they are sorted by key, so
+# only half of the estimate is required, to avoid rejecting a backup that would fit.
 
 
 _SAMPLES, _SAMPLE_BYTES = 64, 64 << 10
@@ -477,9 +498,10 @@ _WORTH_ASKING = 64 << 20
 
 
 def require_room_for_base(source: Buffer, size: int, scratch: Path, location: str) -> None:
-    """Raise `TargetFull` if there is no room for a base of `source`, which has `size` bytes without free pages.
+    """Raise `TargetFull` if there is not enough space for a full backup of `source`, whose size excluding free pages is
+    `size` bytes.
 
-    `location` is that of the repository. If it is a directory, the base is written there directly.
+    `location` is the repository's location. If it is a local directory, the backup is written there directly.
     """
     if size < _WORTH_ASKING:
         return
@@ -492,7 +514,7 @@ def require_room_for_base(source: Buffer, size: int, scratch: Path, location: st
 
 
 def _packed_share(source: Buffer) -> float:
-    """The estimated ratio of packed to unpacked bytes."""
+    """Estimate the ratio of compressed to uncompressed size by sampling `source`."""
     offsets = range(0, len(source), max(len(source) // _SAMPLES, _SAMPLE_BYTES))
     samples = [bytes(source[offset : offset + _SAMPLE_BYTES]) for offset in offsets]
     return sum(len(pack(sample, BASE_LEVEL)) for sample in samples) / max(1, sum(map(len, samples)))

@@ -1,6 +1,6 @@
-"""Measures how much space one more point of a cluster takes.
+"""Measure the storage that one additional backup of a cluster needs, for `backstay estimate`.
 
-Called by `backstay estimate`. It backs up two snapshots into a temporary repository, with the same code as a real backup.
+Two snapshots are backed up to a temporary repository using the same code as a real backup.
 """
 
 from dataclasses import dataclass
@@ -32,7 +32,7 @@ _UNKNOWN = FileFacts("0" * 64, 0, 4096, 0)
 
 @dataclass(frozen=True, slots=True)
 class Measured:
-    """The result. Sizes are those of the snapshot files, in bytes."""
+    """The result of a size measurement. `first_size` and `second_size` are the sizes of the snapshot files in bytes."""
 
     interval: Interval
     first_size: int
@@ -42,16 +42,17 @@ class Measured:
 
     @property
     def revisions(self) -> int:
-        """The number of revisions between the snapshots."""
+        """The number of revisions between the two snapshots."""
         return self.second_revision - self.first_revision
 
 
 def measure(
     first: OpenedStore, second: OpenedStore, *, scratch: Path, clock: Clock, entropy: Entropy, progress: Progress
 ) -> Measured:
-    """Measure how much space a point of `second` takes after a point of `first`.
+    """Measure the space used by an incremental backup of `second` on top of a backup of `first`.
 
-    Raises `SourceUnsound`, and `Usage` unless `second` is a later snapshot of the same cluster.
+    Raises `SourceUnsound` if a snapshot is corrupt, and `Usage` unless `second` is a later snapshot of the same
+    cluster.
     """
     directory = scratch / "estimate"
     directory.mkdir()
@@ -86,7 +87,7 @@ def _point(
 
 
 def _interval(repository: Repository, one: CommittedPoint, two: CommittedPoint) -> Interval:
-    """The sizes of the runs that only the second point has."""
+    """Return the sizes of the data files that the second backup added, and the number of keys created, updated and deleted."""
     new = {run.name: run for run in two.manifest.runs if run not in one.manifest.runs}
 
     def size(kind: ObjectClass) -> int:

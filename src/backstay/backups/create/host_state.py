@@ -1,24 +1,28 @@
-"""The state of a repository on this host: files in the state directory, readable by their owner only.
+"""This host's local state for a repository, stored in the state directory and readable only by its owner.
 
-    STATE/<repository>/root                                     the root keys that this host has seen, one per line
-    STATE/<repository>/signing.key                              the key that signs this host's manifests
-    STATE/<repository>/signing.key.next                         a new key, which replaces signing.key when the repository trusts it
-    STATE/<repository>/epoch-<epoch>                            the key of today, or of the last backup: trust number, key in hex
-    STATE/<repository>/point-<cluster>-<lineage>-<sequence>     the memory of the last point (repository.points.memory)
-    STATE/<repository>/earlier-<cluster>-<revision>             up to 0.3.0: the time of an older point with a higher revision
-    STATE/<repository>/companions-<cluster>-<random>            the last companions (`StoredCompanions`): digest, base, run, size
-    STATE/<repository>/seen-<lineage>-<sequence>                SHA-256 of the newest known manifest of a lineage
-    STATE/<repository>/trust-<number>                           SHA-256 of the newest trust document that a backup used
-    STATE/<repository>/key-used                                 when an identity last decrypted a backup on this host
-    STATE/<repository>/documents/                               copies of backstay.json and trust/, for `backstay repair`
-    STATE/<repository>/copies/<location>/                       the same for a copy, without the signing key (`StateOfCopy`)
-    STATE/maintainer/<repository>/signing.key                   the key of a maintainer, if this host has one
-    STATE/<repository>/merge-<row>                              a merged run that this host has proven (see `point_states`)
-    STATE/<repository>/mark-<second>-<sha256>                   a commit that marks backups for deletion, as this host has wanted
-    STATE/<repository>/policy-<cluster>                         the retention policy of the last check (`retention.last_policy`)
+The files under STATE/<repository>/ are:
 
-No file is changed in place: a new one is written completely, then older ones are removed; the newest counts. Without the directory,
-a host cannot sign backups. Without the file of the last point, its next backup is a full one.
+    root                                  the root keys that this host has seen, one per line
+    signing.key                           the key that signs this host's manifests
+    signing.key.next                      a new key that replaces signing.key once the repository trusts it
+    epoch-<epoch>                         the daily key for today or the last backup: trust number, key in hex
+    point-<cluster>-<lineage>-<sequence>  the index of the last backup (repository.points.memory)
+    earlier-<cluster>-<revision>          up to 0.3.0: the time of an older backup with a higher revision
+    companions-<cluster>-<random>         the last control-plane files (`StoredCompanions`): digest, base, run, size
+    seen-<lineage>-<sequence>             the SHA-256 of a lineage's newest known manifest
+    trust-<number>                        the SHA-256 of the newest trust document used by a backup
+    key-used                              when a private key last decrypted a backup on this host
+    documents/                            copies of backstay.json and trust/, for `backstay repair`
+    copies/<location>/                    the same state for a repository copy, without the signing key (`StateOfCopy`)
+    merge-<row>                           a merged data file that this host has verified (see `point_states`)
+    mark-<second>-<sha256>                a commit with deletion marks that this host intended
+    policy-<cluster>                      the retention policy at the last check (`retention.last_policy`)
+
+The maintenance key, if this host has one, is in STATE/maintainer/<repository>/signing.key.
+
+Files are never modified in place. A new file is fully written before older ones are removed, and the newest file takes
+precedence. Without this directory, the host cannot sign backups. Without the index of the last backup, its next backup
+is a full backup.
 """
 
 import contextlib
@@ -71,7 +75,7 @@ _DIRECTORY_MODE = 0o700
 
 
 def furthest_point(state: Path, cluster: str) -> RememberedPoint | None:
-    """The point of `cluster` with the highest revision that the state directory records, or None."""
+    """Return the backup of `cluster` with the highest revision recorded in the state directory, or None."""
     found: list[RememberedPoint] = []
     with contextlib.suppress(OSError, errors.BackstayError):
         for writer in writer_states(state):
@@ -89,7 +93,7 @@ def writer_states(state: Path) -> list[WriterState]:
 
 
 class WriterState:
-    """The state directory of one repository. `key` is used if the directory has no signing key."""
+    """This host's state directory for one repository. `key` is a fallback for when the directory has no signing key."""
 
     def __init__(self, directory: Path, repository: str, disk: Disk, key: SigningKey | None = None) -> None:
         self._directory = StateDirectory(directory).repository(repository)
@@ -98,38 +102,42 @@ class WriterState:
 
     @property
     def directory(self) -> Path:
-        """Where the files are."""
+        """The directory that contains this repository's state files."""
         return self._directory
 
     @property
     def host_directory(self) -> Path:
-        """The state directory of the host."""
+        """The host's top-level state directory."""
         return self.original.directory.parent
 
     @property
     def original(self) -> WriterState:
-        """The state that has the signing key: this one, unless it is the state of a copy."""
+        """The state that holds the signing key. This is `self`, except for the state of a repository copy."""
         return self
 
     def at(self, location: str) -> WriterState:
-        """The state for the repository at `location`: that of a copy, if this host has made one there."""
+        """Return the state for the repository at `location`. If this host has copied the repository there, the state
+        for that location is returned instead of the original.
+        """
         copy = StateOfCopy(self.original, location)
         return copy if file_status.exists(copy.directory) else self.original
 
     def found(self, key: SigningKey, roots: tuple[str, ...]) -> None:
-        """Store the signing key and the root keys of a repository. Raises `TargetExists`, and the errors of writing."""
+        """Initialise the state with a signing key and the repository's root keys. Raises `TargetExists` if a signing
+        key already exists, and propagates write errors.
+        """
         self._make()
         write_durable(self._disk, self._directory / SIGNING_KEY, f"{key.as_text()}\n".encode())
         self.pin(roots)
 
     def prepare(self, key: SigningKey) -> None:
-        """Store the successor of this host's key. `settle` replaces the key when the repository trusts the successor."""
+        """Stage a new signing key for this host. `settle` activates it once the repository trusts it."""
         self._make()
         self._remove(self._next)
         write_durable(self._disk, self._next, f"{key.as_text()}\n".encode())
 
     def settle(self, repository: Repository) -> None:
-        """Replace this host's key by its successor if the repository trusts the successor. Finishes an interrupted change too."""
+        """Activate the staged signing key if the repository trusts it. This also completes an interrupted key rotation."""
         data = self._read(self._next)
         if data is None:
             return
@@ -137,7 +145,7 @@ class WriterState:
         if repository.trust.writer(key.public) is None:
             return
         try:
-            with contextlib.suppress(FileNotFoundError):  # a running archive has just done the same
+            with contextlib.suppress(FileNotFoundError):  # A running archive process may have just activated the key.
                 os.replace(self._next, self._directory / SIGNING_KEY)
             self._disk.sync_directory(self._directory)
         except OSError as problem:
@@ -148,31 +156,35 @@ class WriterState:
         return self._directory / "signing.key.next"
 
     def pin(self, roots: tuple[str, ...]) -> None:
-        """Store the root keys of a repository at its first use."""
+        """Pin the repository's root keys on first use."""
         self._make()
         self._note(self._directory / "root", "".join(f"{root}\n" for root in roots))
 
     def roots(self) -> tuple[str, ...]:
-        """The stored root keys; empty if there are none."""
+        """Return the pinned root keys, or an empty tuple if there are none."""
         data = self._read(self._directory / "root")
         return tuple(data.decode().split()) if data is not None else ()
 
     @property
     def maintainer(self) -> WriterState:
-        """The directory of a maintainer's key. It is separate, so that an agent on the same host can be denied access."""
+        """The state that holds the maintenance key. It is in a separate directory so that an agent on the same host can
+        be denied access to it.
+        """
         return WriterState(StateDirectory(self._directory.parent).maintainer, self._directory.name, self._disk)
 
     def has_signing_key(self) -> bool:
-        """Whether this host may sign backups."""
+        """Check whether this host has a key with which to sign backups."""
         return self._key is not None or file_status.exists(self._directory / SIGNING_KEY)
 
     def maintaining_key(self) -> SigningKey:
-        """The key that signs maintenance: the maintainer's key if it exists, else this host's key. Raises `SigningKeyInvalid`."""
+        """Return the key for signing maintenance operations: the maintenance key if there is one, otherwise this host's
+        signing key. Raises `SigningKeyInvalid` if the key is missing or invalid.
+        """
         own = self.maintainer
         return own.signing_key() if own.has_signing_key() else self.signing_key()
 
     def signing_key(self) -> SigningKey:
-        """The key of this host. Raises `SigningKeyInvalid`."""
+        """Return this host's signing key. Raises `SigningKeyInvalid` if it is missing or invalid."""
         path = self._directory / SIGNING_KEY
         data = self._read(path)
         if data is None and self._key is not None:
@@ -191,16 +203,19 @@ class WriterState:
         return read_signing_key(data.decode("utf-8", "replace"), str(path))
 
     def epoch(self, repository: Repository, now: datetime, entropy: Entropy) -> EpochKey | None:
-        """The key of today. A change of the repository's trust, or a damaged slot, starts a new key."""
+        """Return today's encryption key, or None if the repository is not encrypted. A new key is created if the trust
+        document has changed or a key slot is corrupt.
+        """
         if not repository.is_sealed:
             return None
         return self._key_of_days(repository, (_day_of(now),), now, entropy)
 
     def archive_epoch(self, repository: Repository, cluster: str, now: datetime, entropy: Entropy) -> EpochKey | None:
-        """Return the key for an archive batch: the key of the day of the last full backup if it is usable, otherwise today's.
+        """Return the encryption key for an archive batch: the daily key of the last full backup if it is usable,
+        otherwise today's key.
 
-        A host that is reverted to yesterday's state loses today's key, but must still read its batches to notice lost changes.
-        The host keeps the key of the last full backup anyway.
+        A host that is reverted to yesterday's state loses today's key, but must still be able to read its batches to
+        detect lost changes. The key of the last full backup is retained anyway.
         """
         if not repository.is_sealed:
             return None
@@ -208,7 +223,7 @@ class WriterState:
         return self._key_of_days(repository, days, now, entropy)
 
     def _key_of_days(self, repository: Repository, days: Sequence[int], now: datetime, entropy: Entropy) -> EpochKey:
-        """Return the usable key of the first of `days` that has one, or else create a key for today."""
+        """Return a usable encryption key for the first of `days` that has one, or create a key for today."""
         number = repository.trust.number
         self._remove_old_epochs(now)
         damaged = set(map(object_names.slot_epoch, repository.damage_reports.read()))
@@ -222,7 +237,9 @@ class WriterState:
         return found
 
     def _remove_old_epochs(self, now: datetime) -> None:
-        """Keep only the keys of today, of the last backup, and of the archive after it. So an intruder reads no older backup."""
+        """Delete all daily keys except those for today, the last backup and the change archive that follows it, so that
+        an intruder cannot decrypt older backups.
+        """
         outdated = [(path, key) for path, _, key in self._epochs() if key is None or key.id.day != _day_of(now)]
         needed: set[int] = set()
         for based_at in self._full_backup_times(self._files(_POINT) if outdated else ()):
@@ -232,40 +249,42 @@ class WriterState:
                 self._remove(path)
 
     def _full_backup_times(self, points: Iterable[Path]) -> Iterator[datetime]:
-        """Yield the time of the full backup on which each remembered point builds. Unreadable files are skipped."""
+        """Yield the time of the full backup on which each of the given backup index files is based. Unreadable files
+        are skipped.
+        """
         for point in points:
             with contextlib.suppress(OSError, errors.BackstayError), point.open("rb") as file:
                 yield decode_based_at(file, str(point))
 
     def kept_epochs(self, repository: Repository) -> list[EpochId]:
-        """The daily keys that this host still has for the present recipients."""
+        """Return the IDs of the daily keys that this host still has for the current recipients."""
         return [key.id for _, trust, key in self._epochs() if key is not None and trust == repository.trust.number]
 
     def end_epoch(self) -> None:
-        """Remove the key of today, so that the next backup or batch gets a new one."""
+        """Delete this host's daily keys so that the next backup or archive batch uses a new key."""
         for path in self._files(_EPOCH):
             self._remove(path)
 
     def lend_epochs(self, repository: Repository) -> None:
-        """Let `repository` decrypt the last backup of this host, and the others of that day."""
+        """Add this host's daily keys to `repository` so that it can decrypt the last backup and the others from that day."""
         for _, _, key in self._epochs():
             if key is not None:
                 repository.add_key(key)
 
     def note_key_use(self, now: datetime) -> None:
-        """Remember that an identity has decrypted a backup, if this host has a state of the repository."""
+        """Record that a private key has decrypted a backup. Does nothing if this host has no state for the repository."""
         with contextlib.suppress(OSError, errors.BackstayError):
             if file_status.is_dir(self._directory):
                 rewrite(self._disk, self._directory / "key-used", now.isoformat().encode(), mode=0o600)
 
     def last_key_use(self) -> datetime | None:
-        """The time of the last `note_key_use`."""
+        """Return the time at which a private key last decrypted a backup on this host, or None."""
         with contextlib.suppress(ValueError):
             return datetime.fromisoformat((self._read(self._directory / "key-used") or b"").decode())
         return None
 
     def _epochs(self) -> Iterator[tuple[Path, int, EpochKey | None]]:
-        """Each file with a key: its path, the number of the trust document, and the key; None if the file is damaged."""
+        """Yield (path, trust document number, key) for each daily key file. The key is None if the file is corrupt."""
         for path in self._files(_EPOCH):
             match = _EPOCH.fullmatch(path.name)
             assert match is not None
@@ -276,7 +295,9 @@ class WriterState:
                 yield path, 0, None
 
     def memory(self, cluster: str) -> WriterMemory | None:
-        """The memory of the last point of a cluster, or None. Raises `StateUnusable`."""
+        """Load the index of the cluster's last backup, or return None if there is none. Raises `StateUnusable` if it
+        cannot be read.
+        """
         paths = self._points(cluster)
         if not paths:
             return None
@@ -289,23 +310,27 @@ class WriterState:
             raise self._unusable(paths[-1], problem) from problem
 
     def lineage(self, cluster: str) -> str:
-        """The lineage of this host's last backup of a cluster; empty if it remembers none."""
+        """Return the lineage ID of this host's last backup of `cluster`, or an empty string if there is none."""
         return "".join(path.name.split("-")[-2] for path in self._points(cluster)[-1:])
 
     def last_backups(self, cluster: str) -> LastBackups:
-        """The fingerprints of this host's last backups of a cluster."""
+        """Return the stored fingerprints of this host's most recent backups of `cluster`."""
         return LastBackups(self._directory.parent, cluster, self._directory.name, self._disk)
 
     def deletion_after(self, cluster: str, backup: str) -> MassDeletion | None:
-        """What this host knows about the keys that were deleted after a held backup."""
+        """Return this host's summary of the keys that were deleted after a backup that is on hold, or None."""
         return self.last_backups(cluster).deletions.summary(backup)
 
     def left_by_other_host(self, cluster: str) -> LastBackups:
-        """The backup that `admit` has read, if it may be of another etcd. A difference from it is no break."""
+        """Return the previous host's last backup, as recorded by `admit`. It may belong to a different etcd, so a
+        mismatch alone is not a history break.
+        """
         return LastBackups(self._directory, cluster, "left", self._disk)
 
     def remembered(self, cluster: str) -> Iterator[RememberedPoint]:
-        """The last point and older ones with a higher revision, without their records. Unreadable files are skipped."""
+        """Yield the revision and time of the last backup, and of older backups that have a higher revision. Unreadable
+        files are skipped.
+        """
         for path in self._points(cluster):
             with contextlib.suppress(OSError, errors.BackstayError), path.open("rb") as file:
                 made = datetime.fromtimestamp(os.fstat(file.fileno()).st_mtime, UTC)
@@ -316,7 +341,7 @@ class WriterState:
                 yield RememberedPoint(int(path.name.rpartition("-")[2]), made)
 
     def remember(self, memory: WriterMemory) -> None:
-        """Store the memory of a committed point, and remove the memory of older points."""
+        """Save the index of a committed backup and delete the indexes of older backups."""
         self._make()
         before = self._points(memory.cluster)
         path = self._directory / f"point-{memory.cluster}-{memory.lineage}-{memory.sequence:016d}"
@@ -330,11 +355,14 @@ class WriterState:
         self._remove_old_epochs(memory.based_at)
         epochs = list(self._epochs())
         for epoch, trust, _ in epochs:
-            if any(trust < later for _, later, _ in epochs):  # the keys were rotated
+            # This key is obsolete because the keys have been rotated.
+            if any(trust < later for _, later, _ in epochs):
                 self._remove(epoch)
 
     def companions(self, cluster: str) -> StoredCompanions | None:
-        """The companions that this host stored last. If this is None, the next backup stores them again."""
+        """Return a reference to the control-plane files that this host last stored. If it is None, the next backup
+        stores them again.
+        """
         for path in self._files(re.compile(rf"companions-{re.escape(cluster)}-[0-9a-f]{{16}}")):
             words = (self._read(path) or b"").decode("ascii", "replace").split()
             if len(words) == 4 and words[3].isdigit():
@@ -344,7 +372,7 @@ class WriterState:
         return None
 
     def remember_companions(self, cluster: str, stored: StoredCompanions, entropy: Entropy) -> None:
-        """Remember the stored companions, and remove the older record."""
+        """Save a reference to the stored control-plane files, replacing the previous one."""
         if self.companions(cluster) == stored:
             return
         self._make()
@@ -355,11 +383,13 @@ class WriterState:
             self._remove(old)
 
     def proven_merges(self) -> frozenset[str]:
-        """The merged runs that this host has made or proven, as ids of their rows (`MergedRow.id` in `point_states`)."""
+        """Return the IDs of the merged data files that this host has created or verified (`MergedRow.id` in `point_states`)."""
         return frozenset(path.name.removeprefix("merge-") for path in self._files(_MERGE))
 
     def remember_merges(self, rows: Collection[str]) -> None:
-        """Remember proven merged runs. They are not read again, and a sweep without an identity can rely on them."""
+        """Record verified merged data files, so that they are not read again and can be trusted when pruning without a
+        private key.
+        """
         new = set(rows) - self.proven_merges()
         if new:
             self._make()
@@ -367,12 +397,17 @@ class WriterState:
             self._note(self._directory / f"merge-{row}", "")
 
     def own_marks(self) -> frozenset[str]:
-        """The SHA-256 of the last marks that this host has made or inherited. A thief with its key leaves none here."""
+        """Return the SHA-256 hashes of the recent deletion mark commits that this host made or inherited. Marks made by
+        an attacker with a stolen signing key do not appear here.
+        """
         return frozenset(path.name.rpartition("-")[2] for path in self._files(_MARK))
 
     def remember_marks(self, commits: Iterable[Manifest]) -> None:
-        """Remember commits that mark backups, so that they are not reported as somebody else's. They permit no deletion."""
-        with contextlib.suppress(errors.BackstayError):  # the marks exist, and without the note they are only reported
+        """Record this host's deletion mark commits so that they are not reported as unexpected. This record does not
+        authorise any deletion.
+        """
+        # Ignore write errors. The marks already exist, so the only effect is that they are reported.
+        with contextlib.suppress(errors.BackstayError):
             self._make()
             for commit in commits:
                 self._note(self._directory / f"mark-{int(commit.time.timestamp()):012d}-{commit.sha256}", "")
@@ -380,14 +415,16 @@ class WriterState:
                 self._remove(old)
 
     def require_seen(self, repository: Repository, only_lineage: str = "") -> None:
-        """Raise `RepositoryRolledBack` unless the root key, the trust and each newest manifest known to this host still exist."""
+        """Raise `RepositoryRolledBack` unless the repository still has the root key, trust document and newest
+        manifests that this host has seen.
+        """
         self.require_same_trust(repository)
         for lineage, sequence, sha256 in self.seen_manifests():
             if only_lineage in ("", lineage):
                 require_seen(repository, lineage, sequence, sha256)
 
     def require_same_trust(self, repository: Repository) -> None:
-        """As `require_seen`, for the root key and the trust alone."""
+        """Raise `RepositoryRolledBack` unless the repository still has the root key and trust document that this host has seen."""
         roots = self.roots()
         if roots and not set(roots) & set(repository.description.root):
             raise errors.RepositoryRolledBack(
@@ -398,7 +435,7 @@ class WriterState:
         self._require_trust(repository)
 
     def seen_manifests(self) -> Iterator[tuple[str, int, str]]:
-        """Lineage, sequence and SHA-256 of the newest manifest of each lineage that this host has seen."""
+        """Yield (lineage, sequence, SHA-256) for the newest manifest that this host has seen in each lineage."""
         for path in self._files(_SEEN):
             found = _SEEN.fullmatch(path.name)
             data = self._read(path)
@@ -406,10 +443,10 @@ class WriterState:
                 yield found[1], int(found[2]), data.decode("ascii", "replace").strip()
 
     def _require_trust(self, repository: Repository) -> None:
-        """Raise if a trust document that this host has seen was removed or replaced.
+        """Raise `RepositoryRolledBack` if a trust document that this host has seen was removed or replaced.
 
-        An older one may still list a writer that has been revoked since, or a recipient that has been removed. And with a root key
-        that was replaced, somebody can write any number of other documents in its place.
+        An older document may still list a revoked host or a removed recipient. An attacker who has a superseded root
+        key could also write any number of other documents in its place.
         """
         hashes = {trust.number: trust.sha256 for trust in repository.trust_history}
         for path in self._files(_TRUST):
@@ -418,14 +455,17 @@ class WriterState:
                 raise trust_rolled_back(number, repository.store.location)
 
     def see_new_root(self, repository: Repository) -> None:
-        """Remember a replaced root key at once, if this host knows the repository. Its next backup may be days away."""
+        """Record a root key replacement immediately if this host has state for the repository, because its next backup
+        may be days away.
+        """
         note = self._directory / f"trust-{repository.trust.number:016d}"
-        with contextlib.suppress(OSError, errors.BackstayError):  # a command that only reads must work on a full disk
+        # Read-only commands must work even if the disk is full.
+        with contextlib.suppress(OSError, errors.BackstayError):
             if repository.trust.root and file_status.is_dir(self._directory) and not file_status.exists(note):
                 self.see_trust(repository)
 
     def see_trust(self, repository: Repository) -> None:
-        """Remember the trust document that a backup uses. Raises `RepositoryRolledBack` if it is older than the last one."""
+        """Record the trust document that a backup uses. Raises `RepositoryRolledBack` if it is older than the last one seen."""
         self._require_trust(repository)
         self._make()
         path = self._directory / f"trust-{repository.trust.number:016d}"
@@ -436,24 +476,26 @@ class WriterState:
                 self._remove(old)
 
     def root_documents(self) -> BlobStore | None:
-        """This host's copies of the description and the trust documents; None if it has none."""
+        """Return a store with this host's copies of the repository description and trust documents, or None if there are none."""
         directory = self._directory / _DOCUMENTS
         return LocalStore(directory) if file_status.is_dir(directory) else None
 
     def keep_root_documents(self, repository: Repository) -> None:
-        """Copy the description and the trust documents to this host. Only the root key could sign them again."""
+        """Save local copies of the repository description and trust documents, which cannot be recreated without the root key."""
         if not file_status.is_dir(self._directory):
             return
-        with contextlib.suppress(OSError, errors.BackstayError):  # a full disk must not prevent a backup
+        with contextlib.suppress(OSError, errors.BackstayError):  # A full disk must not prevent a backup.
             for name, data in repository.root_documents.items():
                 path = self._directory / _DOCUMENTS / name
                 path.parent.mkdir(exist_ok=True, mode=_DIRECTORY_MODE)
                 self._note(path, data.decode())
 
     def keep_holds(self, repository: Repository) -> None:
-        """Copy new holds and releases to this host, and put back those that somebody has deleted: no other file names them."""
+        """Save local copies of new retention holds and releases, and restore any that were deleted from the repository.
+        No other file refers to them, so their deletion would otherwise go unnoticed.
+        """
         directory = self._directory / _DOCUMENTS
-        with contextlib.suppress(OSError, errors.BackstayError):  # the next backup tries again
+        with contextlib.suppress(OSError, errors.BackstayError):  # Ignore errors, because the next backup tries again.
             stored = {blob.name for blob in repository.store.list("holds/")}
             kept = {f"holds/{path.name}" for path in file_status.glob(directory, "holds/[!.]*")}
             for name in sorted(filter(_HOLD.fullmatch, stored ^ kept)):
@@ -468,7 +510,7 @@ class WriterState:
                         repository.store.put(name, data)
 
     def see(self, manifest: Manifest) -> None:
-        """Remember the newest manifest of a lineage."""
+        """Record `manifest` as the newest known manifest of its lineage."""
         self._make()
         path = self._directory / f"seen-{manifest.lineage}-{manifest.sequence:016d}"
         self._note(path, f"{manifest.sha256}\n")
@@ -477,7 +519,9 @@ class WriterState:
                 self._remove(old)
 
     def _note(self, path: Path, text: str) -> None:
-        """Write a small file unless it exists. An agent and a maintainer on one host may write it at the same time."""
+        """Write a small file unless it already exists. An agent and a maintenance process on the same host may write it
+        concurrently.
+        """
         if file_status.exists(path):
             return
         with contextlib.suppress(errors.TargetExists):
@@ -487,8 +531,9 @@ class WriterState:
         pattern = re.compile(rf"point-{re.escape(cluster)}-{object_names.LINEAGE}-[0-9]{{16}}")
         found = []
         for path in self._files(pattern):
-            with contextlib.suppress(FileNotFoundError):  # another agent of this host has just removed it
-                # Sorted by age, not by name, because the newest may belong to another lineage.
+            with contextlib.suppress(FileNotFoundError):  # Another agent on this host may have just removed the file.
+                # Sort by modification time rather than by name, because the newest file may belong to a different
+                # lineage.
                 found.append((path.stat().st_mtime_ns, path.name, path))
         return [path for _, _, path in sorted(found)]
 
@@ -533,10 +578,11 @@ class WriterState:
 
 
 class StateOfCopy(WriterState):
-    """The state of a copy that `backstay copy` has made. It is separate, because a copy may be older than its original.
+    """This host's state for a repository copy created by `backstay copy`. It is kept separately because the copy may
+    lag behind the original.
 
-    Every command uses it for that location, so the copy can take over. The keys, and what is known about the content of both, stay
-    with the original.
+    All commands use this state for that location, so that the copy can take over from the original. Keys, and
+    information that applies to both repositories, stay in the original's state.
     """
 
     def __init__(self, original: WriterState, location: str) -> None:
@@ -578,31 +624,38 @@ class StateOfCopy(WriterState):
         self._original.lend_epochs(repository)
 
     def see_trust(self, repository: Repository) -> None:
-        """A copy may lack the trust document that has revoked a key. Then it takes no backup until it is repaired."""
+        """Record the trust document, after checking that it is not older than the original repository's. An outdated
+        repository may be missing a key revocation, so it does not accept backups until it is repaired.
+        """
         self._original._require_trust(repository)
         super().see_trust(repository)
 
     @property
     def has_backups(self) -> bool:
-        """Whether this host has made backups in the copy."""
+        """Whether this host has written backups directly to the copied repository."""
         return bool(self._files(_POINT))
 
     def last_backups(self, cluster: str) -> LastBackups:
-        """Until the first backup in the copy, these begin with the last one that was copied."""
+        """Return the fingerprints of the last backups in the copied repository. Until a backup is written there, they
+        start from the last backup that was copied.
+        """
         destination = f"{self._original.directory.name} {self.directory.name}"
         state = self._original.directory.parent
         return LastBackups(state, cluster, destination, self._disk, inherit=lambda: self._last_copied(cluster))
 
     def see_copy(self, source: WriterState, catalogue: Catalogue) -> None:
-        """Remember the newest backups of the copy. If they are missing later, somebody has rolled the copy back."""
+        """Record the newest manifests in the copied repository so that a later rollback can be detected."""
         for lineage in catalogue.lineages:
             if lineage.head is not None:
                 self.see(lineage.head)
-        with contextlib.suppress(errors.BackstayError):  # then one backup more stays in the copy, if it ever takes over
+        # If this fails, the copied repository only retains one additional backup should it ever take over.
+        with contextlib.suppress(errors.BackstayError):
             self.remember_copied(source, catalogue.points)
 
     def remember_copied(self, source: WriterState, points: Sequence[Manifest]) -> None:
-        """Keep the fingerprint of the last of `points` that this host has made, so that the copy can get a proof for it."""
+        """Save the fingerprint of this host's last backup among `points`, so that the first backup written to the
+        copied repository can be compared with it.
+        """
         names = {point.id for point in points}
         for cluster in {point.cluster for point in points}:
             kept = self._copied(cluster)
@@ -623,7 +676,8 @@ class StateOfCopy(WriterState):
         lineage, _, sequence = last.id.partition("-")
         if any(own == lineage and head >= int(sequence) for own, head, _ in self.seen_manifests()):
             return last
-        return replace(last, id=f"{lineage}-0")  # the copy will give its id to another backup
+        # The backup was not copied, so the copied repository will reuse its ID for a different backup.
+        return replace(last, id=f"{lineage}-0")
 
 
 def _day_of(time: datetime) -> int:
@@ -631,9 +685,10 @@ def _day_of(time: datetime) -> int:
 
 
 def lock_file(path: Path, *, waits: bool = False) -> int | None:
-    """Lock `path` until the returned descriptor is closed. Returns None if the file cannot be locked, so that backups continue.
+    """Lock `path` and return a file descriptor that holds the lock until it is closed. Returns None if the file cannot
+    be opened, so that backups can continue.
 
-    Raises `RunAtWork` if another process has the lock, unless the caller `waits` for it.
+    Raises `RunAtWork` if another process holds the lock and `waits` is false.
     """
     try:
         descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
@@ -647,5 +702,5 @@ def lock_file(path: Path, *, waits: bool = False) -> int | None:
             "another backstay process is already running for this cluster", where=str(path.parent)
         ) from None
     except OSError:
-        pass  # a file system without locks: then nobody can hold one
+        pass  # The file system does not support locks, so no other process can hold one.
     return descriptor

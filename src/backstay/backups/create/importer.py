@@ -1,12 +1,13 @@
-"""Imports backup files: makes a point of each, with its original time, the oldest first.
+"""Import snapshot files as backups, oldest first, preserving their original timestamps.
 
-    plan      find the files and their times, leave out those that were imported before, and verify the others
-    run       open, verify and commit one file after the other; a bad file is reported and skipped
+`make_plan` finds the files and their timestamps, skips those already imported and verifies the rest. `run` opens,
+verifies and commits one file at a time, reporting and skipping bad files.
 
-If a file continues the history of the previous file, only new records are stored; otherwise a new lineage begins. Imported
-points never come between existing ones: older files get a separate lineage. An import can be repeated: it skips a file if
-the cluster has a point with the same time, even a marked one. If a sweep has deleted the point, the file is imported again.
-An import does not change the state of this host. If two imports run at once, one ends with an error.
+If a file continues the revision history of the previous file, only the new records are stored; otherwise a new lineage
+is started. Imported backups are never inserted between existing ones, so older files get a separate lineage. Imports
+can safely be repeated: a file is skipped if the cluster has a backup with the same timestamp, even one that is marked
+for deletion, but is imported again once that backup has been pruned. An import does not change this host's state. If
+two imports run concurrently, one of them fails.
 """
 
 import contextlib
@@ -52,7 +53,7 @@ _MARKED = "the retention policy has marked this backup for deletion; run `backst
 
 
 class Fate(Enum):
-    """The result for one file."""
+    """The import outcome for one file."""
 
     NEW = "to import"
     IMPORTED = "imported"
@@ -62,7 +63,7 @@ class Fate(Enum):
 
 @dataclass(frozen=True, slots=True)
 class ImportFile:
-    """One file, with its time, its compression or encryption, and its fate. `why` has the reason."""
+    """A file to import, with its timestamp, compression or encryption, and outcome (`fate`). `why` explains the outcome."""
 
     path: Path
     size: int
@@ -77,26 +78,30 @@ class ImportFile:
     base_reason: str = ""
     remote: BucketFile | None = None
     reason: str = ""
-    """A shorter form of `why`, without the path."""
+    """A shorter version of the explanation in `why`, without the file path."""
 
 
 @dataclass(frozen=True, slots=True)
 class ImportReport:
-    """All files, oldest first; `beside` are the other files in the folders."""
+    """The result of an import. `files` lists the backup files, oldest first, and `beside` lists the other files in the
+    same directories.
+    """
 
     files: tuple[ImportFile, ...]
     beside: tuple[Candidate, ...] = ()
     clusters: tuple[Cluster, ...] = ()
-    """The clusters of the new files, and of the newest file that is there already."""
+    """The clusters to which the new files and the newest previously imported file belong."""
 
     def count(self, fate: Fate) -> int:
-        """How many files have this fate."""
+        """Return the number of files with the given outcome."""
         return sum(file.fate is fate for file in self.files)
 
 
 @dataclass(frozen=True, slots=True)
 class ImportOptions:
-    """The options of an import. `zone` is for names without a time zone, `order` for dates such as 03-04-2024."""
+    """Options for an import. `zone` applies to file names without a time zone, and `order` resolves ambiguous dates
+    such as 03-04-2024.
+    """
 
     cluster: str
     sources: tuple[Path | BucketFolder, ...]
@@ -105,7 +110,9 @@ class ImportOptions:
 
 
 def make_plan(repository: Repository, options: ImportOptions, *, unpacking: Unpacking, now: datetime) -> ImportReport:
-    """Plan an import. Raises `SourceNotFound`, an error for a damaged catalogue, and the store's own errors."""
+    """Plan an import without writing to the repository. Raises `SourceNotFound`, or an error if the catalogue is
+    corrupt. Storage errors are propagated.
+    """
     planned = _planned(read_catalogue(repository).require_intact(), options, now)
     return _verified(planned, unpacking, lambda file, _store, _inspection: file)
 
@@ -113,10 +120,10 @@ def make_plan(repository: Repository, options: ImportOptions, *, unpacking: Unpa
 def _verified(
     planned: ImportReport, unpacking: Unpacking, use: Callable[[ImportFile, OpenedStore, Inspection], ImportFile]
 ) -> ImportReport:
-    """Verify each new file, and pass the good ones to `use`. A dry run differs from an import only in `use`."""
+    """Verify each new file and pass the valid ones to `use`. A dry run and a real import differ only in this callback."""
     present = [file for file in planned.files if file.fate is Fate.PRESENT] if planned.count(Fate.NEW) else []
     sorter = ClusterSorter()
-    for file in present[-1:]:  # shows whether the new files are of the same cluster as the imported ones
+    for file in present[-1:]:  # Read the last imported file to check whether the new files belong to the same cluster.
         with contextlib.suppress(*_BAD_FILE), _opened(file, unpacking) as (store, _):
             sorter.add(file.path, store)
     files = []
@@ -129,7 +136,7 @@ def _verified(
                 sorter.add(file.path, store, inspection.classification.index if inspection.classification else None)
                 files.append(use(file, store, inspection))
         except errors.SourceChanged:
-            raise  # the file is not bad, and a second run will take it
+            raise  # The file changed while being read but is not invalid, so a rerun will import it.
         except _BAD_FILE as problem:
             files.append(replace(file, fate=Fate.REFUSED, why=str(problem), reason=problem.why or problem.what))
     return ImportReport(tuple(files), planned.beside, sorter.clusters())
@@ -153,7 +160,7 @@ def _planned(catalogue: Catalogue, options: ImportOptions, now: datetime) -> Imp
             files.append(file)
             continue
         time = file.time
-        while time in taken:  # two files have the same time
+        while time in taken:  # Make the timestamp unique if two files have the same one.
             time += timedelta(seconds=1)
         taken.add(time)
         fate = Fate.PRESENT if time in there else Fate.NEW
@@ -162,13 +169,15 @@ def _planned(catalogue: Catalogue, options: ImportOptions, now: datetime) -> Imp
 
 
 def _require_utc_names(candidates: Iterable[Candidate], order: DateOrder | None) -> None:
-    """Raise `Usage` if a file is evidently named in local time. Earlier imports may have read it as UTC, so the user decides."""
+    """Raise `Usage` if a file name appears to contain a local time. The user must choose the time zone because an
+    earlier import may have interpreted the name as UTC.
+    """
     for candidate in candidates:
         if candidate.kind is not FileRole.BACKUP:
             continue
         path = candidate.path.absolute()
         changed = datetime.fromtimestamp(candidate.changed, UTC).replace(microsecond=0)
-        with contextlib.suppress(UnclearDate):  # the plan reports that file
+        with contextlib.suppress(UnclearDate):  # Files with ambiguous dates are reported in the plan.
             local = dated_locally(path, changed, order=order)
             if local is not None and local != dated_path(path, changed, order=order):
                 raise errors.Usage(
@@ -215,10 +224,10 @@ def run(
     entropy: Entropy,
     progress: Progress,
 ) -> ImportReport:
-    """Import the files.
+    """Import the files and return a report, which also lists the files that were rejected.
 
-    Bad files are in the report. Raises the errors of `make_plan` and of committing, `SigningKeyInvalid`, and `ImportOvertaken`
-    if another import makes the same points at the same time.
+    Raises `SigningKeyInvalid` if this host is not trusted, and `ImportOvertaken` if a concurrent import stores the same
+    backups. Planning and commit errors are propagated.
     """
     now = clock.now()
     writer = repository.trust.writer(key.public)
@@ -255,7 +264,7 @@ def run(
 
 @dataclass(frozen=True, slots=True)
 class ImportDestination:
-    """The cluster and the first lineage of the new points. `others` detects other imports."""
+    """The cluster and initial lineage for the imported backups. `others` detects concurrent imports."""
 
     cluster: str
     lineage: str
@@ -264,7 +273,9 @@ class ImportDestination:
 
 @contextlib.contextmanager
 def _opened(file: ImportFile, unpacking: Unpacking) -> Iterator[tuple[OpenedStore, Inspection]]:
-    """`file`, opened and verified. Files of a bucket are downloaded one at a time. Raises one of `_BAD_FILE`."""
+    """Open and verify `file`, downloading it first if it is in a bucket. Raises one of the errors in `_BAD_FILE` if it
+    is unusable.
+    """
     progress = unpacking.progress
     with contextlib.ExitStack() as stack:
         try:
@@ -313,7 +324,7 @@ def _import(
 
 
 def _lineage(repository: Repository, catalogue: Catalogue, cluster: str, time: datetime) -> str:
-    """The newest lineage of the cluster that ends before `time`; a new one if there is none."""
+    """Return the cluster's newest lineage that ends before `time`, or a new lineage ID if there is none."""
     ends = [
         lineage.head
         for lineage in catalogue.lineages
@@ -323,19 +334,18 @@ def _lineage(repository: Repository, catalogue: Catalogue, cluster: str, time: d
 
 
 # --- concurrent imports ---
+# Detect a concurrent import of the same backups.
 #
-# Detects another import that stores the same backups at the same time.
-#
-# Both imports may have found that the backups are missing. So each import checks again right before it commits, and once more if
-# another writer was faster. If both begin a new lineage, both choose the same id, so only one of them can create the first
-# manifest.
+# Two imports may both find that a backup is missing, so each checks again just before committing, and once more if
+# another writer commits first. If both start a new lineage, they derive the same ID, so only one of them can create the
+# first manifest.
 
 
 _LINEAGE_DIGITS = 16
 
 
 class OtherImports:
-    """Watches for manifests that appear from now on. Create it before the catalogue is read."""
+    """A detector for manifests written by concurrent imports. It must be created before the catalogue is read."""
 
     def __init__(self, repository: Repository, cluster: str) -> None:
         self._repository, self._cluster = repository, cluster
@@ -343,11 +353,11 @@ class OtherImports:
         self._times: set[datetime] = set()
 
     def refuse(self, time: datetime) -> None:
-        """Raise `ImportOvertaken` if somebody has stored a backup of the cluster with this time."""
+        """Raise `ImportOvertaken` if another process has stored a backup of the cluster with this timestamp."""
         appeared = self._listed() - self._known
         self._known |= appeared
         for lineage, sequence in appeared:
-            with contextlib.suppress(errors.BackstayError):  # an unreadable manifest is not a backup
+            with contextlib.suppress(errors.BackstayError):  # An unreadable manifest does not count as a backup.
                 manifest = read_manifest(self._repository, lineage, sequence, None)
                 if manifest.kind == BACKUP and manifest.cluster == self._cluster:
                     self._times |= {manifest.time} if is_authorized(self._repository, manifest) else set()
@@ -366,7 +376,9 @@ class OtherImports:
 
 
 def new_lineage(repository: Repository, catalogue: Catalogue, cluster: str, time: datetime) -> str:
-    """The id of a new lineage. Imports that read the same catalogue and begin with the same time get the same id."""
+    """Return the ID for a new lineage. The ID is deterministic, so concurrent imports with the same catalogue and start
+    time get the same one.
+    """
     taken = {lineage.id for lineage in catalogue.lineages}
     text = f"{repository.id} {cluster} {time.isoformat()}"
     while (found := hashlib.sha256(text.encode()).hexdigest()[:_LINEAGE_DIGITS]) in taken:

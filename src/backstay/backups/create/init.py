@@ -1,7 +1,8 @@
-"""Creates a repository: tests the storage, generates keys, and returns the secrets that the owner must keep on paper.
+"""Create a repository for `backstay init`: test the storage, generate keys and return the secrets that the owner must
+print and keep.
 
-Called by `backstay init`. At least two recipients can decrypt the backups; one of them is kept offline. The root key is
-kept offline too. It only signs the list of trusted writers and recipients.
+At least two recipients can decrypt the backups, and one of them is kept offline. The root key, which only signs the
+list of trusted hosts and recipients, is also kept offline.
 """
 
 import random
@@ -30,9 +31,11 @@ OPERATOR_LABEL = "operator"
 
 @dataclass(frozen=True, slots=True)
 class InitOptions:
-    """The owner's choices. Recipients are (label, text); the text is `age1...` or a key of a service (`crypto.key_services`).
+    """Options for creating a repository. Each recipient is a (label, key) pair, where the key is an `age1...` public
+    key or a key service reference (see `crypto.key_services`).
 
-    Offline recipients must be age keys, because a service is never offline. If there is a `passphrase`, it becomes a recipient too.
+    Offline recipients must be age keys because a key service is never offline. A `passphrase`, if given, is added as
+    another recipient.
     """
 
     writer_label: str
@@ -42,16 +45,16 @@ class InitOptions:
     plaintext: bool = False
     single_writer: bool = False
     inherited: tuple[TrustedRecipient, ...] = ()
-    """Recipients of another repository, which can read this one too."""
+    """Recipients from another repository that should also be able to read this one."""
     inherited_roots: tuple[str, ...] = ()
-    """Root keys of another repository, which count in this one too."""
+    """Root keys from another repository that this one should also trust."""
     kit: RecoveryKit | None = None
-    """The kit of the set-up. Without it, the repository gets a new one."""
+    """An existing recovery kit to use. If None, a new kit is generated."""
 
 
 @dataclass(frozen=True, slots=True)
 class Founded:
-    """A new repository and its new secrets. `recovery` is the recovery identity if one was generated."""
+    """A newly created repository and its secret keys. `recovery` is the recovery private key, if one was generated."""
 
     repository: Repository
     writer: SigningKey
@@ -61,24 +64,28 @@ class Founded:
 
     @property
     def kit(self) -> RecoveryKit:
-        """The keys that the owner must keep on paper."""
+        """The recovery kit with the keys that the owner must print and keep."""
         return RecoveryKit(self.root, () if self.recovery is None else (self.recovery,))
 
 
 def is_of_kit(recipient: TrustedRecipient) -> bool:
-    """Whether the identity of `recipient` is in a recovery kit: in the repository's own, or in that of another copy."""
+    """Check whether the recipient's private key is stored in a recovery kit, either this repository's or another repository's."""
     return recipient.offline and recipient.label.partition("-of-")[0] == RECOVERY_LABEL
 
 
 def as_inherited(recipient: TrustedRecipient, repository: str) -> TrustedRecipient:
-    """A recipient of `repository` for a further one, whose own kit needs the label `recovery`."""
+    """Prepare a recipient of `repository` for use in another repository. The `recovery` label is renamed because the
+    new repository needs it for its own kit.
+    """
     if recipient.label != RECOVERY_LABEL:
         return recipient
     return replace(recipient, label=f"{RECOVERY_LABEL}-of-{repository}")
 
 
 def new_recipient(label: str, public: str, *, offline: bool = False) -> TrustedRecipient:
-    """Parse a recipient, without asking its key service. Raises `RecipientInvalid`, and `Usage` for an invalid label."""
+    """Parse a recipient without contacting its key service. Raises `RecipientInvalid` for an invalid key and `Usage`
+    for an invalid label.
+    """
     require_label(label)
     public = public.strip()
     kind = recipient_type(public)
@@ -94,9 +101,10 @@ def new_recipient(label: str, public: str, *, offline: bool = False) -> TrustedR
 
 
 def require_answer(recipient: TrustedRecipient, services: KeyServices, entropy: Entropy) -> None:
-    """Let the key service of `recipient` wrap random bytes, so that a mistake shows before any backup depends on it.
+    """Test the recipient's key service by wrapping random bytes, so that a misconfiguration is detected before any
+    backup depends on it.
 
-    Raises `KeyServiceFailed`, `KeyServiceDenied`.
+    Raises `KeyServiceFailed` or `KeyServiceDenied` if the test fails.
     """
     if recipient.is_service:
         services.recipient(recipient.type, recipient.public).wrap(
@@ -105,9 +113,9 @@ def require_answer(recipient: TrustedRecipient, services: KeyServices, entropy: 
 
 
 def planned_recipients(options: InitOptions, entropy: Entropy) -> tuple[list[TrustedRecipient], AgeIdentity | None]:
-    """The recipients of a new repository, and the recovery identity if one must be made.
+    """Return the recipients for a new repository, and the recovery private key if one is needed.
 
-    Raises `RecipientInvalid`, and `Usage` for an invalid label, including the label of this host.
+    Raises `RecipientInvalid` for an invalid key, and `Usage` for an invalid recipient or host label.
     """
     require_label(options.writer_label)
     if options.plaintext:
@@ -135,9 +143,9 @@ def planned_recipients(options: InitOptions, entropy: Entropy) -> tuple[list[Tru
 def require_usable(
     store: BlobStore, options: InitOptions, clock: Clock, random_source: random.Random
 ) -> tuple[Finding, ...]:
-    """Test whether a repository can be created in `store`, and return what else the test found.
+    """Check that a repository can be created in `store`, and return any non-fatal findings.
 
-    Raises `RepositoryUnsafe`, `RepositoryExists`, and the errors of the storage.
+    Raises `RepositoryUnsafe` or `RepositoryExists` if it cannot. Storage errors are propagated.
     """
     probed = probe(store, clock, random_source)
     if probed.features.reads_ranges is Answer.NO:
@@ -165,10 +173,11 @@ def found(
     services: KeyServices | None = None,
     keep: Callable[[Founded], None] = lambda _: None,
 ) -> Founded:
-    """Create the repository. `keep` must store its keys durably; if that fails, the repository is not created.
+    """Create the repository. The `keep` callback must store its keys durably; if the callback fails, the repository is
+    not created.
 
-    Raises `RecipientsTooFew`, `RecipientInvalid`, `RepositoryUnsafe`, `RepositoryExists`, and the errors of the storage and
-    of key services.
+    Raises `RecipientsTooFew`, `RecipientInvalid`, `RepositoryUnsafe` or `RepositoryExists`. Storage and key service
+    errors are propagated.
     """
     recipients, recovery = planned_recipients(options, entropy)
     for recipient in recipients:

@@ -1,4 +1,6 @@
-"""The text of a recovery kit, which a person keeps on paper. It must be enough for a successor who knows nothing else."""
+"""Format and parse the recovery kit, which the operator keeps on paper. It must contain everything that a successor
+needs to recover the backups.
+"""
 
 import re
 import shlex
@@ -18,7 +20,9 @@ _LOCATION_LINE = re.compile(
 
 
 def kit_text(kit: RecoveryKit, owner: str, locations: Iterable[str], made: datetime) -> str:
-    """The kit of `owner`, such as "the backstay repository ID". It serves the repositories at these `locations`."""
+    """Return the recovery kit text for the repositories at `locations`. `owner` describes what the kit belongs to, for
+    example "the backstay repository ID".
+    """
     lines = [
         f"# Recovery kit of {owner}, made {made:%Y-%m-%d %H:%M} UTC",
         "# Print this file and store it away from the cluster. Anyone who has it can read every backup.",
@@ -32,7 +36,7 @@ def kit_text(kit: RecoveryKit, owner: str, locations: Iterable[str], made: datet
 
 
 def recovery_line(location: str, *, has_identity: bool = True) -> str:
-    """The comment with the command that recovers from `location`, on any machine."""
+    """Return the recovery kit comment that shows how to recover from `location` on any machine."""
     if not has_identity:
         return f"# The backups are at {location}"
     recover = suggest(OWN, "sudo backstay recover --from {} --identity THIS-FILE", location)
@@ -43,15 +47,17 @@ def recovery_line(location: str, *, has_identity: bool = True) -> str:
 
 
 def kit_locations(text: str) -> tuple[str, ...]:
-    """Return the locations in the `recovery_line`s of a kit."""
+    """Return the repository locations listed in a recovery kit."""
     locations: list[str] = []
     for found in _LOCATION_LINE.finditer(text):
-        with suppress(ValueError):  # a line that was typed from paper may have lost a quotation mark
+        with suppress(ValueError):  # A line that was retyped from paper may be missing a quotation mark.
             locations += [found["plain"]] if found["plain"] else shlex.split(found["quoted"])[:1]
     return tuple(locations)
 
 
 def with_location(text: str, line: str) -> str:
-    """Insert a `recovery_line` after the last one in the kit `text`. Raises `ValueError` if it has none."""
+    """Insert `line` after the last repository location in the recovery kit `text`. Raises `ValueError` if the kit does
+    not list any locations.
+    """
     *_, last = _LOCATION_LINE.finditer(text)
     return f"{text[: last.end()]}\n{line}{text[last.end() :]}"

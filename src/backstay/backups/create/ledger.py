@@ -1,4 +1,6 @@
-"""The `Ledger` of a repository: its manifests, signed holds and releases. `history.ledger` describes the methods."""
+"""The `Ledger` implementation for a repository, backed by its manifests, signed retention holds and releases. See
+`history.ledger` for the methods.
+"""
 
 import math
 from collections.abc import Collection, Iterator, Sequence
@@ -48,7 +50,7 @@ _CLOCKS_DIFFER = timedelta(hours=1)
 
 @dataclass
 class RepositoryLedger:
-    """The backups of `cluster` in `repository`, for the host with this `state`."""
+    """The backups of `cluster` in `repository`, as seen by the host whose local state is `state`."""
 
     repository: Repository
     state: WriterState
@@ -64,7 +66,9 @@ class RepositoryLedger:
         return stored_backups(read_catalogue(self.repository))
 
     def own_backups_since(self, known: Sequence[LastBackup]) -> Iterator[StoredBackup]:
-        """The newest backup of the host's series in each lineage that has grown, and later own ones without a series."""
+        """Yield this host's backups that are newer than `known`: in each lineage, the newest backup in the host's
+        comparison series, and any later ones that were not compared.
+        """
         if not self.state.has_signing_key():
             return
         own_key = self.state.signing_key().public
@@ -94,22 +98,26 @@ class RepositoryLedger:
         lineage = lineage_of(found.previous)
         previous = sequence_of(found.previous)
         earlier = [point for point in catalogue.points if point.lineage == lineage and point.id != new.id]
-        # Other hosts may have made later backups, of which this host cannot tell whether they come before the break.
+        # Include later backups from other hosts, because this host cannot determine whether they precede the history
+        # break.
         end = new.sequence if new.lineage == lineage else math.inf
         later = [point for point in earlier if previous < point.sequence < end]
-        # So may this host, while it could not write its state. The new backup makes the last of these count as compared.
+        # This host may also have taken backups while it could not write its state. Include the last of these, which the
+        # new backup makes appear as already compared.
         unremembered = [point.id for point in later if (point.writer, point.comparison) == (new.writer, NOT_COMPARED)]
         waiting = uncompared_points(self.repository, catalogue).union(unremembered[-1:])
         copies = [*self._previous(catalogue, found), *(point for point in later if point.id in waiting)] or earlier[-1:]
         return [LastCopy(point.id, point.lineage == lineage and point.sequence > previous) for point in copies]
 
     def measures(self, backup: StoredBackup) -> Measures:
-        """Only the number of keys: the revision in a manifest is encrypted."""
+        """Return the backup's key count from the audit log. The revision is omitted because it is encrypted in the manifest."""
         entries = (entry for entry in read_recent(self.repository, self.cluster, backup.time) if entry.keys is not None)
         return Measures(keys=next((entry.keys for entry in entries if entry.subject == backup.id), None))
 
     def counts_since(self, time: datetime) -> Iterator[KeyCount]:
-        """Only the present lineage of this host counts: the steps of a spare machine must not explain a loss in production."""
+        """Yield the key counts of the backups since `time`. Only this host's current lineage is included, so that a
+        spare machine's backups cannot explain away a loss in production.
+        """
         own = {lineage_of(last.id) for last in self.state.last_backups(self.cluster).read()[-1:]}
         with suppress(errors.BackstayError):
             for entry in read_recent(self.repository, self.cluster, time):
@@ -125,7 +133,9 @@ class RepositoryLedger:
         return name
 
     def is_new_host(self, found: Compared, name: str) -> bool:
-        """A host is not new if it has shared a lineage with the signer of `name`, or if a person has revoked that signer."""
+        """Check whether this host is unrelated to the host that signed backup `name`. Returns False if the two have
+        shared a lineage or if the operator has revoked the signer.
+        """
         own_key = self.state.signing_key().public
         backups = self.backups()
         signer = next((backup.signer for backup in backups if backup.id == name), None)
@@ -150,7 +160,9 @@ class RepositoryLedger:
     # --- holds and releases ---
 
     def known_breaks(self) -> KnownBreaks:
-        """None is known while a hold is damaged, so that a break is rather held twice."""
+        """Return the known history breaks. If a retention hold is corrupt, none are returned, because a duplicate hold
+        is better than a missing one.
+        """
         catalogue = read_catalogue(self.repository)
         with suppress(*DAMAGE):
             holds = read_break_holds(self.repository)
@@ -183,7 +195,7 @@ class RepositoryLedger:
     def hold(self, names: Sequence[str], broken: Break, found: Compared) -> None:
         points = list(map(self._manifest, names))
         if found.broken is not None and has_taken_over(new := self._manifest(found.new.id)):
-            points.append(new)  # it has the archive up to the break
+            points.append(new)  # Hold the new backup too, because it contains the archived changes up to the break.
         key = self.state.signing_key()
         put_break_hold(self.repository, points, broken.kind, key, now=self.clock.now(), entropy=self.entropy)
 
@@ -192,7 +204,11 @@ class RepositoryLedger:
             self._end(stored, _recovered(recovery), recovery.member)
 
     def record_return(self, hold: BreakHold, names: Sequence[str], new: LastBackup) -> None:
-        """A hold may have the last backups of several hosts. Each stores a release for its own, and the last one ends the hold."""
+        """Record that etcd again has the data of this host's held backups.
+
+        A retention hold can cover backups from several hosts. Each host stores a release for its own backups, and the
+        last host ends the hold.
+        """
         holds = self._open_by_id()
         if (stored := holds.get(hold.id)) is None:
             return
@@ -214,7 +230,9 @@ class RepositoryLedger:
         return read_manifest(self.repository, lineage_of(name), sequence_of(name), None)
 
     def _manifests_since(self, last: LastBackup) -> dict[str, list[int]]:
-        """The sequences that each lineage has got since `last`, newest first. No manifest is read for that."""
+        """Return the sequence numbers added to each lineage since `last`, newest first. This uses only the listing and
+        does not read any manifests.
+        """
         listed: dict[str, list[tuple[int, datetime]]] = {}
         since = last.time - _CLOCKS_DIFFER
         for blob in self.repository.store.list(object_names.MANIFESTS):
@@ -239,7 +257,9 @@ class RepositoryLedger:
         return [point.id for point in (*catalogue.points, *catalogue.expired)]
 
     def _previous(self, catalogue: Catalogue, found: Compared) -> list[Manifest]:
-        """The previous backup, or the one that a repair has stored in its place: it has the same time, in another lineage."""
+        """Return the previous backup, or the replacement that a repair stored for it, which has the same timestamp but
+        a different lineage.
+        """
         intact = [point for point in catalogue.points if point.id == found.previous]
         marked = [point for point in catalogue.expired if point.id == found.previous]
         ended = next((backup.time for backup in found.memory.remembered if backup.id == found.previous), None)
@@ -248,7 +268,7 @@ class RepositoryLedger:
         older = [point for point in self._points(catalogue) if point.id != found.new.id and point.time <= ended]
         if marked:
             return [point for point in older if point.time == marked[0].time] or marked
-        # Its manifest is lost too, so the host knows only when it had ended.
+        # The previous backup's manifest is also lost, so match by the time that this host recorded for it.
         newest = sorted(older, key=lambda point: point.time)[-1:]
         return [point for point in newest if point.lineage != lineage_of(found.previous)]
 

@@ -1,4 +1,4 @@
-"""Chooses the lineage of a new backup, by how it follows the last ones of this host."""
+"""Choose the lineage for a new backup, based on how it relates to this host's previous backups."""
 
 from collections.abc import Iterable
 from typing import NamedTuple
@@ -14,14 +14,16 @@ from backstay.repository.repository import Entropy, Repository
 
 
 class LineageChange(NamedTuple):
-    """Why a backup leaves the lineage of the last one; empty if nothing shows that it must. Without a `lineage`, it begins one."""
+    """A decision to switch to another backup lineage. `reason` is empty if no switch is needed. If `lineage` is empty,
+    a new lineage is started.
+    """
 
     reason: str = ""
     lineage: str = ""
 
 
 def lineage_change(found: Compared, repository_id: str, max_key_loss: float) -> LineageChange:
-    """Whether the new backup goes into another lineage than the last one."""
+    """Decide whether the new backup belongs in a different lineage from the last backup."""
     new = found.new
     last = found.last
     remembered = found.memory.remembered
@@ -35,7 +37,7 @@ def lineage_change(found: Compared, repository_id: str, max_key_loss: float) -> 
     def first_continued(backups: Iterable[LastBackup]) -> LastBackup | None:
         return next((older for older in backups if continues_whole(state, older.fingerprint(), max_key_loss)), None)
 
-    # A host whose disk was emptied may have joined its cluster again.
+    # A member whose disk was wiped may have rejoined its original cluster.
     may_be_back = found.has_left_history or (found.was_empty and not state.is_empty)
     left_behind = (older for older in reversed(remembered[:-1]) if lineage_of(older.id) != present)
     if may_be_back and (older := first_continued(left_behind)):
@@ -48,7 +50,8 @@ def lineage_change(found: Compared, repository_id: str, max_key_loss: float) -> 
     if found.has_left_history or is_recovered:
         return LineageChange(_why_left(state, last.state))
     if remembered and _has_other_id(last, new.cluster_id):
-        # Hosts take turns within a lineage. If they have split into two clusters, one of these would never be saved.
+        # Use a separate lineage for each cluster ID. Hosts take turns within a lineage, so after a split into two
+        # clusters, one cluster would otherwise never be backed up.
         own = first_continued(older for older in reversed(remembered) if not _has_other_id(older, new.cluster_id))
         lineage = lineage_of(own.id) if own else _shared_id(repository_id, new, present)
         return LineageChange("the etcd cluster ID has changed", lineage)
@@ -56,8 +59,9 @@ def lineage_change(found: Compared, repository_id: str, max_key_loss: float) -> 
 
 
 def first_lineage(repository: Repository, new: LastBackup, change: LineageChange, entropy: Entropy) -> str:
-    """The lineage for a writer that remembers no backup. Raises as `newest_lineage` does."""
-    if change.reason:  # an emptied etcd has the cluster id of the history that it has left
+    """Choose the lineage for a host that has no record of a previous backup. Propagates errors from `newest_lineage`."""
+    # Do not look up the lineage by cluster ID, because a wiped etcd keeps the ID of its former history.
+    if change.reason:
         return change.lineage or lineage_id(entropy(8), new.cluster_id)
     newest = newest_lineage(repository, new.cluster, new.cluster_id)
     recoveries = new.state.recoveries
@@ -67,7 +71,7 @@ def first_lineage(repository: Repository, new: LastBackup, change: LineageChange
 
 
 def _shared_id(repository_id: str, new: LastBackup, origin: str) -> str:
-    """All hosts of a cluster compute the same id, so that they go on sharing one lineage."""
+    """Derive a deterministic lineage ID so that all hosts of a cluster continue to share one lineage."""
     return lineage_id(f"{repository_id} {new.cluster} {origin}".encode(), new.cluster_id)
 
 

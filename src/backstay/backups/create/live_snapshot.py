@@ -1,4 +1,4 @@
-"""The sources of a backup: a proven snapshot of a running cluster, or a store that the user has named."""
+"""Backup sources: a verified snapshot of a running cluster, or a snapshot file or data directory specified by the user."""
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
@@ -28,35 +28,35 @@ lazy from backstay.telemetry.details import log_detail
 
 @dataclass(frozen=True, slots=True)
 class ReadCluster:
-    """A snapshot at `path`. `scratch` is a directory for temporary files, which is deleted with the snapshot."""
+    """A snapshot of a running cluster, stored at `path`. `scratch` is a temporary directory that is deleted with the snapshot."""
 
     path: Path
     saved: SaveReport
     described: Mapping[str, str]
     scratch: Path
     computing: Computing = field(default_factory=Computing)
-    """Computes the facts that every repository needs, once."""
+    """A cache of the results that are computed once and shared by all repositories."""
     newest_revision: Callable[[], int | None] = lambda: None
-    """Asks the cluster for the revision that it has now; None if it does not answer."""
+    """A callback that returns the cluster's current revision, or None if the cluster is unreachable."""
 
     @property
     def current(self) -> Answer:
-        """Whether the snapshot has the newest writes."""
+        """Whether the snapshot includes the latest writes."""
         return Answer.YES if self.saved.is_current else Answer.NO
 
     @property
     def differences(self) -> tuple[Finding, ...]:
-        """A warning for each member that has other data."""
+        """A warning for each member whose data is inconsistent with the majority."""
         return tuple(finding for finding in self.saved.findings if finding.code == MEMBER_OUTVOTED.code)
 
     def open(self) -> AbstractContextManager[OpenedStore]:
-        """Open the snapshot. Each copy does so in its own thread."""
+        """Open the snapshot. Each destination opens it separately, in its own thread."""
         return open_file(self.path)
 
 
 @dataclass(frozen=True, slots=True)
 class NamedStore:
-    """An open snapshot file or data directory, which nobody has inspected yet. The other fields are as in `ReadCluster`."""
+    """An open snapshot file or data directory that has not been inspected yet. See `ReadCluster` for the other fields."""
 
     store: OpenedStore
     scratch: Path
@@ -66,11 +66,11 @@ class NamedStore:
 
     @property
     def described(self) -> Mapping[str, str]:
-        """The description of the source that is stored with the backup."""
+        """A description of the source, which is stored with the backup."""
         return {"kind": "directory" if file_status.is_dir(self.store.path) else "file", "name": self.store.path.name}
 
     def open(self) -> AbstractContextManager[OpenedStore]:
-        """The store."""
+        """Return a context manager for the database, which is already open."""
         return nullcontext(self.store)
 
 
@@ -87,10 +87,11 @@ def read_cluster(
     progress: Progress,
     is_named: bool = False,
 ) -> Iterator[ReadCluster]:
-    """Save a snapshot, and close the connection. `is_named` as in `running_source`. Raises its errors, and those of saving.
+    """Take a snapshot of the cluster and close the connection. See `running_source` for `is_named`. Connection and
+    snapshot errors are propagated.
 
-    The snapshot is unencrypted, in memory or on the disk of `parent`. The file has no name, so it disappears with this process.
-    `state` is the state directory of this host; None if it must not change.
+    The snapshot is stored unencrypted in an anonymous file, in memory or on the file system of `parent`, so it
+    disappears when the process exits. `state` is this host's state directory, or None to leave the state unchanged.
     """
 
     def save(directory: Path, stack: ExitStack, sender: Endpoint | None) -> tuple[ChosenMember, SaveReport, Computing]:

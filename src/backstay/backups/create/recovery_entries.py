@@ -1,4 +1,6 @@
-"""A recovery leaves its id in etcd's data. So the first backup after it can record it, whichever command and host have made it."""
+"""Add recoveries to the audit log. A recovery writes its ID into etcd's data, so the next backup can log it regardless
+of which command or host performed it.
+"""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -17,14 +19,17 @@ from backstay.repository.repository import Repository
 def recovery_entries(
     repository: Repository, backup: Manifest, state: Fingerprint, remembered: Sequence[LastBackup]
 ) -> list[Entry]:
-    """Return an entry for each recovery since the last backup. `state` is that of the new `backup`.
+    """Return an audit log entry for each recovery since the last backup. `state` is the fingerprint of the new
+    `backup`.
 
-    A recovery that disappears from etcd's data is no evidence of a rollback, because a reverted machine has the same effect.
-    `recover --rollback` records itself.
+    A recovery ID that disappears from etcd's data is not logged as a rollback, because reverting a machine has the same
+    effect. `recover --rollback` writes its own entry.
     """
     if remembered:
         made = state.recoveries_since(remembered[-1].state)
-    else:  # a new host begins a lineage after a recovery
+    else:
+        # Without earlier backups, log the last recovery only if this backup starts a lineage, as a new host does after
+        # a recovery.
         made = list(state.recoveries[-1:]) if backup.sequence == 1 else []
     if not made:
         return []
@@ -33,7 +38,7 @@ def recovery_entries(
     except errors.BackstayError:
         return []
     if not remembered and not earlier:
-        return []  # in a repository that is new to this cluster, the recovery may be years old
+        return []  # The cluster is new to this repository, so the recovery could be years old.
     recorded = {entry.subject for entry in earlier if entry.kind is Kind.RECOVERY}
     entry = Entry(kind=Kind.RECOVERY, time=backup.time)
     return [_with_discarded(replace(entry, subject=one.member), one) for one in made if one.member not in recorded]
@@ -43,6 +48,6 @@ def _with_discarded(entry: Entry, recovery: RecoveryRecord) -> Entry:
     try:
         begin = datetime.fromisoformat(recovery.source_time)
         end = None if recovery.lost_seconds is None else begin + timedelta(seconds=recovery.lost_seconds)
-    except ValueError, OverflowError:  # the time is empty if nothing was discarded
+    except ValueError, OverflowError:  # The source time is empty if no writes were discarded.
         return entry
     return replace(entry, restored=begin, last_discarded=end)

@@ -1,7 +1,7 @@
-"""Connects the backups of a cluster that has got a new name in backstay.toml with those under its former name.
+"""Link the backups of a cluster that was renamed in backstay.toml to the backups under its former name.
 
-Each name has its own lineages and its own promise. Without this step, the former name would be late for ever, and a loss of data
-at the time of the renaming would go unnoticed.
+Each name has its own lineages and backup objectives. Without this step, the former name would be reported as overdue
+forever, and data lost at the time of the rename would go unnoticed.
 """
 
 import contextlib
@@ -21,9 +21,9 @@ from backstay.repository.retention.break_holds import open_breaks, put_break_hol
 
 
 def retire_former_names(repository: Repository, state: WriterState, settings: BackupSettings, entropy: Entropy) -> None:
-    """Compare the new backup of a cluster with the last one under each former name, and end the promise to that name.
+    """Compare a cluster's new backup with the last backup under each of its former names, and retire those names.
 
-    After an error, the next backup tries again.
+    Errors are ignored because the next backup tries again.
     """
     if settings.configured is None:
         return
@@ -50,9 +50,10 @@ def retire_former_names(repository: Repository, state: WriterState, settings: Ba
 
 
 def _has_come_back(repository: Repository, cluster: str, new_name: str) -> bool:
-    """Whether `cluster` has got a backup after it was taken for the former name of `new_name`.
+    """Check whether `cluster` was backed up again after being retired as a former name of `new_name`.
 
-    Then two configuration files may save one etcd under both names, and neither name must end the other.
+    If so, two configuration files may be backing up the same etcd under both names, and neither name should retire the
+    other.
     """
     entries = read_record(repository, cluster).entries
     ends = [entry.time for entry in entries if (entry.result, entry.subject) == (RETIRED, new_name)]

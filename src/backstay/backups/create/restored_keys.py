@@ -1,6 +1,7 @@
-"""Stores in a repository that the keys of a deletion are back, as `history.holds` has decided.
+"""Record in a repository that deleted keys have been restored, as determined by `history.holds`.
 
-A hold may have the last backups of several hosts. Each host stores a release for its own, and the hold ends when all have one.
+A retention hold can cover backups from several hosts. Each host stores a release for its own backups, and the hold ends
+once all of them are released.
 """
 
 from collections.abc import Mapping, Sequence
@@ -21,7 +22,7 @@ _RESTORED = "the keys that were deleted after this backup are back"
 
 
 class RepositoryDeletionHolds:
-    """The `DeletionHolds` of `cluster` in a repository. Raises the errors of the storage."""
+    """The `DeletionHolds` implementation for `cluster` in a repository. Storage errors are propagated."""
 
     def __init__(self, repository: Repository, state: WriterState, cluster: str, entropy: Entropy) -> None:
         self._repository = repository
@@ -55,7 +56,9 @@ class RepositoryDeletionHolds:
 def _replace_holds(
     repository: Repository, holds: list[Hold], state: WriterState, new: LastBackup, entropy: Entropy
 ) -> None:
-    """Replace `holds` with one that ends by itself. A host that may not delete backups leaves them as they are."""
+    """Replace `holds` with a single retention hold that expires automatically. Does nothing if this host is not allowed
+    to delete backups.
+    """
     key = state.maintaining_key()
     writer = repository.trust.writer(key.public)
     if writer is None or not writer.maintains:

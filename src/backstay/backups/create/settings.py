@@ -1,4 +1,4 @@
-"""The settings of a cluster's backups, and what a caller may add for a single one."""
+"""Settings that apply to all of a cluster's backups, and options for an individual backup."""
 
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field
@@ -19,37 +19,45 @@ USUAL_CLUSTER = "etcd"
 
 @dataclass(frozen=True, slots=True)
 class BackupSettings:
-    """What holds for every backup of a cluster in one copy, whoever makes it."""
+    """The settings for all backups of a cluster to one destination, regardless of which command takes them."""
 
     cluster: str
     root: Path = field(default_factory=machine.root)
-    """The root directory of the host that has the companions."""
+    """The root directory under which the host's control-plane files are found."""
     companions: tuple[str, ...] = ()
     companion_recipients: tuple[str, ...] = ()
     endpoints: tuple[str, ...] = ()
     cacert: Path | None = None
-    """With `endpoints`, it shows whether the cluster is that of this host."""
+    """The etcd CA certificate. It is used with `endpoints` to determine whether the cluster runs on this host."""
     keys_elsewhere: bool = False
     given_up: tuple[str, ...] = ()
     report_file: Path | None = None
-    """Where this host keeps the details of its last assessment."""
+    """The file in which this host stores the details of its last backup assessment."""
     lock: Policy | None = None
-    """If set, the storage locks new objects for as long as this policy may need them."""
+    """If set, new objects are locked in storage for as long as this retention policy may need them."""
     has_archive: bool = False
     keeps_changes: bool = False
-    """Whether the runs of a timer keep the archive, instead of a service."""
+    """Whether changes are archived by timer-triggered runs instead of by a service."""
     max_key_loss: float = MAX_KEY_LOSS
     counts_elsewhere: CountsSince = lambda _: ()
-    """The counts of keys in the other copies of the cluster."""
+    """A callback that returns the etcd key counts recorded at the cluster's other destinations."""
     settle_accepted: Callable[[Sequence[Finding]], Sequence[Finding]] = lambda findings: findings
-    """Ends those of a copy's losses that a person has accepted while the copy was away. Returns the other findings."""
+    """A callback that resolves the data loss findings that the operator acknowledged while this destination was
+    unavailable, and returns the remaining findings.
+    """
     configured: Collection[str] | None = None
-    """The names of all clusters in backstay.toml; None if they are unknown. Any other name of this etcd is a former one."""
+    """The names of all clusters in backstay.toml, or None if unknown. Any other name used for this etcd is treated as a
+    former name.
+    """
     locations: tuple[str, ...] = ()
-    """Those of all copies in backstay.toml. The archive and extra backups leave room for the ones on their disk."""
+    """The locations of all destinations in backstay.toml. Archiving and extra backups leave enough free space for the
+    destinations on the same disk.
+    """
 
     def read_companions(self) -> tuple[CompanionSet | None, tuple[Finding, ...]]:
-        """Read the files. A missing one is only a finding: a backup without it is better than none."""
+        """Read the control-plane files. A missing file is reported as a finding rather than an error, because an
+        incomplete backup is better than none.
+        """
         if not self.companions:
             return None, ()
         return collect_available(self.root, self.companions, self.companion_recipients)
@@ -57,23 +65,25 @@ class BackupSettings:
 
 @dataclass(frozen=True, slots=True)
 class BackupOptions:
-    """What is special about one backup."""
+    """Options for a single backup."""
 
     taken: datetime | None = None
-    """The time of the point; the default is now."""
+    """The backup's timestamp. Defaults to the current time."""
     began: datetime | None = None
-    """When the reading of the source began, if that is not the time of the point."""
+    """The time at which reading the source started, if it differs from the backup's timestamp."""
     tags: tuple[str, ...] = ()
     full_because: str = ""
-    """Why the backup must use no file of earlier ones."""
+    """The reason why this must be a full backup that does not reuse existing files."""
     differs: str = ""
-    """Why etcd does not continue the last backup, if the caller knows that already."""
+    """The evidence that etcd's history has diverged from the last backup, if the caller has already found some."""
     waits_for_archive: bool = True
-    """False while the archive waits for this backup."""
+    """Whether to wait for the change archive to catch up. False when archiving is itself waiting for this backup."""
     is_extra: bool = False
-    """Whether it only saves etcd's history after an accident. It stays for seven days, and replaces no scheduled backup."""
+    """Whether this is an extra backup, taken to preserve etcd's history after an incident. It is retained for seven
+    days and does not replace a scheduled backup.
+    """
 
     @property
     def rule(self) -> BaseRule:
-        """When the backup is a full one."""
+        """The rule that determines when a full backup is taken."""
         return BaseRule(is_readable=True, forced=self.full_because)

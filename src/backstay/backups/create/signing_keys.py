@@ -1,10 +1,12 @@
-"""Gives this host a signing key that the repository trusts: a first one (`backstay admit`), or the next one (`recipient rotate`).
+"""Provide this host with a signing key that the repository trusts, either initially (`backstay admit`) or by rotation
+(`recipient rotate`).
 
-    1  prepare the key in the state directory; it is not used yet
-    2  store a trust document that names it
-    3  activate it
+1. Stage the new key in the state directory without using it.
+2. Store a trust document that lists the key.
+3. Activate the key.
 
-After an error in step 2 the prepared key is dropped, and after an interruption the next backup activates it.
+If step 2 fails, the staged key is not activated. If the process is interrupted after step 2, the next backup activates
+it.
 """
 
 import itertools
@@ -23,11 +25,11 @@ from backstay.repository.trust.revocation import put_revocation
 from backstay.repository.trust.update import plan_revocation, put_trust
 
 _KEPT_OF_LABEL = 70
-"""The label of a replaced key is cut to this many characters, to leave room for the text that is appended."""
+"""The length to which a replaced key's label is truncated, to leave space for the suffix."""
 
 
 class KeyPlan(NamedTuple):
-    """The new key, its entry in the trust document, and the revoked entry of the key that it replaces."""
+    """A planned signing key, with its trust document entry and the revoked entry of the key that it replaces."""
 
     key: SigningKey
     writer: TrustedWriter
@@ -35,7 +37,9 @@ class KeyPlan(NamedTuple):
 
 
 def admitted_writer(repository: Repository, state: WriterState) -> TrustedWriter | None:
-    """The entry of this host's key; None if it has no key that the repository still trusts."""
+    """Return the trust document entry for this host's signing key, or None if the repository does not currently trust
+    this host.
+    """
     state.settle(repository)
     known = repository.trust.writer(state.signing_key().public) if state.has_signing_key() else None
     return known if known is not None and known.revoked is None else None
@@ -44,13 +48,15 @@ def admitted_writer(repository: Repository, state: WriterState) -> TrustedWriter
 def plan_admission(
     repository: Repository, label: str, *, may_number: bool, is_maintainer: bool, entropy: Entropy
 ) -> KeyPlan:
-    """Plan a new key; see `new_writer`."""
+    """Generate a new signing key and its trust document entry. See `new_writer` for the parameters."""
     key = SigningKey(entropy(SEED_SIZE))
     return KeyPlan(key, new_writer(repository, key.public, label, may_number=may_number, is_maintainer=is_maintainer))
 
 
 def new_writer(repository: Repository, key: str, label: str, *, may_number: bool, is_maintainer: bool) -> TrustedWriter:
-    """The entry for a public key with the name `label`. With `may_number`, a name that is taken gets a number. Raises `Usage`."""
+    """Create the trust document entry for a public key named `label`. If the name is taken, a number is appended if
+    `may_number` is true; otherwise `Usage` is raised.
+    """
     labels = {writer.label for writer in repository.trust.writers}
     if label in labels and not may_number:
         raise errors.Usage(
@@ -63,13 +69,15 @@ def new_writer(repository: Repository, key: str, label: str, *, may_number: bool
 
 
 def free_label(label: str, taken: Collection[str]) -> str:
-    """`label`, with a number if it is taken. Raises `Usage`."""
+    """Return `label`, with a number appended if it is already taken. Raises `Usage` if the label is invalid."""
     numbered = itertools.chain([label], (f"{label}-{number}" for number in itertools.count(2)))
     return require_label(next(name for name in numbered if name not in taken))
 
 
 def plan_rotation(repository: Repository, state: WriterState, entropy: Entropy) -> KeyPlan:
-    """Plan the next key of this host, with the same name and role. Raises `SigningKeyInvalid`."""
+    """Plan the rotation of this host's signing key, keeping its name and role. Raises `SigningKeyInvalid` if the
+    current key is not trusted.
+    """
     own = repository.trust.writer(state.signing_key().public)
     if own is None or own.revoked is not None:
         raise errors.SigningKeyInvalid(
@@ -84,7 +92,9 @@ def plan_rotation(repository: Repository, state: WriterState, entropy: Entropy) 
 def put_key(
     repository: Repository, state: WriterState, root: SigningKey, plan: KeyPlan, *, now: datetime, entropy: Entropy
 ) -> None:
-    """Carry out `plan`. Raises the errors of `put_trust` and of the state directory."""
+    """Add the planned signing key to the repository and activate it. Errors from `put_trust` and the state directory
+    are propagated.
+    """
     state.prepare(plan.key)
     if plan.replaced is None:
         put_trust(repository, root, now=now, writers=(*repository.trust.writers, plan.writer))

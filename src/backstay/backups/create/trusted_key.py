@@ -1,4 +1,4 @@
-"""Checks that a repository trusts the signing key of this host."""
+"""Check that a repository trusts this host's signing key."""
 
 from backstay import errors
 from backstay.backups.create.host_state import WriterState
@@ -8,7 +8,7 @@ from backstay.repository.repository import Repository
 
 
 def trusted_key(repository: Repository, state: WriterState) -> SigningKey:
-    """The key of this host. Raises `SigningKeyInvalid` or `WriterRevoked` if the repository does not trust it."""
+    """Return this host's signing key. Raises `SigningKeyInvalid` or `WriterRevoked` if the repository does not trust it."""
     state.settle(repository)
     key = state.signing_key()
     writer = repository.trust.writer(key.public)

@@ -1,12 +1,13 @@
-"""Notices deleted namespaces and definitions, which take other objects along, and mass deletions. It only reads etcd.
+"""Detect mass deletions and the deletion of namespaces and CRDs, which cascades to other objects. This package only
+reads from etcd.
 
-changes      what etcd has changed since the last look
-inventory    the namespaces and definitions that exist, and which of them have gone
-contents     the objects that one of them had, and which of these are still missing
-log          the record of each deletion, with its last saved state
-look         one look at etcd, which brings the log up to date
-summary      the one answer to "what was deleted?", for `status`, `kube lost`, the console and the notice
-last_states  gives the warning about a mass deletion the state of its record
+    changes      reads the keys that changed since the last check
+    inventory    tracks which namespaces and CRDs exist and which were deleted
+    contents     finds the objects of a deleted namespace or CRD, and which are still missing
+    log          records each deletion and where the data from before it is saved
+    look         checks etcd once and updates the log
+    summary      summarises deletions for `status`, `kube lost`, the console and notices
+    last_states  adds the last restore point before a mass deletion to its warning
 
-`backups.agent.extra_backup` finds that state in the archive, or saves it.
+`backups.agent.extra_backup` finds the data from before a deletion in the change archive, or saves it.
 """

@@ -1,7 +1,7 @@
-"""The keys that etcd has changed since the last look.
+"""Read the keys that have changed in etcd since the last check.
 
-A request for a range makes etcd read all its values, whatever the filter is. A watch makes it read only the changed ones. Where
-this run's archive has read them already, it passes them on, and only the rest is watched.
+A range request makes etcd read every value in the range regardless of filters, whereas a watch reads only the changed
+ones. Changes that this run has already read for archiving are reused, and a watch is opened only for the rest.
 """
 
 import threading
@@ -19,15 +19,17 @@ from backstay.formats.mvcc import decode_key_value
 from backstay.repository.records import StoredRecord
 
 _HEARTBEATS = tuple(prefix + name for prefix in KUBERNETES_PREFIXES for name in (b"leases/", b"events/"))
-"""Most changes are of these keys, and none of them matters here."""
+"""The key prefixes of Leases and Events, which account for most changes and are irrelevant to deletion detection."""
 _MOST_REVISIONS = 100_000
-"""etcd reads a whole backlog into its memory. Beyond this, a list of the namespaces costs less."""
+"""The maximum backlog to read with a watch. etcd loads the whole backlog into memory, so listing the namespaces is
+cheaper beyond this limit.
+"""
 _WAIT_SECONDS = 5.0
 _POLL_SECONDS = 0.01
 
 
 class Change(NamedTuple):
-    """One write. As in etcd, `version` is 1 for a creation, and 0 for a deletion."""
+    """A single write to a key. As in etcd, `version` is 1 for a creation and 0 for a deletion."""
 
     revision: int
     key: bytes
@@ -35,7 +37,7 @@ class Change(NamedTuple):
 
 
 class Changes:
-    """The changes after the revision `since`, as far as they were read."""
+    """The changes after revision `since` that have been read so far."""
 
     def __init__(self, since: int) -> None:
         self._since = since
@@ -44,18 +46,19 @@ class Changes:
         self._lock = threading.Lock()
 
     def add_archived(self, records: Sequence[StoredRecord]) -> None:
-        """Take whole revisions in their order. The archive of each repository calls this from its own thread."""
+        """Add complete revisions, in order. Thread-safe, because each repository's archiver calls this from its own thread."""
         if records:
             wanted = (record for record in records if not record.key.startswith(_HEARTBEATS))
             changes = (Change(one.main, one.key, decode_key_value(one.value).version) for one in wanted)
             self._add(changes, records[0].main, records[-1].main)
 
     def up_to(self, client: Client, revision: int) -> list[Change] | None:
-        """All changes up to `revision`; None after a gap. Raises the client's errors."""
+        """Return all changes up to `revision`, or None if there is a gap. Client errors are propagated."""
         if revision < self._since or revision - self._until > _MOST_REVISIONS:
             return None
         if self._until < revision:
-            with suppress(errors.RevisionCompacted, errors.EventsWrong):  # a restore may have raised the revision
+            # A restore may have bumped the revision, leaving a gap.
+            with suppress(errors.RevisionCompacted, errors.EventsWrong):
                 self._watch(client, self._until, revision)
         return [change for change in self._found if change.revision <= revision] if self._until >= revision else None
 
@@ -66,8 +69,11 @@ class Changes:
                 self._until = last
 
     def _watch(self, client: Client, after: int, revision: int) -> None:
-        """Watch all keys: each revision changes one, so the end is known without asking for the progress."""
-        client.kv.range(FIRST_KEY, revision=after, count_only=True)  # a watch may miss the deletions at a compaction
+        """Read the changes up to `revision` by watching all keys. Every revision changes at least one key, so no
+        progress request is needed to detect the end.
+        """
+        # Fail if the start revision is compacted, because a watch can miss deletions at the compact revision.
+        client.kv.range(FIRST_KEY, revision=after, count_only=True)
         deadline = time.monotonic() + _WAIT_SECONDS
         with Watch.of_etcd(client, after + 1) as watch:
             while watch.taken < revision and time.monotonic() < deadline:

@@ -1,4 +1,6 @@
-"""Finds the objects of a deleted namespace or definition: those that `kube restore` would create, as far as keys show that."""
+"""Find the objects that belonged to a deleted namespace or CRD. These are the objects that `kube restore` would
+recreate, as far as their keys show.
+"""
 
 from collections.abc import Collection, Iterable, Iterator
 
@@ -11,7 +13,7 @@ from backstay.history.fingerprint import KeyTable, is_workload, key_hash, resour
 
 
 def contents_in_etcd(client: Client, deletion: Deletion, revision: int) -> Contents:
-    """The contents at a revision of etcd's history. Raises the errors of the client."""
+    """Return the objects that the deleted namespace or CRD had at `revision` in etcd. Client errors are propagated."""
     resources = _resources(client, deletion, revision) if deletion.is_namespace else [_defined_resource(deletion)]
     directories = {_directory(deletion, resource) for resource in resources if resource != "events"}
     stored = _list(client, directories, revision)
@@ -26,12 +28,13 @@ def contents_in_etcd(client: Client, deletion: Deletion, revision: int) -> Conte
 
 
 def contents_in(table: KeyTable, deletions: Collection[Deletion]) -> dict[str, Contents]:
-    """The contents among the keys of `table`, by the key of each deletion."""
+    """Return the objects in `table` that belong to each deleted namespace or CRD, keyed by the deletion's etcd key."""
     by_namespace = {one.name: one for one in deletions if one.is_namespace}
     by_resource = {_defined_resource(one): one for one in deletions if not one.is_namespace}
     found: dict[str, list[tuple[int, str]]] = {deletion.key: [] for deletion in deletions}
     for hashed, folder in table.followed_keys(with_rollouts=True):
-        if folder.resource == "services/endpoints":  # a controller creates them, although they name no owner
+        # Skip Endpoints, which a controller recreates even though they have no owner reference.
+        if folder.resource == "services/endpoints":
             continue
         for deletion in filter(None, (by_namespace.get(folder.namespace), by_resource.get(folder.resource))):
             found[deletion.key].append((hashed, folder.resource))
@@ -46,12 +49,14 @@ def contents_in(table: KeyTable, deletions: Collection[Deletion]) -> dict[str, C
 
 
 def still_missing(client: Client, contents: Contents, revision: int) -> Contents:
-    """`contents` without the keys that are back at `revision`. Raises the errors of the client."""
+    """Return `contents` with the keys that exist again at `revision` removed from the missing list. Client errors are
+    propagated.
+    """
     return contents.without({key_hash(stored.key) for stored in _list(client, contents.directories, revision)})
 
 
 def _resources(client: Client, deletion: Deletion, revision: int) -> Iterator[str]:
-    """The resources that have keys. It reads one key of each, and skips the others."""
+    """Yield the resource types that have keys in etcd. Only one key is read per type, and the rest are skipped."""
     start = _prefix(deletion).encode()
     end = prefix_end(start)
     while found := client.kv.range(start, range_end=end, revision=revision, limit=1, keys_only=True).items:
@@ -68,7 +73,7 @@ def _list(client: Client, directories: Iterable[str], revision: int) -> Iterator
 
 
 def _keys_of_pods(client: Client, directories: Iterable[str], revision: int) -> Iterator[bytes]:
-    """The keys of the objects that go with a Pod. Only their values tell that."""
+    """Yield the keys of the objects that are owned by a pod. Their values must be read to determine this."""
     for directory in map(str.encode, directories):
         if not is_workload(resource_of(directory).decode()):
             for page in client.kv.range_pages(directory, revision=revision):
@@ -76,7 +81,7 @@ def _keys_of_pods(client: Client, directories: Iterable[str], revision: int) -> 
 
 
 def _defined_resource(deletion: Deletion) -> str:
-    """The objects of `widgets.example.com` are below `example.com/widgets`."""
+    """Return the key path of a CRD's objects, for example `example.com/widgets` for `widgets.example.com`."""
     plural, _, group = deletion.name.partition(".")
     return f"{group}/{plural}"
 

@@ -1,4 +1,6 @@
-"""The namespaces and definitions in a running etcd. They are listed only at first, and after a gap in the changes."""
+"""Track the namespaces and CRDs in a running etcd. They are listed in full only on the first check and after a gap in
+the observed changes.
+"""
 
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -17,11 +19,13 @@ DEFINITIONS = tuple(
     f"{prefix.decode()}apiextensions.k8s.io/customresourcedefinitions/" for prefix in KUBERNETES_PREFIXES
 )
 LONG_AGO = 0.0
-"""The time of a creation before the first look, if the value does not tell it. In doubt, a deletion is saved."""
+"""The creation time assumed for an object that predates the first check and has no readable timestamp. Treating it as
+old ensures that its deletion is backed up.
+"""
 
 
 class Item(NamedTuple):
-    """A namespace or a definition. `created` is in seconds since 1970."""
+    """A namespace or CRD. `created` is a Unix timestamp."""
 
     create_revision: int
     created: float
@@ -29,7 +33,9 @@ class Item(NamedTuple):
 
 
 class Inventory(NamedTuple):
-    """The `items` by their keys, at `revision`. This host has followed this history of etcd `since` a time."""
+    """The namespaces and CRDs at `revision`, keyed by etcd key. `since` is when this host started tracking the current
+    revision history.
+    """
 
     cluster_id: int
     revision: int
@@ -37,21 +43,22 @@ class Inventory(NamedTuple):
     items: Mapping[str, Item]
 
     def has_whole(self, key: str) -> bool:
-        """Whether `key` exists, and its deletion has not begun."""
+        """Check whether `key` exists and is not terminating."""
         return key in self.items and not self.items[key].is_terminating
 
 
 def present_header(client: Client) -> Header:
-    """The id and the newest revision of the cluster. Raises the client's errors."""
+    """Return a response header with the cluster ID and current revision. Client errors are propagated."""
     return client.kv.range(NAMESPACES[0].encode(), count_only=True).header
 
 
 def read_inventory(
     client: Client, header: Header, last: Inventory | None, changes: Sequence[Change] | None, now: float
 ) -> Inventory:
-    """The inventory at `header`. `changes` lead there from the `last` one, and are None after a gap.
+    """Return the inventory at the revision in `header`. `changes` are the changes since the `last` inventory, or None
+    if there was a gap.
 
-    If etcd was emptied or restored meanwhile, `since` is new. Raises the client's errors.
+    `since` is reset if etcd was wiped or restored in the meantime. Client errors are propagated.
     """
     if last is not None and last.cluster_id == header.cluster_id and last.revision <= header.revision:
         items: dict[str, Item] = {}
@@ -68,7 +75,9 @@ def read_inventory(
 
 
 def deleted_between(before: Inventory, after: Inventory) -> dict[str, Item]:
-    """What was whole `before`, and is gone, terminating or created again `after`. A restore of etcd is no deletion."""
+    """Return the items that were deleted, started terminating or were recreated between `before` and `after`. An etcd
+    restore is not treated as a deletion.
+    """
     if before.since != after.since:
         return {}
     deleted = {
@@ -84,12 +93,14 @@ def deleted_between(before: Inventory, after: Inventory) -> dict[str, Item]:
 
 
 def encode_inventory(inventory: Inventory) -> bytes:
-    """The content of its file."""
+    """Serialise the inventory to JSON."""
     return json.dumps(inventory._asdict(), separators=(",", ":")).encode()
 
 
 def decode_inventory(data: bytes) -> Inventory:
-    """The reverse of `encode_inventory`. Raises `ValueError`, `TypeError`, `LookupError` or `AttributeError`."""
+    """Parse the output of `encode_inventory`. Raises `ValueError`, `TypeError`, `LookupError` or `AttributeError` if
+    the data is invalid.
+    """
     value = json.loads(data)
     items = {key: Item(int(item[0]), float(item[1]), bool(item[2])) for key, item in value["items"].items()}
     return Inventory(
@@ -98,7 +109,7 @@ def decode_inventory(data: bytes) -> Inventory:
 
 
 def _first_items(client: Client, revision: int) -> Iterator[tuple[str, Item]]:
-    """The values of definitions are not read, because they can take a hundred megabytes."""
+    """List all namespaces and CRDs. CRD values are not read because they can total a hundred megabytes."""
     for directory in (*NAMESPACES, *DEFINITIONS):
         for page in client.kv.range_pages(directory.encode(), revision=revision, keys_only=directory in DEFINITIONS):
             yield from ((_key_of(stored), _item_of(stored, LONG_AGO)) for stored in page.items)
@@ -123,12 +134,13 @@ def _updated_items(
     if changes is not None:
         changed = {change.key for change in changes if change.key.startswith(start)}
         items = {key: item for key, item in known.items() if key.encode() not in changed} | dict(read(changed))
-        # A restored etcd may have counted past the last look. Counting reads no value.
+        # Cross-check the key count, because a restored etcd may already have passed the last revision seen. Counting
+        # does not read any values.
         if client.kv.range(start, range_end=prefix_end(start), revision=revision, count_only=True).count == len(items):
             return items
     listed = [one for page in client.kv.range_pages(start, revision=revision, keys_only=True) for one in page.items]
     unchanged = (_key_of(one) for one in listed if is_known(one) and one.mod_revision <= last.revision)
-    # A restore brings back what was terminating, with its old revisions.
+    # Re-read terminating items, because a restore brings them back with their old revisions.
     items = {key: known[key] for key in unchanged if not known[key].is_terminating}
     return items | dict(read(one.key for one in listed if _key_of(one) not in items))
 
@@ -146,5 +158,7 @@ def _key_of(stored: KeyValue) -> str:
 
 
 def _birth_of_cluster(items: Mapping[str, Item]) -> list[Item | None]:
-    """Nobody can delete kube-system through the API server."""
+    """Return the kube-system namespace entries, which identify the cluster because the API server does not allow them
+    to be deleted.
+    """
     return [items.get(f"{directory}kube-system") for directory in NAMESPACES]

@@ -1,4 +1,6 @@
-"""What a saved state lacks because of the deletions that a host knows. Every command that hands out a state asks here."""
+"""Warn when a restore point is missing objects because of deletions that this host knows about. Used by every command
+that reads data from a restore point.
+"""
 
 from collections.abc import Iterator, Sequence
 
@@ -14,7 +16,9 @@ from backstay.repository.repository import Repository
 def deletion_notices(
     deletions: Sequence[Deletion], points: Sequence[Manifest], point: Manifest, revision: int
 ) -> Iterator[str]:
-    """What the state at `revision` of `point` lacks and is still missing, and which of `points` has the state before that."""
+    """Yield a notice for each unresolved deletion that precedes `revision` of the backup `point`, naming the restore
+    point in `points` from before the deletion.
+    """
     whole = {one.id for one in points if one.lineage == point.lineage and not one.is_state_only}
     here = (one.saved_in([saved for saved in one.saved_states if saved.backup in whole]) for one in deletions)
     earlier = [one for one in here if one.state and (one.revision or revision) < revision]
@@ -27,7 +31,9 @@ def deletion_notices(
 
 
 def doubt_about_extra_backup(repository: Repository, point: Manifest, deletions: Sequence[Deletion]) -> str:
-    """The `extra_backup_warning`, unless `point` was made because all is back. Raises the errors of the storage."""
+    """Return the `extra_backup_warning` for `point`, unless the backup was taken because the deleted objects had been
+    restored. Storage errors are propagated.
+    """
     warning = extra_backup_warning(repository, point)
     if not warning or not deletions:
         return warning
@@ -40,7 +46,9 @@ def doubt_about_extra_backup(repository: Repository, point: Manifest, deletions:
 
 
 def has_saved_return(deletions: Sequence[Deletion], previous: int, revision: int) -> bool:
-    """Whether something came back between the backups of two revisions, and nothing else went since that return began."""
+    """Check whether deleted objects were restored between the backups at revisions `previous` and `revision`, and
+    nothing that was deleted since that deletion is still missing.
+    """
     back = [one for one in deletions if one.is_back and previous < (one.restored or 0) <= revision]
     if not back:
         return False

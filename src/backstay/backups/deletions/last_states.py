@@ -1,4 +1,6 @@
-"""Joins the warning about a mass deletion, which a backup has found, with the record that has its last saved state. Pure."""
+"""Match a mass deletion warning from a backup with the deletion log entry that has the last restore point before it.
+This module performs no I/O.
+"""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -10,22 +12,23 @@ from backstay.history.holds import LastState, LossFinding
 
 
 def records_of(event: Event, deletions: Sequence[Deletion]) -> list[Deletion]:
-    """The saved `deletions` that make up `event`. The first one has the state before it."""
+    """Return the saved deletions that make up `event`. The first one refers to the data from before the event."""
     if not event.backup.is_deletion:
         return []
     since = event.backup.since.timestamp()
-    until = event.backup.until.timestamp() + 1  # the name of a plain file has only whole seconds
+    until = event.backup.until.timestamp() + 1  # Add a second because plain-file names have one-second resolution.
     during = [one for one in deletions if one.saved_contents and since <= one.noticed and one.began_by < until]
     during.sort(key=lambda one: one.revision or 0)
     named = [one for one in during if one.is_namespace and one.name in event.namespaces]
-    # A fall may begin with an unrelated deletion, and only after a namespace has become Terminating.
+    # Prefer namespace deletions to drops in the key count, because a drop can start with an unrelated deletion and
+    # appears only after the namespace has become Terminating.
     massive = [one for one in during if one.massive_at and one.key != MANY_KEYS]
     falls = [one for one in during if one.key == MANY_KEYS]
     return named or massive or falls[-1:]
 
 
 def with_last_states(findings: Sequence[Finding], deletions: Sequence[Deletion]) -> tuple[Finding, ...]:
-    """`findings`, in which each mass deletion has the state of its record among `deletions`."""
+    """Return `findings` with each mass deletion annotated with the last restore point before it, taken from `deletions`."""
     changed: dict[Finding, Finding] = {}
     for event in find_events(findings):
         if records := records_of(event, deletions):

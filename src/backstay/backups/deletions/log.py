@@ -1,6 +1,7 @@
-"""What a host remembers about deleted namespaces and definitions, and about mass deletions. Times are in seconds since 1970.
+"""This host's log of deleted namespaces, deleted CRDs and mass deletions. Times are Unix timestamps.
 
-It has their names, but only hashes of the keys of their objects, and no values. Nothing of it reaches a repository.
+The log contains the names of namespaces and CRDs, but only hashes of their objects' keys and no values. It is never
+written to a repository.
 """
 
 from collections.abc import Collection, Sequence
@@ -10,78 +11,90 @@ from datetime import UTC, datetime, timedelta
 lazy from backstay.policy.deletions import ESTABLISHED
 
 MANY_KEYS = ""
-"""The `key` of a deletion that was found by the number of its keys."""
+"""The `key` of a mass deletion that was detected from a drop in the key count."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Contents:
-    """The objects that only a restore brings back, with the namespace or definition itself."""
+    """The objects of a deleted namespace or CRD that only a restore can bring back. `objects` includes the namespace or
+    CRD itself.
+    """
 
     objects: int
     directories: tuple[str, ...]
-    """The beginnings of their keys."""
+    """The etcd key prefixes of the objects."""
     missing: tuple[int, ...]
-    """The hashes of the keys that have not been back since. Workloads are left out: a finished Job never comes back."""
+    """The hashes of the keys that have not reappeared since the deletion. Workloads are excluded because a finished Job
+    is never recreated.
+    """
 
     def without(self, back: Collection[int]) -> Contents:
-        """These contents, after the keys with the hashes in `back` have returned."""
+        """Return a copy with the key hashes in `back` removed from `missing`."""
         return replace(self, missing=tuple(hashed for hashed in self.missing if hashed not in back))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SavedState:
-    """Where the state before a deletion is, and `until` when."""
+    """The location of the data from before a deletion. `until` is the time until which it is retained."""
 
     source: str
-    """The repository or plain file, as `kube restore` takes it."""
+    """The repository or plain file, in the form that `kube restore` accepts."""
     until: float
     backup: str = ""
-    """The id of the backup that has it, or that the archive follows. Empty for a plain file, and in the archive of 0.8.0."""
+    """The ID of the backup that contains the data, or on which the change archive is based. Empty for plain files and
+    for archive entries written by 0.8.0.
+    """
     is_file: bool = False
     is_archived: bool = False
     host: str = ""
-    """The host that has saved it, if it is another one."""
+    """The host that saved the data, or empty for this host."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Deletion:
-    """The deletion of the namespace or definition with this `key` in etcd, or of `MANY_KEYS`."""
+    """The deletion of the namespace or CRD with the etcd key `key`, or a mass deletion if `key` is `MANY_KEYS`."""
 
     key: str
     create_revision: int
     created: float
     noticed: float
     time: float | None = None
-    """When it began, if etcd's history has told that."""
+    """The time at which the deletion began, if it could be determined from etcd's history."""
     revision: int | None = None
-    """The last revision before it; None if etcd had compacted that."""
+    """The last revision before the deletion, or None if etcd had already compacted it."""
     massive_at: int | None = None
-    """The revision from which so many keys may be gone that a backup must count them, even if the archive has the state."""
+    """The revision from which the deletion may qualify as a mass deletion. A backup must then count the keys, even if
+    the change archive has the data.
+    """
     is_held: bool = False
-    """Whether the warning about a mass deletion names its state. Then it is not forgotten."""
+    """Whether a mass deletion warning refers to this deletion's restore point, in which case the entry is not removed
+    from the log.
+    """
     was_backed_up: bool = False
-    """Whether a scheduled or manual backup had this name. Only then are people told."""
+    """Whether a scheduled or manual backup contained this namespace or CRD. A notice is sent only if one did."""
     contents: Contents | None = None
     was_emptied: bool = False
-    """Whether its objects had gone first, as by `helm uninstall`. Then `contents` are those of the last backup."""
+    """Whether the objects were deleted before the namespace or CRD itself, for example by `helm uninstall`. If so,
+    `contents` is taken from the last backup.
+    """
     exists_again: bool = False
     is_by_restore: bool = False
-    """Whether `kube restore` has created it again, and no controller."""
+    """Whether the namespace or CRD was recreated by `kube restore` rather than by a controller."""
     restored: int | None = None
-    """The revision at which this host, which has saved it, first saw all of it again."""
+    """The revision at which all deleted objects were first seen again. It is set only on the host that saved the deleted data."""
     needs_backup: bool = False
-    """Whether a run must still save the state before it, or the `restored` one, or find out that another host has."""
+    """Whether the data from before the deletion (or at the `restored` revision) still has to be saved, by this host or another."""
     is_compacted: bool = False
-    """Whether etcd has forgotten that state since the deletion was noticed."""
+    """Whether etcd has compacted the revision to be saved since the deletion was detected."""
     attempts: int = 0
-    """How often etcd was read for it. A run that has reached no storage does not count."""
+    """The number of times that etcd was read to back up this deletion. Runs that could not reach any storage are not counted."""
     has_failed: bool = False
-    """Whether a run could not save it."""
+    """Whether an attempt to save the data from before the deletion has failed."""
     saved: SavedState | None = None
     also_saved: tuple[SavedState, ...] = ()
-    """The same state in other copies."""
+    """The other destinations that have the data from before the deletion."""
     told: tuple[str, ...] = ()
-    """A digest of each receiver that has got the notice, from any host."""
+    """The digests of the alert receivers that have been notified of this deletion by any host."""
 
     @property
     def name(self) -> str:
@@ -93,34 +106,38 @@ class Deletion:
 
     @property
     def began_by(self) -> float:
-        """The latest time at which it has begun. The clock of the API server may be ahead."""
+        """The latest time at which the deletion can have begun. It is capped at the detection time because the API
+        server's clock may be ahead.
+        """
         return min(self.time or self.noticed, self.noticed)
 
     @property
     def age(self) -> timedelta:
-        """How long it had existed."""
+        """The age of the namespace or CRD when its deletion was detected."""
         return timedelta(seconds=self.noticed - self.created)
 
     @property
     def is_back(self) -> bool:
-        """Whether it exists again with all its objects. An operator may have created only an empty one."""
+        """Whether the namespace or CRD exists again with all its objects. Existence alone is not enough because it may
+        have been recreated empty.
+        """
         return self.exists_again and self.contents is not None and not self.contents.missing
 
     @property
     def missing(self) -> int | None:
-        """How many of its objects are gone; None if that is unknown."""
+        """The number of objects that are still missing, or None if unknown."""
         if self.contents is None:
             return None
         return len(self.contents.missing) if self.exists_again else self.contents.objects
 
     @property
     def saved_contents(self) -> SavedState | None:
-        """Where its objects are known to be, at `revision`. Without that, a restore must search for them."""
+        """The location known to contain the deleted objects at `revision`. If None, a restore has to search for them."""
         return None if self.was_emptied else self.saved
 
     @property
     def state(self) -> str:
-        """The state before it, as --at takes it; empty if no repository is known to have it."""
+        """The restore point before the deletion, in `--at` syntax. Empty if no repository is known to contain it."""
         if self.saved is None or self.saved.is_file or self.was_emptied:
             return ""
         return f"{self.saved.backup}@{self.revision}" if self.saved.backup else str(self.revision)
@@ -134,12 +151,14 @@ class Deletion:
         return () if self.saved is None else (self.saved, *self.also_saved)
 
     def saved_in(self, states: Sequence[SavedState]) -> Deletion:
-        """This deletion with only these `states`. People are told the first."""
+        """Return a copy whose saved locations are `states`. The first location is the one shown to users."""
         return replace(self, saved=next(iter(states), None), also_saved=tuple(states[1:]))
 
     @property
     def deserves_notice(self) -> bool:
-        """Objects that a controller has created again are new ones: their volumes and databases may be empty."""
+        """Whether to send a notice for this deletion. Objects that a controller recreated do not count as restored,
+        because their volumes and databases may be empty.
+        """
         if self.is_by_restore and self.is_back:
             return False
         took_objects = self.contents is None or self.contents.objects > 1
@@ -149,7 +168,7 @@ class Deletion:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Fall:
-    """The number of users' keys has fallen by `keys` since `revision`, most recently in the look of this `time`."""
+    """A drop of `keys` in the number of user keys since `revision`. `time` is when a decrease was last observed."""
 
     revision: int = 0
     keys: int = 0
@@ -158,23 +177,29 @@ class Fall:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DeletionLog:
-    """The deletions, oldest first, and the times of the last day's extra backups, by any host, also of failed ones."""
+    """The deletion log: the deletions, oldest first, and the times of the extra backups that any host attempted in the
+    last 24 hours.
+    """
 
     deletions: tuple[Deletion, ...] = ()
     extra_backups: tuple[float, ...] = ()
     fall: Fall = Fall()
     unchanged: tuple[int, int] = (0, 0)
-    """The inventory of the first revision is also that of the second. It can be large, so it is written only if it changes."""
+    """A pair of revisions between which the inventory did not change. This avoids rewriting the inventory file, which
+    can be large.
+    """
 
     def age_of(self, deletion: Deletion) -> timedelta:
-        """The age that counts for the allowance. A namespace that was restored this week looks new, but is not.
+        """Return the age used for the extra backup quota. A recently restored namespace looks new, so the age of its
+        previous incarnation is used if that is greater.
 
-        That holds once: a pipeline that reuses the name of an old namespace would use up the allowance of the old ones.
+        Only one earlier deletion is considered, so that a CI pipeline that reuses an old namespace's name does not use
+        up the quota for old namespaces.
         """
         earlier = [one for one in self.deletions if one.key == deletion.key and one.noticed < deletion.noticed]
         return max(one.age for one in (*earlier[-1:], deletion))
 
 
 def as_time(seconds: float) -> datetime:
-    """A time of the log."""
+    """Convert a Unix timestamp from the deletion log to a UTC datetime."""
     return datetime.fromtimestamp(seconds, UTC)

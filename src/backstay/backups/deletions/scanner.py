@@ -1,4 +1,4 @@
-"""One look at a running etcd: what was deleted since the last one, and what is back."""
+"""Poll a running etcd for namespaces and CRDs that have been deleted or recreated since the previous poll."""
 
 import json
 import logging
@@ -41,13 +41,19 @@ lazy from backstay.sources.selection import Selection
 _log = logging.getLogger(__name__)
 
 _MOST_COUNTED = 20
-"""For so many deletions, one look counts the objects in etcd. The others get the count of the last backup: saving is urgent."""
+"""The maximum number of deletions whose objects are counted in etcd during one poll. Further deletions use the object
+count from the last backup, because backing up the deleted data is more urgent.
+"""
 _AGE_OF_FALL = timedelta(days=2)
-"""Its age for the allowance. A fall may be only of objects that Pods own, so it must not use up that of old namespaces."""
+"""The age assigned to a sharp drop in the key count when extra backups are rationed. The drop may consist only of
+objects owned by pods, so it must not use up the extra backups reserved for old namespaces.
+"""
 
 
 class DeletionWatch:
-    """The `inventory` and the `log` of one cluster on this host. They change only in memory until `store` is called."""
+    """Tracks one cluster's inventory of namespaces and CRDs and its deletion log on this host. Changes are kept in
+    memory until `store` is called.
+    """
 
     def __init__(self, state: Path, cluster: str) -> None:
         self._state = state
@@ -60,18 +66,23 @@ class DeletionWatch:
         self._changes = _changes_after(self.inventory)
 
     def add_archived(self, records: Sequence[StoredRecord]) -> None:
-        """Take the changes that an archive has read, so that the next look need not read them again."""
+        """Add changes that the archiver has already read, so that the next poll does not have to read them again."""
         if (changes := self._changes) is not None:
             changes.add_archived(records)
 
     def scan(self, client: Client, now: datetime, last_backup: datetime | None, max_key_loss: float) -> None:
-        """Read what has changed. `last_backup` is the newest scheduled one of any host. Raises the client's errors."""
+        """Read recent changes from etcd and update the inventory and the deletion log.
+
+        `last_backup` is the time of the newest scheduled backup taken by any host. Errors from the etcd client are
+        propagated.
+        """
         before = self.inventory
         header = present_header(client)
         changes = None if self._changes is None else self._changes.up_to(client, header.revision)
         after = read_inventory(client, header, before, changes, now.timestamp())
         deletions = list(self.log.deletions)
-        if before is None or before.since != after.since:  # their revisions belong to another history
+        # The logged revisions belong to a different revision history.
+        if before is None or before.since != after.since:
             deletions = [replace(deletion, needs_backup=False) for deletion in deletions]
             changes = None
         elif deleted := self._not_logged(deleted_between(before, after)):
@@ -87,20 +98,22 @@ class DeletionWatch:
         self._changes = _changes_after(after)
 
     def present(self, deletions: Iterable[Deletion]) -> list[Deletion]:
-        """The versions of `deletions` that the log has now."""
+        """Return the current deletion log entries that correspond to `deletions`."""
         wanted = {(deletion.key, deletion.noticed) for deletion in deletions}
         return [deletion for deletion in self.log.deletions if (deletion.key, deletion.noticed) in wanted]
 
     def update(self, changed: Sequence[Deletion]) -> None:
-        """Replace the deletions of the log by their `changed` versions."""
+        """Replace entries in the deletion log with the updated versions in `changed`."""
         new = {(deletion.key, deletion.noticed): deletion for deletion in changed}
         deletions = (new.get((deletion.key, deletion.noticed), deletion) for deletion in self.log.deletions)
         self.log = replace(self.log, deletions=tuple(deletions))
 
     def store(self) -> None:
-        """Write what has changed. Call this with the lock of the run. Raises the errors of writing.
+        """Write the deletion log and the inventory to disk if they have changed. The caller must hold the run lock.
+        Write errors are propagated.
 
-        The log comes first: after a kill between the two files, the next look finds the same deletions again.
+        The log is written first, so that if the process is killed between the two writes, the next poll detects the
+        same deletions again.
         """
         inventory = self.inventory
         is_news = inventory is not None and _is_news(inventory, self._stored_inventory)
@@ -113,7 +126,9 @@ class DeletionWatch:
             self._stored_inventory = inventory
 
     def _store_log(self) -> None:
-        """If only the position is lost, the next look reads more, and nobody needs to know."""
+        """Write the deletion log. A write error is ignored if only the read position would be lost, because the next
+        poll can read those changes again.
+        """
         if self.log == self._stored_log:
             return
         try:
@@ -127,7 +142,9 @@ class DeletionWatch:
     def _follow_fall(
         self, changes: Sequence[Change], now: datetime, max_key_loss: float
     ) -> tuple[Fall, list[Deletion]]:
-        """The fall after `changes`, and its record if it has just become too large."""
+        """Apply `changes` to the tracked drop in the key count. Return the updated drop, together with a new deletion
+        log entry if the drop has just exceeded the allowed key loss.
+        """
         before = self.log.fall
         steps = list(continue_fall(before, changes, now.timestamp()))
         fall = steps[-1][1] if steps else before
@@ -152,7 +169,10 @@ class DeletionWatch:
     def _marked_if_massive(
         self, new: list[Deletion], last_backup: datetime | None, max_key_loss: float
     ) -> list[Deletion]:
-        """Namespaces that go hours apart are no single fall, but their objects add up."""
+        """Mark the new deletions as a mass deletion if too many objects have been deleted since the last backup.
+
+        This detects namespaces that are deleted hours apart and therefore do not cause a single drop in the key count.
+        """
         since = LONG_AGO if last_backup is None else last_backup.timestamp()
         missing = sum(one.missing or 0 for one in (*self.log.deletions, *new) if one.noticed >= since)
         if missing <= self._allowed_loss(max_key_loss):
@@ -160,7 +180,7 @@ class DeletionWatch:
         return [replace(one, massive_at=one.revision + 1) if one.revision and one.missing else one for one in new]
 
     def _allowed_loss(self, max_key_loss: float) -> float:
-        """How many of the keys of the last backup may go."""
+        """Return the maximum number of keys that may be deleted, based on the key count of the last backup."""
         backup = self._last_backup()
         if backup is None or not backup.key_counts or max_key_loss >= 1:
             return math.inf
@@ -173,18 +193,18 @@ class DeletionWatch:
     def _with_contents(
         self, client: Client, deletions: Sequence[Deletion], last_backup: datetime | None
     ) -> Iterator[Deletion]:
-        """Find out which of them a backup had, and what was in those."""
+        """Yield the deletions, recording for each namespace or CRD whether it was backed up and which objects it contained."""
         table = self._keys_of_last_backup()
         hashes = set(table.hashes)
         in_backup = contents_in(table, [one for one in deletions if key_hash(one.key.encode()) in hashes])
         for number, deletion in enumerate(sorted(deletions, key=lambda one: one.created)):
-            # A creationTimestamp is rounded down to a second.
+            # `creationTimestamp` is rounded down to whole seconds.
             is_older = last_backup is not None and deletion.created + 1 <= last_backup.timestamp()
             if deletion.key not in in_backup and not is_older:
                 yield deletion
                 continue
             contents = backed_up = in_backup.get(deletion.key) if table.folders else None
-            # Without the mark of a beginning, the objects may have gone before that revision.
+            # Without a deletion timestamp, the objects may have been deleted before the recorded revision.
             is_exact = deletion.time is not None or contents is None
             if deletion.revision is not None and is_exact and number < _MOST_COUNTED:
                 with suppress(errors.RevisionCompacted):
@@ -206,29 +226,34 @@ class DeletionWatch:
 
 
 def read_log(state: Path, cluster: str) -> DeletionLog:
-    """What the last run has stored; empty if that cannot be read."""
+    """Return the deletion log saved by the previous run, or an empty log if it cannot be read."""
     return _read(StateDirectory(state).cluster(cluster).deletions, _decode_log) or DeletionLog()
 
 
 def is_remembered(deletion: Deletion, now: datetime) -> bool:
-    """Whether a deletion stays in the log."""
+    """Check whether a deletion should be kept in the deletion log."""
     is_current = deletion.is_held or now.timestamp() - deletion.noticed < EXTRA_KEPT.total_seconds()
     return is_current and (deletion.was_backed_up or deletion.needs_backup or deletion.saved is not None)
 
 
 def _changes_after(inventory: Inventory | None) -> Changes | None:
-    """None for the first look, and for an etcd without Kubernetes."""
+    """Return a tracker for the changes after the inventory's revision, or None on the first poll or if etcd contains no
+    Kubernetes data.
+    """
     return Changes(inventory.revision) if inventory is not None and inventory.items else None
 
 
 def _dated(client: Client, deleted: Mapping[str, Item], since: int, now: datetime) -> Iterator[Deletion]:
-    """The deletions, each with its beginning if etcd's history after the revision `since` has that."""
+    """Yield a `Deletion` for each deleted key, including when the deletion began if that is recorded in etcd's history
+    after revision `since`.
+    """
     source = LiveSource(client)
     compacted = source.compact_revision
     first_writes: dict[bytes, Record] = {}
     for directory in {key[: key.rindex("/") + 1] for key in deleted}:
         for record in source.records(Selection(prefix=directory.encode()), Revision(max(since, compacted) + 1)):
-            if record.revision.tombstone or is_terminating(record.item) is not False:  # an encrypted one may be
+            # An encrypted object may also be terminating.
+            if record.revision.tombstone or is_terminating(record.item) is not False:
                 first_writes.setdefault(record.item.key, record)
     for key, item in deleted.items():
         deletion = Deletion(
@@ -243,7 +268,9 @@ def _dated(client: Client, deleted: Mapping[str, Item], since: int, now: datetim
 
 
 def _followed(client: Client, deletion: Deletion, inventory: Inventory, changes: Sequence[Change] | None) -> Deletion:
-    """`deletion` with what has come back, and with what etcd has forgotten."""
+    """Return `deletion` updated to show which objects have been recreated and whether etcd has compacted the revision
+    to back up.
+    """
     if deletion.needs_backup and deletion.revision_to_save is not None:
         try:
             client.kv.range(b"\0", revision=deletion.revision_to_save, count_only=True)
@@ -263,13 +290,18 @@ def _followed(client: Client, deletion: Deletion, inventory: Inventory, changes:
         deletion = replace(deletion, contents=contents)
     has_backed_up = deletion.saved is not None and not deletion.saved.host and not deletion.saved.is_archived
     if deletion.is_back and (has_backed_up or deletion.is_held):
-        # The newest backup lacks these objects, and may have begun the warning about a mass deletion.
+        # Request another backup, because the newest one does not contain these objects and may have triggered the mass
+        # deletion warning.
         return replace(deletion, restored=inventory.revision, needs_backup=True, is_compacted=False, attempts=0)
     return deletion
 
 
 def _is_by_restore(client: Client, key: str, item: Item) -> bool:
-    """Whether the first version of an object has a field manager of `kube restore`. Later ones have the earlier managers back."""
+    """Check whether an object was created by `kube restore`.
+
+    The field managers of the object's first version are inspected, because later versions have the original field
+    managers again.
+    """
     try:
         first = client.kv.range(key.encode(), revision=item.create_revision).items
     except errors.RevisionCompacted:
@@ -279,7 +311,7 @@ def _is_by_restore(client: Client, key: str, item: Item) -> bool:
 
 def _is_news(inventory: Inventory, stored: Inventory | None) -> bool:
     if stored is None:
-        return bool(inventory.items)  # an etcd without Kubernetes gets no file
+        return bool(inventory.items)  # Do not create the file if etcd has no Kubernetes data.
     return inventory.since != stored.since or inventory.items != stored.items
 
 
@@ -298,10 +330,10 @@ def _read[Content](file: Path, decode: Callable[[bytes], Content]) -> Content | 
 
 
 def continue_fall(fall: Fall, changes: Iterable[Change], now: float) -> Iterable[tuple[int, Fall]]:
-    """The fall after each of the `changes` that creates or deletes a key of users, with the revision of that change.
+    """Yield the revision and the updated `Fall` for each change that creates or deletes a user key.
 
-    A fall is a drop in the number of keys, which may be the start of a mass deletion. A change does not show who owned a
-    deleted key, so a fall only triggers a backup, whose keys `history.key_loss` then counts.
+    A `Fall` is a drop in the number of keys, which may be the start of a mass deletion. A change does not show the
+    owner of a deleted key, so a drop only triggers a backup. `history.key_loss` then counts the keys in that backup.
     """
     for change in changes:
         if change.version > 1 or not is_counted(change.key, 0):
@@ -314,5 +346,7 @@ def continue_fall(fall: Fall, changes: Iterable[Change], now: float) -> Iterable
 
 
 def has_ended(before: Fall, after: Fall, now: float) -> bool:
-    """Whether a fall is over, because a look after a pause has found no further one."""
+    """Check whether a drop in the key count is over, because the count has recovered or has not fallen further for
+    `PAUSE_SECONDS`.
+    """
     return not after.keys or (after.keys <= before.keys and now - before.time > PAUSE_SECONDS)

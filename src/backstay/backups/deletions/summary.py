@@ -1,4 +1,4 @@
-"""The one answer to "which namespaces and definitions were deleted?", in words and commands. Pure."""
+"""Summarise deleted namespaces and CRDs for the user, with the commands to restore them. This module performs no I/O."""
 
 from collections import Counter
 from collections.abc import Collection, Sequence
@@ -12,22 +12,22 @@ from backstay.text.times import day_text, moment_text
 lazy from backstay.history.events import Event
 
 MOST_SHOWN = 3
-"""A screen about something else shows only the largest deletions."""
+"""The maximum number of deletions to show in output that is mainly about another topic. The largest deletions are shown."""
 _SAME_ACCIDENT_SECONDS = 60
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ListedDeletion:
-    """A deletion as people are told about it."""
+    """A deletion in the form in which it is reported to the user."""
 
     deletion: Deletion
     later: tuple[Deletion, ...] = ()
-    """The other definitions that the same accident has deleted."""
+    """The other CRDs that were deleted in the same incident."""
     source: str
     cluster: str
-    """Empty unless the command must name it."""
+    """The cluster name, or an empty string if the restore command does not need to specify it."""
     choice: Command
-    """The arguments of `kube restore` after its `source`, which choose the state and the objects."""
+    """The `kube restore` arguments that follow `source` and select the backup and the objects to restore."""
 
     @property
     def deletions(self) -> tuple[Deletion, ...]:
@@ -35,12 +35,12 @@ class ListedDeletion:
 
     @property
     def missing(self) -> int:
-        """How many objects are known to be gone."""
+        """The number of objects that are known to be missing."""
         return sum(deletion.missing or 0 for deletion in self.deletions)
 
     @property
     def restore(self) -> Command:
-        """The command that brings it back."""
+        """The command that restores the deleted objects."""
         return suggest(
             OWN,
             "backstay kube restore {}{}{}",
@@ -51,28 +51,28 @@ class ListedDeletion:
 
     @property
     def subject(self) -> str:
-        """Such as `namespace production`."""
+        """The kind and name of the deleted resource, such as `namespace production`."""
         if self.later:
             return f"CRD {self.deletion.name} and {counted(len(self.later), 'other')}"
         return f"{'namespace' if self.deletion.is_namespace else 'CRD'} {self.deletion.name}"
 
     @property
     def what(self) -> str:
-        """Such as `namespace production (41 objects)`."""
+        """The deleted resource with its object count, if known, such as `namespace production (41 objects)`."""
         counts = [deletion.contents.objects for deletion in self.deletions if deletion.contents is not None]
         return (
             self.subject if len(counts) < len(self.deletions) else f"{self.subject} ({counted(sum(counts), 'object')})"
         )
 
     def when(self, now: datetime) -> str:
-        """Such as `today at 14:07 UTC`."""
+        """Format the time of the deletion, for example `today at 14:07 UTC`."""
         time = as_time(self.deletion.began_by)
         day = "today" if time.date() == now.date() else f"on {day_text(time, now)}"
         verb = "detected " if self.deletion.time is None else ""
         return f"{verb}{day} at {time:%H:%M} UTC"
 
     def details(self, now: datetime) -> str:
-        """The sentences about what is back, and where its data is."""
+        """Describe whether the deleted resource has been recreated and whether its data is backed up."""
         deletion = self.deletion
         if not all(one.exists_again for one in self.deletions):
             return self._protection(now)
@@ -111,29 +111,29 @@ class ListedDeletion:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DeletionSummary:
-    """The deletions of the last seven days, the largest first. `not_compared` says why there may be more."""
+    """The deletions of the last seven days, largest first. If the list may be incomplete, `not_compared` contains the reason."""
 
     listed: tuple[ListedDeletion, ...]
     since: datetime
-    """Earlier deletions are unknown, or forgotten."""
+    """The start of the tracked period. Earlier deletions were either not observed or have expired from the log."""
     not_compared: str = ""
 
     def besides(self, events: Sequence[Event]) -> list[ListedDeletion]:
-        """The deletions that no warning about a mass deletion names."""
+        """Return the deletions that are not already mentioned in a mass deletion warning."""
         named = {name for event in events for name in event.namespaces}
         return [one for one in self.listed if one.deletion.name not in named]
 
     def besides_keys(self, keys: Collection[bytes]) -> list[ListedDeletion]:
-        """The deletions of something that is not among `keys`."""
+        """Return the deletions that include at least one key that is not in `keys`."""
         return [one for one in self.listed if any(deletion.key.encode() not in keys for deletion in one.deletions)]
 
     def within(self, namespace: str | None) -> DeletionSummary:
-        """Only the deletion of `namespace`; all if it is None."""
+        """Return the summary filtered to `namespace`, or unfiltered if `namespace` is None."""
         listed = (one for one in self.listed if namespace in (None, one.deletion.name))
         return replace(self, listed=tuple(listed))
 
     def limit(self, now: datetime) -> str:
-        """The sentence that says what this answer covers."""
+        """Return a sentence that states the period covered by the summary, or why the summary may be incomplete."""
         if self.not_compared:
             return f"The list of deleted namespaces may be incomplete: {self.not_compared}."
         return f"Namespace and CRD deletions have been tracked since {moment_text(self.since, now)} UTC."
@@ -142,9 +142,10 @@ class DeletionSummary:
 def list_deletions(
     deletions: Sequence[Deletion], source: str, cluster: str, *, with_undone: bool = False
 ) -> tuple[ListedDeletion, ...]:
-    """What a backup had and is still gone, the largest first. Of one name, only the deletion that has left the most missing.
+    """Return the deleted namespaces and CRDs that were backed up and are still missing, largest first.
 
-    `source` has the regular backups. `cluster` is empty unless commands must name it.
+    If a name was deleted several times, only the deletion with the most missing objects is listed. `source` is the
+    location of the regular backups. `cluster` is empty unless the restore commands must specify it.
     """
     counts = Counter(deletion.key for deletion in deletions)
     gone = (one for one in reversed(deletions) if one.was_backed_up and (with_undone or not one.is_back))
@@ -168,7 +169,9 @@ def list_deletions(
 
 
 def _accidents(deletions: Sequence[Deletion]) -> list[list[Deletion]]:
-    """Each namespace alone, and the definitions that went together, as those of one chart do."""
+    """Group deletions into incidents. Each namespace forms its own group, while CRDs that were deleted together, such
+    as those of one Helm chart, share a group.
+    """
     groups: list[list[Deletion]] = []
     definitions = (one for one in deletions if not one.is_namespace)
     for deletion in sorted(definitions, key=lambda one: (one.noticed, one.revision or 0)):
@@ -180,7 +183,7 @@ def _accidents(deletions: Sequence[Deletion]) -> list[list[Deletion]]:
 
 
 def _continues(accident: Sequence[Deletion], deletion: Deletion) -> bool:
-    """Whether the state before `accident` serves for `deletion` too."""
+    """Check whether `deletion` belongs to the incident `accident` and can be restored from the same revision."""
     first = accident[0]
     if (
         first.revision is None
@@ -193,7 +196,7 @@ def _continues(accident: Sequence[Deletion], deletion: Deletion) -> bool:
 
 
 def notice_text(listed: Sequence[ListedDeletion], host: str, now: datetime) -> str:
-    """The text of the one notice about these deletions. `host` sends it."""
+    """Return the text of a single notification that covers all listed deletions. `host` is the host that sends it."""
     lines = []
     for one in listed[:MOST_SHOWN]:
         saved = one.deletion.saved
@@ -217,7 +220,11 @@ def notice_text(listed: Sequence[ListedDeletion], host: str, now: datetime) -> s
 
 
 def _choice(accident: Sequence[Deletion], *, is_last: bool) -> Command:
-    """A restore finds the last accident by itself, with all that belongs to it. An earlier one needs the name of its state."""
+    """Return the `kube restore` arguments that select the objects deleted in an incident.
+
+    `kube restore` finds the most recent incident and all of its objects automatically. For an earlier incident, the
+    backup must be specified explicitly.
+    """
     deletion = accident[0]
     definitions = arguments(f"crd/{one.name}" for one in accident)
     objects = fragment(" -n {}", deletion.name) if deletion.is_namespace else fragment(" {}", definitions)

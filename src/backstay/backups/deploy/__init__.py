@@ -1,4 +1,4 @@
-"""Manifests and units that start `backstay run`: `kubernetes` and `systemd` create them from a `Deployment`.
+"""Generate Kubernetes manifests and systemd units that start `backstay run`.
 
-Nothing is applied, installed or started here.
+The `kubernetes` and `systemd` modules build them from a `Deployment`, without applying, installing or starting them.
 """

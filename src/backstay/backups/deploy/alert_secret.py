@@ -1,4 +1,4 @@
-"""The Kubernetes Secret with the secret alert receivers, to which backstay.toml in the ConfigMap refers."""
+"""The Kubernetes Secret that stores confidential alert receivers. The backstay.toml in the ConfigMap refers to this Secret."""
 
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
@@ -10,14 +10,14 @@ ALERTS = POD_SECRETS / "backstay-alerts"
 
 
 class AlertSecret(NamedTuple):
-    """The values of `alert` for the pods, and the original value behind each key of the Secret."""
+    """The `alert` settings to use in the pods, and the original setting for each key of the Secret."""
 
     settings: tuple[str, ...]
     keys: Mapping[str, str]
 
 
 def alert_secret(settings: Iterable[str]) -> AlertSecret:
-    """Replace each secret receiver, and each reference to a file of a host, by a reference to a key of the Secret."""
+    """Replace each confidential alert receiver and each reference to a host file with a reference to a key in the Secret."""
     result = []
     keys = {}
     for number, setting in enumerate(settings, start=1):

@@ -1,4 +1,6 @@
-"""The agent of one cluster: every path of the host that it reads or writes, and how often it checks whether a backup is due."""
+"""Describe how a cluster's backup agent is deployed: the host paths that it reads or writes, and how often it checks
+whether a backup is due.
+"""
 
 import hashlib
 import re
@@ -14,22 +16,32 @@ from backstay.text.cron import Cron
 _SERVICE = re.compile(r"\.([a-z0-9-]+)\.svc(\.[a-z0-9.-]*local\.?)?(:|/|$)")
 _NOT_IN_A_NAME = re.compile(r"[^a-z0-9]+")
 LONGEST_MAINTENANCE = timedelta(hours=12)
-"""May be long, because maintenance never delays a backup."""
+"""The time limit for a maintenance run. It can be generous because maintenance never delays a backup."""
 SCHEDULE_VARIABLE = "BACKSTAY_RUN_SCHEDULE"
-"""The environment variable with the cron schedule that starts `run --once`, from which a run knows when the next one is due."""
+"""The environment variable that contains the cron schedule for `run --once`, so that a run can work out when the next
+run will start.
+"""
 _LONGEST_NAME = 30
-"""With this limit, `Deployment.name` has at most 46 characters. Kubernetes allows 52 for the name of a CronJob."""
+"""The maximum length of the cluster name within `Deployment.name`, which limits the full name to 46 characters.
+Kubernetes allows 52 characters in a CronJob name.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Deployment:
-    """The agent of one cluster. All paths are absolute paths of the host.
+    """The deployment settings for one cluster's backup agent. All paths are absolute host paths.
 
-    `pki`: certificates and key for etcd. `authorities`: the CA certificates of storages. `places`: the directories of copies.
-    `credentials`: the schemes of copies that need credentials (`s3`, `az`, `gs`, `sftp`). `companions`: files to store with each
-    backup, as paths or layouts. `longest`: the time after which a run is stopped. `has_archive`: a second process stores every
-    change, and never ends. `rpo`: how much the tier allows to lose. `interval`: a backup is due this long after the last one,
-    unless the tier has a `schedule`, which is given here in words. `maintains`: the agent also drills, and needs an etcd program.
+    * `pki`: the TLS certificates and key for etcd.
+    * `authorities`: the CA certificates of the storage services.
+    * `places`: the local repository directories.
+    * `credentials`: the URL schemes of repositories that need credentials (`s3`, `az`, `gs`, `sftp`).
+    * `companions`: the control-plane files to store with each backup, as paths or layout names.
+    * `longest`: the time limit for a run.
+    * `has_archive`: whether a second, long-running process archives every change.
+    * `rpo`: the tier's RPO.
+    * `interval`: the time between backups, unless the tier has a schedule.
+    * `schedule`: a description of the tier's schedule.
+    * `maintains`: whether the agent also runs drills, which require an etcd binary.
     """
 
     cluster: str
@@ -45,7 +57,7 @@ class Deployment:
     companions: tuple[str, ...] = ()
     metrics: PurePosixPath | None = None
     is_metrics_configured: bool = False
-    """Whether `metrics` is the `metrics_dir` of the configuration, which `run` reads itself."""
+    """Whether `metrics` comes from `metrics_dir` in the configuration file, which `run` reads directly."""
     has_archive: bool = False
     rpo: timedelta = timedelta(hours=1)
     interval: timedelta = timedelta(0)
@@ -54,57 +66,63 @@ class Deployment:
     shares: frozenset[str] = frozenset()
     """The mount points of the host's network shares."""
     service_namespace: str = ""
-    """If etcd is behind a Service of Kubernetes: its namespace. Then the pods need nothing of their node."""
+    """The namespace of the Kubernetes Service in front of etcd, if there is one. In that case, the pods do not need
+    access to the node.
+    """
     tls_files: tuple[str, str, str] = ("", "", "")
-    """`cacert`, `cert` and `key`."""
+    """The paths of etcd's CA certificate, client certificate and client key (`cacert`, `cert` and `key`)."""
     scratch: PurePosixPath | None = None
-    """The `scratch_dir` of the configuration."""
+    """The `scratch_dir` setting from the configuration file."""
     notices_deletions: bool = True
     keeps_changes: bool = False
     unkept_changes: str = ""
-    """Why `keep_changes` has no effect; empty if it has, or is not set."""
+    """The reason why `keep_changes` has no effect. Empty if the setting is effective or is not set."""
 
     @property
     def timer_minutes(self) -> int:
-        """The number of minutes between two starts of the systemd timer or the CronJob.
+        """The interval of the systemd timer or the CronJob, in minutes.
 
-        After a change, two runs must begin within the five minutes for which etcd keeps its history: the first one may fail.
+        etcd keeps its revision history for five minutes. Two runs must start within that time after a change, in case
+        the first run fails.
         """
         return min(self.minutes, 2) if self.notices_deletions or self.keeps_changes else self.minutes
 
     @property
     def directories(self) -> tuple[PurePosixPath, ...]:
-        """The directories that may be on other disks, and must be writable."""
+        """The repository and scratch directories, which must be writable and may be on other disks."""
         return self.places if self.scratch is None else (*self.places, self.scratch)
 
     @property
     def name(self) -> str:
-        """The name of its objects and units. It is different for each cluster."""
+        """The name used for the Kubernetes objects and systemd units. It is unique per cluster."""
         return deployment_name(self.cluster)
 
     @property
     def variables(self) -> tuple[str, ...]:
-        """The environment variables that its copies and its etcd need."""
+        """The environment variables required to access the repositories and etcd."""
         found = [name for scheme in self.credentials for name in USUAL_CREDENTIALS.get(scheme, ())]
         return (*found, *(["BACKSTAY_PASSWORD"] if self.needs_password else []))
 
     def metrics_file(self, *, is_maintainer: bool) -> PurePosixPath | None:
-        """The value of --metrics-file; None if `run` needs none."""
+        """Return the value for `--metrics-file`, or None if `run` does not need the option."""
         if self.metrics is None or self.is_metrics_configured:
             return None
         return self.metrics / metrics_name(self.cluster, is_maintainer=is_maintainer)
 
 
 def service_namespace(endpoints: Iterable[str]) -> str:
-    """The namespace in an endpoint such as `http://etcd.shop.svc:2379`; empty if no endpoint is a name of Kubernetes."""
+    """Return the namespace from an endpoint such as `http://etcd.shop.svc:2379`, or an empty string if no endpoint is a
+    Kubernetes Service name.
+    """
     return next((found[1] for url in endpoints if (found := _SERVICE.search(url))), "")
 
 
 def above_shares(place: PurePosixPath, shares: Collection[str] = ()) -> PurePosixPath:
-    """The directory through which a sandbox gets `place`.
+    """Return the directory to mount into a sandbox so that it can access `place`.
 
-    systemd and the kubelet open each path that they pass on, and start nothing if that fails or hangs. So a share is reached
-    through the directory above its mount point. Everything below /mnt and /media may be on a share.
+    systemd and the kubelet open each path that they mount, and do not start the process if that fails or hangs. A
+    network share is therefore accessed through the parent of its mount point. Any path below /mnt or /media is assumed
+    to be on a share.
     """
     for path in (*reversed(place.parents), place)[1:]:
         if str(path) in shares:
@@ -115,7 +133,7 @@ def above_shares(place: PurePosixPath, shares: Collection[str] = ()) -> PurePosi
 
 
 def outermost(paths: Iterable[PurePosixPath]) -> tuple[PurePosixPath, ...]:
-    """The paths, sorted, without duplicates and without paths inside other paths."""
+    """Return the paths in sorted order, omitting duplicates and paths that are inside another path."""
     unique = sorted(set(paths))
     return tuple(path for path in unique if not any(other in path.parents for other in unique))
 
@@ -123,17 +141,18 @@ def outermost(paths: Iterable[PurePosixPath]) -> tuple[PurePosixPath, ...]:
 _MINUTE = timedelta(minutes=1)
 _GENEROUS_RPO = timedelta(hours=4)
 _OF_AN_HOUR = (5, 4, 3, 2, 1)
-"""The possible numbers of minutes between two checks.
+"""The allowed intervals, in minutes, between checks for a due backup.
 
-Each divides an hour, so that all checks are equally far apart. None is above five, because a run also watches etcd.
+Each value divides an hour evenly so that the checks are equally spaced. The maximum is five because each run also
+monitors etcd.
 """
 
 
 def minutes_between_runs(interval: timedelta, rpo: timedelta) -> int:
-    """How many minutes apart the checks are: as many as possible, but a check must come at most `LATENESS` after a backup is due.
+    """Return the longest polling interval, in minutes, that starts a backup at most `LATENESS` after it is due.
 
-    A backup is due `interval` after the last one. If the RPO is below four hours, the checks are always one minute apart,
-    because a backup that takes long must start much earlier.
+    A backup is due `interval` after the previous one. If the RPO is under four hours, the result is always one minute,
+    because a slow backup must start much earlier.
     """
     if rpo < _GENEROUS_RPO:
         return 1
@@ -145,37 +164,40 @@ def minutes_between_runs(interval: timedelta, rpo: timedelta) -> int:
 
 
 def timing_of(cron: Cron) -> tuple[int, timedelta]:
-    """For a tier with a schedule: how many minutes apart the checks are, and the time after which a run is stopped.
+    """Return the polling interval in minutes and the run time limit for a tier that has a cron schedule.
 
-    The timer does not get the schedule itself. `run` reads it, so it means the same everywhere, a failed backup is repeated soon,
-    and a change needs no new units. Every time zone differs from UTC by a multiple of five minutes.
+    The schedule is evaluated by `run` instead of the timer. It therefore has the same meaning everywhere, a failed
+    backup is retried promptly, and a schedule change does not require new units. Five-minute polling works in every
+    time zone because all UTC offsets are multiples of five minutes.
     """
     is_round = len(cron.minutes) == 1 and min(cron.minutes) % 5 == 0
     return 5 if is_round else 1, timedelta(hours=4 if len(cron.hours) == len(cron.minutes) == 1 else 1)
 
 
 def longest_run(rpo: timedelta, cron: Cron | None) -> timedelta:
-    """Return the time after which a run is stopped, so that a run that hangs does not delay the next one beyond the RPO."""
+    """Return the time limit for a run, which prevents a hung run from delaying the next backup beyond the RPO."""
     return min(rpo, timedelta(hours=4)) if cron is None else timing_of(cron)[1]
 
 
 def cron_text(minutes: int) -> str:
-    """The schedule as the five fields of cron."""
+    """Return a five-field cron expression that fires every `minutes` minutes."""
     return "* * * * *" if minutes == 1 else f"*/{minutes} * * * *"
 
 
 def calendar_text(minutes: int) -> str:
-    """The schedule as `OnCalendar` of a systemd timer. In local time, it would skip the hour that repeats in autumn."""
+    """Return a systemd `OnCalendar` expression that fires every `minutes` minutes. It uses UTC because a timer in local
+    time would skip the repeated hour when daylight saving time ends.
+    """
     return "*-*-* *:*:00 UTC" if minutes == 1 else f"*-*-* *:0/{minutes}:00 UTC"
 
 
 def metrics_name(cluster: str, *, is_maintainer: bool) -> str:
-    """The name of the file that node_exporter reads."""
+    """Return the name of the metrics file that node_exporter reads."""
     return f"{deployment_name(cluster)}{'-maintain' if is_maintainer else ''}.prom"
 
 
 def deployment_name(cluster: str) -> str:
-    """The name of the objects, the units and the file of variables for `cluster`."""
+    """Return the name used for the Kubernetes objects, systemd units and environment file of `cluster`."""
     plain = _NOT_IN_A_NAME.sub("-", cluster.lower())[:_LONGEST_NAME].strip("-")
     if plain != cluster:
         plain += f"-{hashlib.sha256(cluster.encode()).hexdigest()[:6]}"

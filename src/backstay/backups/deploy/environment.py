@@ -1,6 +1,7 @@
-"""The variables that a unit needs but systemd does not pass on: keys of object stores, passwords, and the address of a proxy.
+"""Select the environment variables that the systemd units need but do not inherit, such as object storage credentials,
+passwords and proxy addresses.
 
-`jobs.deploy.unit_variables` copies them from the shell of the user into the `EnvironmentFile=` of the units.
+`jobs.deploy.unit_variables` copies them from the user's shell into the units' `EnvironmentFile=`.
 """
 
 import os
@@ -18,7 +19,7 @@ _OF_STORAGES = {
     "vault-transit": ("VAULT_",),
     "aws-kms": ("AWS_",),
 }
-"""How the names of the variables begin, by the scheme of the location or the type of the key service."""
+"""The environment variable prefixes for each repository URL scheme or key management service."""
 _PROXIES = (*PROXY_VARIABLES, *NO_PROXY_VARIABLES)
 _ALERTS = ("BACKSTAY_ALERT", "BACKSTAY_PUSH_TO", "BACKSTAY_SMTP_USER", "BACKSTAY_SMTP_PASSWORD")
 TEMPORARY = ("AWS_SESSION_TOKEN", "CLOUDSDK_AUTH_ACCESS_TOKEN", "GOOGLE_OAUTH_ACCESS_TOKEN")
@@ -34,11 +35,15 @@ _OF_FILES = (
     "VAULT_CACERT",
     "VAULT_TOKEN_FILE",
 )
-"""These may have a relative path, but a unit has another working directory."""
+"""The environment variables that contain file paths. Relative paths must be made absolute because a systemd unit has a
+different working directory.
+"""
 
 
 def needed_variables(deployment: Deployment, environment: Mapping[str, str]) -> dict[str, str]:
-    """The variables in `environment` that alerts, metrics, and the storages and the etcd of `deployment`, use."""
+    """Return the entries of `environment` that are needed for alerts, metrics, and access to the repositories and etcd
+    of `deployment`.
+    """
     prefixes = tuple(prefix for scheme in deployment.credentials for prefix in _OF_STORAGES.get(scheme, ()))
     names = (*_ALERTS, *(_PROXIES if prefixes else ()), *(("BACKSTAY_PASSWORD",) if deployment.needs_password else ()))
     return {
@@ -54,12 +59,12 @@ def _with_absolute_path(name: str, text: str) -> str:
 
 
 def storage_variables(scheme: str, environment: Mapping[str, str]) -> dict[str, str]:
-    """The credentials in `environment` for a storage whose location begins with `scheme`."""
+    """Return the credentials in `environment` for the storage backend with the URL scheme `scheme`."""
     return {name: text for name, text in environment.items() if name.startswith(_OF_STORAGES.get(scheme, ()))}
 
 
 def environment_file(variables: Mapping[str, str]) -> str:
-    """The text of an `EnvironmentFile=`, one variable a line."""
+    """Return the contents of a systemd `EnvironmentFile=`, with one assignment per line."""
     return "".join(f'{name}="{_escaped(text)}"\n' for name, text in variables.items())
 
 

@@ -1,6 +1,7 @@
-"""The options with which the units of a cluster were installed, so that deploying again drops none of them silently.
+"""Read the options that a cluster's systemd units were installed with, so that redeploying does not silently drop any
+of them.
 
-They are read from the units themselves, which any release may have written.
+The options are parsed from the unit files, which may have been written by any release.
 """
 
 import contextlib
@@ -16,8 +17,10 @@ lazy from backstay.host.discovery import systemd_syntax
 
 
 class UnitOptions(NamedTuple):
-    """The values of the options of `deploy systemd`; empty for those that are not given. `metrics_dir` is None then, and empty to
-    end the metrics.
+    """The values of the `deploy systemd` options.
+
+    An option that was not given is empty, except for `metrics_dir`, which is None. An empty `metrics_dir` disables
+    metrics.
     """
 
     program: tuple[str, ...] = ()
@@ -28,7 +31,7 @@ class UnitOptions(NamedTuple):
 
 
 class HostSettings(Protocol):
-    """The settings of backstay.toml that an option can replace."""
+    """The settings in backstay.toml that a command-line option can override."""
 
     @property
     def state_dir(self) -> Path | None: ...
@@ -38,7 +41,7 @@ class HostSettings(Protocol):
 
 
 def installed_options(cluster: str, directory: Path) -> UnitOptions:
-    """The options of the units of `cluster` in `directory`."""
+    """Return the options used by the units of `cluster` that are installed in `directory`."""
     name = deployment_name(cluster)
     agent = _command(directory / f"{name}.service")
     metrics_file = _value(agent, "--metrics-file")
@@ -54,7 +57,9 @@ def installed_options(cluster: str, directory: Path) -> UnitOptions:
 def with_installed(
     wanted: UnitOptions, installed: UnitOptions, configured: HostSettings, reporter: Reporter
 ) -> UnitOptions:
-    """`wanted`, completed by those `installed` options that backstay.toml does not set. Tells what is kept, and what changes."""
+    """Return `wanted`, filling in unset options from `installed` unless backstay.toml sets them. Report which options
+    are kept and which change.
+    """
 
     def chosen(option: str, given: str | None, setting: Path | None, old: str | None) -> str | None:
         if given is not None or not old or old == str(setting):

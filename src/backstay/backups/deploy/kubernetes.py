@@ -1,15 +1,16 @@
-"""Creates the Kubernetes objects that run the agent, in the order in which to apply them.
+"""Generate the Kubernetes objects that run the backup agent, in the order in which they must be applied.
 
-    Namespace           not for kube-system; has the level `privileged`, because the pods use hostNetwork and hostPath
-    ServiceAccount      without a token: the agent never uses the API server
-    SecurityContext...  only for OpenShift, which otherwise refuses the pods
-    ConfigMap           backstay.toml; it contains no secret
-    PersistentVolume... only for an etcd behind a Service, which needs neither the Namespace nor the rights for OpenShift
-    CronJob             runs on the nodes with etcd, because these nodes have the client certificate for etcd
-    CronJob             only with an identity: maintains the repositories once an hour
-    Deployment          only for an archive: one pod that never ends; its settings are those of the CronJob's pods
+* Namespace: uses the `privileged` level because the pods need hostNetwork and hostPath. Omitted for kube-system.
+* ServiceAccount: has no token because the agent never uses the API server.
+* SecurityContextConstraints: only on OpenShift, which would otherwise reject the pods.
+* ConfigMap: contains backstay.toml, without any secrets.
+* PersistentVolumeClaim: only if etcd is behind a Service, in which case the Namespace and the
+  SecurityContextConstraints are omitted.
+* CronJob for backups: runs on the etcd nodes because they have the etcd client certificate.
+* CronJob for hourly repository maintenance: only if a private key is provided.
+* Deployment: only with continuous archiving. Runs one pod with the same settings as the CronJob's pods.
 
-The Helm chart in `deploy/chart` creates the same objects; `tests/parity/test_chart.py` compares them.
+The Helm chart in `deploy/chart` creates the same objects, which `tests/parity/test_chart.py` verifies.
 """
 
 import hashlib
@@ -35,11 +36,13 @@ _KEPT_JOBS = 3
 _LEAST_DEADLINE_SECONDS = 120
 _HOUR_SECONDS = 3600
 _ENDINGS = {"agent": "", "archive": "-archive", "maintainer": "-maint"}
-"""The end of the names of each component's objects. `-maintain` could exceed the 52 characters of a CronJob's name."""
+"""The object name suffix for each component. `-maint` is abbreviated because `-maintain` could exceed the 52-character
+limit for CronJob names.
+"""
 
 
 def cronjob_objects(deployment: Deployment, options: PodOptions) -> list[KubernetesObject]:
-    """All objects, in the order in which to apply them."""
+    """Return the agent's Kubernetes objects in the order in which they must be applied."""
     account = _metadata(deployment, options)
     if options.account_annotations:
         account["annotations"] = dict(options.account_annotations)
@@ -85,7 +88,7 @@ def _agent(deployment: Deployment, options: PodOptions) -> KubernetesObject:
 
 
 def _maintainer(deployment: Deployment, options: PodOptions) -> KubernetesObject:
-    """The CronJob that runs drills, merges files and deletes expired backups."""
+    """Return the maintenance CronJob, which runs drills, merges data files and deletes expired backups."""
     words = [*command_of(deployment, options, "-maintain"), "--identity", str(IDENTITY)]
     pod = _pod(deployment, options, words, maintains=True)
     return _cronjob(deployment, options, "maintainer", pod, _HOURLY, _HOUR_SECONDS, LONGEST_MAINTENANCE)
@@ -111,7 +114,7 @@ def _cronjob(
         "jobTemplate": {
             "metadata": {"labels": labels},
             "spec": {
-                # Kubernetes must not repeat a failed job. The next job tries again when `run` allows it.
+                # Kubernetes must not retry a failed Job, because `run` decides in a later Job when to try again.
                 "backoffLimit": 0,
                 "activeDeadlineSeconds": longest // timedelta(seconds=1),
                 "template": {"metadata": {"labels": {**options.pod_labels, **labels}}, "spec": pod},
@@ -122,11 +125,14 @@ def _cronjob(
 
 
 def _archive(deployment: Deployment, options: PodOptions) -> KubernetesObject:
-    """The Deployment that runs the archive. An update ends the old pod before it starts the new pod (`Recreate`)."""
+    """Return the Deployment for continuous archiving. It uses the `Recreate` strategy so that the old pod stops before
+    the new pod starts.
+    """
     labels = _labels(deployment.name, "archive")
     words = _words(deployment, ["backstay", "archive", "--cluster", deployment.cluster])
     pod: KubernetesObject = _pod(deployment, options, words) | {"restartPolicy": "Always"}
-    # The archive reads its configuration only once. With another one, Kubernetes starts a new pod.
+    # The archiver reads its configuration only at startup. This checksum makes Kubernetes replace the pod when the
+    # configuration changes.
     annotations = {"checksum/configuration": hashlib.sha256(deployment.configuration.encode()).hexdigest()}
     if options.signing_key_secret:
         pod["containers"][0]["env"].append({"name": "BACKSTAY_SIGNING_KEY", "value": str(SIGNING_KEY)})
@@ -141,7 +147,9 @@ def _archive(deployment: Deployment, options: PodOptions) -> KubernetesObject:
 
 
 def _security_context(deployment: Deployment, options: PodOptions) -> KubernetesObject:
-    """The rights of the pods on OpenShift: what `pod_spec` uses, for this ServiceAccount alone."""
+    """Return the OpenShift SecurityContextConstraints that grant the privileges used by `pod_spec` to the agent's
+    ServiceAccount only.
+    """
     allowed = {
         "allowHostDirVolumePlugin": True,
         "allowHostIPC": False,
@@ -168,7 +176,9 @@ def _security_context(deployment: Deployment, options: PodOptions) -> Kubernetes
 
 
 def command_of(deployment: Deployment, options: PodOptions, role: str = "") -> list[str]:
-    """The command of the container: one program and its arguments, without a shell. `role` is a part of the name of the metrics."""
+    """Return the container's command as an argument list that runs without a shell. A non-empty `role` selects the
+    maintenance metrics file.
+    """
     words = _words(deployment, ["backstay", "run", "--once", "--cluster", deployment.cluster])
     if options.signing_key_secret:
         words += ["--signing-key", str(SIGNING_KEY)]
@@ -178,7 +188,7 @@ def command_of(deployment: Deployment, options: PodOptions, role: str = "") -> l
 
 
 def _words(deployment: Deployment, command: Sequence[str]) -> list[str]:
-    """`command` with the paths inside the container."""
+    """Return `command` with options for the configuration, state and scratch paths inside the container."""
     words = [*command, "--config", str(CONFIGURATION / "backstay.toml"), "--state-dir", str(deployment.state)]
     return [*words, "--scratch", str(SCRATCH)]
 

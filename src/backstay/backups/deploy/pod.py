@@ -1,17 +1,18 @@
-"""Creates the pods of backstay: `kubernetes` puts them into CronJobs and Deployments.
+"""Generate the pod specs that the `kubernetes` module uses in CronJobs and Deployments.
 
-The pod runs as root with one capability, because etcd's keys and the directory of metrics may belong to another user. It has a
-read-only root file system and no shell. It writes to its state and the configured directories on the host, and to one scratch
-volume that Kubernetes deletes with the pod. On hosts with SELinux it has the type `spc_t`, because containers of the usual type
-cannot read the files of the host.
+The pod runs as root with a single capability, because etcd's TLS keys and the metrics directory may be owned by another
+user. It has a read-only root file system and no shell. It writes to the state directory and the configured directories
+on the host, and to a scratch volume that is deleted with the pod. On SELinux hosts it uses the type `spc_t`, because
+the default container type cannot read host files.
 
-Distributions mark and taint the nodes with an etcd differently:
+Each distribution labels and taints its etcd nodes differently:
 
-    kubeadm      node-role.kubernetes.io/control-plane=""                           the taint of the same name
-    k3s, RKE2    node-role.kubernetes.io/control-plane=true, etcd=true              CriticalAddonsOnly, or etcd:NoExecute
-    OpenShift    node-role.kubernetes.io/master="", control-plane=""                node-role.kubernetes.io/master
+    kubeadm      node-role.kubernetes.io/control-plane=""                 taint with the same name
+    k3s, RKE2    node-role.kubernetes.io/control-plane=true, etcd=true    CriticalAddonsOnly, or etcd:NoExecute
+    OpenShift    node-role.kubernetes.io/master="", control-plane=""      node-role.kubernetes.io/master
 
-So the pods select nodes by the name of a label, whatever its value is. Nodes with only etcd have no label of a control plane.
+Nodes are therefore selected by label key, regardless of the value. Dedicated etcd nodes do not have a control-plane
+label.
 """
 
 from collections.abc import Mapping, Sequence
@@ -27,16 +28,20 @@ KubernetesObject = dict[str, Any]
 
 SYSTEM = "kube-system"
 SERVICE_USER = 1001
-"""The user of most etcds in pods. A recovery reads the backups as the user of etcd."""
+"""The UID that most etcd pods run as. The backup pods use it too because a recovery reads the backups as etcd's user."""
 CONFIGURATION = PurePosixPath("/etc/backstay")
 SIGNING_KEY = PurePosixPath("/run/secrets/backstay/signing.key")
 IDENTITY = PurePosixPath("/run/secrets/backstay-identity/operator.key")
 FILES = PurePosixPath("/run/secrets/backstay-files")
 SCRATCH = PurePosixPath("/scratch")
 _HIDDEN_FROM_KUBELET = PurePosixPath("/system")
-"""Talos has etcd's certificates below this directory. Its kubelet runs in a container without it; the container runtime sees it."""
+"""The directory in which Talos stores etcd's certificates. The container runtime can see it, but the kubelet cannot
+because it runs in its own container.
+"""
 _IMAGES, _IMAGES_OF_RKE2 = PurePosixPath("/var/lib/containerd"), PurePosixPath("/var/lib/rancher/rke2/agent/containerd")
-"""Our image has no etcd. A drill runs the program in the image of the cluster's own etcd, which containerd keeps here."""
+"""The containerd data directories. The backstay image does not include etcd, so a drill runs the binary from the
+cluster's etcd image, which is stored in one of these directories.
+"""
 _GRACE_SECONDS = 30
 _ROLE = "node-role.kubernetes.io"
 _ETCD, _CONTROL_PLANE, _MASTER = (f"{_ROLE}/{role}" for role in ("etcd", "control-plane", "master"))
@@ -45,7 +50,7 @@ _TAINTS = (_CONTROL_PLANE, _MASTER, _ETCD, "CriticalAddonsOnly")
 
 
 class SecretKey(NamedTuple):
-    """One value of an existing Secret."""
+    """A reference to one key of an existing Secret."""
 
     name: str
     key: str
@@ -53,7 +58,11 @@ class SecretKey(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ServiceOptions:
-    """`tls` has the Secrets for `Deployment.tls_files`. `backups_claim` has the repositories that are directories."""
+    """The pod settings for an etcd behind a Service.
+
+    `tls` lists the Secret keys that provide `Deployment.tls_files`. `backups_claim` is the PVC that stores the
+    directory repositories.
+    """
 
     etcd_image: str = ""
     tls: tuple[SecretKey | None, ...] = (None, None, None)
@@ -64,10 +73,13 @@ class ServiceOptions:
 
 @dataclass(frozen=True, slots=True)
 class PodOptions:
-    """The settings of the pods. `node` binds them to one host, so that every run finds the same state directory.
+    """The settings of the backup pods.
 
-    `identity_secret` has the file `operator.key`, which decrypts backups: with it, another CronJob maintains the repositories.
-    `taints` are the keys of further taints that the pods tolerate. `openshift` adds the rights that OpenShift requires.
+    * `node` pins the pods to one host so that every run uses the same state directory.
+    * `identity_secret` is the Secret that contains the private key `operator.key`. If it is set, a second CronJob
+      maintains the repositories.
+    * `taints` lists the keys of additional taints to tolerate.
+    * `openshift` adds the privileges that OpenShift requires.
     """
 
     image: str
@@ -84,21 +96,24 @@ class PodOptions:
     identity_secret: str = ""
     openshift: bool = False
     files_secret: str = ""
-    """A Secret whose files the pods get in `FILES`, such as the key of a service account of Google."""
+    """The name of a Secret to mount at `FILES`, containing files such as a Google service account key."""
     alerts_secret: str = ""
-    """The Secret with the secret alert receivers. The pods also start without it, so that backups continue."""
+    """The name of the Secret that contains confidential alert receivers. It is optional so that backups continue if it
+    is missing.
+    """
     cluster_dns: bool = False
     pod_labels: Mapping[str, str] = field(default_factory=dict)
     account_annotations: Mapping[str, str] = field(default_factory=dict)
     password: SecretKey | None = None
     service: ServiceOptions | None = None
-    """Set for an etcd behind a Service, whose pods `service_pod` creates."""
+    """The additional settings for an etcd behind a Service. If set, the `service_pod` module generates the pods."""
 
 
 def placement(node: str, taints: Sequence[str]) -> dict[str, Any]:
-    """The part of a pod's spec that selects its node: `node` if given. `taints` are tolerated in addition to the usual ones.
+    """Return the scheduling fields of a pod spec. The pod is pinned to `node` if given, and tolerates `taints` in
+    addition to the default taints.
 
-    A node with etcd and without a control plane is preferred: if a cluster has such nodes, then no other node has an etcd.
+    Dedicated etcd nodes are preferred, because in a cluster that has them, the other nodes do not run etcd.
     """
     keys = dict.fromkeys((*_TAINTS, *taints))
     tolerations = {"tolerations": [{"key": key, "operator": "Exists"} for key in keys]}
@@ -117,16 +132,18 @@ def _has(label: str) -> dict[str, Any]:
 
 
 class HostPath(NamedTuple):
-    """A path to mount read-only. `kind` is the `type` of the hostPath volume in Kubernetes."""
+    """A host path to mount read-only. `kind` is the `type` of the Kubernetes hostPath volume."""
 
     path: PurePosixPath
     kind: str
 
 
 def companion_paths(companions: Sequence[str], pki: Sequence[PurePosixPath]) -> tuple[HostPath, ...]:
-    """The paths to mount for `companions`, which are names of layouts or absolute paths. Omits paths inside other paths.
+    """Return the host paths to mount for the control-plane files in `companions`, which are layout names or absolute
+    paths. Nested paths are omitted.
 
-    The manifests may be made on another machine, so the data directory of a distribution follows from the path of etcd's CA.
+    The manifests may be generated on another machine, so the distribution's data directory is derived from the path of
+    etcd's CA certificate.
     """
     kinds: dict[PurePosixPath, str] = {}
     for word in companions:
@@ -140,7 +157,9 @@ def companion_paths(companions: Sequence[str], pki: Sequence[PurePosixPath]) -> 
 
 
 def _host_volume(path: PurePosixPath, kind: str) -> dict[str, Any]:
-    """A hostPath volume. The kubelet checks its type, so a path that the kubelet cannot see gets none."""
+    """Return a hostPath volume. The type is omitted for paths that the kubelet cannot see, because the kubelet's type
+    check would fail.
+    """
     is_checked = kind and not path.is_relative_to(_HIDDEN_FROM_KUBELET)
     return {"hostPath": {"path": str(path)} | ({"type": kind} if is_checked else {})}
 
@@ -153,9 +172,10 @@ def pod_spec(
     maintains: bool = False,
     drills: bool = False,
 ) -> KubernetesObject:
-    """The pod that runs `command`. One that maintains gets the identity, and no access to etcd.
+    """Return the spec of a pod that runs `command`.
 
-    One that `drills` can read the images of its node.
+    With `maintains`, the pod gets the private key but no access to etcd. With `drills`, it can read the container
+    images on its node.
     """
     volumes, mounts = _volumes(deployment, options, maintains=maintains, drills=drills)
     container: KubernetesObject = {
@@ -167,7 +187,7 @@ def pod_spec(
         "volumeMounts": mounts,
         "resources": {
             "requests": {"cpu": "100m", "memory": "256Mi", "ephemeral-storage": "64Mi"},
-            # By default no limit on processor time: a throttled backup would take longer than the RPO allows.
+            # There is no CPU limit by default, because a throttled backup would take longer than the RPO allows.
             "limits": {"memory": options.memory} | ({"cpu": options.cpu} if options.cpu else {}),
         },
         "securityContext": {
@@ -181,7 +201,8 @@ def pod_spec(
         },
         "terminationMessagePolicy": "FallbackToLogsOnError",
     }
-    # Without the Secret, the pod still starts: it may have a role, and otherwise it serves the other copies and sends an alert.
+    # The Secret is optional because the pod may authenticate with a cloud role. Without credentials, the pod still
+    # backs up to the other repositories and sends an alert.
     container["envFrom"] = [{"secretRef": {"name": options.secret or deployment.name, "optional": True}}]
     if options.password is not None:
         container["env"].append(
@@ -192,7 +213,7 @@ def pod_spec(
         "automountServiceAccountToken": False,
         "enableServiceLinks": False,
         "hostNetwork": True,
-        # By default, use the DNS resolver of the host, because the resolver of the cluster may be broken.
+        # Use the host's DNS resolver by default, because cluster DNS may be down.
         "dnsPolicy": "ClusterFirstWithHostNet" if options.cluster_dns else "Default",
         "restartPolicy": "Never",
         "terminationGracePeriodSeconds": _GRACE_SECONDS,
@@ -235,10 +256,10 @@ def _volumes(
     add("configuration", CONFIGURATION, {"configMap": {"name": deployment.name}}, is_read_only=True)
     companions = () if maintains else companion_paths(deployment.companions, deployment.pki)
     seen = [path.path for path in companions]
-    # Mount only these files, and not their directory, because the directory also has the keys of the CA and of the server.
+    # Mount the individual files, because their directory also contains the CA and server private keys.
     files = dict.fromkeys((*(() if maintains else deployment.pki), *deployment.authorities))
     for number, path in enumerate(path for path in files if path in outermost([path, *seen])):
-        # The CA of one storage must not keep the pod from starting.
+        # A missing CA certificate for one storage service must not prevent the pod from starting.
         kind = "File" if path in deployment.pki else "FileOrCreate"
         add(f"pki-{number}" if number else "pki", path, _host_volume(path, kind), is_read_only=True)
     for number, companion in enumerate(companions):
@@ -247,12 +268,13 @@ def _volumes(
     if drills and images in outermost([images, *seen]) and images not in seen:
         add_host("images", [images], "DirectoryOrCreate", is_read_only=True)
     add_host("state", [deployment.state], "DirectoryOrCreate")
-    # A missing disk must not keep the pod from starting. The run finds no repository there, and reports that.
+    # A missing disk must not prevent the pod from starting. The run reports the missing repository instead.
     first_copy = len(mounts)
     places = outermost([*map(above_shares, deployment.directories), deployment.state])
     add_host("copies", [path for path in places if path != deployment.state], "DirectoryOrCreate")
     for mount in mounts[first_copy:]:
-        mount["mountPropagation"] = "HostToContainer"  # a pod that never ends gets a share that is mounted later
+        # This lets a long-running pod see a network share that is mounted later.
+        mount["mountPropagation"] = "HostToContainer"
     if deployment.metrics is not None:
         add_host("metrics", [deployment.metrics], "Directory")
     add_secret("signing-key", SIGNING_KEY, options.signing_key_secret)

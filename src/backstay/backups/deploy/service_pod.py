@@ -1,7 +1,9 @@
-"""The pods for an etcd behind a Service. They pass the Pod Security level `restricted`, and run on any node.
+"""Generate pods for an etcd behind a Service. They comply with the `restricted` Pod Security level and can run on any
+node.
 
-Claims and Secrets take the place of the node's files. backstay's image has no etcd, and etcd's image has no program that copies
-files. So for a drill, an idle process of etcd's image runs beside backstay, which starts the program of that process.
+PVCs and Secrets replace the files on the node. The backstay image does not include etcd, and the etcd image has no tool
+for copying files. For drills, an idle sidecar therefore runs from the etcd image, and backstay executes the sidecar's
+binary.
 """
 
 from collections.abc import Iterator
@@ -20,7 +22,7 @@ _TLS_VOLUMES = ("cacert", "cert", "key")
 def without_node(
     pod: KubernetesObject, deployment: Deployment, options: PodOptions, *, drills: bool
 ) -> KubernetesObject:
-    """`pod`, which was made for a node with etcd, as an ordinary pod."""
+    """Convert `pod`, which was generated for an etcd node, into an unprivileged pod that does not depend on the node."""
     service = options.service
     assert service is not None
     (container,) = pod["containers"]
@@ -32,7 +34,7 @@ def without_node(
         "containers": [container | {"securityContext": RESTRICTED, "volumeMounts": [mount for _, mount in pairs]}],
         "volumes": [volume for volume, _ in pairs],
     }
-    if not options.openshift:  # OpenShift chooses the ids
+    if not options.openshift:  # OpenShift assigns the user and group IDs itself.
         ordinary["securityContext"] |= dict.fromkeys(("runAsUser", "runAsGroup", "fsGroup"), service.user)
         ordinary["securityContext"]["fsGroupChangePolicy"] = "OnRootMismatch"
     if options.taints:
@@ -45,7 +47,9 @@ def without_node(
 def etcd_sidecar(
     image: str, security_context: KubernetesObject, program: str = "etcd", *, limits_cpu: bool
 ) -> KubernetesObject:
-    """The part of a pod's spec that lends the etcd of `image` to backstay. The gateway has no data, and leads nowhere."""
+    """Return the pod spec fields for a sidecar that makes the etcd binary in `image` available to backstay. The sidecar
+    runs an idle etcd gateway with no data and no real endpoints.
+    """
     limits = {"memory": "128Mi"} | ({"cpu": "100m"} if limits_cpu else {})
     sidecar = {
         "name": "etcd",
@@ -60,7 +64,7 @@ def etcd_sidecar(
 
 
 def state_claim(service: ServiceOptions) -> KubernetesObject:
-    """The spec of the claim for what backstay remembers between two backups."""
+    """Return the spec of the PVC that stores backstay's state between backups."""
     spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": STATE_SIZE}}}
     return spec | ({"storageClassName": service.storage_class} if service.storage_class else {})
 
@@ -78,7 +82,7 @@ def _volumes(deployment: Deployment, service: ServiceOptions) -> Iterator[tuple[
 
 
 def _beside_the_others(deployment: Deployment) -> KubernetesObject:
-    """Pods that run at the same time share the claims, so they must share a node."""
+    """Return a pod affinity rule that schedules concurrent pods on the same node, because they share the PVCs."""
     labels = {"app.kubernetes.io/name": "backstay", "app.kubernetes.io/instance": deployment.name}
     term = {"labelSelector": {"matchLabels": labels}, "topologyKey": "kubernetes.io/hostname"}
     return {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}

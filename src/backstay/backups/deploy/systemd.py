@@ -1,16 +1,17 @@
-"""Creates the systemd units of the agent, and those of maintenance if there is an identity (a key that decrypts backups).
+"""Generate the systemd units for the backup agent, plus maintenance units if an identity (a private key that decrypts
+backups) is given.
 
-    NAME.service            one run: back up if a backup is due
-    NAME.timer              how often to check
-    NAME-failed.service     sends an alert if a run could not start, or was killed
-    NAME-archive.service    only for an archive: stores every change, and never ends
-    NAME-maintain.*         deeper verification, merging and sweeping, once an hour, on the host that has the identity
+    NAME.service            takes a backup if one is due
+    NAME.timer              starts the service periodically
+    NAME-failed.service     sends an alert if a run failed to start or was killed
+    NAME-archive.service    archives every change (only with continuous archiving)
+    NAME-maintain.*         hourly in-depth verification, merging and pruning on the host with the identity
 
-The agent and the maintainer may run on one host. If `backstay admit --maintainer` created a key, the maintainer signs with it. The
-agent can read neither this key nor the identity.
+Backups and maintenance may run on the same host. If `backstay admit --maintainer` has created a signing key,
+maintenance runs use it. The agent cannot read that key or the identity.
 
-systemd reports a run as failed if its status is not 0. This includes status 3: some places got no backup. Only status 75 is not a
-failure: another run of the same cluster is active.
+systemd treats a non-zero exit status as a failure, including status 3 (some destinations did not receive the backup).
+The exception is status 75, which means that another run for the same cluster is in progress.
 """
 
 import re
@@ -30,17 +31,21 @@ UNIT_ENDINGS = (
     "-maintain.service",
     "-maintain-failed.service",
 )
-"""What can follow NAME."""
+"""The suffixes that follow the deployment name in unit file names."""
 
 _HOUR_MINUTES = 60
 _RESTARTED = "Type=simple\nRestart=always\nRestartSec=3"
-"""systemd gives up a service that starts more than five times within ten seconds, as with a broken backstay.toml."""
+"""The restart settings for a long-running service. The delay is needed because systemd stops restarting a service that
+starts more than five times in ten seconds, as it would with an invalid backstay.toml.
+"""
 _ROOT = PurePosixPath("/")
 _STATE_ROOT = PurePosixPath("/var/lib")
-"""systemd creates the `StateDirectory=` of a service below this directory."""
+"""The directory under which systemd creates a service's `StateDirectory=`."""
 
 _TEMPORARY = (PurePosixPath("/tmp"), PurePosixPath("/var/tmp"))
-"""The services share these with the host. With `PrivateTmp=`, a run could not remove the plain data of a killed command."""
+"""The temporary directories that the services share with the host. With `PrivateTmp=`, a run could not remove
+unencrypted data left behind by a killed command.
+"""
 
 _SERVICE = """\
 # Written by `backstay deploy systemd`. Save it in /etc/systemd/system, then run:
@@ -139,9 +144,10 @@ def systemd_units(
     configuration: PurePosixPath,
     identity: PurePosixPath | None = None,
 ) -> dict[str, str]:
-    """The units by file name. `program` begins with an absolute path.
+    """Return the contents of the systemd units, keyed by file name.
 
-    `configuration` is the path of backstay.toml on the host that runs the units.
+    The first element of `program` is an absolute path. `configuration` is the path of backstay.toml on the host that
+    runs the units.
     """
     name = deployment.name
     apart = [] if identity is None else [identity, PurePosixPath(StateDirectory(Path(deployment.state)).maintainer)]
@@ -194,7 +200,7 @@ def _service(
     longest: timedelta | None = None,
     never_ends: bool = False,
 ) -> str:
-    """A unit that cannot read the files in `hidden`."""
+    """Return the text of a sandboxed service unit. The paths in `hidden` are inaccessible to the service."""
     places = [above_shares(place, deployment.shares) for place in deployment.directories]
     others = [*(place for place in places if place != _ROOT), *([deployment.metrics] if deployment.metrics else [])]
     own = before = ""
@@ -202,10 +208,12 @@ def _service(
         own = f"StateDirectory={_path(deployment.state.relative_to(_STATE_ROOT))}\nStateDirectoryMode=0700\n"
     else:
         others.append(deployment.state)
-        # `+` runs mkdir outside of the unit's sandbox, because the sandbox can only mount a directory that exists.
+        # The `+` prefix runs mkdir outside the unit's sandbox, because the sandbox can only mount an existing
+        # directory.
         before = f"ExecStartPre=+/bin/mkdir -p -m 0700 {quoted(str(deployment.state))}\n"
     others += _TEMPORARY
-    # systemd tries to mount the disks of the places first. If that fails, the other places still get their backups.
+    # systemd first tries to mount the repository disks. If a mount fails, the backup is still written to the other
+    # destinations.
     mounts = " ".join(dict.fromkeys(unit for place in deployment.directories for unit in _mount_units(place)))
     requires = f"Wants={mounts}\nAfter={mounts}\n" if mounts else ""
     return _SERVICE.format(
@@ -231,7 +239,7 @@ def _service(
 
 
 def _alert_service(deployment: Deployment, name: str, what: str, words: Sequence[str]) -> str:
-    """The unit that systemd starts when the service `name` has failed."""
+    """Return the alerting unit that systemd starts when the service `name` fails."""
     return _ALERT_SERVICE.format(
         what=what,
         cluster=deployment.cluster.replace("%", "%%"),
@@ -242,12 +250,16 @@ def _alert_service(deployment: Deployment, name: str, what: str, words: Sequence
 
 
 def _variables(deployment: Deployment, name: str) -> str:
-    """The variables of a later file replace those of an earlier one: maintenance may have keys that can delete."""
+    """Return the `EnvironmentFile=` lines for a unit. The unit's own file overrides the shared file, so that
+    maintenance can use credentials with delete permission.
+    """
     return "".join(f"EnvironmentFile=-/etc/backstay/{file}.env\n" for file in dict.fromkeys((deployment.name, name)))
 
 
 def _mount_units(path: PurePosixPath) -> list[str]:
-    """The names that mounts at or above `path` would have, as `systemd-escape` writes them. Missing units do no harm."""
+    """Return the mount unit names for `path` and its parents, escaped as by `systemd-escape`. Units that do not exist
+    are harmless.
+    """
     names = []
     for point in (*reversed(path.parents), path)[1:]:
         escaped = re.sub(rb"^\.|[^\w:./]", lambda found: b"\\x%02x" % found[0][0], bytes(point.relative_to(_ROOT)))
@@ -261,12 +273,12 @@ def _timer(deployment: Deployment, what: str, minutes: int) -> str:
 
 
 def quoted(word: str) -> str:
-    """Quote `word` for a command line in a unit."""
+    """Quote `word` for use in the command line of a systemd unit."""
     return _in_quotes(word.replace("%", "%%").replace("$", "$$"))
 
 
 def _path(path: PurePosixPath | str) -> str:
-    """Quote a path for a setting that is not a command line. In such a setting, `$` has no special meaning."""
+    """Quote a path for a systemd setting other than a command line. `$` is not escaped because it has no special meaning there."""
     return _in_quotes(str(path).replace("%", "%%"))
 
 

@@ -1,7 +1,7 @@
-"""Installs the units of `systemd_units` on this host, makes the first backup with them, and starts their timers; or removes them.
+"""Install or remove the systemd units on this host. Installing also takes the first backup and starts the timers.
 
-The first backup runs in the unit and not in the shell of the user. So it also proves what only the later backups need: the
-variables for the storages, the paths that the unit may write to, and the key that signs backups.
+The first backup runs in the service instead of the user's shell, so it also tests what scheduled backups depend on: the
+storage credentials, the unit's writable paths and the signing key.
 """
 
 import os
@@ -21,21 +21,23 @@ lazy from backstay.backups.deploy.systemd import UNIT_ENDINGS
 lazy from backstay.host.systemd import Systemd
 
 UNITS = "etc/systemd/system"
-"""The directory for the units of an administrator, below the root of the host."""
+"""The directory for administrator-installed units, relative to the host's root directory."""
 _MODE = 0o644
 _SHOWN = 12
-"""The error shows so many lines of the failed backup."""
+"""The number of output lines from a failed backup to include in the error message."""
 
 
 class FirstRun(NamedTuple):
-    """What the first run printed. With `has_warnings`, it made a backup, but perhaps not in every repository."""
+    """The output of the first run. If `has_warnings` is set, a backup was taken but may not have reached every repository."""
 
     printed: tuple[str, ...]
     has_warnings: bool
 
 
 def changed_units(units: Mapping[str, str], directory: Path, state: Path) -> list[str]:
-    """The units that are missing or outdated. Raises `TargetExists` if one of them is not as `install` has left it."""
+    """Return the names of the units that are missing or outdated. Raise `TargetExists` if an outdated unit differs from
+    the version that `install` last wrote.
+    """
     changed = [name for name, text in units.items() if _read(directory / name) != text]
     others = [
         directory / name
@@ -53,7 +55,7 @@ def changed_units(units: Mapping[str, str], directory: Path, state: Path) -> lis
 
 
 def install(units: Mapping[str, str], directory: Path, state: Path, disk: Disk) -> list[str]:
-    """Write the `changed_units`. Returns those that have replaced an older version."""
+    """Write the missing and outdated units, and return the names of those that replaced an older version."""
     changed = changed_units(units, directory, state)
     replaced = [name for name in changed if file_status.exists(directory / name)]
     directory.mkdir(parents=True, exist_ok=True)
@@ -70,9 +72,11 @@ def _read(path: Path) -> str | None:
 
 
 def link_configuration(file: Path, link: Path, reporter: Reporter) -> None:
-    """Link the host's usual configuration to `file`, so that `doctor` and `recover` find the backups from any directory.
+    """Symlink the host's default configuration path to `file`, so that `doctor` and `recover` find the backups from any
+    directory.
 
-    An existing file or link stays. Every path in a configuration is absolute, so it means the same through the link.
+    An existing file or link is not replaced. Paths in the configuration are absolute, so they are not affected by the
+    link.
     """
     if os.path.realpath(link) == os.path.realpath(file):
         return
@@ -89,14 +93,15 @@ def link_configuration(file: Path, link: Path, reporter: Reporter) -> None:
 
 
 def enabled_units(units: Mapping[str, str]) -> list[str]:
-    """The units that start with the host."""
+    """Return the names of the units that start at boot."""
     return [name for name, text in units.items() if "[Install]" in text]
 
 
 def start(service: str, enabled: Sequence[str], systemd: Systemd, replaced: Sequence[str] = ()) -> FirstRun:
-    """Run `service` once, enable the units in `enabled`, and restart those of them that were `replaced`.
+    """Run `service` once, enable the units in `enabled`, and restart any of them that are listed in `replaced`.
 
-    Raises `HostRefused`, and `FirstBackupFailed` after the units were enabled: their timer tries again.
+    Raise `HostRefused` if systemd rejects a command, or `FirstBackupFailed` if the backup fails. In the latter case the
+    units are still enabled, so the timer retries the backup.
     """
     systemd.reload()
     failure = None
@@ -127,8 +132,8 @@ class Removal(NamedTuple):
 
 
 def plan_removal(cluster: str, all_clusters: Iterable[str], directory: Path) -> Removal:
-    """Find the units of `cluster`, whatever options they were installed with, and the timer of the package."""
-    # The units of a cluster `shop-archive` are not the archive of `shop`.
+    """Find the units to remove for `cluster`, including the packaged timer, regardless of the options they were installed with."""
+    # Do not mistake the units of a cluster named `shop-archive` for the archive service of the cluster `shop`.
     foreign = {deployment_name(other) for other in all_clusters if other != cluster}
     candidates = (directory / f"{deployment_name(cluster)}{ending}" for ending in UNIT_ENDINGS)
     files = tuple(file for file in candidates if file_status.exists(file) and file.stem not in foreign)
@@ -140,10 +145,13 @@ def plan_removal(cluster: str, all_clusters: Iterable[str], directory: Path) -> 
 
 
 def remove(removal: Removal, state: Path, systemd: Systemd, disk: Disk) -> None:
-    """Carry out `removal`. A backup that is being made finishes. Raises `HostRefused`."""
+    """Disable the units in `removal` and move their files aside. A backup in progress is allowed to finish. Raise
+    `HostRefused` if systemd rejects a command.
+    """
     if removal.disabled:
         systemd.disable(removal.disabled)
-    for unit in set(removal.disabled) - {file.name for file in removal.files}:  # the package keeps its file
+    # The packaged unit file is left in place.
+    for unit in set(removal.disabled) - {file.name for file in removal.files}:
         rewrite(disk, StateDirectory(state).removed_units / unit, b"", mode=_MODE)
     for file in removal.files:
         rewrite(disk, StateDirectory(state).removed_units / file.name, file.read_bytes(), mode=_MODE)

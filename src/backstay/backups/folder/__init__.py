@@ -1,8 +1,8 @@
-"""A folder of snapshot files, as cron and other tools leave it.
+"""Read a directory of snapshot files written by cron jobs or other tools.
 
-scan         lists the files, by their names and beginnings
-timestamps   reads their times
-clusters     sorts them into clusters, by their data
-survey       verifies each file
-choice       chooses the file that a command reads
+* `scan` lists the files based on their names and headers.
+* `timestamps` determines when each snapshot was taken.
+* `clusters` groups the files by cluster based on their data.
+* `survey` verifies each file.
+* `choice` selects the file that a command reads.
 """

@@ -1,11 +1,12 @@
-"""Chooses the file of a folder that a command reads. Pure functions of a `Survey`.
+"""Select the snapshot file that a command reads from a directory. The functions are pure and operate on a `Survey`.
 
-Dates in names say which file is the newest. Without them the data decides, because `cp` resets modification times. The choice is
-refused where it would be a guess:
+Files are ordered by the dates in their names. Undated files are ordered by revision, because `cp` resets modification
+times. An error is raised if the choice is ambiguous:
 
-* the folder has several clusters, unless the others are strays: older than the two newest files of the cluster with the most files;
-* a file without a date does not continue the others, as after a restore, so that revisions say nothing about the order;
-* a newer file cannot be read, and may be good.
+* The directory contains several clusters, unless the other clusters' files are older than the two newest files of the
+  cluster with the most files.
+* An undated file has diverged from the others, for example after a restore, so revisions do not determine the order.
+* A newer file cannot be read and may be valid.
 """
 
 import re
@@ -26,7 +27,7 @@ _MOST_NAMED = 5
 
 
 class Wanted(NamedTuple):
-    """The value of --at, as `text` and in its parts. `back` is the N of `latest~N`."""
+    """The parsed value of `--at`. `text` is the original string and `back` is the N in `latest~N`."""
 
     text: str = ""
     span: Span | None = None
@@ -35,7 +36,7 @@ class Wanted(NamedTuple):
 
     @property
     def end(self) -> datetime | None:
-        """The first time that is too late; None if no time was named."""
+        """The exclusive upper bound of the requested time, or None if no time was specified."""
         return (
             None
             if self.span is None
@@ -43,7 +44,9 @@ class Wanted(NamedTuple):
         )
 
     def fits(self, file: SnapshotFile) -> bool:
-        """Whether `file` is within the period, or not after the moment, that was named."""
+        """Check whether `file` matches the requested revision, falls within the requested period, or is no later than
+        the requested time.
+        """
         if self.span is None:
             return self.revision is None or file.revision == self.revision
         return self.span.admits(file.time)
@@ -53,7 +56,9 @@ NEWEST = Wanted()
 
 
 class Choice(NamedTuple):
-    """The file to read, the newer files that are bad, and the `older` good ones of its cluster; both the newest first."""
+    """The selected file, the newer files that were skipped as unusable, and the older valid files of the same cluster.
+    Both lists are sorted newest first.
+    """
 
     file: SnapshotFile
     cluster: Cluster
@@ -62,7 +67,7 @@ class Choice(NamedTuple):
 
 
 def read_wanted(text: str, now: datetime) -> Wanted:
-    """The meaning of --at for a folder. Raises `Usage`."""
+    """Parse the value of `--at` for a snapshot directory. Raise `Usage` if it is invalid."""
     text = text.strip()
     if found := _LATEST.fullmatch(text):
         return Wanted(text, back=int(found[1] or 0))
@@ -83,9 +88,10 @@ def read_wanted(text: str, now: datetime) -> Wanted:
 
 
 def choose(found: Survey, folder: str, wanted: Wanted = NEWEST, cluster_name: str = "") -> Choice:
-    """The newest good file of `folder` that fits `wanted`.
+    """Select the newest valid file in `folder` that matches `wanted`.
 
-    Raises `PointNotFound`, `Usage` if a person must choose, and the error of an unreadable file that may be the answer.
+    Raise `PointNotFound` if there is no match, or `Usage` if the choice is ambiguous. If an unreadable file could be
+    the best match, raise that file's error.
     """
     if not found.clusters:
         _refuse_unreadable(found.files, None)
@@ -103,7 +109,7 @@ def choose(found: Survey, folder: str, wanted: Wanted = NEWEST, cluster_name: st
         _refuse_unreadable([file for file in found.files if wanted.fits(file)], None)
         raise _not_found(found, cluster, folder, wanted)
     file = fitting[-1 - wanted.back]
-    # Modification times do not show that a file is older.
+    # Treat undated files as possibly newer, because modification times are unreliable.
     may_be_newer = [other for other in found.files if other.time > file.time or not (other.is_dated and file.is_dated)]
     bad = [other for other in may_be_newer if wanted.fits(other) and not other.is_usable]
     _refuse_unreadable([other for other in bad if other.time > file.time], file)
@@ -116,7 +122,7 @@ def _is_outdated(file: SnapshotFile, earlier: Sequence[SnapshotFile]) -> bool:
 
 
 def doubts(found: Survey, cluster: Cluster) -> Iterator[str]:
-    """What a person must know about the order of the files of `cluster`, in sentences."""
+    """Yield a warning message for each reason why the files of `cluster` may be in the wrong order."""
     files = {file.path: file for file in found.files_of(cluster)}
     dated = _dated(list(files.values()))
     highest = max(reversed(dated), key=_revision, default=None)
@@ -139,7 +145,9 @@ def doubts(found: Survey, cluster: Cluster) -> Iterator[str]:
 
 
 def _dated(files: Sequence[SnapshotFile]) -> list[SnapshotFile]:
-    """The dated files, oldest first. Files that have their date from the same folder are ordered by revision."""
+    """Return the dated files, oldest first. Files with the same time, such as those dated by the same directory name,
+    are ordered by revision.
+    """
     return sorted((file for file in files if file.is_dated), key=lambda file: (file.time, _revision(file)))
 
 
@@ -177,7 +185,9 @@ def _are_strays(found: Survey, largest: Cluster, others: Sequence[Cluster]) -> b
 
 
 def _oldest_first(files: Sequence[SnapshotFile], cluster: Cluster, folder: str) -> list[SnapshotFile]:
-    """`files` are sorted by time. An undated file goes behind the last file that has no higher revision."""
+    """Sort `files` from oldest to newest. Dated files are ordered by time, and each undated file is inserted after the
+    last file whose revision is not higher.
+    """
     ordered = _dated(files)
     undated = sorted((file for file in files if not file.is_dated), key=_revision)
     unclear = undated or [file for file in ordered[:-1] if file.time == ordered[-1].time]

@@ -1,8 +1,8 @@
-"""Sorts snapshot files into clusters, and notes where the history of a cluster forks.
+"""Group snapshot files by cluster and detect where a cluster's revision history has diverged.
 
-A snapshot has no cluster id, and a cluster that is set up again has the same members. So the data decides (`history.relation`),
-and the members matter only where the data proves nothing. A large folder does not fit into memory: each file is compared with two
-files of each cluster, the one added last and the one with the highest revision.
+A snapshot does not contain a cluster ID, and a recreated cluster has the same members. Files are therefore compared by
+their data (`history.relation`), and by their members only if the data is inconclusive. To limit memory use, each file
+is compared with two files per cluster: the most recently added one and the one with the highest revision.
 """
 
 from collections import Counter
@@ -24,14 +24,18 @@ _CONTRADICTIONS = (Relation.DIVERGED, Relation.UNRELATED)
 
 
 class Cluster(NamedTuple):
-    """The files of one cluster. Its `name` is that of its first member, with a number if another cluster has this name too."""
+    """The snapshot files of one cluster. The cluster is named after its first member, with a numeric suffix if that
+    name is already taken.
+    """
 
     name: str
     files: tuple[Path, ...]
     forks: tuple[tuple[Path, Path], ...] = ()
-    """Pairs of files of which neither continues the other, as before and after a restore."""
+    """Pairs of files whose revision histories have diverged, such as snapshots from before and after a restore."""
     has_unproven_file: bool = False
-    """Whether a file belongs here only by its members, because compactions have left no record in common with the others."""
+    """Whether any file was assigned to this cluster by its member list alone, because compaction left no key-value
+    records in common with the other files.
+    """
 
 
 class _State(NamedTuple):
@@ -51,13 +55,15 @@ class _Group:
 
 
 class ClusterSorter:
-    """Gets the good files of a folder, one after the other."""
+    """Groups the valid snapshot files of a directory by cluster as they are added."""
 
     def __init__(self) -> None:
         self._groups: list[_Group] = []
 
     def add(self, path: Path, store: OpenedStore, records: RecordIndex | None = None) -> None:
-        """Add the file `path`, which is open as `store`. `records` as in `fingerprint_of`. Raises `FormatError`."""
+        """Add the snapshot file `path`, which is open as `store`. `records` is passed to `fingerprint_of`. Raise
+        `FormatError` if the file is malformed.
+        """
         members = frozenset((member.name, member.peer_urls) for member in members_of(store))
         new = _State(path, fingerprint_of(store, records), members)
         for group in self._groups:
@@ -74,7 +80,7 @@ class ClusterSorter:
         self._groups.append(_Group(name, new, new, [path]))
 
     def clusters(self) -> tuple[Cluster, ...]:
-        """The clusters, the one with the most files first."""
+        """Return the clusters in descending order of file count."""
         named: Counter[str] = Counter()
         found = []
         for group in sorted(self._groups, key=lambda group: -len(group.files)):
@@ -85,7 +91,7 @@ class ClusterSorter:
 
 
 def foreign_files(clusters: Sequence[Cluster]) -> list[str]:
-    """A sentence for each cluster but the first, which names its files."""
+    """Return one message for each cluster other than the first, listing the files that belong to it."""
     sentences = []
     for cluster in clusters[1:]:
         named = ", ".join(shown(path) for path in sorted(cluster.files)[-_MOST_NAMED:])
@@ -101,9 +107,9 @@ def foreign_files(clusters: Sequence[Cluster]) -> list[str]:
 def _is_same_cluster(one: _State, other: _State, relation: Relation) -> bool:
     if relation is Relation.UNRELATED:
         return False
-    # Every cluster continues an empty one, so that proves nothing.
+    # Every revision history extends an empty one, so a match with an empty snapshot is inconclusive.
     has_data = not one.fingerprint.is_empty and not other.fingerprint.is_empty
     if has_data and relation in (Relation.SAME, Relation.AHEAD, Relation.BEHIND):
         return True
-    # A fork with other members is a copy that went its own way, such as a test cluster that was made from a backup.
+    # A diverged history with different members is a separate cluster, such as a test cluster created from a backup.
     return not one.members or not other.members or bool(one.members & other.members)

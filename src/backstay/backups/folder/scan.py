@@ -1,10 +1,10 @@
-"""Finds the backups in folders and their subfolders, and ignores the other files there.
+"""Find the backups in a directory tree and ignore other files.
 
-    kops/2026-10-01T12:00:00Z-000001/etcd.backup.gz      the backup; _etcd_backup.meta beside it is ignored
-    etcd-2026-10-01_10:20:30/snapshot.db, member/        the snapshot; the old data directory beside it is ignored
+    kops/2026-10-01T12:00:00Z-000001/etcd.backup.gz      a backup; the adjacent _etcd_backup.meta is ignored
+    etcd-2026-10-01_10:20:30/snapshot.db, member/        a snapshot; the adjacent old data directory is ignored
     etcd-2026-10-02/member/                              a data directory without a snapshot
 
-Only names and beginnings of files are read. The folders may be in a bucket.
+Only file names and headers are read. The directories may be local or in a bucket.
 """
 
 import os
@@ -35,30 +35,36 @@ from backstay.telemetry import SilentProgress
 
 DATA_DIRECTORY = "data directory"
 UNAVAILABLE = (errors.BlobNotFound, errors.StorageDenied, errors.SourceChanged)
-"""One file of a bucket cannot be had: its writer has deleted it meanwhile, or it has moved to an archive class."""
+"""The errors raised when a single file in a bucket is unavailable, for example because it has just been deleted or
+moved to an archival storage class.
+"""
 _BEGINNING_BYTES = 64 << 10
 _SNAPSHOT_SUFFIXES = {".db", ".snap", ".snapshot", ".backup", ".bak", ".bolt"}
 _SNAPSHOT_WORDS = re.compile(r"snap|\d{4}|(?:backup|etcd)(?:[-_]\w*)?$", re.IGNORECASE)
 _MOST_ENTRIES = 2000
-"""A directory is not a folder of snapshots if none is among its first entries. Somebody may have typed `/`."""
+"""The maximum number of entries to inspect when checking whether a directory contains snapshots. The limit avoids a
+long scan if the user specifies `/`.
+"""
 
 
 class FileRole(Enum):
-    """The kind of a path, by its name and beginning."""
+    """The classification of a path, based on its name and the start of its contents."""
 
     BACKUP = auto()
     BESIDE = auto()
-    """A file that belongs to a backup, such as a checksum."""
+    """A file that accompanies a backup, such as a checksum file."""
     BAD = auto()
-    """A file that looks like a backup by its name, or that the user specified, but is not one."""
+    """A file that is not a backup, although it is named like one or was specified by the user."""
     UNFINISHED = auto()
-    """Its writer was interrupted, or is still at work."""
+    """A file that is still being written or whose write was interrupted."""
     UNREADABLE = auto()
 
 
 @dataclass(frozen=True, slots=True)
 class Candidate:
-    """A file or a data directory. `changed` is in seconds since 1970, `packed` the kind of compression or encryption."""
+    """A file or data directory that may be a backup. `changed` is the modification time as a Unix timestamp, and
+    `packed` is the compression or encryption format.
+    """
 
     path: Path
     kind: FileRole
@@ -67,21 +73,25 @@ class Candidate:
     packed: str = ""
     why: str = ""
     remote: BucketFile | None = None
-    """The file in a bucket. Then `path` is like the path of its download, but does not exist."""
+    """The remote file, if the candidate is in a bucket. In that case, `path` is a placeholder that resembles the
+    download path and does not exist.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class BucketFolder:
-    """The files below an address, or the one file at it. `scratch` is a directory for their beginnings."""
+    """The files under a bucket URL, or the single file that the URL refers to. `scratch` is the directory into which
+    their headers are downloaded.
+    """
 
     files: Sequence[BucketFile]
     scratch: Path
 
 
 def find_candidates(sources: Sequence[Path | BucketFolder]) -> list[Candidate]:
-    """The specified files, and those in specified folders, each once.
+    """Return the specified files and the files in the specified directories, without duplicates.
 
-    Raises `SourceNotFound`, and errors for unreadable folders.
+    Raise `SourceNotFound` if a path does not exist. An unreadable directory also raises an error.
     """
     found: dict[Path, Candidate] = {}
     for source in sources:
@@ -100,7 +110,7 @@ def find_candidates(sources: Sequence[Path | BucketFolder]) -> list[Candidate]:
         for candidate in every:
             found.setdefault(
                 candidate.path.resolve(), candidate
-            )  # `latest.db` is often a link to another file in the folder
+            )  # `latest.db` is often a symlink to another file in the directory.
     backups = {series_of(each.path) for each in found.values() if each.kind is FileRole.BACKUP}
     return [
         replace(each, kind=FileRole.BAD) if each.kind is FileRole.BESIDE and series_of(each.path) in backups else each
@@ -109,23 +119,28 @@ def find_candidates(sources: Sequence[Path | BucketFolder]) -> list[Candidate]:
 
 
 def series_of(path: Path) -> str:
-    """What the files of one script have in common: the path without its numbers. So a failed run is known by its name."""
+    """Return `path` with all digits removed, which is the same for all files written by one backup script. This allows
+    the output of a failed backup to be recognised by its name.
+    """
     return re.sub(r"\d+", "", str(path))
 
 
 def has_snapshots(folder: Path) -> bool:
-    """Whether there are snapshot files, good or bad, in or below `folder`. False for a repository and a data directory."""
+    """Check whether there are snapshot files, valid or not, in or below `folder`. Return False for a repository or a
+    data directory.
+    """
     with suppress(OSError, errors.BackstayError):
         if is_repository(folder) or is_data_directory(folder):
             return False
-        # A single file beside a repository has probably been restored from it, and the user means the repository.
+        # A single file next to a repository was probably restored from it, so assume that the user means the
+        # repository.
         needed = 2 if any(os.path.isfile(child / DESCRIPTION) for child in folder.iterdir()) else 1
         return len(list(islice(_first_snapshots(folder), needed))) == needed
     return False
 
 
 def has_one_snapshot(folder: Path) -> bool:
-    """Whether `folder` itself has one snapshot, and nothing else in or below it looks like one."""
+    """Check whether `folder` directly contains one snapshot and no other file in the tree looks like a snapshot."""
     first, *others = islice(_first_snapshots(folder), 2)
     return not others and first.path.parent == folder and first.kind is FileRole.BACKUP
 
@@ -145,7 +160,7 @@ def _first_snapshots(folder: Path) -> Iterator[Candidate]:
 
 
 def may_be_backup(name: str) -> bool:
-    """Whether a file may be a backup, by its name and the names of its folders."""
+    """Check whether a file could be a backup, based on its name and the names of its parent directories."""
     return not any(map(_is_ignored, name.split("/"))) and not is_sidecar(name)
 
 
@@ -170,7 +185,7 @@ def _in_bucket(folder: BucketFolder) -> Iterator[Candidate]:
         file.address.removesuffix(DESCRIPTION) for file in folder.files if file.address.endswith(f"/{DESCRIPTION}")
     )
     for file in folder.files:
-        # The first part of a name is the last part of the address that the user has typed.
+        # Skip the first component of the name, because it is the last component of the URL that the user specified.
         if not file.address.startswith(repositories) and not any(map(_is_ignored, file.blob.name.split("/")[1:])):
             size, changed = file.blob.size, file.blob.modified.timestamp()
             beginning = partial(_glance_at, file, folder.scratch)
@@ -185,12 +200,16 @@ def _in_bucket(folder: BucketFolder) -> Iterator[Candidate]:
 def _glance_at(file: BucketFile, scratch: Path) -> Glance:
     with scratch_directory(scratch) as directory:
         seen = glance(file.download(directory, SilentProgress(), length=_BEGINNING_BYTES))
-    # The snapshot in an archive may come after the part that was downloaded.
+    # In an archive, the snapshot may be located beyond the part that was downloaded.
     return Glance(seen.packed, None) if seen.packed and file.blob.size > _BEGINNING_BYTES else seen
 
 
 def _in_folder(folder: Path, trees: list[Path]) -> Iterator[Candidate]:
-    """`trees` are the real directories that are being read. A link into or above one of them would cause an endless loop."""
+    """Yield the backup candidates in `folder` and its subdirectories.
+
+    `trees` lists the resolved directories being scanned. Symlinks that point into or above one of them are skipped to
+    avoid an infinite loop.
+    """
     entries = sorted(folder.iterdir(), key=lambda child: (file_status.is_symlink(child), child.name))
     here = []
     for path in entries:
@@ -226,7 +245,7 @@ def _check(path: Path, *, is_named: bool) -> Candidate:
     try:
         status = path.stat()
         size, changed = status.st_size, status.st_mtime
-        if not stat.S_ISREG(status.st_mode):  # opening a pipe would block
+        if not stat.S_ISREG(status.st_mode):  # Opening a named pipe would block.
             return Candidate(path, FileRole.BAD, why="it is not a regular file")
         return _judge(path, size, changed, partial(glance, path), is_named=is_named)
     except OSError as problem:

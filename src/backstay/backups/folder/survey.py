@@ -1,4 +1,6 @@
-"""Verifies the snapshot files of a folder, and gives each file one outcome. A file is unread until it has been looked at."""
+"""Verify the snapshot files in a directory and assign an `Outcome` to each. A file's outcome is `UNREAD` until it has
+been checked.
+"""
 
 from collections import Counter
 from collections.abc import Sequence
@@ -21,7 +23,7 @@ from backstay.telemetry import SilentProgress
 from backstay.text.plural import counted
 
 DAMAGE = (errors.BackupUnpackable, errors.SourceUnsound, errors.SourceUnknown, errors.FormatInvalid)
-"""The errors which prove that a file is not a good snapshot."""
+"""The errors that indicate that a file is not a valid snapshot."""
 NO_ACCESS = (
     errors.DecryptionFailed,
     errors.GpgMissing,
@@ -30,28 +32,28 @@ NO_ACCESS = (
     errors.SourceChanged,
     errors.DirectoryInUse,
 )
-"""The errors after which a file may still be good."""
+"""The errors that indicate that a file could not be accessed and may still be valid."""
 
 _NEWEST_OF_SERIES = 2
 _SMALL_FOLDER_BYTES = 256 << 20
 
 
 class FileCondition(Enum):
-    """What is known about a file."""
+    """The verification status of a snapshot file."""
 
     GOOD = "good"
     USABLE = "usable"
-    """It has no error, but a warning."""
+    """Verification reported a warning but no errors."""
     DAMAGED = "damaged"
     UNFINISHED = "unfinished"
     UNREADABLE = "unreadable"
-    """Permissions or a key are missing."""
+    """The file cannot be read because of missing permissions or a missing decryption key."""
     UNREAD = "not read"
 
 
 @dataclass(frozen=True, slots=True)
 class SnapshotFile:
-    """One file, or one copy of a data directory. `why` is the reason for its outcome."""
+    """A snapshot file or a copy of a data directory. `why` explains its verification outcome."""
 
     path: Path
     size: int
@@ -64,30 +66,34 @@ class SnapshotFile:
     keys: int | None = None
     findings: tuple[Finding, ...] = ()
     error: errors.BackstayError | None = None
-    """The error that kept an unreadable file from being opened."""
+    """The error that prevented the file from being opened, if it is unreadable."""
     is_stale: bool = False
-    """Whether its record says that its data may be older than its time."""
+    """Whether the file's metadata indicates that its data may be older than its timestamp."""
     is_extra: bool = False
 
     @property
     def is_usable(self) -> bool:
-        """Whether the file was verified, and has no error."""
+        """Whether the file was verified without errors."""
         return self.outcome in (FileCondition.GOOD, FileCondition.USABLE)
 
     @property
     def is_locked(self) -> bool:
-        """Whether the file is encrypted, and no key for it is at hand."""
+        """Whether the file is encrypted and no decryption key is available."""
         return lacks_key(self.error)
 
     @property
     def is_dated(self) -> bool:
-        """Whether a name says when the file was saved. A modification time proves nothing, because `cp` sets it anew."""
+        """Whether the file's time comes from a file or directory name. The modification time is unreliable because `cp`
+        resets it.
+        """
         return self.time_source is not TimeSource.FILE
 
 
 @dataclass(frozen=True, slots=True)
 class Survey:
-    """The `files`, oldest first, and the `clusters` of the usable ones, the cluster with the most files first."""
+    """The result of verifying a snapshot directory. `files` is sorted oldest first, and `clusters` groups the usable
+    files, largest cluster first.
+    """
 
     files: tuple[SnapshotFile, ...]
     clusters: tuple[Cluster, ...]
@@ -95,16 +101,16 @@ class Survey:
     """The files that are not snapshots."""
 
     def cluster_of(self, file: SnapshotFile) -> Cluster | None:
-        """The cluster of a usable file."""
+        """Return the cluster that `file` belongs to, or None if the file is not usable."""
         return next((cluster for cluster in self.clusters if file.path in cluster.files), None)
 
     def files_of(self, cluster: Cluster) -> list[SnapshotFile]:
-        """The files of `cluster`, oldest first."""
+        """Return the files of `cluster`, oldest first."""
         paths = set(cluster.files)
         return [file for file in self.files if file.path in paths]
 
     def is_foreign(self, file: SnapshotFile) -> bool:
-        """Whether `file` is of another cluster than the one with the most files."""
+        """Check whether `file` belongs to a cluster other than the one with the most files."""
         return file.is_usable and file.path not in self.clusters[0].files
 
 
@@ -117,11 +123,12 @@ def survey(
     etcd_version: str = "",
     newest_before: datetime | None = None,
 ) -> Survey:
-    """Verify the files in `sources`, which are files and folders. Raises the errors of `find_candidates`.
+    """Verify the snapshots in `sources`, a list of files and directories. Errors from `find_candidates` are propagated.
 
-    A year of snapshots takes too long to read for a command that needs only one. With `newest_before`, a large folder is read only
-    as far as the choice needs: the newest good files of each series of names, those before that time, and all undated files.
-    The 4th, 8th, 16th and so on are read too: the newest files may be of a new cluster. If they are, all files are read.
+    Reading a year of snapshots is too slow for a command that needs only one. With `newest_before`, a large directory
+    is therefore verified only partially: all undated files and, for each file name pattern, the newest valid files
+    overall and the newest before that time. The 4th, 8th, 16th and so on are also sampled, in case the newest files
+    belong to a new cluster. If several clusters are found, all files are verified.
     """
     found = find_candidates(sources)
     listed = [_listed(candidate, now) for candidate in found if candidate.kind is not FileRole.BESIDE]
@@ -153,7 +160,7 @@ def survey(
 
 
 def with_hashes_compared(found: Survey) -> Survey:
-    """`found`, in which a locked file is damaged if it differs from the record beside it."""
+    """Return `found` with each undecryptable file marked as corrupt if it does not match its metadata file."""
 
     def compared(file: SnapshotFile) -> SnapshotFile:
         flaw = flaw_beside(file.path) if file.is_locked else ""
@@ -171,9 +178,10 @@ _OUTCOME_OF_ROLE = {
 
 
 def _listed(candidate: Candidate, now: datetime) -> SnapshotFile:
-    """A name with an unclear date, or with one in the future, does not date its file.
+    """Build the `SnapshotFile` for a candidate and determine its time. An ambiguous or future date in the name is
+    ignored.
 
-    A time without a zone is UTC, unless the modification time confirms that it is the local time.
+    A time without a time zone is treated as UTC, unless the modification time confirms that it is local time.
     """
     changed = datetime.fromtimestamp(candidate.changed, UTC).replace(microsecond=0)
     outcome = _OUTCOME_OF_ROLE[candidate.kind]

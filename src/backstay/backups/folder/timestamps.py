@@ -1,13 +1,13 @@
-"""Reads the time of a backup from the names of its file and folders, in the formats that scripts and people use.
+"""Parse the time of a backup from its file and directory names, in commonly used formats.
 
-    etcd-backup-20241210-143022.db        date and time, with or without separators, also without seconds
-    snapshot_2024-12-10T14:30:22Z.db.gz   `Z`, `UTC` or +02:00 replaces the default time zone
-    etcd-snapshot-node1-1733840000        seconds since 1970, as k3s and RKE2 write them
-    2024-12-10T14:30:22Z-000007/db.gz     if the name of the file has no time, the names of its folders are read
-    etcd-2024-12-10.db                    only a date: the time of the file is used if it is from that day
-    backup 03-04-2024.db                  April or March: `order` or the time of the file decides, else `UnclearDate`
+    etcd-backup-20241210-143022.db        date and time; separators and seconds are optional
+    snapshot_2024-12-10T14:30:22Z.db.gz   `Z`, `UTC` or +02:00 overrides the default time zone
+    etcd-snapshot-node1-1733840000        Unix timestamp, as written by k3s and RKE2
+    2024-12-10T14:30:22Z-000007/db.gz     directory names are used if the file name has no time
+    etcd-2024-12-10.db                    date only; the modification time is used if it is on that day
+    backup 03-04-2024.db                  resolved by `order` or the modification time, else `UnclearDate`
 
-Pure. Without a time in the names, the time of the last change of the file counts.
+If the names do not contain a time, the modification time is used. This module performs no I/O.
 """
 
 import re
@@ -19,11 +19,13 @@ from pathlib import PurePath
 from typing import NamedTuple
 
 CLOCK_SKEW = timedelta(hours=14)
-"""A name may have the local time, and no time zone is further ahead of UTC."""
+"""How far in the future the time in a file name may be. Names may use local time, and no time zone is more than 14
+hours ahead of UTC.
+"""
 
 
 class TimeSource(Enum):
-    """The source of a time."""
+    """Where a backup's timestamp was taken from."""
 
     NAME = "name"
     FOLDER = "name of its folder"
@@ -40,14 +42,14 @@ class DateOrder(Enum):
 
 
 class DatedName(NamedTuple):
-    """The time, and its source."""
+    """A backup's timestamp and where it was taken from."""
 
     time: datetime
     source: TimeSource
 
 
 class UnclearDate(ValueError):
-    """A date that may be either of two days."""
+    """Raised when a date is ambiguous, such as 03-04-2024."""
 
 
 _MONTHS = {
@@ -55,7 +57,7 @@ _MONTHS = {
     "jui": 6,
     "jul": 7, "juil": 7, "aug": 8, "aou": 8, "ago": 8, "sep": 9, "oct": 10, "okt": 10, "nov": 11, "dec": 12, "dez": 12, "dic": 12,
 }  # fmt: skip
-"""The beginnings of month names in English, German, French and Spanish, without accents."""
+"""The month number for each month name prefix in English, German, French and Spanish, without accents."""
 _MONTH = rf"(?P<month>{'|'.join(sorted(_MONTHS, key=len, reverse=True))})[a-z]*"
 _YEAR = r"(?P<year>(?:19|20)\d\d)"
 _CLOCK = (
@@ -63,7 +65,9 @@ _CLOCK = (
     r"(?:[-_ ]?(?P<half>am|pm)(?![a-z]))?"
     r"(?:[-_ ]?(?P<utc>z(?![a-z])|utc|gmt)|(?P<offset>\+\d\d:?\d\d|-\d\d:\d\d)(?!\d))?"
 )
-"""An offset has a plus or a colon. So the number after the time in `-143022-0001` is not an offset."""
+"""Matches a time of day. A UTC offset must contain a plus sign or a colon, so the trailing number in `-143022-0001` is
+not parsed as an offset.
+"""
 
 _BETWEEN = r"[-_t., /]*(?:at[-_ ]?)?"
 _DATES = tuple(
@@ -79,41 +83,45 @@ _DATES = tuple(
     )
 )
 _PRINTED = re.compile(rf"{_MONTH}[-_ ]+(?P<day>\d\d?)[-_ ]+{_CLOCK}[-_ ]+(?:[a-z]{{3,4}}[-_ ]+)?{_YEAR}(?!\d)")
-"""`Tue Dec 10 14:30:22 UTC 2024`: what `date` prints."""
+"""Matches the default output of `date`, such as `Tue Dec 10 14:30:22 UTC 2024`."""
 _NUMBERS = re.compile(r"(?<![\d.])(?P<first>\d\d)(?P<mark>[-_.])(?P<other>\d\d)(?P=mark)(?P<last>\d\d)(?![.]?\d)")
-"""`10.12.24`, which may be a date. With a fourth number it would be an IP address."""
+"""Matches a possible date such as `10.12.24`. A fourth number is rejected because that would be an IP address."""
 _SHORT = re.compile(rf"(?<!\d)(?P<year>\d\d)(?P<month>\d\d)(?P<day>\d\d)[-_t ]{_CLOCK}")
-"""`241210-143022`. Six digits without a time could be any number."""
+"""Matches a six-digit date followed by a time, such as `241210-143022`. The time is required because six digits alone
+could be any number.
+"""
 
 _TIME_AFTER = re.compile(_BETWEEN + _CLOCK)
 _TIME_IN_FILE = re.compile(
     r"/[^/\d]*(?P<hour>\d\d)(?P<mark>[-_:]?)(?P<minute>\d\d)(?P=mark)(?P<second>\d\d)(?!\d)(?P<half>)(?P<utc>)(?P<offset>)"
 )
-"""The time in the name of a file whose folder has the date."""
+"""Matches the time of day in a file name when the date is in the directory name."""
 
 _EPOCH = re.compile(r"(?<!\d)(1\d{9})(?:\d{3})?(?!\d)")
 _COLONS = dict.fromkeys(map(ord, "\uf03a\ua789\u2236"), ":")
-"""Characters that replace a colon on file systems that refuse it."""
+"""Characters that are substituted for a colon on file systems that do not allow colons."""
 _SIGNS = dict(zip(map(ord, "\u5e74\u6708\u65e5\u6642\u65f6\u5206"), "-- :::", strict=True))
-"""Year, month, day, hour and minute in Chinese and Japanese."""
+"""Maps the Chinese and Japanese characters for year, month, day, hour and minute to ASCII separators."""
 _DASHES = dict.fromkeys(map(ord, "\u2010\u2011\u2012\u2013\u2014\u2212"), "-")
 _OLDEST = 2013
-"""The year of the first etcd."""
+"""The year of etcd's first release."""
 _LONGEST_SAVE = timedelta(minutes=15)
 _MOST_FOLDERS = 3
-"""Enough for one folder each for year, month and day."""
+"""The number of parent directories to search for a date, which allows for a year/month/day layout."""
 
 
 def dated(name: str, changed: datetime, zone: tzinfo = UTC, *, order: DateOrder | None = None) -> DatedName:
-    """The time of a backup file with this name, last changed at `changed`.
+    """Return the time of a backup from its file name, falling back to the modification time `changed`.
 
-    `zone` is for names without a time zone. Raises `UnclearDate`.
+    `zone` applies to names without a time zone. Raise `UnclearDate` if the date is ambiguous.
     """
     return _read(name, changed, zone, order) or DatedName(changed.astimezone(UTC), TimeSource.FILE)
 
 
 def dated_path(path: PurePath, changed: datetime, zone: tzinfo = UTC, *, order: DateOrder | None = None) -> DatedName:
-    """Like `dated`, but if the name of the file has no time, the names of its folders are read too. Raises `UnclearDate`."""
+    """Return the time of a backup like `dated`, but also search the directory names if the file name has no time. Raise
+    `UnclearDate` if the date is ambiguous.
+    """
     own = _read(path.name, changed, zone, order)
     if own is not None and own.source is TimeSource.NAME:
         return own
@@ -128,7 +136,9 @@ def dated_path(path: PurePath, changed: datetime, zone: tzinfo = UTC, *, order: 
 
 
 def dated_locally(path: PurePath, changed: datetime, *, order: DateOrder | None = None) -> DatedName | None:
-    """Return the time in a name as this host's local time, if the modification time `changed` confirms it. Raises `UnclearDate`."""
+    """Return the time in `path` interpreted as this host's local time, or None unless the modification time `changed`
+    confirms it. Raise `UnclearDate` if the date is ambiguous.
+    """
     dated_name = dated_path(path, changed, changed.astimezone().tzinfo or UTC, order=order)
     return dated_name if timedelta(0) <= changed - dated_name.time <= _LONGEST_SAVE else None
 
@@ -163,14 +173,16 @@ def _read(text: str, changed: datetime, zone: tzinfo, order: DateOrder | None) -
 
 
 def _plain(text: str) -> str:
-    """Convert to lower case, and restore colons and dashes that file systems, browsers and word processors have replaced."""
+    """Convert `text` to lower case and restore colons and dashes that were replaced by file systems, browsers or word
+    processors.
+    """
     text = unicodedata.normalize("NFKC", text.translate(_COLONS | _SIGNS)).translate(_DASHES).lower()
     text = "".join(char for char in unicodedata.normalize("NFD", text) if not unicodedata.combining(char))
     return text.replace("%3a", ":").replace("%20", " ").replace("%2b", "+")
 
 
 def _days(found: re.Match[str]) -> list[date]:
-    """The possible days of a date: two if it is unclear which number is the month."""
+    """Return the dates that a match could represent. There are several if the order of the numbers is ambiguous."""
     parts = found.groupdict()
     if "last" in parts:
         first, other, last = int(parts["first"]), int(parts["other"]), int(parts["last"])
@@ -179,7 +191,8 @@ def _days(found: re.Match[str]) -> list[date]:
     year = int(parts["year"]) + (2000 if len(parts["year"]) == 2 else 0)
     if "first" in parts:
         first, other = int(parts["first"]), int(parts["other"])
-        pairs: Sequence[tuple[int, int]] = ((first, other), (other, first))  # day and month, day first
+        # (day, month) pairs, with the day-first reading first.
+        pairs: Sequence[tuple[int, int]] = ((first, other), (other, first))
     else:
         month = parts["month"]
         pairs = ((int(parts["day"]), int(month) if month.isdigit() else _MONTHS[month]),)
@@ -194,13 +207,13 @@ def _day_of(year: int, day: int, month: int) -> Iterator[date]:
 
 
 def _chosen(candidates: Sequence[date], text: str, changed: date, order: DateOrder | None) -> date:
-    """Choose the day: by `order`, else the only candidate, else the day on which the file was written."""
+    """Resolve an ambiguous date using `order` if given, or otherwise the file's modification date."""
     days = tuple(dict.fromkeys(candidates))
     if len(days) == 1:
         return days[0]
     if order is not None:
         return days[min(tuple(DateOrder).index(order), len(days) - 1)]
-    if "." in text:  # nobody writes the month first with dots
+    if "." in text:  # Dates written with dots do not put the month first.
         return days[0]
     near = [day for day in days if abs(day - changed) <= timedelta(days=1)]
     if len(near) == 1:

@@ -1,6 +1,7 @@
-"""Plain backups: each run writes one dated, verified file with a record beside it, and deletes old ones.
+"""Plain backups, in which each run writes a dated, verified snapshot file with a metadata file and deletes expired
+ones.
 
-The last good backup is never deleted.
+The last valid backup is never deleted.
 """
 
 __all__: list[str] = []

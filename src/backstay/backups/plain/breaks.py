@@ -1,4 +1,6 @@
-"""Stores a plain backup within the sequence of `history.break_check`. Its record says what the comparison has found."""
+"""Store a plain backup and check it for a history break using `history.break_check`. The result of the check is saved
+in the backup's metadata file.
+"""
 
 import contextlib
 import logging
@@ -38,7 +40,7 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SavedState:
-    """The state in a new plain backup, and the directory in which this host remembers it."""
+    """The fingerprint and members of a new plain backup, and the state directory in which this host records them."""
 
     fingerprint: Fingerprint
     members: tuple[Member, ...]
@@ -46,11 +48,13 @@ class SavedState:
     max_key_loss: float
     endpoint: str = ""
     counts_elsewhere: CountsSince = lambda _: ()
-    """Yields the counts of keys that the repositories of the cluster have recorded after a time."""
+    """A function that yields the key counts recorded by the cluster's repositories after a given time."""
 
 
 class StoredFile(NamedTuple):
-    """`broken` is the break to report. `failure` has prevented the comparison or a hold."""
+    """The result of storing a backup. `broken` is the history break to report, and `failure` is any error that
+    prevented the comparison or a retention hold.
+    """
 
     broken: Break | None
     failure: errors.BackstayError | None
@@ -66,9 +70,10 @@ def store_compared(
     disk: Disk,
     verify_copy: bool = False,
 ) -> StoredFile:
-    """Compare the backup with the one before it, and store it. Raises as `bring` does.
+    """Compare the backup with the previous one and store it. Errors from `bring` are propagated.
 
-    If the comparison or a hold fails, the backup is stored all the same, and the next one tries again.
+    If the comparison or a retention hold fails, the backup is still stored and the check is retried with the next
+    backup.
     """
     ledger = PlainLedger(destination, parcel.cluster)
     new = _describe(destination, parcel, saved)
@@ -108,7 +113,9 @@ def _describe(destination: Destination, parcel: Parcel, saved: SavedState) -> La
 
 
 def _break_check(ledger: PlainLedger, new: LastBackup, saved: SavedState, disk: Disk) -> BreakCheck | None:
-    """None if this host has no place to remember the backup."""
+    """Return the history break check, or None if this host cannot record the backup because there is no state directory
+    or cluster name.
+    """
     if saved.state_directory is None or not new.cluster:
         return None
     absent = LastBackups(StateDirectory(saved.state_directory).absent_disks, new.cluster, new.location, disk)
@@ -122,7 +129,7 @@ def _break_check(ledger: PlainLedger, new: LastBackup, saved: SavedState, disk: 
 
 
 def _with_result(parcel: Parcel, found: Compared, held: Collection[str]) -> Parcel:
-    if found.is_overtaken:  # its member is behind, so its numbers say nothing about etcd
+    if found.is_overtaken:  # The backup came from a lagging member, so its numbers do not reflect the cluster.
         return parcel
     keys = found.new.recorded_keys(is_break=bool(found.broken or held))
     record = with_comparison(parcel.record_bytes, found.comparison, tuple(sorted(held)), keys)
@@ -130,9 +137,11 @@ def _with_result(parcel: Parcel, found: Compared, held: Collection[str]) -> Parc
 
 
 def _compare_across_disks(ledger: PlainLedger, absent: LastBackups, max_key_loss: float, found: Compared) -> None:
-    """Disks may take turns at one mount point. Then the last file on each of them lacks its proof, which is on the next disk.
+    """Compare backups across disks that are rotated at the same mount point.
 
-    So the fingerprint of a file that is `absent` is kept, and is compared when the file is back. After an error, the file stays.
+    The last backup on each disk cannot expire normally, because the backup that confirms it is on the next disk. Its
+    fingerprint is therefore kept in `absent` and compared when the disk is mounted again. If an error occurs, the
+    backup is kept.
     """
     if not found.comparison.series:
         return
@@ -157,7 +166,9 @@ def _exists(destination: Destination, name: str) -> bool:
 
 
 def compare_renamed(destination: Destination, former: LastBackup, saved: SavedState) -> None:
-    """Compare a new backup with the last one under a `former` name of its cluster, once. Raises the errors of the storage."""
+    """Compare a new backup with the last backup taken under the cluster's former name, unless this has already been
+    done. Storage errors are propagated.
+    """
     if not _exists(destination, former.name) or _exists(destination, former.name + RELEASE_SUFFIX):
         return
     if broken := find_break(saved.fingerprint, former.fingerprint(), former.id, saved.max_key_loss):

@@ -1,12 +1,12 @@
-"""Removes old plain backups at one place; `policy.plain_retention` decides which backups are removed.
+"""Delete expired plain backups from one destination, as decided by `policy.plain_retention`.
 
-Called after the new backup was stored. Only backups of the same cluster are considered. Before a backup is removed, the newer
-backups that make it unnecessary are read and verified; if one of them is bad, the decision is made again without the bad one. A
-backup is removed before its record, so that no backup is left without a record. Backups without a record stay, unless the user
-includes them; files with other names are never removed.
+Cleanup runs after the new backup has been stored and considers only backups of the same cluster. Before a backup is
+deleted, the newer backups that supersede it are read and verified. If one of them is invalid, the decision is made
+again without it. A backup is deleted before its metadata file so that no backup is left without metadata. Backups
+without a metadata file are kept unless the user includes them, and files with other names are never deleted.
 
-The proof on which a backup may expire is in the record of a later one (`history.proof`). If that record goes first, a file
-`NAME.released` takes its place.
+The comparison that allows a backup to expire is stored in the metadata of a later backup (see `history.proof`). If that
+later backup is deleted first, a `NAME.released` file is written instead.
 """
 
 import contextlib
@@ -24,18 +24,22 @@ from backstay.policy.plain_retention import Decision, Retention, decide
 from backstay.repository.retention.holds import held_backups
 
 _LONGEST_UPLOAD = timedelta(days=2)
-"""How old a record without a backup must be before it is removed. The record is written first, and the upload may take long."""
+"""The minimum age at which a metadata file without a backup is deleted. The metadata is written first, and the backup
+upload may take a long time.
+"""
 
 _CLOCKS_AGREE = timedelta(hours=1)
-"""The largest difference between two clocks that is ignored. It includes the time for reading a backup back."""
+"""The maximum tolerated difference between the host's clock and the storage's clock. It includes the time needed to
+read a backup back.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Cleanup:
-    """The plan or the result of a cleanup.
+    """The plan or result of a cleanup.
 
-    `flaws` has the reason for each backup that does not count as good, `removed` the deleted names. `failure` is the error that
-    interrupted the cleanup.
+    `flaws` maps each invalid backup to the reason, `removed` lists the deleted backups, and `failure` is the error that
+    interrupted the cleanup, if any.
     """
 
     decision: Decision
@@ -54,11 +58,11 @@ def clean(
     arrived: str = "",
     confirmed: Collection[str] = (),
 ) -> Cleanup:
-    """Remove the backups of `cluster` that `retention` no longer keeps at `now`.
+    """Delete the backups of `cluster` that have expired under `retention` as of `now`.
 
-    `arrived` is the name of the backup that was just stored. If the storage has given this file a much earlier time than `now`, the
-    earlier time replaces `now`. Errors of the store are raised only before the first removal.
-    `confirmed` are the `confirmed_marks` of this host.
+    `arrived` is the name of the backup that was just stored. If its storage timestamp is much earlier than `now`, that
+    timestamp is used instead. `confirmed` is the result of `confirmed_marks` for this host. Storage errors are raised
+    only before deletion starts.
     """
     if arrived:
         now = _earlier(now, destination.store.stat(arrived).modified)
@@ -73,7 +77,7 @@ def clean(
     removed: list[str] = []
     try:
         released = holdings.released | _keep_proofs(destination, backups, holdings.released, decision.keep)
-        for name in reversed(decision.remove):  # the oldest first
+        for name in reversed(decision.remove):  # oldest first
             destination.store.delete(name)
             removed.append(name)
             _delete_record(destination, name, holdings.companions)
@@ -90,7 +94,9 @@ def clean(
 
 
 def _extras_of_deletions(destination: Destination, backups: Iterable[Held]) -> Iterator[str]:
-    """The extra backups that directly follow a file which is held for a deletion. They have the state just before it."""
+    """Yield the extra backups that directly follow a backup held because of a deletion. They contain the data from just
+    before the deletion.
+    """
     held = ""
     for file in sorted((backup.file for backup in backups), key=lambda file: file.saved):
         if file.is_held or not file.is_extra:
@@ -100,7 +106,9 @@ def _extras_of_deletions(destination: Destination, backups: Iterable[Held]) -> I
 
 
 def _with_marks(backups: Iterable[Held], notes: Notes, cluster: Origin, confirmed: Collection[str]) -> dict[str, Held]:
-    """`backups` by name. Those of `cluster` that a person has deleted on this host have the time of their mark."""
+    """Return `backups` keyed by name. Backups of `cluster` that a user marked for deletion on this host include the
+    time of the mark.
+    """
     marks = {name: mark.time for name, mark in notes.marks().items() if mark.confirmation in confirmed}
     found = {}
     for held in backups:
@@ -118,9 +126,11 @@ def _delete_record(destination: Destination, backup: str, companions: Collection
 def _keep_proofs(
     destination: Destination, backups: dict[str, Held], released: Collection[str], keep: Collection[str]
 ) -> frozenset[str]:
-    """Release the backups in `keep` whose proof is about to be removed. Returns their names.
+    """Write a release marker for each backup in `keep` whose confirming later backup is about to be deleted, and return
+    their names.
 
-    Holds count as removed here, because only a later record shows that such a removal is a release.
+    Holds are treated as already removed, because only a later backup's metadata shows that removing a hold releases the
+    backup.
     """
     unheld = {name: replace(held, file=replace(held.file, is_held=False)) for name, held in backups.items()}
     names = uncompared_files([unheld[name] for name in keep], released) - uncompared_files(unheld.values(), released)
@@ -131,7 +141,9 @@ def _keep_proofs(
 
 
 def _earlier(now: datetime, storage: datetime) -> datetime:
-    """The time of the storage if `now` is much later, else `now`. If this host's clock is ahead, all backups look too old."""
+    """Return the storage's time if `now` is much later, otherwise `now`. If this host's clock were ahead, all backups
+    would appear expired.
+    """
     return storage if now - storage > _CLOCKS_AGREE else now
 
 
@@ -143,7 +155,9 @@ def _proven_decision(
     now: datetime,
     retention: Retention,
 ) -> Decision:
-    """Decide what to remove, after verifying each backup that justifies a removal. Marks bad backups in `backups`."""
+    """Decide which backups to delete, verifying each backup that the decision relies on. Invalid backups are flagged in
+    `backups`.
+    """
     proven: set[str] = set()
     while True:
         uncompared = uncompared_files(backups.values(), released)
@@ -157,7 +171,7 @@ def _proven_decision(
         bad = False
         for name in decision.relied_on:
             record = backups[name].record
-            # A backup without a record was verified a moment ago, in `examine`.
+            # A backup without a metadata file has just been verified by `examine`.
             flaw = "" if name in proven or record is None else flaw_of_bytes(destination.store, record)
             proven.add(name)
             if flaw:

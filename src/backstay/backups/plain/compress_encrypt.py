@@ -1,4 +1,6 @@
-"""Compresses and encrypts a verified snapshot in one pass, with bounded memory. `zstd`, `age` and `gpg` open the result."""
+"""Compress and encrypt a verified snapshot in one pass with bounded memory. The result can be read with the standard
+`zstd`, `age` and `gpg` tools.
+"""
 
 import hashlib
 import shutil
@@ -19,19 +21,19 @@ _CHUNK_BYTES = 1 << 20
 
 @dataclass(frozen=True, slots=True)
 class Sealing:
-    """Whether to compress a snapshot, and for whom to encrypt it."""
+    """The compression setting and encryption recipients for a snapshot."""
 
     compress: bool = False
     recipients: Recipients | None = None
 
     @property
     def is_plain(self) -> bool:
-        """Whether the snapshot is stored unchanged."""
+        """Whether the snapshot is stored without compression or encryption."""
         return not self.compress and self.recipients is None
 
     @property
     def encryption(self) -> str:
-        """The file suffix of the encryption; empty without encryption."""
+        """The file suffix for the encryption format, or an empty string if the snapshot is not encrypted."""
         return self.recipients.suffix if self.recipients is not None else ""
 
 
@@ -59,7 +61,7 @@ class _Stream:
         self._file.close()
 
     def read(self, size: int = -1, /) -> bytes:
-        """Read at most `size` bytes. The result is empty only at the end of the stream."""
+        """Read at most `size` bytes. An empty result indicates the end of the stream."""
         wanted = size if size >= 0 else sys.maxsize
         while not self._ended and (not self._ready or size < 0):
             self._fill()
@@ -79,7 +81,7 @@ class _Stream:
 
 
 def seal(source: Path, target: NamelessFile, sealing: Sealing, progress: Progress) -> None:
-    """Compress and encrypt `source` into `target`. Raises `EncryptionFailed`, `TargetFull`, `InputOutput`."""
+    """Compress and encrypt `source` into `target`. Raise `EncryptionFailed`, `TargetFull` or `InputOutput` on failure."""
     compressor = _zstd() if sealing.compress else None
     with translated(target.directory), _Stream(source, progress, compressor) as stream:
         progress.begin("sealing", source.stat().st_size)
@@ -90,7 +92,7 @@ def seal(source: Path, target: NamelessFile, sealing: Sealing, progress: Progres
 
 
 def digest_of(path: Path) -> tuple[int, str]:
-    """The size and the SHA-256 of a file."""
+    """Return the size and SHA-256 hex digest of a file."""
     digest, size = hashlib.sha256(), 0
     with translated(path), path.open("rb") as file:
         while chunk := file.read(_CHUNK_BYTES):
@@ -100,6 +102,6 @@ def digest_of(path: Path) -> tuple[int, str]:
 
 
 def _zstd() -> _Compressor:
-    # The checksum lets `zstd -t` find damage without backstay.
+    # The checksum allows `zstd -t` to detect corruption without backstay.
     compressor: _Compressor = zstd.ZstdCompressor(options={zstd.CompressionParameter.checksum_flag: 1})
     return compressor

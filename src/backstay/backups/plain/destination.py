@@ -1,6 +1,7 @@
-"""One place with plain backups: lists them, checks whether each is good, and stores new ones.
+"""List, validate and store plain backups at one destination.
 
-`cleanup` decides which backups are removed. Errors of the storage are raised, because they do not mean that a backup is bad.
+The `cleanup` module decides which backups to delete. Storage errors are propagated because they do not imply that a
+backup is invalid.
 """
 
 import contextlib
@@ -38,7 +39,7 @@ lazy from backstay.runtime.small_files import read_small
 
 @dataclass(frozen=True, slots=True)
 class Destination:
-    """A store of plain backups. `directory` is its directory on this machine, None for a remote store."""
+    """A storage location for plain backups. `directory` is its local path, or None for remote storage."""
 
     store: BlobStore
     directory: Path | None = None
@@ -46,34 +47,34 @@ class Destination:
 
 @dataclass(frozen=True, slots=True)
 class Held:
-    """A backup at a place, with its record. `flaw` says why the backup is not good; it is empty for a good backup."""
+    """A stored backup and its metadata. `flaw` explains why the backup is invalid, and is empty for a valid backup."""
 
     file: BackupFile
     record: BackupRecord | None
     flaw: str = ""
     has_record: bool = True
-    """Whether it has a `.json`, readable or not."""
+    """Whether the backup has a `.json` metadata file, even an unreadable one."""
     origin: Origin = ANY
-    """The cluster that the record names; `ANY` if the record names no cluster."""
+    """The cluster named in the backup's metadata, or `ANY` if none is named."""
     recorded: RecordedComparison = field(default_factory=RecordedComparison)
 
 
 @dataclass(frozen=True, slots=True)
 class Holdings:
-    """Everything at a place that has the name of a plain backup. `orphans` are records without a backup."""
+    """The plain backups and related files at a destination. `orphans` lists the metadata files that have no backup."""
 
     backups: tuple[Held, ...]
     orphans: tuple[str, ...]
     released: frozenset[str] = frozenset()
-    """The names of the backups with a file `NAME.released`. Some of these backups may be gone."""
+    """The names of the backups that have a `NAME.released` marker. Some of these backups may no longer exist."""
     companions: tuple[str, ...] = ()
-    """The names of the files with companions."""
+    """The names of the archives that contain control-plane files."""
 
 
 def examine(destination: Destination, cluster: Origin = ANY) -> Holdings:
-    """List the backups at `destination`. Raises the errors of the store.
+    """List the backups at `destination`, checking each against its metadata file and whether it belongs to `cluster`.
 
-    Each backup is compared with its record. The result also shows whether the backup belongs to `cluster`.
+    Storage errors are propagated.
     """
     blobs = {blob.name: blob for blob in destination.store.list(PREFIX)}
     backups, orphans = [], []
@@ -100,7 +101,9 @@ def examine(destination: Destination, cluster: Origin = ANY) -> Holdings:
 
 
 def stored_backups(backups: Iterable[Held]) -> list[StoredBackup]:
-    """The files that backstay has made, for `history.proof`. They have no signer, and one lineage a cluster."""
+    """Convert the backups created by backstay to `StoredBackup` objects for `history.proof`. Plain backups have no
+    signer and one lineage per cluster.
+    """
     return [
         StoredBackup(file.name, _lineage_of(backup), "", file.saved, backup.recorded.comparison)
         for backup in sorted(backups, key=lambda backup: backup.file.name)
@@ -114,13 +117,17 @@ def _lineage_of(backup: Held) -> str:
 
 
 def releases_of(backups: Collection[Held], released: Collection[str]) -> Releases:
-    """A hold is stored before the record that names it. So if it is missing, a person or a recovery has removed it."""
+    """Return the history breaks and backups that have been released.
+
+    A hold is written before the metadata that refers to it, so a missing hold must have been removed by an operator or
+    a recovery.
+    """
     ever_held = {name for backup in backups for name in backup.recorded.held}
     return Releases(ever_held - {backup.file.name for backup in backups if backup.file.is_held}, released)
 
 
 def uncompared_files(backups: Collection[Held], released: Collection[str]) -> frozenset[str]:
-    """The names of the backups that must not expire."""
+    """Return the names of the backups that must not expire because no later backup has been successfully compared with them."""
     bad = {backup.file.name for backup in backups if not backup.file.good}
     return uncompared(stored_backups(backups), releases_of(backups, released), bad)
 
@@ -162,18 +169,20 @@ def _held(destination: Destination, blob: Blob, *, has_record: bool) -> Held:
 
 
 def origin_at(destination: Destination, backup: str) -> Origin:
-    """The cluster that the record of `backup` names. Raises the errors of the store."""
+    """Return the cluster named in the metadata of `backup`. Storage errors are propagated."""
     return origin_of(_fetched(destination, record_name(backup)))
 
 
 def counts_for_schedule(destination: Destination, backup: str) -> bool:
-    """Whether `backup` is neither stale nor an extra one. Raises the errors of the store."""
+    """Check whether `backup` satisfies the schedule, meaning that it is neither stale nor an extra backup. Storage
+    errors are propagated.
+    """
     record = _fetched(destination, record_name(backup))
     return not (assessment_of(record).is_stale or is_extra(record))
 
 
 def assessment_beside(file: Path) -> Assessment:
-    """The assessment of a local `file`, if it is a plain backup."""
+    """Return the assessment from the metadata of a local plain backup, or `NOT_ASSESSED` if the metadata file cannot be read."""
     try:
         return assessment_of(read_small(Path(record_name(str(file)))))
     except OSError:
@@ -181,7 +190,7 @@ def assessment_beside(file: Path) -> Assessment:
 
 
 def is_extra_file(file: Path) -> bool:
-    """Whether the record beside a local `file` calls it an extra backup."""
+    """Check whether the metadata of a local `file` identifies it as an extra backup."""
     try:
         return is_extra(read_small(Path(record_name(str(file)))))
     except OSError:
@@ -189,7 +198,9 @@ def is_extra_file(file: Path) -> bool:
 
 
 def flaw_beside(file: Path) -> str:
-    """How a local `file` differs from the record beside it; empty without a record. That needs no key."""
+    """Describe how a local `file` differs from its metadata. Return an empty string if it matches or has no metadata.
+    No decryption key is needed.
+    """
     try:
         record = decode_record(read_small(Path(record_name(str(file)))))
     except OSError:
@@ -200,12 +211,12 @@ def flaw_beside(file: Path) -> str:
 
 
 def comparison_at(destination: Destination, backup: str) -> RecordedComparison:
-    """The comparison in the record of `backup`. Raises the errors of the store."""
+    """Return the comparison result stored in the metadata of `backup`. Storage errors are propagated."""
     return comparison_of(_fetched(destination, record_name(backup)))
 
 
 def _fetched(destination: Destination, name: str) -> bytes:
-    """The bytes of a record; empty if it was deleted, or is too large for a record."""
+    """Return the contents of a metadata file, or empty bytes if it has been deleted or exceeds the size limit."""
     try:
         return read_all(destination.store, name, limit_bytes=LONGEST_BYTES)
     except errors.BlobNotFound, errors.BlobTooLarge:
@@ -223,7 +234,7 @@ def _misfit(record: BackupRecord, blob: Blob) -> str:
 
 
 def _verified(path: Path, file: BackupFile) -> Held:
-    """Verify a snapshot without a record, which somebody has copied to the place."""
+    """Verify a snapshot that was copied to the destination without a metadata file."""
     try:
         with opened.open_file(path) as store:
             verification = verify(store)
@@ -235,9 +246,10 @@ def _verified(path: Path, file: BackupFile) -> Held:
 
 
 def flaw_of_bytes(store: BlobStore, record: BackupRecord) -> str:
-    """Read the whole backup back and compare it with its record.
+    """Read the whole backup back and compare it with its metadata.
 
-    Returns the problem, or an empty string. Raises the errors of the store, unless the backup is missing.
+    Return a description of the problem, or an empty string if there is none. A missing backup is reported as a problem,
+    and other storage errors are propagated.
     """
     if record.companions is not None and (flaw := _flaw_of_file(store, record.companions)):
         return f"{record.companions.file}: {flaw}"
@@ -260,11 +272,11 @@ def _flaw_of_file(store: BlobStore, record: BackupRecord | CompanionsRecord) -> 
 def deliver(
     destination: Destination, record: BackupRecord, content: Content, record_bytes: bytes, *, reads_back: bool
 ) -> None:
-    """Store the record of a backup, then the backup, and check that it is complete.
+    """Upload a backup's metadata file and then the backup itself, and check that the upload is complete.
 
-    If the process is killed in between, only a record is left, and a cleanup removes it later. Raises the errors of the store. If
-    the stored backup differs from what was sent, removes it and raises `StorageBrokenOff`. A backup that cannot be read back at
-    the moment stays, because it may be the last good one.
+    If the process is killed in between, only the metadata file remains, which a later cleanup deletes. If the stored
+    backup differs from what was sent, delete it and raise `StorageBrokenOff`. Other storage errors are propagated. A
+    backup that temporarily cannot be read back is kept because it may be the last valid one.
     """
     store, beside = destination.store, record_name(record.file)
     limit = store.features().create_limit_bytes
@@ -293,9 +305,9 @@ def deliver(
 
 
 def _may_be_there(store: BlobStore, record: BackupRecord, problem: BaseException) -> bool:
-    """Whether a backup exists although its upload failed: the backup can be complete even if the answer was lost."""
+    """Check whether a backup was stored despite an upload error, which can happen if the response was lost."""
     if isinstance(problem, errors.BackstayError) and isinstance(problem, errors.BlobExists):
-        return False  # the existing file is not ours
+        return False  # The existing file was not written by this upload.
     try:
         return store.stat(record.file).size == record.size
     except errors.BlobNotFound:

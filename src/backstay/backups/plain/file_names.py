@@ -1,6 +1,7 @@
-"""The names of plain backups: `etcd-backup-YYYYmmdd-HHMMSS.db[.zst][.age|.gpg]`. A record has the name of its backup and `.json`.
+"""Parse and generate plain backup names of the form `etcd-backup-YYYYmmdd-HHMMSS.db[.zst][.age|.gpg]`.
 
-Pure. The time in a name is UTC. Files with other names belong to somebody else and are ignored.
+The time is in UTC. A metadata file has the name of its backup plus `.json`. Files with other names do not belong to
+backstay and are ignored. This module performs no I/O.
 """
 
 import re
@@ -27,7 +28,7 @@ _FORMAT = "%Y%m%d-%H%M%S"
 
 @dataclass(frozen=True, slots=True)
 class PlainName:
-    """The parts of a file name. `backup` is the name of the backup, even if the file is only the record of this backup."""
+    """The components of a plain backup's file name. For a metadata file, `backup` is the name of the backup that it describes."""
 
     backup: str
     saved: datetime
@@ -37,19 +38,19 @@ class PlainName:
 
     @property
     def is_bare(self) -> bool:
-        """Whether the backup is a snapshot as etcd reads it, neither compressed nor encrypted."""
+        """Whether the backup is an uncompressed, unencrypted snapshot that etcd can read directly."""
         return not (self.compressed or self.encrypted)
 
 
 def parse_name(name: str) -> PlainName | None:
-    """Parse a name. Returns None for a file of another program."""
+    """Parse a file name. Return None if it is not the name of a plain backup or its metadata file."""
     found = _NAME.fullmatch(name)
     if found is None:
         return None
     try:
         saved = datetime.strptime(found["stamp"], _FORMAT).replace(tzinfo=UTC)
     except ValueError:
-        return None  # not a date, such as one in month 13
+        return None  # an invalid date, such as month 13
     return PlainName(
         backup=name.removesuffix(RECORD_SUFFIX),
         saved=saved,
@@ -60,12 +61,14 @@ def parse_name(name: str) -> PlainName | None:
 
 
 def make_name(saved: datetime, *, compressed: bool = False, encryption: str = "") -> str:
-    """The name of a backup saved at `saved`; `encryption` is empty, `AGE` or `GPG`."""
+    """Return the file name for a backup taken at `saved`. `encryption` is `AGE`, `GPG` or an empty string."""
     return f"{PREFIX}{saved.astimezone(UTC):{_FORMAT}}.db{COMPRESSED if compressed else ''}{encryption}"
 
 
 def free_time(saved: datetime, taken: Collection[str]) -> datetime:
-    """`saved`, or the next second that no name in `taken` has. The clock may have been set back."""
+    """Return `saved`, advanced to the next second that is not used by a name in `taken`. Collisions can occur if the
+    clock was set back.
+    """
     stamps = {found["stamp"] for name in taken if (found := _NAME.fullmatch(name)) is not None}
     while f"{saved.astimezone(UTC):{_FORMAT}}" in stamps:
         saved += timedelta(seconds=1)
@@ -73,15 +76,15 @@ def free_time(saved: datetime, taken: Collection[str]) -> datetime:
 
 
 def is_sidecar(name: str) -> bool:
-    """Whether backstay or a script keeps a file of this name beside a backup. Such a file is not a backup itself."""
+    """Check whether `name` is a sidecar file that backstay or a backup script stores next to a backup."""
     return name.lower().endswith((RECORD_SUFFIX, HOLD_SUFFIX, RELEASE_SUFFIX, *_OF_SCRIPTS)) or COMPANIONS in name
 
 
 def record_name(backup: str) -> str:
-    """The name of the record beside `backup`."""
+    """Return the name of the metadata file for `backup`."""
     return backup + RECORD_SUFFIX
 
 
 def companions_name(backup: str, encryption: str) -> str:
-    """The name of the file with the certificates and settings of `backup`."""
+    """Return the name of the archive that contains the control-plane files for `backup`."""
     return f"{backup.partition('.')[0]}{COMPANIONS}{encryption}"

@@ -1,4 +1,4 @@
-"""Applies the rules of `history.chain` to plain files: finds the backups that nothing was compared with."""
+"""Find plain backups that were never compared with a later backup, using the rules in `history.chain`."""
 
 from collections.abc import Sequence
 from datetime import datetime
@@ -21,13 +21,17 @@ from backstay.policy.plain_retention import Whose
 
 
 def files_before_gaps(holdings: Holdings, cluster: Origin, remembered: Sequence[LastBackup] = ()) -> list[str]:
-    """The names of the backups of `cluster` that nothing was compared with, as `points_before_gaps`."""
+    """Return the names of the backups of `cluster` that no later backup was compared with. This is the equivalent of
+    `points_before_gaps` for plain backups.
+    """
     own = {one.file.name: one for one in holdings.backups if by_name(cluster).whose(one.origin) is not Whose.ANOTHER}
     held = {name for name, backup in own.items() if backup.file.is_held}
     waiting = uncompared_files(holdings.backups, holdings.released) - held - {backup.name for backup in remembered}
 
     def is_successor(later: StoredBackup, last: StoredBackup) -> bool:
-        """Files have no signer, so the member from which a backup was taken stands for its host."""
+        """Check whether `later` is the successor of `last`. Plain backups are not signed, so the source member is used
+        to identify the host.
+        """
         new = own[later.id].origin
         old = own[last.id].origin
         if new.cluster == old.cluster:
@@ -46,9 +50,10 @@ def files_before_gaps(holdings: Holdings, cluster: Origin, remembered: Sequence[
 def gap_findings(
     holdings: Holdings, name: str, cluster: Origin, remembered: Sequence[LastBackup], max_key_loss: float
 ) -> tuple[Finding, ...]:
-    """A finding for each of the `files_before_gaps` with a sign of loss, and one if the host keeps no memory.
+    """Return a finding for each uncompared backup that shows signs of data loss, and another if the host does not keep
+    state between backups.
 
-    `name` is the destination for people.
+    `name` is the display name of the destination.
     """
     own = {one.file.name: one for one in holdings.backups if by_name(cluster).whose(one.origin) is not Whose.ANOTHER}
     backups = stored_backups(own.values())

@@ -1,4 +1,6 @@
-"""Reads and stores the holds of plain files. `history.holds` has their rules, and `formats.hold_file` their content."""
+"""Read and write retention holds for plain backups. The rules are in `history.holds` and the file format is in
+`formats.hold_file`.
+"""
 
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -26,7 +28,9 @@ from backstay.policy.plain_retention import Whose
 
 
 def read_hold(destination: Destination, backup: str) -> HoldFile:
-    """The hold of `backup`, without a reason if it cannot be read. Raises the errors of the storage."""
+    """Read the hold file of `backup`. A missing or unparsable file yields a hold without a reason. Other storage errors
+    are propagated.
+    """
     content = b""
     with suppress(errors.BlobNotFound, errors.BlobTooLarge):
         content = read_all(destination.store, backup + HOLD_SUFFIX, limit_bytes=LONGEST_BYTES)
@@ -34,42 +38,44 @@ def read_hold(destination: Destination, backup: str) -> HoldFile:
 
 
 def held_backups(destination: Destination) -> list[str]:
-    """The names of the files with a hold, oldest first. Raises the errors of the storage."""
+    """Return the names of the backups that have a retention hold, oldest first. Storage errors are propagated."""
     names = {blob.name for blob in destination.store.list(PREFIX)}
     return sorted(name for name in names if name + HOLD_SUFFIX in names)
 
 
 def holds_of(destination: Destination, cluster: Origin) -> dict[str, HoldFile]:
-    """The holds of the files that may belong to `cluster`, oldest first. Raises the errors of the storage."""
+    """Return the holds on backups that may belong to `cluster`, oldest first. Storage errors are propagated."""
     own = (name for name in held_backups(destination) if _is_of(destination, name, cluster))
     return {name: read_hold(destination, name) for name in own}
 
 
 def put_break_hold(destination: Destination, backup: str, broken: Break) -> None:
-    """Hold `backup`, unless it has a hold. Raises the errors of the storage."""
+    """Place a hold on `backup` for a history break, unless it already has one. Storage errors are propagated."""
     with suppress(errors.BlobExists):
         destination.store.put(backup + HOLD_SUFFIX, encode_hold_file(HoldFile.of_break(broken.kind, broken.evidence)))
 
 
 def is_held_on_suspicion(destination: Destination, backup: str) -> bool:
-    """Whether the hold of `backup` rests only on the number of keys. Raises the errors of the storage."""
+    """Check whether the hold on `backup` is based only on a drop in the key count. Storage errors are propagated."""
     hold = read_hold(destination, backup)
     return hold.is_suspicion or hold.has_most_keys_back
 
 
 def by_name(cluster: Origin) -> Origin:
-    """An emptied or restored etcd may have another id. Its name in backstay.toml stays."""
+    """Return an `Origin` that matches by cluster name if there is one. A wiped or restored etcd may have a new cluster
+    ID, but its name in backstay.toml does not change.
+    """
     return Origin(name=cluster.name) if cluster.name else cluster
 
 
 def address_of(destination: Destination, backup: str) -> str:
-    """A file as --from takes it."""
+    """Return the location of `backup` in the form accepted by `--from`."""
     folder, mark, parameters = destination.store.location.partition("?")
     return f"{folder.rstrip('/')}/{backup}{mark}{parameters}"
 
 
 class PlainDeletionHolds:
-    """The `DeletionHolds` of `cluster` among plain files. Raises the errors of the storage."""
+    """The `DeletionHolds` implementation for the plain backups of `cluster`. Storage errors are propagated."""
 
     def __init__(self, destination: Destination, cluster: Origin) -> None:
         self._store = destination.store
@@ -82,7 +88,7 @@ class PlainDeletionHolds:
     def record(self, deletion: str, back: KeysBack, new: LastBackup) -> None:
         for backup, hold in self._deletions[deletion].items():
             if hold.all_back_since is not None:
-                if new.time - hold.all_back_since > KEPT_AFTER_RESTORE:  # a file cannot expire by itself
+                if new.time - hold.all_back_since > KEPT_AFTER_RESTORE:  # Hold files do not expire automatically.
                     self._store.delete(backup + HOLD_SUFFIX)
             elif back.mostly or hold.has_most_keys_back:
                 since = new.time if backup in back.wholly else None
@@ -94,7 +100,9 @@ class PlainDeletionHolds:
 def held_file_findings(
     destination: Destination, name: str, cluster: Origin, host: LastBackups | None = None
 ) -> list[Finding]:
-    """A finding for each held file of `cluster`. `name` is the destination for people. Raises the errors of the storage."""
+    """Return a finding for each held backup of `cluster`. `name` is the display name of the destination. Storage errors
+    are propagated.
+    """
     findings: list[Finding] = []
     for holds in _holds_by_break(destination, cluster):
         for backup, hold in holds.items():
@@ -105,7 +113,9 @@ def held_file_findings(
 
 
 def _holds_by_break(destination: Destination, cluster: Origin) -> list[dict[str, HoldFile]]:
-    """The holds of one break have the same reason, with the same numbers, and their warning ends together."""
+    """Group the holds by history break. Holds for the same break have an identical reason, including its numbers, and
+    their warnings are resolved together.
+    """
     own = holds_of(destination, cluster)
     breaks = groupby(own, key=lambda name: (own[name].reason, own[name].has_most_keys_back))
     return [{name: own[name] for name in names} for _, names in breaks]
@@ -131,7 +141,9 @@ def _open_hold(destination: Destination, backup: str, hold: HoldFile, kept: Kept
 def _kept(
     destination: Destination, backup: str, kind: BreakKind | None, last: str, cluster: Origin, host: LastBackups | None
 ) -> KeptBackup | None:
-    """None for a hold that a person has made. `last` is the newest file that is held for the same break."""
+    """Describe a backup that is held because of a history break, or return None for a manual hold. `last` is the newest
+    backup held for the same break.
+    """
     parsed = ((blob.name, parse_name(blob.name)) for blob in destination.store.list(PREFIX))
     times = {name: file.saved for name, file in parsed if file is not None and not file.is_record}
     if backup not in times or kind is None:

@@ -1,6 +1,7 @@
-"""The `Ledger` of plain files: their records, `NAME.hold` and `NAME.released`. `history.ledger` describes the methods.
+"""The `Ledger` implementation for plain backups, based on metadata, `NAME.hold` and `NAME.released` files. The methods
+are documented in `history.ledger`.
 
-A hold is stored before the record that names it. So such a hold is missing only if somebody has removed it.
+A hold is written before the metadata that refers to it, so a referenced hold can only be missing if it was removed.
 """
 
 from collections.abc import Iterator, Sequence
@@ -42,13 +43,15 @@ _RELEASES = {
 
 
 def digest_of(record: BackupRecord) -> str:
-    """The digest by which a recovery names this backup."""
+    """Return the digest that identifies this backup in a recovery record."""
     return file_digest(record.file, record.size, record.revision)
 
 
 @dataclass
 class PlainLedger:
-    """The backups of `cluster` at `destination`. A ledger serves one new backup, whose record must name the files in `held`."""
+    """The ledger of the plain backups of `cluster` at `destination`. Each instance is used for one new backup, whose
+    metadata must list the backups in `held`.
+    """
 
     destination: Destination
     cluster: Origin
@@ -62,7 +65,9 @@ class PlainLedger:
         return stored_backups(examine(self.destination, self.cluster).backups)
 
     def own_backups_since(self, known: Sequence[LastBackup]) -> Iterator[StoredBackup]:
-        """The files of the host's series, and those without a series. No older record is read."""
+        """Yield the backups that belong to this host's series or to no series, newest first. Metadata older than the
+        oldest backup in `known` is not read.
+        """
         first = min(backup.name for backup in known)
         for blob in reversed(self.destination.store.list(PREFIX)):
             parsed = parse_name(blob.name)
@@ -72,11 +77,11 @@ class PlainLedger:
                     yield backup
 
     def backup_before(self, new: LastBackup) -> StoredBackup | None:
-        """Files have no signer, so this is the newest one of any host."""
+        """Return the newest backup taken by any host, because plain backups do not have a signer to identify the host."""
         return next((self._stored(record.file, record.saved) for record in reversed(self._records.values())), None)
 
     def last_copies(self, found: Compared) -> list[LastCopy]:
-        """The previous file, and the newest one."""
+        """Return entries for the previous backup and the newest backup."""
         newest = next(reversed(self._records), "")
         return [
             LastCopy(name, is_later=name == newest and record.revision > found.new.state.revision)
@@ -103,7 +108,11 @@ class PlainLedger:
         return digest_of(self._records[name]) if name in self._records else ""
 
     def is_new_host(self, found: Compared, name: str) -> bool:
-        """A host is not new if it remembers a backup from before the recovery that lists the member from which `name` was saved."""
+        """Check whether this host is a different one from the host that took the backup `name`.
+
+        The host is not new if it has recorded a backup from before the recovery that lists the member from which `name`
+        was taken.
+        """
         state = found.new.state
         recovery = deciding_recovery(state, self.id_of(name))
         saved_from = origin_at(self.destination, name).members
@@ -114,14 +123,22 @@ class PlainLedger:
         return False
 
     def released_by(self, recoveries: Sequence[RecoveryRecord], found: Compared) -> list[str]:
-        """A deleted hold leaves no trace of who has ended it. But the host still remembers the backups before its breaks."""
+        """Return the backups that were released by `recoveries`.
+
+        A deleted hold file does not show who removed it, so this uses the host's own record of the backups that
+        preceded each history break.
+        """
         existing = (backup for backup in found.memory.remembered[:-1] if backup.name in self._records)
         return [backup.name for backup in existing if any(recovery.covers(backup.id) for recovery in recoveries)]
 
     # --- holds and releases ---
 
     def known_breaks(self) -> KnownBreaks:
-        """A hold counts once a record names it. So the record after a killed run names the holds of that run."""
+        """Return the known history breaks.
+
+        A hold only counts once a metadata file refers to it. If a run is killed, the next backup's metadata therefore
+        lists the holds that the killed run created.
+        """
         holdings = examine(self.destination, by_name(self.cluster))
         named = {name for backup in holdings.backups for name in backup.recorded.held}
         return KnownBreaks(
@@ -161,7 +178,7 @@ class PlainLedger:
         self.destination.store.delete(hold.id + HOLD_SUFFIX)
 
     def record_return(self, hold: BreakHold, names: Sequence[str], new: LastBackup) -> None:
-        """Each file has a hold of its own."""
+        """Delete the hold file. `names` is not needed because each plain backup has its own hold."""
         self.destination.store.delete(hold.id + HOLD_SUFFIX)
 
     def release(self, names: Sequence[str], reason: ReleaseReason, later: LastBackup) -> None:
@@ -173,7 +190,7 @@ class PlainLedger:
 
     @cached_property
     def _records(self) -> dict[str, BackupRecord]:
-        """The records of the cluster's sound files before the new one, oldest first."""
+        """The metadata of the cluster's valid backups that precede the new one, oldest first."""
         cluster = by_name(self.cluster)
         own = (one.record for one in examine(self.destination).backups if cluster.whose(one.origin) is Whose.OWN)
         return {record.file: record for record in sorted(filter(None, own), key=lambda record: record.saved)}

@@ -1,11 +1,12 @@
-"""The record of a plain backup: a `.json` beside it, with the snapshot's status as `etcdutl` prints it, and our own fields.
+"""Encode and decode the `.json` metadata file stored next to a plain backup. It contains the snapshot status in
+`etcdutl` format, plus backstay's own fields.
 
     {"hash": 2404021834, "revision": 12458, "totalKey": 2847, "totalSize": 8507392, "version": "3.6.0",
      "backstay": {"format": 1, "file": "etcd-backup-20261127-183000.db.zst.age", "saved": "2026-11-27T18:30:00+00:00",
                   "size": 2101777, "sha256": "...", "verified": "coherent", "cluster": "cdf818194e3a8c32", ...}}
 
-Pure. The record is written before its backup, so a backup is never without its record. The record is not signed: it
-protects against accidents, not against somebody who can write to the storage.
+The metadata is written first so that a backup never exists without it. It is not signed, so it protects against
+accidents but not against an attacker with write access to the storage. This module performs no I/O.
 """
 
 import json
@@ -29,7 +30,7 @@ _ENOUGH = {str(level) for level in Level if level >= Level.AUTHENTIC}
 
 
 class CompanionsRecord(NamedTuple):
-    """The file with the certificates and settings of a backup."""
+    """The name, size and checksum of the archive that contains a backup's control-plane files."""
 
     file: str
     size: int
@@ -38,7 +39,7 @@ class CompanionsRecord(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class BackupRecord:
-    """The content of a record. `saved` is in UTC; `size` and `sha256` are those of the stored file."""
+    """The metadata of a plain backup. `saved` is in UTC, and `size` and `sha256` describe the stored file."""
 
     file: str
     saved: datetime
@@ -52,18 +53,18 @@ class BackupRecord:
 
 
 class RecordedComparison(NamedTuple):
-    """What the host has found before it stored a backup, and the backups that it has `held` because of that."""
+    """The result of comparing a new backup with earlier ones. `held` lists the backups that were placed on hold as a result."""
 
     comparison: Comparison | None = None
     held: tuple[str, ...] = ()
     keys: int | None = None
-    """How many keys of the backup count for `max_key_loss`."""
+    """The number of keys in the backup that count towards `max_key_loss`."""
 
 
 def encode_record(
     record: BackupRecord, report: SaveReport, *, compressed: bool, encrypted_to: tuple[str, ...]
 ) -> bytes:
-    """Encode the record of the backup that `report` describes."""
+    """Encode the metadata file for the backup described by `report`."""
     kv, files = report.hash_kv, record.companions
     value = {
         **report.status.as_json(),
@@ -99,7 +100,7 @@ def encode_record(
 
 
 def with_comparison(data: bytes, comparison: Comparison, held: tuple[str, ...], keys: int | None = None) -> bytes:
-    """Add a comparison and the number of counted `keys` to an encoded record. Each place has its own."""
+    """Add a comparison result and the key count to encoded metadata. Each destination has its own comparison result."""
     value = json.loads(data)
     value["backstay"]["comparison"] = {**comparison._asdict(), "outcome": comparison.outcome.value, "held": held}
     if keys is not None:
@@ -108,7 +109,7 @@ def with_comparison(data: bytes, comparison: Comparison, held: tuple[str, ...], 
 
 
 def comparison_of(data: bytes) -> RecordedComparison:
-    """The comparison in a record. Earlier releases have written none."""
+    """Return the comparison result from a metadata file, or an empty result if the file was written by an older release."""
     try:
         fields = _decoded(data)["backstay"]["comparison"]
         other, series, number = _text(fields["other"]), _text(fields["series"]), _count(fields["number"]) or 0
@@ -121,25 +122,25 @@ def comparison_of(data: bytes) -> RecordedComparison:
 
 
 def is_about(data: bytes, backup: str) -> bool:
-    """Whether `data` is a record that backstay wrote for `backup`. The other fields of the record may be invalid."""
+    """Check whether `data` is a metadata file that backstay wrote for `backup`. The other fields are not validated."""
     ours = _ours(_decoded(data))
     return ours is not None and ours.get("file") == backup
 
 
 def origin_of(data: bytes) -> Origin:
-    """The cluster that the record in `data` names."""
+    """Return the identity of the cluster named in the metadata file `data`."""
     ours = _ours(_decoded(data)) or {}
     cluster, member, name = (_text(ours.get(key)) for key in ("cluster", "member", "cluster_name"))
     return Origin(cluster, frozenset({member} - {""}), name)
 
 
 def endpoint_of(data: bytes) -> str:
-    """The client URL from which the backup was taken; empty if the record in `data` does not say."""
+    """Return the client URL from which the backup was taken, or an empty string if the metadata does not include it."""
     return _text((_ours(_decoded(data)) or {}).get("endpoint"))
 
 
 def decode_record(data: bytes) -> BackupRecord | str:
-    """Decode the record in `data`. If the record is not valid, returns the reason as text."""
+    """Decode the metadata file `data`. If it is invalid, return a string that explains why."""
     value = _decoded(data)
     if value is None:
         return "its .json metadata file is not valid JSON"
@@ -167,12 +168,12 @@ def decode_record(data: bytes) -> BackupRecord | str:
 
 
 def is_extra(data: bytes) -> bool:
-    """Whether the record is that of an extra backup."""
+    """Check whether the metadata describes an extra (unscheduled) backup."""
     return (_ours(_decoded(data)) or {}).get("extra") is True
 
 
 def assessment_of(data: bytes) -> Assessment:
-    """The assessment in a record. Earlier releases have written none."""
+    """Return the assessment from a metadata file, or `NOT_ASSESSED` if the file was written by an older release."""
     try:
         return Assessment(*(Answer(_decoded(data)["backstay"]["assessment"][name]) for name in Assessment._fields))
     except KeyError, TypeError, ValueError:
@@ -180,7 +181,7 @@ def assessment_of(data: bytes) -> Assessment:
 
 
 def hash_when_saved(data: bytes, backup: str) -> tuple[int, int] | None:
-    """The HashKV and the revision of `backup` from the record in `data`; None if the record does not have both."""
+    """Return the HashKV and revision of `backup` from its metadata file `data`, or None if either is missing."""
     value = _decoded(data)
     ours = _ours(value)
     snapshot = ours.get("snapshot") if ours is not None and ours.get("file") == backup else None

@@ -1,10 +1,11 @@
-"""The tags, holds and marks that a person gives to a plain backup: small files beside it (docs/formats/history.md).
+"""Store user-created tags, retention holds and deletion marks as small files next to a plain backup (see
+docs/formats/history.md).
 
     NAME.tag-before-upgrade.txt
-    NAME.hold-5d1c9f3a77e2b014.json     time, reason, until
-    NAME.delete.txt                     a line that differs for each mark
+    NAME.hold-5d1c9f3a77e2b014.json     contains time, reason and until
+    NAME.delete.txt                     contains a line that is unique to each mark
 
-Earlier releases ignore files with these endings. They would report `NAME.hold` as a loss of data, so that name is only for breaks.
+Older releases ignore these suffixes. They report `NAME.hold` as data loss, so that name is reserved for history breaks.
 """
 
 import json
@@ -27,7 +28,7 @@ _MARK = re.compile(r"(?P<backup>.+)\.(?P<word>delete)\.txt")
 
 
 class Mark(NamedTuple):
-    """A mark for deletion: when it was stored, and the name under which a host confirms it."""
+    """A deletion mark, consisting of the time it was written and the token with which a host confirms it."""
 
     time: datetime
     confirmation: str
@@ -40,26 +41,28 @@ class _Note(NamedTuple):
 
 
 class Notes:
-    """The notes in one place, as they were when this object was made. All methods raise the errors of the storage."""
+    """The tags, holds and deletion marks at one destination, as listed when this object was created. All methods
+    propagate storage errors.
+    """
 
     def __init__(self, store: BlobStore) -> None:
         self._store = store
         self._blobs = store.list(PREFIX)
 
     def tags(self) -> dict[str, list[str]]:
-        """The tags of each backup, by its name."""
+        """Return the tags of each backup, keyed by backup name."""
         found: dict[str, list[str]] = {}
         for note in self._notes(_TAG):
             found.setdefault(note.backup, []).append(note.word)
         return found
 
     def add_tag(self, backup: str, tag: str) -> None:
-        """Give `backup` a tag, unless it has it."""
+        """Add `tag` to `backup` if it is not already present."""
         with suppress(errors.BlobExists):
             self._store.put(f"{backup}.tag-{tag}.txt", f"{tag}\n".encode())
 
     def holds(self) -> list[Hold]:
-        """The holds. One that cannot be read has no end."""
+        """Return the retention holds. A hold whose file cannot be read is treated as indefinite."""
         found = []
         for note in self._notes(_HOLD):
             hold = Hold(note.word, note.blob.modified, "", None, (note.backup,))
@@ -71,33 +74,33 @@ class Notes:
         return found
 
     def add_hold(self, hold: Hold) -> None:
-        """Store the hold of one backup."""
+        """Write the retention hold file for a single backup."""
         until = None if hold.until is None else hold.until.isoformat()
         fields = {"time": hold.time.isoformat(), "reason": hold.reason, "until": until}
         self._store.put(_hold_name(hold), json.dumps(fields).encode() + b"\n")
 
     def remove_hold(self, hold: Hold) -> None:
-        """End a hold."""
+        """Remove a retention hold by deleting its file."""
         self._store.delete(_hold_name(hold))
 
     def marks(self) -> dict[str, Mark]:
-        """The mark of each marked backup, by its name."""
+        """Return the deletion marks, keyed by backup name."""
         return {
             note.backup: Mark(note.blob.modified, confirmation(note.backup, self._read(note).hex()))
             for note in self._notes(_MARK)
         }
 
     def add_mark(self, backup: str, nonce: str) -> None:
-        """Mark `backup`, unless it is marked."""
+        """Mark `backup` for deletion if it is not already marked."""
         with suppress(errors.BlobExists):
             self._store.put(_mark_name(backup), f"`backstay delete` has marked this backup ({nonce})\n".encode())
 
     def remove_mark(self, backup: str) -> None:
-        """Keep `backup` after all."""
+        """Cancel the pending deletion of `backup`."""
         self._store.delete(_mark_name(backup))
 
     def remove_orphans(self, deleted: Collection[str]) -> None:
-        """Delete the notes of the backups that are gone, among them those that were just `deleted`."""
+        """Delete the tags, holds and marks of backups that no longer exist, including the backups in `deleted`."""
         existing = {blob.name for blob in self._blobs}.difference(deleted)
         for pattern in (_TAG, _HOLD, _MARK):
             for note in self._notes(pattern):

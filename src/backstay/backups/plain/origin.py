@@ -1,8 +1,8 @@
-"""Decides which cluster a plain backup belongs to.
+"""Determine which cluster a plain backup belongs to.
 
-Several clusters can use one place, but a cleanup is only for the backups of one cluster. Backups are compared by etcd's cluster id
-and by the name in `backstay.toml`, because clusters that were founded with the same addresses have the same id. Records of
-earlier releases have neither, so they are compared by member id.
+Several clusters can share a destination, but a cleanup must only delete one cluster's backups. Backups are matched by
+both the etcd cluster ID and the name in `backstay.toml`, because clusters bootstrapped with the same addresses have the
+same ID. Metadata from older releases contains neither, so it is matched by member ID.
 """
 
 from collections.abc import Collection
@@ -13,14 +13,14 @@ from backstay.policy.plain_retention import Whose
 
 @dataclass(frozen=True, slots=True)
 class Origin:
-    """The identity of a cluster: its id and those of its members as etcd prints them, and its name in `backstay.toml`."""
+    """The identity of a cluster: its cluster ID and member IDs as etcd prints them, and its name in `backstay.toml`."""
 
     cluster: str = ""
     members: frozenset[str] = frozenset()
     name: str = ""
 
     def whose(self, recorded: Origin) -> Whose:
-        """Whether a backup with the origin `recorded` in its record belongs to this cluster."""
+        """Determine whether a backup whose metadata has the origin `recorded` belongs to this cluster."""
         ids, names = (self.cluster, recorded.cluster), (self.name, recorded.name)
         known = [pair for pair in (ids, names) if all(pair)]
         if any(own != other for own, other in known):
@@ -28,9 +28,10 @@ class Origin:
         return Whose.OWN if known or self.members & recorded.members else Whose.UNKNOWN
 
     def completed(self, recorded: Collection[Origin]) -> Origin:
-        """If only the name of the cluster is known, add the ids from the records of its backups.
+        """Return this origin with a missing cluster ID and member IDs filled in from the metadata of existing backups.
 
-        If nothing is known, return the cluster of all backups at the place, provided that they belong to a single cluster.
+        Backups are matched by cluster name. If the name is also unknown, all backups at the destination are used,
+        provided that they belong to a single cluster.
         """
         if self.cluster:
             return self
@@ -42,4 +43,4 @@ class Origin:
 
 
 ANY = Origin()
-"""An unknown cluster; see `Origin.completed`."""
+"""The origin of an unknown cluster. See `Origin.completed`."""

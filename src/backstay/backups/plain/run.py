@@ -1,6 +1,7 @@
-"""Makes one plain backup: saves and verifies a snapshot, packs it, copies it to every place, and removes old backups.
+"""Take one plain backup for `backstay snapshot rotate`: save and verify a snapshot, compress and encrypt it, copy it to
+each destination and delete expired backups.
 
-Called by `backstay snapshot rotate`. A place that fails does not stop the others; its error is in the report.
+A failure at one destination is included in the report and does not affect the others.
 """
 
 from dataclasses import dataclass
@@ -32,22 +33,23 @@ from backstay.telemetry import Progress
 
 @dataclass(frozen=True, slots=True)
 class RotateOptions:
-    """The options of `rotate`. A snapshot with fewer than `min_size` bytes is refused."""
+    """The options for `rotate`. A snapshot smaller than `min_size` bytes is rejected."""
 
     retention: Retention
     sealing: Sealing
     min_size: int = 0
     verify_copies: bool = False
     state_directory: Path | None = None
-    """Where this host remembers its last backup, to compare the next one with it."""
+    """The directory in which this host records its last backup for comparison with the next one."""
     max_key_loss: float = MAX_KEY_LOSS
 
 
 @dataclass(frozen=True, slots=True)
 class Arrival:
-    """The result at one place.
+    """The result of a backup at one destination.
 
-    `failure` is the error if the backup could not be stored. `cleanup_failure` is the error if old backups could not be removed.
+    `failure` is set if the backup could not be stored, and `cleanup_failure` is set if old backups could not be
+    deleted.
     """
 
     location: str
@@ -59,7 +61,7 @@ class Arrival:
 
 @dataclass(frozen=True, slots=True)
 class Rotation:
-    """The new backup, and the result at each place, in the order of the places."""
+    """The new backup and the result for each destination, in the order in which the destinations were given."""
 
     record: BackupRecord
     saved: SaveReport
@@ -76,10 +78,12 @@ def rotate(
     clock: Clock,
     progress: Progress,
 ) -> Rotation:
-    """Make one backup. A destination that could not be opened is given as its `Arrival`.
+    """Take one backup and store it at each destination. A destination that could not be opened is passed as a failed
+    `Arrival`.
 
-    Failures of single places are in the report. Raises the errors of saving and sealing before anything is sent,
-    `SnapshotInvalid` for a snapshot smaller than `min_size`, and the first error if no place can be listed.
+    Failures at individual destinations are returned in the report. Errors while saving or encrypting the snapshot are
+    raised before anything is uploaded. Raise `SnapshotInvalid` if the snapshot is smaller than `min_size`, or the first
+    error if no destination can be listed.
     """
     places = [_list(place) if isinstance(place, Destination) else place for place in destinations]
     failures = [place.failure for place in places if isinstance(place, Arrival) and place.failure is not None]

@@ -23,12 +23,12 @@ from backstay.policy.plain_retention import Retention
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StoredParcel:
-    """What the comparison with earlier backups found after a plain backup was stored."""
+    """The result of comparing a newly stored plain backup with earlier backups."""
 
     vanished: tuple[Finding, ...]
-    """A warning if the backups that this host stored here earlier no longer exist."""
+    """A warning if the backups that this host previously stored at the destination no longer exist."""
     breaks: tuple[Finding, ...] = ()
-    """The history breaks that nobody has acknowledged, including a new one."""
+    """The unacknowledged history breaks, including any that this backup detected."""
     gaps: tuple[Finding, ...] = ()
     is_break: bool = False
     failure: errors.BackstayError | None = None
@@ -47,9 +47,9 @@ def store_parcel(
     disk: Disk,
     verify_copy: bool = False,
 ) -> StoredParcel:
-    """Store a backup and compare it with the earlier ones. Raises only if the backup could not be stored.
+    """Store a backup and compare it with earlier ones. Raise an error only if the backup could not be stored.
 
-    `name` identifies the destination in findings, and `files` are the names that it contained before this backup.
+    `name` identifies the destination in findings, and `files` lists its contents before this backup.
     """
     host = None
     cluster_name = parcel.cluster.name or parcel.cluster.cluster
@@ -72,6 +72,6 @@ def store_parcel(
 
 
 def plain_breaks(destination: Destination, name: str, cluster: Origin, host: LastBackups | None) -> list[Finding]:
-    """The breaks of `cluster` about which nobody has decided. Raises the errors of the storage."""
+    """Return findings for the unacknowledged history breaks of `cluster`. Storage errors are propagated."""
     unheld = unheld_findings(PlainLedger(destination, ANY), host, name) if host is not None else ()
     return [*held_file_findings(destination, name, cluster, host), *unheld]

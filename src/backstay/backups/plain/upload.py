@@ -1,7 +1,7 @@
-"""Packs a snapshot once, and stores it at each place.
+"""Compress and encrypt a snapshot once, then upload it to each destination.
 
-If a place is full, old backups are removed there before a second attempt. Called by `run` and by the plain copies of
-`agent`.
+If a destination is full, expired backups are deleted and the upload is retried. Used by `run` and by `agent` for plain
+destinations.
 """
 
 import hashlib
@@ -30,12 +30,16 @@ from backstay.telemetry import Progress
 from backstay.text.values import hex_id
 
 READ_BACK_BYTES = 64 << 20
-"""Up to this size, a backup is read back from a remote place even if the user did not ask for it."""
+"""The maximum size of a backup that is read back from a remote destination for verification even if the user did not
+request it.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Parcel:
-    """The packed backup at `path`, its record, and the encoded record. `cluster` is the cluster that was backed up."""
+    """A backup that is ready for upload: the file at `path`, its metadata in decoded and encoded form, and the cluster
+    that it was taken from.
+    """
 
     path: Path
     record: BackupRecord
@@ -56,7 +60,9 @@ def pack(
     companions: CompanionSet | None = None,
     is_extra: bool = False,
 ) -> Parcel:
-    """Compress and encrypt the snapshot into `sealed`. `cluster_name` is the name in `backstay.toml`. Raises as `seal` does."""
+    """Compress and encrypt the snapshot into `sealed` and build its metadata. `cluster_name` is the name in
+    `backstay.toml`. Errors from `seal` are propagated.
+    """
     path = saved.path
     if not sealing.is_plain:
         path = sealed.path
@@ -84,30 +90,32 @@ def pack(
 def bring(
     destination: Destination, parcel: Parcel, now: datetime, retention: Retention, *, verify_copy: bool = False
 ) -> None:
-    """Store the packed backup at `destination`. Raises as `deliver` does."""
+    """Upload the backup to `destination`. Errors from `deliver` are propagated."""
     record = parcel.record
     reads_back = verify_copy or destination.directory is not None or record.size <= READ_BACK_BYTES
     content = file_content(parcel.path)
 
     def send() -> None:
         if record.companions is not None:
-            with suppress(errors.BlobExists):  # from the first attempt
+            with suppress(errors.BlobExists):  # The first attempt may already have uploaded the file.
                 destination.store.put(record.companions.file, parcel.companions)
         deliver(destination, record, content, parcel.record_bytes, reads_back=reads_back)
 
     try:
         send()
     except errors.StorageFull:
-        # Expired backups can be removed before the new one is stored, because the newest good backup always stays.
+        # It is safe to delete expired backups before the new one is stored, because the newest valid backup is always
+        # kept.
         if not clean(destination, now, retention, parcel.cluster).removed:
             raise
         send()
 
 
 def pack_companions(companions: CompanionSet, recipients: Recipients, time: datetime) -> tuple[str, bytes]:
-    """Pack the control-plane files as an encrypted tar file, which `age -d | tar -x -C /` restores.
+    """Pack the control-plane files into an encrypted tar archive that can be restored with `age -d | tar -x -C /`.
 
-    Returns the suffix of the encryption and the file. If these files have their own recipients, only those can read it.
+    Return the encryption suffix and the archive contents. If the files have their own recipients, the archive is
+    encrypted only to those recipients.
     """
     plain = io.BytesIO()
     with tarfile.open(fileobj=plain, mode="w") as archive:

@@ -1,4 +1,4 @@
-"""The warning about a destination whose backups are gone."""
+"""Warn when all backups have disappeared from a destination."""
 
 from collections.abc import Collection
 
@@ -8,9 +8,11 @@ from backstay.history.last_backups import LastBackups
 
 
 def vanished_findings(subject: str, names: Collection[str], host: LastBackups | None) -> tuple[Finding, ...]:
-    """A warning if a destination has no `names` of files, although this `host` has stored backups there.
+    """Return a warning if a destination is empty although this host has stored backups there. `names` lists the
+    destination's files.
 
-    Plain files need no set-up, so they would silently go into the empty directory below a disk that is not mounted.
+    A plain destination needs no initialisation, so backups would otherwise be written silently to the mount point of an
+    unmounted disk.
     """
     if names or host is None or not host.read():
         return ()

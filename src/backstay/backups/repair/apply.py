@@ -1,7 +1,8 @@
-"""Carries out the plan of a repair. After an interruption, a new repair finds what is left to do.
+"""Execute a repair plan. If a repair is interrupted, running it again completes the remaining work.
 
-Nothing is destroyed. A damaged file is copied to `quarantine/` before it is replaced or removed. A lost backup is only marked for
-deletion, so its other files stay for as long as the retention rules would have kept it.
+A repair does not destroy data. A corrupt file is copied to `quarantine/` before it is replaced or removed. A lost
+backup is only marked for deletion, so its other files are kept for as long as the retention policy would have kept the
+backup.
 """
 
 import logging
@@ -35,9 +36,9 @@ _UNKNOWN_HASH = "0" * 64
 
 
 def replace_files(store: BlobStore, plan: RepairPlan, progress: Progress) -> None:
-    """Replace the damaged files that have a replacement. Needs no key. Raises the errors of the storages."""
+    """Replace the corrupt files for which the plan has a replacement. No key is required. Storage errors are propagated."""
     progress.begin("replacing corrupt files", None)
-    # Manifests come last, so that no backup is listed before its files exist.
+    # Copy manifests last so that a backup is not listed before its files exist.
     for name in sorted(plan.copy, key=lambda name: (name.startswith(object_names.MANIFESTS), name)):
         source = plan.copy[name]
         sha256 = object_names.run_sha256(name) if object_names.is_run(name) else stored_sha256(source, name)
@@ -65,7 +66,9 @@ def _replace(store: BlobStore, name: str, content: Content, sha256: str | None) 
 def write_off_files(
     repository: Repository, plan: RepairPlan, key: SigningKey, *, cluster: str, now: datetime, entropy: Entropy
 ) -> None:
-    """Record the lost files, so that the chains of manifests are sound again. `cluster` is for a lineage that is wholly lost."""
+    """Record the lost files as written off so that the manifest chains are valid again. `cluster` is the cluster name
+    to use for a backup lineage that has been lost entirely.
+    """
     for name in plan.lost_holds:
         reason = f"replaces the damaged {name}, whose backups are unknown"
         points = (*plan.catalogue.points, *plan.catalogue.expired)
@@ -74,14 +77,16 @@ def write_off_files(
     for gap in sorted(plan.losses.manifests, reverse=True):
         if head_number(repository, gap.lineage) <= gap.last:
             _close_gap(repository, gap, key, cluster=clusters.get(gap.lineage, cluster), now=now)
-    # No host may build on a lost file, whether or not it has read the file itself.
+    # Report the lost data files so that no host bases a new backup on them, even if it has not read them itself.
     for name in filter(object_names.is_run, plan.losses.files):
         repository.damage_reports.add(name)
     put_write_off(repository, plan.losses, key, now=now, entropy=entropy)
 
 
 def _close_gap(repository: Repository, gap: ManifestRange, key: SigningKey, *, cluster: str, now: datetime) -> None:
-    """Store an empty commit after the lost end of a lineage, so that no new backup gets the id of a lost one."""
+    """Write an empty commit after the lost manifests at the end of a lineage, so that a new backup does not reuse the
+    ID of a lost one.
+    """
     manifest = Manifest(
         lineage=gap.lineage,
         sequence=gap.last + 1,
@@ -101,7 +106,9 @@ def _close_gap(repository: Repository, gap: ManifestRange, key: SigningKey, *, c
 
 
 def write_off_backups(repository: Repository, plan: RepairPlan, key: SigningKey, *, now: datetime) -> list[Manifest]:
-    """Mark the lost backups, and drop damaged history. Returns the commits. Raises the errors of `commit_change`."""
+    """Mark the lost backups for deletion, drop corrupt revision history, and return the resulting commits. Errors from
+    `commit_change` are propagated.
+    """
     commits = []
     for lineage in read_catalogue(repository).require_intact().lineages:
         since = lineage.last
@@ -110,7 +117,8 @@ def write_off_backups(repository: Repository, plan: RepairPlan, key: SigningKey,
             if not own:
                 continue
             _log.info("%s of %s", kind.__name__, ", ".join(point.id for point in own))
-            # The last commit of each kind tells the next retention plan whether the policy was shortened.
+            # Preserve the retention window, because the next retention plan reads it from the last commit of each kind
+            # to detect a shortened policy.
             promised = promised_before(plan.catalogue, own[0].cluster)
             window = int((promised.window if kind is Expiry else promised.history).total_seconds())
             change = kind(points=tuple(sorted(point.sequence for point in own)), plan="", reason=_REASON, window=window)

@@ -1,6 +1,6 @@
-"""Finds replacements for the signed documents of a repository, and the manifests that have none.
+"""Find replacements for a repository's lost signed documents, and identify the manifests that cannot be replaced.
 
-A document with a valid signature is never replaced: it may be the right one, and the copy wrong.
+A document with a valid signature is never replaced, because it may be correct and the replacement wrong.
 """
 
 import re
@@ -30,11 +30,11 @@ from backstay.repository.repository import Repository
 ROOT_DOCUMENTS = (object_names.DESCRIPTION, object_names.TRUST)
 
 type SeenManifests = Mapping[str, tuple[int, str]]
-"""The sequence and the SHA-256 of the newest manifest that this host has seen, by lineage."""
+"""Maps each backup lineage to the sequence number and SHA-256 of the newest manifest that this host has seen."""
 
 
 def signed_document(store: BlobStore, name: str) -> SignedDocument | None:
-    """A document with a valid signature of any key; None if it is missing or damaged."""
+    """Read a document and check that it has a valid signature from any key. Return None if it is missing or corrupt."""
     try:
         return read_document(read_all(store, name, limit_bytes=LARGEST_DOCUMENT), name)
     except (errors.BlobNotFound, errors.BlobTooLarge, *BROKEN):
@@ -42,7 +42,7 @@ def signed_document(store: BlobStore, name: str) -> SignedDocument | None:
 
 
 def repository_id(store: BlobStore) -> str | None:
-    """The id of the repository, from any of its documents; None if none can be read."""
+    """Return the repository ID from any of the repository's signed documents, or None if none can be read."""
     for prefix in (*ROOT_DOCUMENTS, object_names.MANIFESTS):
         for blob in reversed(store.list(prefix)):
             document = signed_document(store, blob.name)
@@ -53,9 +53,10 @@ def repository_id(store: BlobStore) -> str | None:
 
 
 def overlay_documents(view: OverlayStore, copies: Sequence[BlobStore], prefixes: Sequence[str], own_id: str) -> None:
-    """Add the documents below `prefixes` that are missing or damaged in `view`, and intact in one of the `copies`.
+    """Add to `view` the documents under `prefixes` that are missing or corrupt in `view` but intact in one of `copies`.
 
-    They must belong to the repository `own_id`: the older versions in a bucket may be those of an earlier repository.
+    Only documents of the repository `own_id` are used, because old object versions in a bucket may belong to an earlier
+    repository.
     """
     for copy in copies:
         for blob in (blob for prefix in prefixes for blob in copy.list(prefix)):
@@ -64,7 +65,9 @@ def overlay_documents(view: OverlayStore, copies: Sequence[BlobStore], prefixes:
 
 
 def overlay_hidden_ends(repository: Repository, view: OverlayStore, versions: Sequence[BlobStore]) -> None:
-    """Add the deleted manifests that follow the last one of their lineage. No gap shows that they are missing."""
+    """Add to `view` any deleted manifests that follow the last existing manifest of their lineage. These deletions
+    leave no gap, so they are found from old object versions.
+    """
     ends = {lineage: sequences[-1] for lineage, sequences in listed_manifests(repository).items()}
     for store in versions:
         for blob in store.list(object_names.MANIFESTS):
@@ -85,7 +88,9 @@ def _belongs_to(store: BlobStore, name: str, own_id: str) -> bool:
 def overlay_manifests(
     repository: Repository, view: OverlayStore, copies: Sequence[BlobStore], seen: SeenManifests
 ) -> None:
-    """Add the lost manifests that `copies` have. A manifest must have the hash that its successor or this host has recorded."""
+    """Add to `view` the lost manifests that exist in `copies`. A replacement must match any hash that was recorded by
+    the next manifest or by this host.
+    """
     for gap in lost_manifests(repository, seen):
         prefix = f"{object_names.MANIFESTS}{gap.lineage}/"
         offers = [(blob.name, copy) for copy in copies for blob in copy.list(prefix)]
@@ -106,9 +111,9 @@ def _recorded_sha256(repository: Repository, lineage: str, sequence: int, seen: 
 
 
 def lost_manifests(repository: Repository, seen: SeenManifests) -> tuple[ManifestRange, ...]:
-    """The manifests that are missing, damaged or replaced, and not written off yet.
+    """Return the ranges of manifests that are missing, corrupt or replaced and have not yet been written off.
 
-    Raises `RepositoryNewer`, and `RepositoryRolledBack` if a trust document is missing.
+    Raise `RepositoryNewer` if the format is too new, or `RepositoryRolledBack` if a trust document is missing.
     """
     accepted = written_off(repository)
     listed = listed_manifests(repository)
@@ -125,7 +130,9 @@ def lost_manifests(repository: Repository, seen: SeenManifests) -> tuple[Manifes
 
 
 def _missed_sequence(repository: Repository, lineage: str, seen: SeenManifests) -> int:
-    """The manifest that this host has seen, if it is gone or has changed; otherwise 0."""
+    """Return the sequence number of the last manifest seen by this host if that manifest is now missing or has changed,
+    otherwise 0.
+    """
     try:
         if lineage in seen:
             require_seen(repository, lineage, *seen[lineage])
@@ -158,7 +165,8 @@ def _intact_manifest(repository: Repository, lineage: str, sequence: int) -> Man
     try:
         return read_manifest(repository, lineage, sequence, None)
     except (errors.ObjectMissing, *BROKEN):
-        # Its writer may be unknown only because the trust document that admits the writer is lost. Then the backup is not.
+        # The signer may be unknown only because the trust document that admitted it is missing. In that case, raise an
+        # error instead of treating the backup as lost.
         name = object_names.manifest(lineage, sequence)
         document = signed_document(repository.store, name)
         if document is not None and isinstance(number := document.fields.get("trust"), int):

@@ -1,16 +1,18 @@
-"""Reads every file of a repository, and plans its repair. Changes nothing.
+"""Read every file in a repository and plan a repair, without modifying anything.
 
-    damaged file                            if no copy has it
-    base, state, merged or entries run      its backups are written off
-    history run                             its backups keep only their own revision
-    companions, archive, manifest           the file is written off, and the other backups stay
-    slot                                    it is encrypted again, if a given identity opens another slot of the same key
-    hold                                    all backups get a new hold, because nobody knows which ones it protected
+If no intact copy of a corrupt file exists, the action depends on the type of file:
 
-The older versions in a bucket count as copies. A backup that an earlier repair has written off comes back with its files.
+* Base, state, merged or entries data file: its backups are written off.
+* History data file: its backups lose their revision history and keep only their own revision.
+* Control-plane files, archive batch or manifest: the file is written off and the other backups are kept.
+* Key slot: it is re-encrypted if a supplied private key opens another slot for the same key.
+* Retention hold: all backups get a new hold, because the backups that it protected are unknown.
 
-Only the absence or the bytes of a file count as damage. An error of the storage ends the repair, and a missing identity leaves
-the backup as it is.
+Old object versions in a bucket are also searched for intact copies. A backup written off by an earlier repair is
+reinstated if its files are recovered.
+
+Only missing files and incorrect contents count as corruption. A storage error aborts the repair, and a backup is left
+unchanged if the required private key is missing.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -45,44 +47,46 @@ from backstay.repository.run.reader import RunReader
 from backstay.telemetry import Progress
 
 _NOTES = (object_names.WRITE_OFFS, object_names.CONFIRMATIONS, object_names.RELEASES, holds.PREFIX)
-"""The notes that are never deleted, so that one which only a copy has was lost."""
+"""The prefixes of the objects that are never deleted. If such an object exists only in a replica, the repository has lost it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RepairPlan:
-    """What a repair does. `catalogue` has the backups before any is written off."""
+    """The actions that a repair will take. `catalogue` lists the backups before any are written off."""
 
     catalogue: Catalogue
     copy: Mapping[str, BlobStore]
-    """The store with an intact copy, by the name of the damaged file."""
+    """Maps the name of each corrupt file to the storage that has an intact copy."""
     new_slots: Mapping[str, bytes] = field(repr=False)
     quarantine: tuple[str, ...]
-    """Damaged runs that readers would prefer to intact runs with the same records."""
+    """The corrupt data files to move aside because readers would otherwise prefer them to intact files with the same contents."""
     write_off: tuple[Manifest, ...]
     drop_history: tuple[Manifest, ...]
     faded_extras: tuple[Manifest, ...]
-    """The extra backups among `drop_history`. They were made for their history, so another repository's copy is worth taking."""
+    """The extra backups in `drop_history`. They were taken to preserve revision history, so they should be copied from
+    another repository if possible.
+    """
     bring_back: tuple[Manifest, ...]
-    """Backups that were written off, and whose files exist again."""
+    """The previously written-off backups whose files are available again."""
     losses: Losses
     intact: frozenset[str]
-    """The runs and slots that are usable after the repair."""
+    """The names of the data files and key slots that will be usable after the repair."""
     needs_identity: tuple[str, ...]
-    """Damaged slots that no given identity can replace."""
+    """The corrupt key slots that cannot be replaced with any of the supplied private keys."""
 
     @property
     def lost_holds(self) -> list[str]:
-        """The names of the holds that cannot be read."""
+        """The names of the retention holds that cannot be read."""
         return sorted(name for name in self.losses.files if name.startswith(holds.PREFIX))
 
     @property
     def loses_data(self) -> bool:
-        """Whether a person must accept a loss."""
+        """Whether the repair involves data loss that the operator must confirm."""
         return bool(self.write_off or self.drop_history or replace(self.losses, slots={}))
 
     @property
     def changes_anything(self) -> bool:
-        """Whether there is damage that the repair can do something about."""
+        """Whether the plan contains any action to apply."""
         return bool(self.copy or self.new_slots or self.quarantine or self.bring_back or self.loses_data)
 
 
@@ -96,9 +100,10 @@ def plan_repair(
     recipients: Collection[str],
     progress: Progress,
 ) -> RepairPlan:
-    """Plan the repair of `repository`, whose store is `view`. `recipients` has the ids of the given identities.
+    """Plan the repair of `repository`, which is read through the overlay `view`. `recipients` contains the IDs of the
+    supplied private keys.
 
-    Raises the errors of the storage and of `lost_manifests`.
+    Storage errors and errors from `lost_manifests` are propagated.
     """
     copies = (*versions, *copies)
     overlay_hidden_ends(repository, view, versions)
@@ -157,7 +162,7 @@ def plan_repair(
 
 
 def _possible_runs(point: Manifest) -> Iterator[RunReference]:
-    """Every run that a restore may read: merged runs, and their originals."""
+    """Yield every data file that a restore of the backup might read, including merged files and their originals."""
     yield from point.runs
     for originals in point.replaced.values():
         yield from originals
@@ -166,7 +171,9 @@ def _possible_runs(point: Manifest) -> Iterator[RunReference]:
 
 
 class _Files:
-    """Hashes the runs and slots of `view`, each once. If a copy has a damaged file intact, the view gets that file."""
+    """Verifies the hashes of the data files and key slots in `view`, checking each file once. If a corrupt file is
+    intact in one of `copies`, the view is redirected to that copy.
+    """
 
     def __init__(self, view: OverlayStore, copies: Sequence[BlobStore], progress: Progress) -> None:
         self._view = view
@@ -175,24 +182,24 @@ class _Files:
         self.copies = copies
         self.sizes = {blob.name: blob.size for blob in (*view.list(object_names.RUNS), *view.list(object_names.KEYS))}
         self.intact: dict[str, str] = {}
-        """The SHA-256 of each intact file, by name."""
+        """The SHA-256 of each intact file, keyed by file name."""
 
     def check_runs(self, point: Manifest) -> None:
-        # Originals that a sweep has deleted are needed again only if their merged run is lost.
+        # Original files that have been pruned are only needed if the file they were merged into is lost.
         results = [self.check(run.name, run.sha256) for run in point.runs]
         for run in _possible_runs(point):
             if run.name in self.sizes or not all(results):
                 self.check(run.name, run.sha256)
 
     def check(self, name: str, sha256: str) -> bool:
-        """Whether the view has the file intact now."""
+        """Check whether the file is intact in the view, substituting an intact copy if necessary."""
         if name not in self.intact and (name, sha256) not in self._checked:
             self._checked.add((name, sha256))
             self._find(name, sha256)
         return self.intact.get(name) == sha256
 
     def _find(self, name: str, sha256: str) -> None:
-        # The view is read twice, because one faulty transfer must not cost a backup.
+        # Try the view twice so that a single faulty transfer does not cause a backup to be written off.
         for store in (self._view, self._view, *self.copies):
             if stored_sha256(store, name, self._progress.advance) == sha256:
                 self.intact[name] = sha256
@@ -203,7 +210,7 @@ class _Files:
 
 
 def _found_again(repository: Repository, catalogue: Catalogue, files: _Files) -> tuple[Manifest, ...]:
-    """The backups that a repair has marked, if they can be restored now and nothing has replaced them."""
+    """Return the backups written off by an earlier repair that can now be restored and have not been replaced."""
     marks = {lineage.id: lineage.states.marks for lineage in catalogue.lineages}
     replaced = {point.original for point in catalogue.points}
     found = []
@@ -226,7 +233,7 @@ class _KeyPlan:
     new_slots: dict[str, bytes] = field(default_factory=dict)
     needs_identity: list[str] = field(default_factory=list)
     lost_runs: set[str] = field(default_factory=set)
-    """Intact runs whose key is lost."""
+    """The intact data files whose encryption key is lost."""
 
 
 def _plan_keys(
@@ -266,7 +273,9 @@ def _plan_keys(
 
 
 def _can_decrypt(repository: Repository, run: RunReference) -> bool:
-    """Anybody can encrypt a wrong key to a recipient, so only an intact run proves that the key from a slot is right."""
+    """Check whether the key from a slot decrypts the data file `run`. This test is needed because anyone can encrypt a
+    wrong key to a recipient.
+    """
     try:
         RunReader(repository.store, run.name, run.size, run.kind, repository=repository.id, keys=repository.key_of)
     except errors.KeyUnavailable, errors.ObjectDamaged:
@@ -275,7 +284,7 @@ def _can_decrypt(repository: Repository, run: RunReference) -> bool:
 
 
 def _archive_losses(repository: Repository, catalogue: Catalogue, files: _Files) -> Losses:
-    """The damaged batches, and the backups after which the archive has a gap."""
+    """Return the corrupt archive batches and the backups after which the change archive has a gap."""
     chains = batch_chains(repository.store, catalogue.named_runs)
     copied = [batch_chains(copy, catalogue.named_runs) for copy in files.copies]
     lost: set[str] = set()
@@ -287,7 +296,7 @@ def _archive_losses(repository: Repository, catalogue: Catalogue, files: _Files)
         lost |= damaged
         if damaged or len({batches[name] for name in intact}) < max(chains[point].values()):
             gaps.add(point)
-    # With an identity, the contents show what the names do not.
+    # If a private key is available, the batch contents can reveal problems that the file names do not.
     timeline = Timeline(repository, catalogue.points)
     gaps.update(window.point.id for window in timeline.windows if window.problem and window.problem in timeline.damage)
     return Losses(files=frozenset(lost), archives=frozenset(gaps))

@@ -1,8 +1,8 @@
-"""Opens what is left of a repository after its oldest files were deleted, for example by a lifecycle rule.
+"""Open a repository whose oldest files have been deleted, for example by a bucket lifecycle rule.
 
-The root key in the recovery kit takes the place of `backstay.json`. Every check that is still possible is made, and
-`Repository.unchecked` names the others. The loss of the *newest* manifest or trust document stays an error, because that is how
-a rollback looks.
+The root key in the recovery kit is used in place of `backstay.json`. All checks that are still possible are performed,
+and `Repository.unchecked` lists the rest. Loss of the *newest* manifest or trust document is still an error, because it
+is indistinguishable from a rollback.
 """
 
 from collections.abc import Sequence
@@ -29,9 +29,11 @@ from backstay.repository.trust.documents import Trust, TrustedWriter, decode_tru
 def open_remains(
     store: BlobStore, repository_id: str, roots: Sequence[str], identities: Sequence[SlotIdentity], state: WriterState
 ) -> Repository:
-    """Open a damaged repository read-only. `roots` are the public root keys of the given kits.
+    """Open a partially deleted repository read-only. `roots` contains the public root keys from the supplied recovery
+    kits.
 
-    Raises `SigningKeyInvalid` for the kit of another repository, and the errors of `open_repository` and `require_seen`.
+    Raise `SigningKeyInvalid` if the kit belongs to another repository. The errors of `open_repository` and
+    `require_seen` may also be raised.
     """
     view = OverlayStore(store)
     overlay_documents(view, list(filter(None, [state.root_documents()])), ROOT_DOCUMENTS, repository_id)
@@ -61,7 +63,7 @@ def open_remains(
 
 
 def _older_gaps(repository: Repository, gaps: Sequence[ManifestRange]) -> tuple[ManifestRange, ...]:
-    """The gaps that an intact manifest follows."""
+    """Return the gaps that are followed by an existing manifest."""
     listed = listed_manifests(repository)
     return tuple(gap for gap in gaps if gap.last + 1 in listed.get(gap.lineage, ()))
 
@@ -70,7 +72,8 @@ def _description(
     store: BlobStore, repository_id: str, roots: tuple[str, ...], trust: Trust, *, is_sealed: bool
 ) -> Description:
     if signed_document(store, object_names.DESCRIPTION) is None:
-        # Whoever gives a key expects encryption. Otherwise a forger would not even need the public key of a recipient.
+        # Require encryption if the user supplied a private key. Otherwise, an attacker could forge backups without even
+        # knowing a recipient's public key.
         return Description(
             repository=repository_id,
             created=trust.time,
@@ -91,7 +94,9 @@ def _description(
 
 
 def _newest_trust(store: BlobStore, repository_id: str, roots: tuple[str, ...]) -> Trust | None:
-    """The last trust document, which is complete without the earlier ones; None if there is none."""
+    """Return the latest trust document, or None if there is none. Each trust document is self-contained, so earlier
+    ones are not needed.
+    """
     number = max((object_names.trust_number(blob.name) or 0 for blob in store.list(object_names.TRUST)), default=0)
     if not number:
         return None
@@ -102,7 +107,8 @@ def _newest_trust(store: BlobStore, repository_id: str, roots: tuple[str, ...]) 
     previous = str(document.fields.get("previous")) if document is not None else ""
     data = read_all(store, name, limit_bytes=LARGEST_DOCUMENT)
     if document is not None and document.fields.get("root") in roots:
-        # The document that introduces a root key has the old one as its signer. `decode_trust` checks the new key's signature.
+        # A document that introduces a new root key is signed by the old key. `decode_trust` also checks the new key's
+        # signature.
         trust = decode_trust(data, number, repository_id, (document.key,), previous)
         if trust.root in roots:
             return trust
@@ -110,7 +116,7 @@ def _newest_trust(store: BlobStore, repository_id: str, roots: tuple[str, ...]) 
 
 
 def _assumed_trust(store: BlobStore, repository_id: str) -> Trust:
-    """A trust document that accepts every key that has signed a manifest."""
+    """Build a substitute trust document that trusts every key that has signed a manifest."""
     manifests: list[Manifest] = []
     for blob in store.list(object_names.MANIFESTS):
         if (position := object_names.parse_manifest_name(blob.name)) is not None:

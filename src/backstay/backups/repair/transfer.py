@@ -1,8 +1,9 @@
-"""Takes lost backups from another repository of the same cluster.
+"""Recover lost backups from another repository of the same cluster.
 
-The repositories of backstay.toml have different keys, and so no file in common. But `run` stores one snapshot in all of them,
-with the same time. That snapshot is restored from the other repository and stored again. It needs a new lineage, so it
-names the lost backup, whose place in the history it takes. It also gets the holds and the proof of that backup.
+The repositories in backstay.toml use different keys, so they have no files in common. However, `run` stores the same
+snapshot with the same timestamp in each of them, so the snapshot can be restored from another repository and stored
+again. The new backup starts a new lineage and references the lost backup, taking over its position in the history, its
+retention holds and its eligibility to expire.
 """
 
 from collections.abc import Iterator, Sequence
@@ -33,21 +34,25 @@ from backstay.repository.retention.holds import Hold, read_holds
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Transfer:
-    """The backup `point` in `source`, which has the `name` in backstay.toml."""
+    """A backup to copy from another repository. `point` is its manifest, `source` is the repository, and `name` is the
+    repository's name in backstay.toml.
+    """
 
     name: str
     source: Repository
     point: Manifest
     gaps: tuple[ManifestRange, ...]
-    """The lost manifests among which the backup may have been."""
+    """The ranges of lost manifests that may have included this backup."""
     is_compared: bool
-    """Whether `source` has the proof on which the backup may expire."""
+    """Whether the backup has been compared with a later backup in `source`, which allows it to expire."""
 
 
 def find_transfers(
     plan: RepairPlan, earlier: Sequence[Manifest], gaps: Sequence[ManifestRange], name: str, source: Repository
 ) -> list[Transfer]:
-    """The backups in `source` that `plan` writes off, that an `earlier` repair has written off, or that fit into `gaps`."""
+    """Return the backups in `source` that can replace lost backups: those written off by `plan` or an earlier repair,
+    and those that fall within `gaps`.
+    """
     catalogue = plan.catalogue
     lost_ids = {point.id for point in plan.write_off}
     present = {(point.cluster, point.time) for point in catalogue.points if point.id not in lost_ids}
@@ -69,10 +74,10 @@ def find_transfers(
 
 
 def _fits(point: Manifest, gap: ManifestRange, plan: RepairPlan) -> bool:
-    """Whether the manifests around `gap` allow that `point` was in it."""
+    """Check whether `point` could have been in `gap`, based on the cluster and timestamps of the surrounding manifests."""
     around = next((lineage.manifests for lineage in plan.catalogue.lineages if lineage.id == gap.lineage), ())
     if not around:
-        return gap in plan.losses.manifests  # the lineage of an earlier gap has expired since
+        return gap in plan.losses.manifests  # If the gap is from an earlier repair, its lineage has since expired.
     before = [own.time for own in around if own.sequence < gap.first and own.kind == BACKUP]
     after = [own.time for own in around if own.sequence > gap.last]
     is_between = max(before, default=point.time) <= point.time <= min(after, default=point.time)
@@ -82,7 +87,9 @@ def _fits(point: Manifest, gap: ManifestRange, plan: RepairPlan) -> bool:
 def transfer_backups(
     repository: Repository, transfers: Sequence[Transfer], writer: Writer
 ) -> Iterator[tuple[Transfer, Manifest | errors.BackstayError]]:
-    """Store each backup once. Yields the new backup, or the error: a damaged source does not stop the others."""
+    """Copy each backup once, yielding the transfer with either the new manifest or the error. A failed transfer does
+    not stop the others.
+    """
     previous: dict[str, WriterMemory] = {}
     done: set[tuple[str, datetime]] = set()
     for transfer in transfers:
@@ -105,7 +112,9 @@ def transfer_backups(
 
 
 def _lost_id(repository: Repository, transfer: Transfer) -> str:
-    """The id of the backup that `transfer` replaces. The sequence is 0 if several lost manifests may have been this backup."""
+    """Return the ID of the backup that `transfer` replaces. The sequence number is 0 if the backup could have been any
+    of several lost manifests.
+    """
     catalogue = read_catalogue(repository)
     for point in (*catalogue.expired, *catalogue.points):
         if (point.cluster, point.time) == (transfer.point.cluster, transfer.point.time):
@@ -116,7 +125,7 @@ def _lost_id(repository: Repository, transfer: Transfer) -> str:
 
 
 def _copy_holds(repository: Repository, new: Manifest, gaps: Sequence[ManifestRange], writer: Writer) -> None:
-    """Protect the new backup as the lost one was protected."""
+    """Apply the lost backup's active retention holds to the new backup."""
     active = [hold for hold in read_holds(repository) if hold.is_active(writer.now)]
     if not active:
         return
@@ -143,13 +152,15 @@ def _held_sequences(holds: Sequence[Hold]) -> set[int]:
 def _transfer_backup(
     repository: Repository, transfer: Transfer, lost: str, previous: WriterMemory | None, writer: Writer
 ) -> CommittedPoint:
-    """Restore one backup, and store it in `repository` after the `previous` one. Raises the errors of both steps."""
+    """Restore one backup from the source repository and store it in `repository` after `previous`. Errors from either
+    step are propagated.
+    """
     point = PointReader(transfer.source, transfer.point)
     with open_private(point, writer.spill, entropy=writer.entropy, progress=writer.progress).store as store:
         inspection, _ = examine(store, writer.progress, classifies=True)
         classification, built = compute(store, inspection.classification)
         hash_kv = inspection.hash_kv
-        assert hash_kv is not None  # the restore has computed it too
+        assert hash_kv is not None  # The restore has already computed the HashKV successfully.
         draft = BackupDraft(
             cluster=transfer.point.cluster,
             file=FileFacts(built.pages_sha256, built.size, built.page_size, built.hash),

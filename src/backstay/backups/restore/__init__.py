@@ -1,14 +1,14 @@
-"""Restores, verifies and drills the backups of a repository.
+"""Restore, verify and test the backups in a repository.
 
-restore             writes a snapshot file or data directories
-rebuild             builds the database of a backup, and compares it with the recorded hashes
-keys                puts single keys back into a running etcd
-backup_files        finds the snapshot files on this host
-companions          restores certificates and configuration
-forecast            predicts the content and the duration of a restore
-verify              verifies backups: `verify_levels` checks one backup, and `verify_archive` the archive
-drill               tests a snapshot file on a real etcd; `drill_backup` does that for a backup
-server_check        compares the answers of that etcd with the file
-pin                 keeps a backup from deletion while it is read
-temporary_snapshot  rebuilds a backup into a file without a name
+* `restore` writes a snapshot file or data directories.
+* `rebuild` builds a backup's database and checks it against the recorded hashes.
+* `keys` restores individual keys to a running etcd.
+* `backup_files` finds the snapshot files on this host.
+* `companions` restores certificates and configuration.
+* `forecast` predicts the contents and duration of a restore.
+* `verify` verifies backups, using `verify_levels` for one backup and `verify_archive` for the change archive.
+* `drill` tests a snapshot file with a real etcd, and `drill_backup` does the same for a backup.
+* `server_check` compares that etcd's responses with the file.
+* `pin` protects a backup from deletion while it is being read.
+* `temporary_snapshot` rebuilds a backup into an anonymous temporary file.
 """

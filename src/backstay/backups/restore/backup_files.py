@@ -1,7 +1,8 @@
-"""Finds the snapshots on this host, newest first. Checks each file quickly, and the SHA-256 of the newest file.
+"""Find the snapshot files on this host for `doctor` and `recover`, without modifying anything.
 
-For `doctor` and `recover`. Searches the usual and the specified directories, and dated folders in them. Scripts use many names,
-so the first bytes of a file decide whether it is a snapshot. Changes nothing.
+The search covers common backup directories, any specified directories, and their dated subdirectories. Snapshots are
+recognised by their headers because backup scripts use many naming schemes. Files are listed newest first. Each gets a
+quick check, and the newest also has its SHA-256 verified.
 """
 
 import hashlib
@@ -36,31 +37,37 @@ USUAL_DIRECTORIES = (
 )
 MOST_FILES = 200
 _ARCHIVES = (".tar", ".tar.gz", ".tgz", ".tar.zst", ".tar.xz", ".tar.bz2")
-"""The suffixes of archives with several files, which do not count as snapshots. Often they contain manifests and certificates."""
+"""The suffixes of multi-file archives. These are not treated as snapshots because they often contain manifests and
+certificates.
+"""
 _CHUNK_BYTES = 1 << 20
 
 
 @dataclass(frozen=True, slots=True)
 class BackupFile:
-    """A file that looks like a snapshot. `problem` is the first problem that the quick check has found, "" if there is none."""
+    """A file that appears to be a snapshot. `problem` is the first problem found by the quick check, or an empty string."""
 
     path: Path
     modified: datetime
     size: int
     problem: str = ""
     revision: int | None = None
-    """None if the file is packed and has no `.json` with the revision."""
+    """The snapshot's revision, or None if the file is compressed or encrypted and has no metadata file that records the
+    revision.
+    """
     cluster: str = ""
-    """The id of its cluster from the `.json` beside it, "" if unknown."""
+    """The cluster ID from the `.json` metadata file, or an empty string if unknown."""
     saved: datetime | None = None
-    """When the backup was saved, from the `.json`. `modified` may be later, because copying a file can change that time."""
+    """The time the backup was taken, according to its metadata file. `modified` may be later because copying a file can
+    change it.
+    """
     endpoint: str = ""
-    """The client URL from which it was taken, from the `.json`."""
+    """The client URL from which the backup was taken, according to its metadata file."""
 
 
 @dataclass(frozen=True, slots=True)
 class BackupFacts:
-    """The backups in one directory, newest first, and the disk they are on."""
+    """The backups in one directory, newest first, and the space on the disk that contains them."""
 
     directory: Path
     files: tuple[BackupFile, ...]
@@ -70,7 +77,9 @@ class BackupFacts:
 def find_backup_files(
     host: Host, named: Iterable[Path], data_dir: Path | None, silent: Sequence[Mount] = ()
 ) -> tuple[BackupFacts, ...]:
-    """Find the backups. The result has every directory in `named`, but a usual directory only if it has backups."""
+    """Find the backups on this host. The result includes every directory in `named`, plus each default directory that
+    contains backups.
+    """
     named = tuple(named)
     directories = dict.fromkeys([*named, *(host.path(usual) for usual in USUAL_DIRECTORIES)])
     found = []
@@ -86,7 +95,9 @@ def find_backup_files(
 
 
 def problem_of(path: Path, *, with_digest: bool) -> str:
-    """The problem of a snapshot file, "" if there is none. Reads its beginning and end, or with `with_digest` the whole file."""
+    """Check a snapshot file and return a description of the problem, or an empty string if there is none. Only the
+    start and end of the file are read unless `with_digest` is set.
+    """
     return _check(path, with_digest=with_digest)[0]
 
 
@@ -106,7 +117,9 @@ def _files(directory: Path, silent: Sequence[Mount]) -> tuple[BackupFile, ...]:
 
 
 def _read_record(path: Path) -> tuple[str, str, BackupRecord | None]:
-    """The content of the `.json` beside a backup: the id of its cluster, its endpoint, and the record if it is complete."""
+    """Return the cluster ID, the endpoint and the decoded metadata from a backup's `.json` file. The metadata is None
+    if the file is missing or incomplete.
+    """
     try:
         with path.with_name(record_name(path.name)).open("rb") as file:
             data = file.read(LONGEST_BYTES)
@@ -117,7 +130,7 @@ def _read_record(path: Path) -> tuple[str, str, BackupRecord | None]:
 
 
 def _files_below(directory: Path, silent: Sequence[Mount]) -> Iterator[Path]:
-    """The files in a directory and in its folders, because some tools create a folder for each date."""
+    """Yield the files in a directory and its immediate subdirectories, because some tools create one subdirectory per date."""
     for entry in (child for child in _entries(directory) if not is_below(child, silent)):
         try:
             if file_status.is_file(entry):
@@ -125,7 +138,7 @@ def _files_below(directory: Path, silent: Sequence[Mount]) -> Iterator[Path]:
             elif file_status.is_dir(entry) and not file_status.is_dir(entry / "member"):
                 yield from [child for child in _entries(entry) if file_status.is_file(child)]
         except OSError:
-            continue  # not readable for this user
+            continue  # Skip entries that the current user cannot read.
 
 
 def _entries(directory: Path) -> list[Path]:
@@ -144,7 +157,8 @@ def _is_snapshot(path: Path) -> bool:
             return True
     except OSError:
         return False
-    # A packed file, or a file without a valid beginning, counts as a snapshot if its name looks like one.
+    # A file without a database header, such as a compressed or encrypted one, is treated as a snapshot if it is named
+    # like one.
     is_called_one = ".db" in name or ("etcd" in name and "snap" in name) or "on-demand" in name
     return is_called_one and not name.endswith(_ARCHIVES) and not is_sidecar(name)
 
@@ -155,7 +169,9 @@ def _head_of(path: Path) -> bytes:
 
 
 def _check(path: Path, *, with_digest: bool) -> tuple[str, int | None]:
-    """The problem of a file, and its newest revision if that can be read without unpacking."""
+    """Check a snapshot file. Return any problem found, and the latest revision if it can be read without decompressing
+    or decrypting the file.
+    """
     try:
         if packing(_head_of(path), path.name):
             return "", None

@@ -1,7 +1,8 @@
-"""Restores companions below a new directory, each at its path, with its mode and where possible its owner.
+"""Restore control-plane files into a new directory, preserving their paths, modes and, where possible, ownership.
 
-A person, or `recover` on a new host, moves them to their original places from there. The directory is complete or does not
-exist, and existing files do not change. Links are restored as links, but no file is written through a link.
+The operator, or `recover` on a new host, then moves them to their original locations. The directory is created
+atomically and existing files are not modified. Symlinks are restored as symlinks, and files are never written through
+them.
 """
 
 import os
@@ -20,7 +21,9 @@ _DIRECTORY_MODE = 0o700
 
 @dataclass(frozen=True, slots=True)
 class RestoredCompanions:
-    """The result. `owners_kept` is false if this was not run as root, so the files belong to the user."""
+    """The result of restoring control-plane files. `owners_kept` is false if the restore did not run as root, in which
+    case the current user owns the files.
+    """
 
     directory: Path
     files: tuple[Companion, ...]
@@ -28,7 +31,9 @@ class RestoredCompanions:
 
 
 def require_companions(point: PointReader, directory: Path) -> tuple[Companion, ...]:
-    """List the files that `restore_companions` would write. Raises `CompanionsMissing`, `TargetExists`."""
+    """List the files that `restore_companions` would write. Raise `CompanionsMissing` if the backup has no
+    control-plane files, or `TargetExists` if `directory` is in use.
+    """
     refuse_occupied(directory)
     listing = companions_of(point)
     if listing is None:
@@ -42,10 +47,10 @@ def require_companions(point: PointReader, directory: Path) -> tuple[Companion, 
 def restore_companions(
     point: PointReader, directory: Path, identities: Sequence[AgeIdentity], *, disk: Disk, as_root: bool
 ) -> RestoredCompanions:
-    """Write the companions of a point below `directory`, with their owners if `as_root`.
+    """Write a backup's control-plane files under `directory`, restoring their ownership if `as_root` is set.
 
-    Raises `CompanionsMissing`, `CompanionsSealed`, `ObjectDamaged`, `TargetExists`, and the errors of writing; then nothing
-    is left behind.
+    May raise `CompanionsMissing`, `CompanionsSealed`, `ObjectDamaged`, `TargetExists` or a write error. No files are
+    left behind on failure.
     """
     require_companions(point, directory)
     listing = companions_of(point)
@@ -56,7 +61,9 @@ def restore_companions(
 def write_companions(
     files: Iterable[CompanionFile], directory: Path, *, disk: Disk, as_root: bool
 ) -> RestoredCompanions:
-    """Write `files` below the new `directory`, all or none. Raises `TargetExists`, and the errors of writing."""
+    """Atomically create `directory` containing `files`. Raise `TargetExists` if it is already in use. Write errors are
+    propagated.
+    """
     written = []
     with durable_directory(disk, directory) as temporary, translated(directory):
         made = {temporary}
@@ -71,7 +78,7 @@ def write_companions(
             if as_root:
                 os.chown(target, file.listed.uid, file.listed.gid, follow_symlinks=False)
             if not file.listed.link:
-                os.chmod(target, file.listed.mode & 0o777)  # without setuid and setgid
+                os.chmod(target, file.listed.mode & 0o777)  # Drop the setuid and setgid bits.
             written.append(file.listed)
         for folder in sorted(made, reverse=True):
             disk.sync_directory(folder)
@@ -79,7 +86,7 @@ def write_companions(
 
 
 def _make_parents(disk: Disk, top: Path, parent: Path, made: set[Path]) -> None:
-    """Create the directories up to `parent`. Refuses a path through a link or a file that was just written."""
+    """Create `parent` and its missing ancestors. Fail if the path passes through a symlink or file that has just been restored."""
     missing: list[Path] = []
     while parent not in made:
         missing.append(parent)

@@ -1,7 +1,8 @@
-"""Tests a restore: restores a file into a scratch directory, starts a real etcd there, and compares etcd's content with the file.
+"""Implement `backstay drill`, which restores a snapshot into a scratch directory, starts a real etcd on it, and
+compares etcd's contents with the snapshot.
 
-Called by `backstay drill`. The database of one member has no name (`DrillDisk`), so no kill leaves it behind.
-If something could not be compared, the report says so and the level is not `drilled`.
+In a single-member drill, the database is an anonymous file (see `DrillDisk`), so it is not left behind if the process
+is killed. If a comparison could not be made, the report states this and the verification level is lower than `drilled`.
 """
 
 from collections.abc import Callable, Mapping
@@ -42,7 +43,7 @@ MEMBER_NAME = "default"
 
 
 class Restored(NamedTuple):
-    """A data directory for a drill. `checksums` are those against which its source was verified."""
+    """A data directory restored for a drill. `checksums` lists the checksums against which the source was verified."""
 
     plan: RestorePlan
     result: RestoreResult
@@ -51,11 +52,11 @@ class Restored(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class DrillOptions:
-    """The options of a drill.
+    """The options for a drill (a restore test).
 
-    If `program` is None, no server is started, and the file is only restored and verified. `user` and `password` are needed if
-    etcd's access control is on. With several `members`, the other members join the restored one, and all are checked; a damaged
-    file then gives a report with the failed check instead of an error.
+    If `program` is None, the file is restored and verified without starting a server. `user` and `password` are
+    required if etcd authentication is enabled. If `members` is greater than 1, the other members join the restored one
+    and all are checked. In that case, a corrupt file is reported as a failed check instead of raising an error.
     """
 
     source: Path
@@ -67,14 +68,14 @@ class DrillOptions:
     unpacking: Unpacking | None = None
     members: int = 1
     state_directory: Path | None = None
-    """Where this host keeps the times of its drills, and the checksums of their data."""
+    """The directory in which this host records drill timings and the checksums of the tested data."""
     restore: Callable[[Target, Disk], Restored] | None = None
-    """Writes and proves the data directory, if the source is not a file."""
+    """A function that writes and verifies the data directory, used when the source is not a file."""
 
 
 @dataclass(frozen=True, slots=True)
 class Phase:
-    """One phase and how long it took."""
+    """The name and duration of one phase of a drill."""
 
     name: str
     seconds: float
@@ -82,12 +83,14 @@ class Phase:
 
 @dataclass(frozen=True, slots=True)
 class DrillReport:
-    """The result, with the fields of the JSON output. `level` is `drilled` only if a real server had the expected content."""
+    """The result of a drill, matching the fields of the JSON output. `level` is `drilled` only if a real server
+    returned the expected data.
+    """
 
     source: str
     began: datetime
     passed: bool | None
-    """None if nothing differs, but no server was asked."""
+    """Whether the drill passed, or None if no differences were found but no server was queried."""
     level: str
     revision: int
     keys: int
@@ -99,11 +102,11 @@ class DrillReport:
     notes: tuple[str, ...]
     members: int = 1
     encrypted_with: tuple[str, ...] = ()
-    """The names of the keys with which `backstay serve` has encrypted the values."""
+    """The names of the encryption keys that `backstay serve` used to encrypt the values."""
 
 
 def drill(options: DrillOptions, *, disk: Disk, clock: Clock, progress: Progress) -> DrillReport:
-    """Test the restore of `options.source`. Raises the errors of restoring, and those of `quarantined`."""
+    """Run a restore test of `options.source`. Errors from the restore and from `quarantined` are propagated."""
     began, watch = clock.now(), _Stopwatch(clock)
     if options.members == 1:
         return _drill(options, began, watch, disk, clock, progress)
@@ -129,7 +132,7 @@ _CHECKS = {
     errors.RestoreUnproven.kind: "the restored database",
     errors.MembersDisagree.kind: "consistency between members",
 }
-"""The checks before a server is started, by the error that each one raises."""
+"""Maps each error kind to the name of the check that raises it before a server is started."""
 
 
 def _drill(
@@ -143,7 +146,7 @@ def _drill(
         _require_room_for_servers(options, scratch, result.database_size)
         with watch.phase("count"):
             resources = count_restored(data_dir)
-        give_memory_back()  # etcd needs it now
+        give_memory_back()  # Free memory before etcd starts.
         comparisons: tuple[ServerAnswer, ...] = ()
         notes: tuple[str, ...] = ()
         recorded = _recorded(options.source, source_hash) if source_hash is not None else ()
@@ -192,14 +195,18 @@ def _drill(
 
 
 def _require_room_for_servers(options: DrillOptions, scratch: Path, database_bytes: int) -> None:
-    """etcd does not ask for room. The restored member allocates one file for its log; each other one two, and a database."""
+    """Raise an error if there is not enough disk space for the drill's servers, because etcd does not check this
+    itself. The restored member allocates one WAL file, and each additional member needs two WAL files and a database.
+    """
     if options.program is not None:
         needed = LOG_FILE_BYTES + (options.members - 1) * (2 * LOG_FILE_BYTES + database_bytes)
         require_room(scratch, needed, "the drill", next_step=MOVE_SCRATCH, can_wait=True)
 
 
 def _require_memory(keys: int) -> None:
-    """etcd keeps an index of all keys in memory. The kernel can drop the pages of its database, so they do not count."""
+    """Raise `MemoryExhausted` if there is not enough memory for etcd's in-memory key index. Database pages are not
+    counted because the kernel can evict them.
+    """
     needed = _ETCD_MEMORY_BYTES + _INDEX_BYTES_PER_KEY * keys
     available = available_memory()
     if 0 < available < needed:
@@ -221,7 +228,9 @@ def _times(watch: _Stopwatch, result: RestoreResult) -> DrillTimes:
 
 
 def _recorded(source: Path, found: HashKV) -> tuple[ServerAnswer, ...]:
-    """Compare with the HashKV that `snapshot rotate` recorded beside the backup; empty without a record."""
+    """Compare `found` with the HashKV that `snapshot rotate` recorded in the backup's metadata file. Return an empty
+    tuple if no HashKV was recorded.
+    """
     try:
         with source.with_name(record_name(source.name)).open("rb") as file:
             saved = hash_when_saved(file.read(LONGEST_BYTES), source.name)
@@ -245,7 +254,7 @@ def _restore(
     cluster = snapshot_restore.new_cluster()
     targets = (Target(MEMBER_NAME, data_dir),)
     if options.restore is not None:
-        watch.add("check", 0.0)  # the records are checked while they are restored
+        watch.add("check", 0.0)  # The records are checked during the restore phase.
         with watch.phase("restore"):
             return options.restore(targets[0], disk), None
     with snapshot_restore.open_source(
@@ -269,7 +278,7 @@ def _ask(
     clock: Clock,
     watch: _Stopwatch,
 ) -> tuple[tuple[ServerAnswer, ...], tuple[str, ...]]:
-    """Start the server and compare its content. If it requires a user, the result has a note instead."""
+    """Start etcd and compare its contents with the restored data. If authentication fails, return a note instead of comparing."""
     assert options.program is not None
     _require_memory(sum(resources.values()))
     with quarantined(options.program, data_dir, scratch / "etcd.log", clock, name=MEMBER_NAME) as etcd:
@@ -296,7 +305,7 @@ def _ask_several(
     progress: Progress,
     watch: _Stopwatch,
 ) -> tuple[tuple[ServerAnswer, ...], tuple[str, ...]]:
-    """Let the other members join, and compare the content of each."""
+    """Join additional members to the restored one and compare each member's contents with the restored data."""
     assert options.program is not None
     begun = clock.monotonic()
     answers: list[ServerAnswer] = []
@@ -326,7 +335,7 @@ def _with_user(reached: ConnectionOptions, options: DrillOptions) -> ConnectionO
 
 
 class _Stopwatch:
-    """Measures how many seconds each phase takes."""
+    """Measures the duration of each phase in seconds."""
 
     def __init__(self, clock: Clock) -> None:
         self.phases: list[Phase] = []
@@ -345,7 +354,7 @@ class _Stopwatch:
 
 
 class _RunningPhase:
-    """A phase that ends with its block, even if the block raises."""
+    """A context manager that records the duration of a phase, even if the block raises an exception."""
 
     def __init__(self, watch: _Stopwatch, name: str, clock: Clock) -> None:
         self._watch, self._name, self._clock = watch, name, clock

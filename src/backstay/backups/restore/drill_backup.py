@@ -1,6 +1,8 @@
-"""Verifies a point up to `drilled`: restores the point, starts a real etcd on the data, and checks the answers of etcd.
+"""Verify a backup to the `drilled` level by restoring it, starting a real etcd on the data and checking etcd's
+responses.
 
-Called by `backstay verify --level drilled`. The point is restored straight into the data directory of the drill (`drill`).
+Used by `backstay verify --level drilled`. The backup is restored directly into the drill's data directory (see
+`drill`).
 """
 
 import hashlib
@@ -41,12 +43,14 @@ def drill_point(
     served: dict[Hashable, DrillReport] | None = None,
     on_restored: Callable[[RestoredPoint], None] = lambda _: None,
 ) -> DrillReport:
-    """Restore `point` and drill it, as a cluster of `members`. Raises the errors of restoring and of starting etcd.
+    """Restore the backup and test it with an etcd cluster of `members` members. Errors from the restore and from
+    starting etcd are propagated.
 
-    `served` collects the passed drills of one run. If `point` has the content of one of them, it restores to the same file.
-    Then all its records are read and verified, but they are not sorted, built and served again.
+    `served` caches the successful drills of the current run. A backup with the same contents as a cached one would
+    restore to an identical file, so its records are read and verified but the database is not rebuilt or started again.
     """
-    if served is None or point.manifest.is_state_only:  # without its history, a point has no recorded file
+    # A backup whose revision history was dropped no longer matches its recorded file hashes.
+    if served is None or point.manifest.is_state_only:
         served = {}
     promise = (program, _content_of(point))
     if promise in served:
@@ -79,7 +83,9 @@ def drill_point(
 
 
 def _content_of(point: PointReader) -> Hashable:
-    """Everything that goes into the restored file, or is compared with it. `verify_records` proves the digests."""
+    """Return a cache key that covers everything that determines the restored file or is compared with it. The digests
+    in the key are checked by `verify_records`.
+    """
     facts = point.facts
     entries = hashlib.sha256()
     for entry in point.entries():
@@ -89,14 +95,16 @@ def _content_of(point: PointReader) -> Hashable:
 
 
 def _for_other_copy(report: DrillReport, read_seconds: float) -> DrillReport:
-    """The seconds count as the time of a restore. So they include the steps that were left out, and a slower storage."""
+    """Adapt a drill report for an identical backup in another repository. The duration is used as the restore time, so
+    it includes the skipped steps and any extra time needed to read from slower storage.
+    """
     restore_seconds = next(phase.seconds for phase in report.phases if phase.name == "restore")
     slower_by = max(0.0, read_seconds - restore_seconds)
     return replace(report, server=report.server + SAME_FILE, seconds=report.seconds + slower_by)
 
 
 def finding_of(report: DrillReport, subject: str) -> Finding | None:
-    """The finding that explains why a point was not `drilled`; None if it was."""
+    """Return a finding that explains why the backup did not reach the `drilled` level, or None if it did."""
     if report.passed is False:
         differing = "; ".join(
             f"{comparison.what}: {comparison.answered}, not {comparison.predicted}"
@@ -110,5 +118,5 @@ def finding_of(report: DrillReport, subject: str) -> Finding | None:
 
 
 def failed(problem: BackstayError, subject: str) -> Finding:
-    """The finding for a drill that ended with an error."""
+    """Return the finding for a drill that failed with an error."""
     return POINT_NOT_DRILLED.at(subject, str(problem))

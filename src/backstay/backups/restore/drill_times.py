@@ -1,7 +1,7 @@
-"""How long the drills of this host have taken, for the forecast of a recovery (docs/formats/history.md).
+"""Record how long this host's drills took, in order to estimate recovery time (see docs/formats/history.md).
 
-A host may drill several clusters, and a small store says little about a large one. So it keeps one drill for each power of two of
-the size.
+A host may test several clusters, and timings for a small database do not predict those for a large one. One result is
+therefore kept for each power of two of the database size.
 """
 
 import contextlib
@@ -17,12 +17,12 @@ from backstay.errors import BackstayError
 from backstay.runtime import file_status
 
 _SMALL_BYTES = 16 << 20
-"""Below this size, a drill mostly waits for etcd to start."""
+"""The database size below which a drill's duration is dominated by etcd's startup time."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DrillTimes:
-    """The seconds to restore a database of `size` bytes, to start etcd on it, and to compare etcd's answers."""
+    """The seconds taken to restore a database of `size` bytes, start etcd on it, and compare etcd's responses."""
 
     size: int
     restore: float
@@ -30,7 +30,7 @@ class DrillTimes:
     compare: float
 
     def scaled_to(self, size: int) -> DrillTimes:
-        """The expected times for a database of another size."""
+        """Estimate the timings for a database of `size` bytes."""
         factor = max(size, _SMALL_BYTES) / max(self.size, _SMALL_BYTES)
         return DrillTimes(
             size=size, restore=self.restore * factor, start=self.start * factor, compare=self.compare * factor
@@ -38,11 +38,11 @@ class DrillTimes:
 
 
 WITHOUT_A_DRILL = DrillTimes(size=1 << 30, restore=10.0, start=3.0, compare=1.0)
-"""Two cores and a virtual disk."""
+"""The default timings used before any drill has run, for a machine with two cores and a virtual disk."""
 
 
 def remember_times(state_directory: Path, times: DrillTimes, disk: Disk) -> None:
-    """Store `times`, if this host has a state directory. A failure only makes a forecast less exact."""
+    """Save `times` if this host has a state directory. Errors are ignored because they only make estimates less accurate."""
     with contextlib.suppress(BackstayError, OSError):
         if file_status.is_dir(state_directory):
             path = _path(state_directory, times.size)
@@ -51,7 +51,7 @@ def remember_times(state_directory: Path, times: DrillTimes, disk: Disk) -> None
 
 
 def recall_times(state_directory: Path, size: int) -> DrillTimes | None:
-    """The last drill of a database of about `size` bytes; None if there was none."""
+    """Return the timings of the last drill of a database of roughly `size` bytes, or None if there are none."""
     for similar in (size, size // 2, size * 2):
         with contextlib.suppress(OSError, ValueError, TypeError):
             times = DrillTimes(**json.loads(_path(state_directory, similar).read_bytes()))

@@ -1,6 +1,6 @@
-"""The databases that a real etcd has served in the drills of this host (docs/formats/history.md).
+"""Record which databases have passed a drill with a real etcd on this host (see docs/formats/history.md).
 
-A recovery from the same bytes, with the same release of etcd, need not start an etcd on a copy.
+A recovery that uses identical data and the same etcd version can then skip its own test start of etcd.
 """
 
 import contextlib
@@ -18,7 +18,9 @@ _MOST_KEPT = 64
 
 
 def remember_drilled(state_directory: Path, sha256: str, program: EtcdProgram, disk: Disk) -> None:
-    """Note that `program` has served the database with this checksum. A failure only makes a recovery slower."""
+    """Record that the database with this checksum passed a drill with `program`. Errors are ignored because they only
+    make a recovery slower.
+    """
     with contextlib.suppress(BackstayError, OSError):
         if sha256 and file_status.is_dir(state_directory) and not program.is_backstay:
             path = _path(state_directory, sha256, program)
@@ -29,12 +31,12 @@ def remember_drilled(state_directory: Path, sha256: str, program: EtcdProgram, d
 
 
 def was_drilled(state_directory: Path, sha256: str, program: EtcdProgram | None) -> bool:
-    """Whether this release of etcd has served the database with this checksum. False if that is unknown."""
+    """Check whether the database with this checksum has passed a drill with this etcd version. Return False if that is unknown."""
     if not sha256 or program is None or program.is_backstay:
         return False
     return os.path.isfile(
         _path(state_directory, sha256, program)
-    )  # `file_status.is_file` raises without the permission
+    )  # `os.path.isfile` is used because `file_status.is_file` raises an error if permission is denied.
 
 
 def _path(state_directory: Path, sha256: str, program: EtcdProgram) -> Path:

@@ -1,7 +1,7 @@
-"""Predicts a restore: the number of objects by resource and namespace, the volumes, and the duration.
+"""Predict the result of a restore for `backstay restore --plan`: object counts by resource and namespace, persistent
+volumes, and duration.
 
-Called by `backstay restore --plan`. The keys come from the runs of the point. Of the values, only those of PersistentVolumes
-are decoded. Nothing is written.
+Keys are read from the backup's data files, and only the values of PersistentVolumes are decoded. Nothing is written.
 """
 
 from collections import Counter
@@ -15,10 +15,10 @@ from backstay.repository.lineage.manifest import Manifest, PointFacts
 from backstay.repository.notes.verification_results import LEVELS, Fact, rank
 
 READ_BYTES_PER_SECOND = 70_000_000
-"""Speed of reading and verifying, in bytes of unpacked runs. Measured with two shared cores and a local disk."""
+"""The read and verification throughput, in uncompressed bytes per second. Measured on two shared cores with a local disk."""
 
 WRITE_BYTES_PER_SECOND = 85_000_000
-"""Speed of sorting, writing and reading back the file. Measured on the same machine."""
+"""The throughput of sorting, writing and reading back the restored file. Measured on two shared cores with a local disk."""
 
 NOT_IN_ETCD = (
     "the contents of persistent volumes",
@@ -28,7 +28,7 @@ NOT_IN_ETCD = (
     "control-plane certificates, keys and manifests (to back up these files, set `companions` in backstay.toml)",
     "resources outside the cluster: load balancers, DNS, cloud disks and identities",
 )
-"""Things that no backup of an etcd contains."""
+"""The kinds of data that an etcd backup does not contain."""
 
 _SOURCES = {
     "csi": ("driver", "volumeHandle"),
@@ -53,12 +53,14 @@ _SOURCES = {
     "vsphereVolume": ("volumePath",),
     "cinder": ("volumeID",),
 }
-"""The kinds of sources that a PersistentVolume's spec can have, and for each kind the fields that identify the data."""
+"""Maps each PersistentVolume source type to the spec fields that identify the volume's data."""
 
 
 @dataclass(frozen=True, slots=True)
 class Volume:
-    """A PersistentVolume: `handle` identifies its data for the `driver`. `problem` explains why other fields are empty."""
+    """A summary of a PersistentVolume. `handle` identifies the volume to its `driver`. If the object could not be read,
+    `problem` contains the reason.
+    """
 
     name: str
     capacity: str = ""
@@ -72,19 +74,21 @@ class Volume:
 
 @dataclass(frozen=True, slots=True)
 class RestoredContent:
-    """The content of a restored cluster. `resources` and `namespaces` count objects."""
+    """The contents of a restored cluster. `resources` and `namespaces` map each name to its object count."""
 
     release: str
     resources: Mapping[str, int]
     namespaces: Mapping[str, int]
     other_keys: int
-    """Keys that do not belong to a Kubernetes object."""
+    """The number of keys that are not Kubernetes objects."""
     volumes: tuple[Volume, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Duration:
-    """How many seconds a restore takes. `measured` is the time of the verification that measured this; None for an estimate."""
+    """The expected duration of a restore in seconds. `measured` is the time of the verification that measured it, or
+    None if it is an estimate.
+    """
 
     seconds: float
     measured: datetime | None = None
@@ -92,7 +96,7 @@ class Duration:
 
 
 def forecast_content(objects: Objects) -> RestoredContent:
-    """Count the `objects` of a point, and describe its volumes. Raises the errors of reading."""
+    """Count a backup's Kubernetes objects and describe its PersistentVolumes. Read errors are propagated."""
     resources, namespaces, others = Counter[str](), Counter[str](), 0
     for head in objects.heads():
         if not head.identity.resource:
@@ -131,7 +135,7 @@ def _volume(content: JsonObject | None, name: str, problem: str) -> Volume:
         str(capacity.get("storage", "")) if isinstance(capacity, dict) else "",
         f"{claim.get('namespace', '')}/{claim.get('name', '')}" if isinstance(claim, dict) else "",
         str(spec.get("storageClassName", "")),
-        # The API server uses this default.
+        # `Retain` is the API server's default.
         str(spec.get("persistentVolumeReclaimPolicy", "Retain")),
         driver,
         handle,
@@ -140,7 +144,7 @@ def _volume(content: JsonObject | None, name: str, problem: str) -> Volume:
 
 
 def _one_line(value: object) -> str:
-    """The value of a field, on one line."""
+    """Format a field value on a single line."""
     if isinstance(value, list):
         return ",".join(map(str, value))
     if isinstance(value, dict):
@@ -149,7 +153,9 @@ def _one_line(value: object) -> str:
 
 
 def duration(manifest: Manifest, facts: PointFacts, known: Sequence[Fact]) -> Duration:
-    """How long a restore of the point takes, from its last verification or that of the nearest point; otherwise an estimate."""
+    """Return the expected restore time of a backup. Use the time measured when it or the nearest backup was last
+    verified, or fall back to an estimate based on size.
+    """
     best: tuple[int, datetime, float, str] | None = None
     for fact in known:
         for point in fact.points:
@@ -164,7 +170,9 @@ def duration(manifest: Manifest, facts: PointFacts, known: Sequence[Fact]) -> Du
 
 
 def estimated_seconds(stored_bytes: int, base_bytes: int, file_bytes: int) -> float:
-    """Estimate the duration of a restore from the sizes. It assumes that the base unpacks to about the size of the file."""
+    """Estimate the duration of a restore from the backup's sizes, assuming that the base data file decompresses to
+    roughly the size of the database.
+    """
     unpacked = stored_bytes * file_bytes / max(1, base_bytes)
     return unpacked / READ_BYTES_PER_SECOND + file_bytes / WRITE_BYTES_PER_SECOND
 

@@ -1,7 +1,7 @@
-"""Finds the deletions of keys in a stretch of etcd's history, and groups them into incidents, for `restore-keys`.
+"""Find key deletions in a range of etcd's revision history and group them into incidents for `restore-keys`.
 
-etcd does not record when a revision was written. The time of a deletion is only known to lie between two observations of etcd's
-revision, which the archive and the backups supply.
+etcd does not record when a revision was written. The time of a deletion can only be bounded by two timestamped
+revisions, which come from the change archive and the backups.
 """
 
 from bisect import bisect_left
@@ -18,7 +18,7 @@ ONE_INCIDENT = timedelta(minutes=1)
 
 
 class EndedValue(NamedTuple):
-    """A value, and the last revision at which its key is known to have had it."""
+    """A value and the last revision at which its key is known to have had that value."""
 
     item: KeyValue
     until: Revision
@@ -26,26 +26,26 @@ class EndedValue(NamedTuple):
 
 @dataclass(slots=True, kw_only=True)
 class Replay:
-    """What happened to the selected keys from revision `first` to revision `last`."""
+    """The changes to the selected keys between revisions `first` and `last`."""
 
     first: Revision
     last: Revision
     alive: dict[bytes, KeyValue] = field(default_factory=dict)
-    """The keys that exist at `last`."""
+    """The keys that exist at revision `last`."""
     deleted: dict[bytes, EndedValue] = field(default_factory=dict)
-    """The value before the last deletion of each key."""
+    """The value of each deleted key just before its most recent deletion."""
     replaced: list[EndedValue] = field(default_factory=list)
     """The earlier values of the tracked keys, oldest first."""
 
 
 def replay(source: Source, selections: Sequence[Selection], first: Revision, tracked: Set[bytes]) -> Replay:
-    """Read the history of `source` from `first` on. Raises the errors of reading."""
+    """Replay the revision history of `source`, starting at revision `first`. Read errors are propagated."""
     found = Replay(first=first, last=source.revision)
     for selection in selections:
         alive = {item.key: item for item in source.items(selection, first)}
         records = source.records(selection, Revision(first + 1)) if first < found.last else ()
         for revision, item in records:
-            if revision.main > found.last:  # a running etcd has accepted more writes
+            if revision.main > found.last:  # A live etcd may have accepted more writes since the replay began.
                 break
             if (previous := alive.pop(item.key, None)) is not None:
                 ended = EndedValue(previous, Revision(revision.main - 1))
@@ -60,9 +60,9 @@ def replay(source: Source, selections: Sequence[Selection], first: Revision, tra
 
 
 def continues(newer: Replay, newer_items: Iterable[KeyValue], older: Replay) -> bool:
-    """Check whether the selected keys are consistent with `newer` and `older` being the same history of etcd.
+    """Check whether `newer` and `older` could belong to the same etcd revision history, judging by the selected keys.
 
-    `newer_items` are the keys of `newer` at `older.last`, or at `newer.first` if that is later.
+    `newer_items` contains the keys of `newer` at revision `older.last`, or at `newer.first` if that is later.
     """
     if newer.last < older.last:
         return False
@@ -81,19 +81,21 @@ class Observation(NamedTuple):
 
 
 class Clock:
-    """Estimates when the revisions of one history were written."""
+    """Estimates when each revision in a revision history was written, based on timestamped observations."""
 
     def __init__(self, observations: Iterable[Observation]) -> None:
         self._observations = sorted(observations)
 
     def around(self, revision: int) -> tuple[Observation | None, Observation | None]:
-        """Return the last observation before `revision` was written, and the first one after."""
+        """Return the last observation before `revision` was written and the first observation after it."""
         index = bisect_left(self._observations, revision, key=lambda observation: observation.revision)
         before = self._observations[index - 1] if index else None
         return before, self._observations[index] if index < len(self._observations) else None
 
     def are_close(self, earlier: int, later: int) -> bool:
-        """Check whether two revisions were written within a minute. In doubt they were not, so that the user is asked."""
+        """Check whether two revisions were written within a minute of each other. Return False if uncertain, so that
+        the user is asked.
+        """
         before, after = self.around(earlier)
         _, after_later = self.around(later)
         if before is not None and after_later is not None and after_later.time - before.time <= ONE_INCIDENT:
@@ -110,20 +112,23 @@ class Clock:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KeyDeletion:
-    """The last deletion of a key. `item` is its value at the revision `until`."""
+    """The most recent deletion of a key. `item` is the key's value at revision `until`."""
 
     item: KeyValue
     until: Revision
     history: int = 0
-    """How many times etcd was restored since. Revisions can be compared only within one history."""
+    """The number of times etcd has been restored since the deletion. Revisions are only comparable between deletions
+    that have the same count.
+    """
     is_in_gap: bool = False
-    """Whether no stored history has the deletion. It then happened at some time after `until`."""
+    """Whether the deletion falls in a gap in the stored history. If so, it happened at an unknown time after revision `until`."""
 
 
 def incidents(deletions: Iterable[KeyDeletion], clocks: Sequence[Clock]) -> list[list[KeyDeletion]]:
-    """Group deletions that follow each other within a minute. `clocks` has one entry for each history.
+    """Group deletions that occur within a minute of each other into incidents. `clocks` has one entry per revision
+    history.
 
-    Returns the newest incident first, each with its deletions in the order in which they happened.
+    Incidents are returned newest first, and the deletions within each are in chronological order.
     """
     groups: list[list[KeyDeletion]] = []
     for deletion in sorted(deletions, key=lambda one: (-one.history, one.until, one.is_in_gap)):
@@ -138,7 +143,7 @@ def _belongs_to(deletion: KeyDeletion, group: Sequence[KeyDeletion], clock: Cloc
     first = group[0]
     previous = group[-1]
     if deletion.history != first.history or deletion.item.create_revision > first.until:
-        return False  # no state has all of these keys, as in a queue
+        return False  # These keys never existed at the same revision, as is typical of a queue.
     if deletion.is_in_gap or previous.is_in_gap:
         return (deletion.is_in_gap, deletion.until) == (previous.is_in_gap, previous.until)
     return clock.are_close(previous.until + 1, deletion.until + 1)

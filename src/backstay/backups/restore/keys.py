@@ -1,10 +1,10 @@
-"""Restores single keys into a running etcd while its clients go on writing: the work of `backstay restore-keys`.
+"""Implement `backstay restore-keys`, which restores individual keys to a running etcd while clients continue to write.
 
     steps = plan_keys(values, selections, client)        compares each key with the running etcd
-    write_keys(steps, values, selections, client)        writes many keys in each transaction
+    write_keys(steps, values, selections, client)        writes the keys in batched transactions
 
-Each transaction fails if one of its keys has changed since the plan. Then it is repeated without the keys that changed. So nothing
-newer is overwritten, and a second run writes only what is still missing.
+A transaction fails if any of its keys has changed since the plan was made, and is then retried without those keys.
+Newer values are therefore never overwritten, and running the command again writes only the keys that are still missing.
 """
 
 import re
@@ -25,30 +25,32 @@ from backstay.text.values import Revision
 
 _BATCH_KEYS = 64
 _BATCH_BYTES = 512 << 10
-"""By default, etcd accepts 128 operations and 1.5 MiB in a request."""
+"""The maximum size of a transaction. By default, etcd allows 128 operations and 1.5 MiB per request."""
 _KUBERNETES = tuple(f"{prefix}/".encode() for prefix in PREFIXES)
 _PROTOBUF, _ENCRYPTED = b"k8s\x00", b"k8s:enc:"
 
 Values = Callable[[Selection], Iterable[KeyValue]]
-"""Returns the values to restore for a selection, sorted by key."""
+"""A function that returns the values to restore for a selection, sorted by key."""
 
 
 class KeyAction(Enum):
-    """What happens to a key. The values are part of the JSON output."""
+    """The action planned for a key. The values appear in the JSON output."""
 
     CREATE = "create"
     OVERWRITE = "overwrite"
     CONFLICT = "conflict"
-    """The cluster has another value, which is not overwritten."""
+    """The key has a different value in the cluster, which is not overwritten."""
     KEEP = "keep"
-    """The cluster has the same value as the source."""
+    """The key already has the same value in the cluster as in the source."""
     LEAVE = "leave"
-    """The key is not written, because its lease has expired: the key was a lock or a session that nobody holds any more."""
+    """The key is skipped because its lease has expired, which means that it was a lock or session that is no longer held."""
 
 
 @dataclass(slots=True)
 class KeyStep:
-    """One key. `living` is the revision of its value in the cluster at the time of the plan; 0 if it does not exist."""
+    """The planned action for one key. `living` is the key's mod revision in the cluster when the plan was made, or 0 if
+    the key does not exist.
+    """
 
     key: bytes
     action: KeyAction
@@ -57,12 +59,12 @@ class KeyStep:
 
 
 def exactly(key: bytes) -> Selection:
-    """Select only `key`, not the longer keys that begin with it."""
+    """Return a selection that matches exactly `key`, excluding longer keys with that prefix."""
     return Selection(key, re.compile(re.escape(key), re.DOTALL))
 
 
 def values_at(source: Source, selections: Sequence[Selection], at: Revision) -> Values:
-    """Return the values of one state. Raises `KeyNotFound` if a selection has no key in it."""
+    """Return a function that reads values from `source` at revision `at`. Raise `KeyNotFound` if any selection matches no keys."""
     for selection in selections:
         _require_keys(source, selection, at)
     return lambda selection: source.items(selection, at)
@@ -71,7 +73,9 @@ def values_at(source: Source, selections: Sequence[Selection], at: Revision) -> 
 def plan_keys(
     values: Values, selections: Sequence[Selection], client: Client, overwrite: Set[bytes] = frozenset()
 ) -> list[KeyStep]:
-    """One step for each selected key. Raises `KubernetesKey` if a key belongs to an API server or is encrypted."""
+    """Plan the action for each selected key. Raise `KubernetesKey` if a key is managed by a Kubernetes API server or
+    its value is encrypted.
+    """
     steps: dict[bytes, KeyStep] = {}
     living, leases = LiveSource(client), frozenset(client.lease.leases())
     for selection in selections:
@@ -97,9 +101,9 @@ def write_keys(
     client: Client,
     report: Callable[[int], None] = lambda size: None,
 ) -> int:
-    """Write the keys that are missing or to be overwritten. A step whose key has changed meanwhile becomes a conflict.
+    """Write the keys that are to be created or overwritten, and return the number written.
 
-    Returns how many were written.
+    A step is marked as a conflict if its key has changed since the plan was made.
     """
     planned = {step.key: step for step in steps if step.action in (KeyAction.CREATE, KeyAction.OVERWRITE)}
     written = 0
@@ -110,7 +114,7 @@ def write_keys(
 
 
 def _put(client: Client, items: Sequence[KeyValue], planned: Mapping[bytes, KeyStep]) -> int:
-    """Write those of `items` that have not changed since the plan, in one transaction. Returns how many were written."""
+    """Write the items whose keys have not changed since the plan in a single transaction, and return the number written."""
     while items:
         unchanged = tuple(Compare.mod_revision(written.key, "=", planned[written.key].living) for written in items)
         puts = tuple(Operation.put(written.key, written.value, lease=written.lease) for written in items)
@@ -122,7 +126,7 @@ def _put(client: Client, items: Sequence[KeyValue], planned: Mapping[bytes, KeyS
             ended = [item for item in items if item.lease and item.lease not in leases]
             if not ended:
                 raise
-            for item in ended:  # since the plan
+            for item in ended:  # These leases expired after the plan was made.
                 planned[item.key].action = KeyAction.LEAVE
             items = [item for item in items if item not in ended]
             continue
@@ -138,7 +142,7 @@ def _put(client: Client, items: Sequence[KeyValue], planned: Mapping[bytes, KeyS
 
 
 def _pairs(wanted: Iterable[KeyValue], living: Iterator[KeyValue]) -> Iterator[tuple[KeyValue, KeyValue | None]]:
-    """Each wanted key with its value in the cluster; both are sorted by key."""
+    """Yield each wanted key paired with its current value in the cluster, or None. Both inputs must be sorted by key."""
     there = next(living, None)
     for item in wanted:
         while there is not None and there.key < item.key:
@@ -147,7 +151,7 @@ def _pairs(wanted: Iterable[KeyValue], living: Iterator[KeyValue]) -> Iterator[t
 
 
 def _once(wanted: Iterable[bytes], items: Iterable[KeyValue]) -> Iterator[KeyValue]:
-    """The wanted items, without duplicates: several selections may contain the same key."""
+    """Yield each wanted item once, even if several selections contain the same key."""
     left = set(wanted)
     for item in items:
         if item.key in left:

@@ -1,4 +1,4 @@
-"""Keeps a point from deletion while it is read: pins it, and renews the pin whenever the reader reports progress."""
+"""Protect a backup from deletion while it is being read, using a pin that is renewed as the reader reports progress."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -14,16 +14,16 @@ from backstay.telemetry import Progress
 def kept_from_deletion(
     repository: Repository, manifest: Manifest, *, clock: Clock, entropy: Entropy, progress: Progress, since: int = 0
 ) -> Iterator[Progress]:
-    """Pin a point, so that no sweep deletes it. The reader must report to the yielded progress, which renews the pin.
+    """Pin a backup so that it is not pruned. The caller must report to the yielded `Progress`, which renews the pin.
 
-    Raises `PointNotFound` if a sweep has deleted the point since it was chosen. In a read-only storage nothing is pinned.
+    Raise `PointNotFound` if the backup has been pruned since it was selected. No pin is created on read-only storage.
     """
     with pinned(repository, manifest, clock=clock, entropy=entropy, since=since) as pin:
         yield _Renewing(progress, pin)
 
 
 class _Renewing:
-    """Passes each report on to `progress`, and renews the pin when it is due."""
+    """A `Progress` wrapper that forwards each update and renews the backup's pin when necessary."""
 
     def __init__(self, progress: Progress, pin: Pin) -> None:
         self._progress, self._pin = progress, pin

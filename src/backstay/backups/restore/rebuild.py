@@ -1,15 +1,16 @@
-"""Builds the canonical file of a point, and compares it with the facts that the backup recorded.
+"""Build the canonical database file of a backup and compare it with the hashes recorded at backup time.
 
-`restore` passes a sink that writes the file; `verify` passes none. All records are read, decrypted, merged, checked by digests and
-sorted by revision. The SHA-256 of the built pages, etcd's HASH and HashKV must then be the recorded ones.
+`restore` passes a sink that writes the file, while `verify` discards the output. All key-value records are read,
+decrypted, merged, checked against their digests and sorted by revision. The SHA-256 of the resulting pages, etcd's HASH
+and HashKV must match the recorded values.
 
-If retention has dropped the history of a point, the file is built from its state, as if the source had been compacted at the
-revision of the point. The digests prove its records and the other buckets. The recorded hashes are not compared, because they
-belong to a file with the history.
+If retention has dropped the backup's revision history, the file is built as if etcd had been compacted at the backup's
+revision. The records and the other buckets are verified by their digests. The recorded hashes are not compared because
+they describe a file that includes the history.
 
-An older revision is built from the records up to it, after the digest of all records was checked. A newer revision from the
-archive is built in the same way. The other buckets are those of the point, because nothing stores a history of them. If a lease has
-expired since that revision, it is created again: keys that are attached to a missing lease would never expire.
+To build an older revision, or a newer one from the change archive, the digest of all records is checked and the records
+up to that revision are used. The other buckets are taken from the backup because no history is stored for them. Leases
+that have expired since that revision are recreated, because keys attached to a missing lease would never expire.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Set
@@ -41,14 +42,14 @@ _BATCH = 256
 
 @dataclass(frozen=True, slots=True)
 class Rebuilt:
-    """The file, and HashKV of its records."""
+    """The rebuilt database file, with its HashKV and record counts."""
 
     file: CanonicalFile
     hash_kv: int
     records: int
     keys: int
     missing_revisions: int
-    """Main revisions above the compact revision without a record; 0 in a sound store."""
+    """The number of main revisions above the compact revision that have no record. This is 0 for an intact database."""
 
 
 def rebuild(
@@ -61,10 +62,11 @@ def rebuild(
     revision: int | None = None,
     is_read_back: bool = False,
 ) -> Rebuilt:
-    """Build the file of `point`, at a `revision` of its history if one is given.
+    """Build the database file of a backup, optionally at a specific `revision`.
 
-    With `is_read_back`, the caller reads the written file back and compares its SHA-256 with the recorded one.
-    Raises `PointNotFound` for another revision, `PointUnproven` for any difference, and the errors of reading.
+    If `is_read_back` is set, the caller must read the written file back and compare its SHA-256 with the recorded one.
+    Raise `PointNotFound` if the backup does not contain the revision, or `PointUnproven` on any mismatch. Read errors
+    are propagated.
     """
     point.require_revision(revision)
     facts = point.facts
@@ -77,7 +79,8 @@ def rebuild(
         with point.watched(progress.advance):
             found = None
             if native.absent is None:
-                # The SHA-256 of a promised file proves the records. Only a verification also tests the recorded digests.
+                # If the file's SHA-256 was recorded, it already covers the records, so the digests are checked as well
+                # only during verification.
                 is_digested = point.has_digest and (not is_promised or is_verification)
                 found = sorted_point(point, at, spill, entropy, SilentProgress(), stack, is_digested=is_digested)
             records, leases = found or _sorted(point, at, spill, entropy, stack)
@@ -108,7 +111,9 @@ def rebuilt_into(
     revision: int | None,
     is_scratch: bool = False,
 ) -> Iterator[tuple[Rebuilt, SnapshotFile]]:
-    """Like `rebuild`, and write the pages to `file`. Nothing is proven until the caller has read the `SnapshotFile` back."""
+    """Rebuild the database like `rebuild` and write its pages to `file`. The result is not verified until the caller
+    has read the `SnapshotFile` back.
+    """
     snapshot = SnapshotFile(file, point.facts.file.page_size)
     has_recorded_size = revision in (None, point.facts.revision) and not point.manifest.is_state_only
     with snapshot.follow(point.facts.file.size) as read_back:
@@ -126,7 +131,7 @@ def rebuilt_into(
 
 
 class _Records(Protocol):
-    """The elements of bucket `key`. They can be iterated once; `hash_kv` and `recent` are valid after that."""
+    """The elements of the `key` bucket. They can be iterated only once, and `hash_kv` and `recent` are valid afterwards."""
 
     def __iter__(self) -> Iterator[Element]: ...
     @property
@@ -140,7 +145,7 @@ class _Records(Protocol):
 
 
 def _sorted(point: PointReader, at: int, spill: Path, entropy: Entropy, stack: ExitStack) -> tuple[_Records, set[int]]:
-    """Does the same as `sorted_point`, without the Rust extension."""
+    """Sort the backup's records by revision. This is the pure-Python fallback for `sorted_point`."""
     leases: set[int] = set()
     compact_revision = point.facts.compact_revision
     survivors, records = _Survivors(compact_revision), stack.enter_context(RecordSorter(by_revision, spill, entropy))
@@ -151,14 +156,14 @@ def _sorted(point: PointReader, at: int, spill: Path, entropy: Entropy, stack: E
 
 
 def _entries_at(point: PointReader, at: int, leases: Set[int]) -> Iterable[BucketElement]:
-    """The elements of all buckets except `key`."""
+    """Return the elements of all buckets other than `key` for the database at revision `at`."""
     if point.manifest.is_state_only:
         return compacted_entries(point.entries(), at)
     return point.entries() if at == point.facts.revision else _with_leases(point.entries(), leases, point.granted)
 
 
 def _compare(point: PointReader, built: CanonicalFile, hash_kv: int) -> None:
-    """Raise `PointUnproven` unless the file matches the recorded facts."""
+    """Raise `PointUnproven` unless the file matches the size and hashes recorded in the backup."""
     facts = point.facts
     for what, got, wanted in (
         ("SHA-256 of the pages", built.pages_sha256, facts.file.pages_sha256),
@@ -175,7 +180,9 @@ def _compare(point: PointReader, built: CanonicalFile, hash_kv: int) -> None:
 
 
 def _up_to(at: int, records: Iterable[StoredRecord], leases: set[int] | None) -> Iterator[StoredRecord]:
-    """The records up to revision `at`. Adds the leases that keys have at this revision to `leases`, unless `leases` is None."""
+    """Yield the records up to revision `at`. If `leases` is not None, add to it the leases that are attached to keys at
+    that revision.
+    """
     newest: StoredRecord | None = None
     for record in records:
         if record.main > at:
@@ -195,9 +202,9 @@ def _lease_of(record: StoredRecord) -> int:
 def _with_leases(
     entries: Iterable[BucketElement], attached: Set[int], granted: Mapping[int, int]
 ) -> Iterator[BucketElement]:
-    """The elements of the other buckets, and a lease for each of `attached` that is not among them.
+    """Return the elements of the non-key buckets, adding an entry for each lease in `attached` that is missing.
 
-    `granted` are the seconds that leases were granted for, as far as they are known.
+    `granted` maps lease IDs to their TTL in seconds, where known.
     """
     found = {(entry.bucket, entry.key): entry for entry in entries}
     found.setdefault((schema.LEASE, b""), BucketElement(schema.LEASE, b"", b""))
@@ -209,10 +216,11 @@ def _with_leases(
 
 
 class _Survivors:
-    """Finds the records that HashKV leaves out. Pass all records to `see`, sorted by key, before you call `counts`.
+    """Determines which records are excluded from HashKV. All records must be passed to `see`, in key order, before
+    `counts` is called.
 
-    At or below the compact revision, a record counts only if it is the newest of its key and a put. If no key exists at all,
-    every record counts (formats.hashkv).
+    At or below the compact revision, a record is included only if it is a put and the newest record of its key. If
+    there are no live keys, every record is included (see `formats.hashkv`).
     """
 
     def __init__(self, compact_revision: int) -> None:
@@ -221,7 +229,7 @@ class _Survivors:
         self._superseded: set[tuple[int, int]] = set()
         self._mains: set[int] = set()
         self.live = 0
-        """How many keys exist."""
+        """The number of live keys."""
 
     def see(self, record: StoredRecord) -> None:
         previous = self._previous
@@ -241,12 +249,12 @@ class _Survivors:
 
     @property
     def recent(self) -> int:
-        """How many main revisions above the compact revision have a record."""
+        """The number of main revisions above the compact revision that have a record."""
         return len(self._mains)
 
 
 class _Sorted:
-    """The elements of bucket `key`. Iterating also computes HashKV from the records that count."""
+    """The sorted elements of the `key` bucket. HashKV is computed during iteration."""
 
     def __init__(self, records: RecordSorter, survivors: _Survivors, feed: HashFeed) -> None:
         self._records, self._survivors, self._feed = records, survivors, feed

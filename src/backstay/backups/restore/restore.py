@@ -1,8 +1,8 @@
-"""Restores a point to a snapshot file or to data directories.
+"""Implement `backstay restore`, which restores a backup to a snapshot file or to data directories.
 
-Called by `backstay restore`. The file gets its name only after it was written and read back. It ends with the SHA-256 that
-`etcdutl snapshot restore` and `backstay snapshot restore` require. Data directories are made by the same code as those of any
-snapshot; the rebuilt file becomes their database.
+The file is given its final name only after it has been written and read back. It ends with the SHA-256 trailer that
+`etcdutl snapshot restore` and `backstay snapshot restore` require. Data directories are created by the same code as for
+any snapshot, with the rebuilt file as their database.
 """
 
 from collections.abc import Iterator
@@ -39,7 +39,7 @@ FILE_MODE = 0o600
 
 @dataclass(frozen=True, slots=True)
 class DataDirOptions:
-    """Restore data directories instead of a file: the cluster, the targets and the changes. All targets are below `parent`."""
+    """The options for restoring to data directories instead of a snapshot file. If `parent` is set, all targets are inside it."""
 
     cluster: NewCluster
     targets: tuple[Target, ...]
@@ -49,9 +49,10 @@ class DataDirOptions:
 
 @dataclass(frozen=True, slots=True)
 class PointPlan:
-    """The sources, targets and sizes of a restore.
+    """The source, target and sizes of a planned restore.
 
-    `revision` is the revision of the point, an older revision of its history, or a newer revision from the archive.
+    `revision` is the backup's own revision, an older revision from its history, or a newer revision from the change
+    archive.
     """
 
     manifest: Manifest
@@ -65,40 +66,44 @@ class PointPlan:
 
     @property
     def is_of_history(self) -> bool:
-        """Whether another revision than the point's own is restored."""
+        """Whether the revision to restore differs from the backup's own revision."""
         return self.revision != self.facts.revision
 
     @property
     def is_archived(self) -> bool:
-        """Whether the revision is newer than the point, so that the archive has it."""
+        """Whether the revision to restore is newer than the backup and therefore comes from the change archive."""
         return self.revision > self.facts.revision
 
 
 @dataclass(frozen=True, slots=True)
 class RestoredPoint:
-    """The proven result. `directory` is the result of `snapshot restore` if data directories were requested."""
+    """The verified result of a restore. `directory` is the result of `snapshot restore` if data directories were requested."""
 
     plan: PointPlan
     rebuilt: Rebuilt
     sha256: str
     seconds: float
     compact_revision: int
-    """That of the restored records; above that of the backup for a moment of the archive."""
+    """The compact revision of the restored data. For a point-in-time restore from the change archive, it can be higher
+    than the backup's.
+    """
     directory_plan: RestorePlan | None = None
     directory: snapshot_restore.RestoreResult | None = None
     closed_gaps: str = ""
-    """For a file: the sentence of `describe_closed_gaps`, if the backup has version gaps."""
+    """The message from `describe_closed_gaps`, if a backup with gaps in its key versions was restored to a file."""
 
 
 def is_directory_target(text: str) -> bool:
-    """Whether `--to` names a data directory: it ends with a slash, or is a directory."""
+    """Check whether the `--to` value refers to a data directory, meaning that it ends with a slash or is an existing directory."""
     return text.endswith("/") or file_status.is_dir(Path(text))
 
 
 def plan_restore(
     point: PointReader, target: Path, *, directory: DataDirOptions | None = None, revision: int | None = None
 ) -> PointPlan:
-    """The plan. Raises `TargetExists`, and `PointNotFound` for a revision that the point does not hold."""
+    """Plan a restore. Raise `TargetExists` if the target already exists, or `PointNotFound` if the backup does not
+    contain `revision`.
+    """
     manifest, facts = point.manifest, point.facts
     at = facts.revision if revision is None else revision
     point.require_revision(at)
@@ -111,7 +116,7 @@ def plan_restore(
 
 
 def refuse_existing_file(target: Path) -> None:
-    """Raise `TargetExists` if anything has the name `target`."""
+    """Raise `TargetExists` if `target` exists, even as a dangling symlink."""
     if file_status.exists(target) or file_status.is_symlink(target):
         raise errors.TargetExists(f"`{target}` exists", where=str(target))
 
@@ -119,9 +124,10 @@ def refuse_existing_file(target: Path) -> None:
 def restore(
     point: PointReader, plan: PointPlan, *, disk: Disk, clock: Clock, entropy: Entropy, progress: Progress
 ) -> RestoredPoint:
-    """Carry out `plan`. Raises the errors of reading and writing, and `PointUnproven`; after an error nothing is left behind.
+    """Execute the restore described by `plan`. No output is left behind on failure.
 
-    Raises `TargetFull` before anything is read if the disk has too little free space.
+    Raise `TargetFull` before reading any data if there is not enough disk space, or `PointUnproven` if verification
+    fails. Read and write errors are propagated.
     """
     began = clock.monotonic()
     point = point.to_restore(plan.revision)
@@ -139,7 +145,8 @@ def restore(
     with _opened_unproven(point, plan, disk=disk, entropy=entropy, progress=progress) as unproven:
         store, read_back = unproven.store, unproven.read_back
         facts = snapshot_restore.examine(store, skip_hash_check=False, progress=progress, digest=read_back)
-        facts = replace(facts, trailer=Trailer.RIGHT)  # the file has no trailer: the backup has its SHA-256
+        # The rebuilt file has no trailer, because its SHA-256 is recorded in the backup.
+        facts = replace(facts, trailer=Trailer.RIGHT)
         directory_plan = snapshot_restore.make_plan(facts, options.changes, options.cluster, options.targets)
         result = snapshot_restore.restore(
             store, directory_plan, options.cluster, options.targets,
@@ -151,7 +158,7 @@ def restore(
 
 
 class _Unproven(NamedTuple):
-    """A rebuilt point whose file is still being read back. Publish nothing of it before `read_back` has proven it."""
+    """A rebuilt backup whose file is still being read back. The result must not be published until `read_back` has verified it."""
 
     file: DurableFile
     store: OpenedStore
@@ -163,7 +170,7 @@ class _Unproven(NamedTuple):
 def _opened_unproven(
     point: PointReader, plan: PointPlan, *, disk: Disk, entropy: Entropy, progress: Progress
 ) -> Iterator[_Unproven]:
-    """Rebuild the point into a temporary file on the file system of the target."""
+    """Rebuild the backup into a temporary file on the target's file system."""
     place = _place(plan)
     with temporary_file(disk, place, FILE_MODE) as file, ExitStack() as stack:
         with translated(place):
@@ -176,12 +183,15 @@ def _opened_unproven(
                 with open_nameless(file.descriptor) as store:
                     yield _Unproven(file, store, rebuilt, read_back)
             except errors.FormatError:
-                read_back.require()  # a file that differs from the backup explains all other damage
+                # Report a checksum mismatch first, because it would be the cause of any format error.
+                read_back.require()
                 raise
 
 
 def _place(plan: PointPlan) -> Path:
-    """The directory for temporary files. It is inside a volume, and not beside it: the disk with the mount point may be small."""
+    """Return the directory for temporary files. If the target is a mounted volume, the volume itself is used because
+    the parent file system may be small.
+    """
     if plan.directory is None:
         return plan.target.absolute().parent
     path = plan.directory.parent or plan.target
@@ -189,9 +199,10 @@ def _place(plan: PointPlan) -> Path:
 
 
 def _require_room(plan: PointPlan, spilled: int, disk: Disk) -> None:
-    """Raise `TargetFull` if the disk has too little free space for the target and the temporary files beside it.
+    """Raise `TargetFull` if there is not enough disk space for the target and its temporary files.
 
-    Records are sorted in a temporary file of `spilled` bytes, which is gone before further members get their copies.
+    `spilled` is the size of the temporary sort file, which is deleted before the database is copied for additional
+    members.
     """
     if spilled <= spare_memory():
         spilled = 0
@@ -213,7 +224,9 @@ def _require_room(plan: PointPlan, spilled: int, disk: Disk) -> None:
 def _write(
     point: PointReader, plan: PointPlan, *, disk: Disk, entropy: Entropy, progress: Progress
 ) -> tuple[Rebuilt, bytes, int]:
-    """Write the file, read every byte back, and then give it its name. Also returns its SHA-256 and its last version gap."""
+    """Write the snapshot file, verify it by reading it back, and then give it its final name. Return the rebuild
+    result, the SHA-256 and the last version gap.
+    """
     target = plan.target
     with (
         durable_file(disk, target, mode=FILE_MODE) as durable,
@@ -225,7 +238,8 @@ def _write(
             try:
                 gap = _last_version_gap(durable) if point.facts.compact_revision > 1 else 0
             finally:
-                sha256 = read_back.sha256()  # a file that differs from the backup explains all other damage
+                # A checksum mismatch takes precedence, because it would be the cause of any other error.
+                sha256 = read_back.sha256()
         durable.write([sha256])
         return rebuilt, sha256, gap
 
@@ -236,7 +250,9 @@ def _last_version_gap(file: DurableFile) -> int:
 
 
 def _close_gaps(target: Path, rebuilt: Rebuilt, gap: int, disk: Disk) -> tuple[Rebuilt, bytes]:
-    """Replace the restored file by one without version gaps. The backup has them if its etcd had already miscounted."""
+    """Replace the restored file with one that has no gaps in its key versions. A backup has such gaps if the source
+    etcd had already miscounted versions.
+    """
     try:
         with open_file(target) as store, durable_file(disk, target, mode=FILE_MODE, replaces=True) as file:
             built, sha256 = write_without_gaps(store, gap, file, target)
@@ -245,5 +261,5 @@ def _close_gaps(target: Path, rebuilt: Rebuilt, gap: int, disk: Disk) -> tuple[R
     except BaseException:
         target.unlink(missing_ok=True)
         raise
-    assert found.hash_kv is not None  # it is None only for a damaged file
+    assert found.hash_kv is not None  # `hash_kv` is None only for a corrupt file.
     return replace(rebuilt, file=built, hash_kv=found.hash_kv.hash, records=found.records.record_count), sha256

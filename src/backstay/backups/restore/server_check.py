@@ -1,4 +1,6 @@
-"""Compares the answers of a real etcd on a restored directory with the values in the restored file. Drill and recover use this."""
+"""Compare the responses of a real etcd, started on a restored data directory, with the values in the restored file.
+Used by `drill` and `recover`.
+"""
 
 import contextlib
 from collections import Counter
@@ -20,7 +22,9 @@ from backstay.text.values import Revision
 
 @dataclass(frozen=True, slots=True)
 class ServerAnswer:
-    """One comparison: the value predicted from the file, and the server's answer. `answered` is None if nobody asked the server."""
+    """A comparison between a value predicted from the file and the server's response. `answered` is None if the server
+    was not queried.
+    """
 
     what: str
     predicted: str
@@ -32,7 +36,7 @@ class ServerAnswer:
 
 
 def unasked(result: RestoreResult, resources: Mapping[str, int]) -> tuple[ServerAnswer, ...]:
-    """The comparisons without answers, for a server that requires a login."""
+    """Return the comparisons with no responses filled in, for a server that requires authentication."""
     return (
         ServerAnswer(_hash_name(result), _hash_text(result.hash, result.compact_revision), None),
         ServerAnswer("keys", str(sum(resources.values())), None),
@@ -40,7 +44,7 @@ def unasked(result: RestoreResult, resources: Mapping[str, int]) -> tuple[Server
 
 
 def ask(client: Client, result: RestoreResult, resources: Mapping[str, int]) -> tuple[ServerAnswer, ...]:
-    """Compare HashKV, the number of keys, and the number of keys of every resource."""
+    """Query the server and compare its HashKV, total key count and per-resource key counts with the expected values."""
     with ThreadPoolExecutor(1, thread_name_prefix="backstay-hash-kv") as pool:
         hashing = pool.submit(_hash_kv, client, result)
         counts = ask_counts(client, result, resources)
@@ -56,7 +60,7 @@ def ask(client: Client, result: RestoreResult, resources: Mapping[str, int]) -> 
 
 
 def ask_counts(client: Client, result: RestoreResult, resources: Mapping[str, int]) -> tuple[ServerAnswer, ...]:
-    """Like `ask`, without HashKV, for which etcd reads every value."""
+    """Compare the key counts like `ask`, but skip HashKV, which requires etcd to read every value."""
     counted = _count_served(client, Revision(result.hash_revision), resources)
     return (
         ServerAnswer("keys", str(sum(resources.values())), str(sum(counted.values()))),
@@ -65,7 +69,11 @@ def ask_counts(client: Client, result: RestoreResult, resources: Mapping[str, in
 
 
 def _count_served(client: Client, revision: Revision, expected: Mapping[str, int]) -> Mapping[str, int]:
-    """etcd counts a range in its index, which is far faster than listing it. The keys are listed only to explain a difference."""
+    """Return the server's key count for each resource.
+
+    Count-only range requests use etcd's index and are much faster than listing keys, so keys are listed only if the
+    counts differ or there are too many resources.
+    """
     source = LiveSource(client)
 
     def count(name: str) -> int:
@@ -95,9 +103,9 @@ def _hash_text(value: int, compact_revision: int) -> str:
 
 
 def _hash_kv(client: Client, result: RestoreResult) -> HashKV:
-    """HashKV of the server at the predicted revision.
+    """Return the server's HashKV at the expected revision.
 
-    Some releases refuse to compute HashKV at the compact revision. Then the result is HashKV at the newest revision.
+    Some etcd versions refuse to compute HashKV at the compact revision, in which case the latest revision is used.
     """
     with contextlib.suppress(errors.RevisionCompacted):
         return client.maintenance.hash_kv(result.hash_revision)
@@ -105,21 +113,23 @@ def _hash_kv(client: Client, result: RestoreResult) -> HashKV:
 
 
 # --- key counts ---
-#
-# Counts the keys of each resource, so that people can compare a restored cluster with the old one. Drill and recover use it.
+# Per-resource key counts let the operator compare a restored cluster with the original. They are used by `drill` and
+# `recover`.
 
 
 OTHER = "(other keys)"
 _PREFIX = b"/registry/"
 _GROUPED = b"."
 _MOST_COUNTED = 2000
-"""Each resource takes one request."""
+"""The maximum number of resources to count individually, because each needs its own request."""
 
 
 def resource_of(key: bytes) -> str:
-    """`pods` for /registry/pods/default/web, `cilium.io/ciliumnodes` for /registry/cilium.io/ciliumnodes/one.
+    """Return the resource name for an etcd key, such as `pods` for /registry/pods/default/web or
+    `cilium.io/ciliumnodes` for /registry/cilium.io/ciliumnodes/one.
 
-    A first segment with a dot is the group of a custom resource. Services are stored below `services/specs`.
+    A first segment that contains a dot is the API group of a custom resource. Services are stored under
+    `services/specs`.
     """
     if not key.startswith(_PREFIX):
         return OTHER
@@ -131,14 +141,14 @@ def resource_of(key: bytes) -> str:
 
 
 def count_restored(data_directory: Path) -> Mapping[str, int]:
-    """The keys of a restored directory by resource."""
+    """Count the keys of each resource in a restored data directory."""
     with StoredSource(open_file(data_directory / "member" / "snap" / "db")) as source:
         return count_by_resource(fields[0] for fields in source.key_fields(NEWEST))
 
 
 def count_by_resource(keys: Iterable[bytes]) -> Mapping[str, int]:
-    """The number of keys of each resource, the largest first.
+    """Count the keys of each resource, in descending order of count.
 
-    Leaves out the empty key, which a restore writes to raise the revision.
+    The empty key, which a restore writes to bump the revision, is excluded.
     """
     return dict(Counter(map(resource_of, filter(None, keys))).most_common())

@@ -1,7 +1,8 @@
-"""Rebuilds a point into a file without a name, so that other code can read it like any other store.
+"""Rebuild a backup into an anonymous temporary file, so that other code can read it like any etcd database.
 
-The file never has a name while it has content, so the kernel deletes it when the process ends, even after a crash. On a disk, the
-freed blocks contain unencrypted values until they are overwritten; in memory nothing reaches a disk, unless the machine swaps.
+The file has no name while it contains data, so the kernel deletes it when the process exits, even after a crash. If the
+file is on disk, the freed blocks contain unencrypted values until they are overwritten. If it is in memory, no data
+reaches the disk unless the machine swaps.
 """
 
 from dataclasses import dataclass
@@ -19,7 +20,9 @@ from backstay.telemetry import Progress
 
 @dataclass(frozen=True, slots=True)
 class PrivateStore:
-    """The store, which the caller closes, and the proven facts. `sha256` belongs to the file that `snapshot save` would write."""
+    """A verified temporary database. The caller must close `store`. `sha256` is the checksum of the file that
+    `snapshot save` would write.
+    """
 
     store: OpenedStore
     rebuilt: Rebuilt
@@ -29,13 +32,13 @@ class PrivateStore:
 def open_private(
     point: PointReader, directory: Path, *, entropy: Entropy, progress: Progress, revision: int | None = None
 ) -> PrivateStore:
-    """Open the store of `point`, or of a revision of its history, with the same proofs as a restore.
+    """Rebuild and open a backup's database, optionally at a specific revision, with the same verification as a restore.
 
-    Raises the errors of reading, `PointUnproven`, `TargetFull`, `TargetUnwritable`.
+    May raise `PointUnproven`, `TargetFull`, `TargetUnwritable` or a read error.
     """
     with translated(directory), NamelessFile(directory) as nameless:
         if revision is not None and revision > point.facts.revision:
-            nameless.move_to_disk()  # the archive may add any number of records
+            nameless.move_to_disk()  # The change archive may add an unbounded number of records.
         nameless.expect(point.facts.file.size)
         file = DurableFile(LocalDisk(), Held(directory, nameless.fileno()))
         with rebuilt_into(

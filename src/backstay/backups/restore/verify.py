@@ -1,4 +1,6 @@
-"""Verifies the points of a repository up to a level (`verify_levels`). If there is an etcd, it also drills the points that pass."""
+"""Verify the backups in a repository up to a given level (see `verify_levels`). If an etcd binary is available, the
+backups are also tested in a drill.
+"""
 
 import contextlib
 import os
@@ -36,14 +38,14 @@ type Drill = Callable[[VerifyingReader], DrillReport]
 
 @dataclass(frozen=True, slots=True)
 class RepositoryVerification:
-    """The verified points, and the findings about the repository as a whole."""
+    """The verification result for each backup, and the findings that concern the repository as a whole."""
 
     points: tuple[PointVerification, ...]
     findings: tuple[Finding, ...]
 
     @property
     def all_findings(self) -> tuple[Finding, ...]:
-        """The findings about the repository, then the findings about the points, without duplicates."""
+        """The findings for the repository followed by the findings for each backup, without duplicates."""
         return tuple(dict.fromkeys([*self.findings, *(finding for point in self.points for finding in point.findings)]))
 
 
@@ -59,10 +61,10 @@ def verify(
     drill: Drill | None = None,
     clock: Clock | None = None,
 ) -> RepositoryVerification:
-    """Verify `points` up to `level`, and drill those that pass if `drill` is given.
+    """Verify the backups in `points` up to `level`, including a drill if `drill` is given.
 
-    With a `clock`, each point is timed, and pinned while it is rebuilt. A point that a sweep has deleted since it was chosen is
-    left out. Raises the errors of the storage.
+    If `clock` is given, each backup is timed and is pinned while it is rebuilt. Backups that have been pruned since
+    they were selected are skipped. Storage errors are propagated.
     """
     verifier = PointVerifier(repository, spill, entropy, progress)
     listed = verifier.listed
@@ -94,7 +96,9 @@ def verify(
 
 
 def fact_of(verified: RepositoryVerification, now: datetime, level: str) -> Fact:
-    """The record of a verification. It contains how long each rebuild took, so that `restore --plan` can estimate a restore."""
+    """Build the record of a verification. It includes the duration of each rebuild so that `restore --plan` can
+    estimate restore times.
+    """
     servers = sorted({point.server for point in verified.points if point.server})
     return Fact(
         now,
@@ -109,9 +113,11 @@ def fact_of(verified: RepositoryVerification, now: datetime, level: str) -> Fact
 
 
 def store_fact(repository: Repository, state: WriterState, verified: RepositoryVerification, level: str) -> str:
-    """Store the result in the repository, signed by this host. Returns an empty text, or why the result was not stored.
+    """Store the verification result in the repository, signed by this host. Return an empty string on success, or the
+    reason for the failure.
 
-    Never raises an error, because a full storage must not hide the result of hours of reading.
+    Errors are not raised because a full repository must not hide the result of a verification that may have taken
+    hours.
     """
     if not verified.points or not state.has_signing_key():
         return NO_KEY
@@ -130,7 +136,9 @@ def store_verification(
     key: SigningKey,
     entropy: Entropy,
 ) -> Fact:
-    """Store the result of a verification up to `level`, and add its drills to the record. Raises the errors of the storage."""
+    """Store the result of a verification up to `level`, and add its drills to the repository's record of operations.
+    Storage errors are propagated.
+    """
     fact = fact_of(verified, now, level)
     put_fact(repository, fact, key, entropy)
     drills: dict[str, list[Entry]] = {}
@@ -154,13 +162,16 @@ def store_verification(
 def _drilled(
     repository: Repository, verifier: PointVerifier, point: Manifest, drill: Drill
 ) -> PointVerification | None:
-    """The restore of a drill proves all lower levels. They are checked alone only to explain a failure."""
+    """Verify a backup with a drill. The drill's restore covers all lower verification levels, so they are checked
+    separately only to diagnose a failure.
+    """
     reader = verifier.open_for_one_pass(point)
     if reader is None:
         verified = verifier.verify(point, Level.COHERENT)
         if verified is None or verified.findings:
             return verified and replace(verified, wanted=Level.REBUILT)
-        reader = VerifyingReader(repository, verified.manifest, verifier.listed)  # a sweep has changed the point
+        # A concurrent prune has changed the backup's files.
+        reader = VerifyingReader(repository, verified.manifest, verifier.listed)
     verified = PointVerification(reader.manifest, Level.REBUILT, Level.REBUILT, ())
     try:
         report = drill(reader)

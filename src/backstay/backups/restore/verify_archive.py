@@ -1,4 +1,4 @@
-"""Verifies the archive: all changes after each backup, as far as the next backup does not contain them."""
+"""Verify the change archive, which contains the changes after each backup that the next backup does not include."""
 
 from collections.abc import Sequence
 
@@ -13,7 +13,7 @@ from backstay.repository.repository import Repository
 
 
 def archive_findings(repository: Repository, points: Sequence[Manifest]) -> Sequence[Finding]:
-    """Read every batch that follows one of `points`."""
+    """Read every archive batch that follows a backup in `points`, and return findings for those that are corrupt or unreadable."""
     timeline = Timeline(repository, points)
     batches = [batch for window in timeline.windows for batch in window.batches]
     problems = list(timeline.damage)

@@ -1,15 +1,19 @@
-"""Verifies a point level by level, and reports what is wrong with it. Each level includes the lower ones.
+"""Verify a backup level by level and report any problems. Each level includes the lower ones.
 
-    listed      every run exists with the recorded size, and so does every slot (the key of the runs, encrypted to one recipient)
-    intact      every run has the SHA-256 in its name, and every slot has the recorded SHA-256; needs no identity
-    authentic   signatures and chains are valid, and every run can be decrypted
-    coherent    records parse and merge, no revision is missing, every digest is the recorded one
-    rebuilt     the canonical file was built, but not written; its pages, HASH and HashKV are the recorded ones
-    drilled     a real etcd was started on the restored file and agreed (`drill`, if there is an etcd)
+* `listed`: every data file and key slot (the data key encrypted to one recipient) exists with the recorded size.
+* `intact`: every data file matches the SHA-256 in its name, and every key slot matches its recorded SHA-256. No private
+  key is needed.
+* `authentic`: the signatures and manifest chains are valid, and every data file can be decrypted.
+* `coherent`: the records can be parsed and merged, no revision is missing, and every digest matches.
+* `rebuilt`: the canonical file was built without being written, and its pages, HASH and HashKV match the recorded
+  values.
+* `drilled`: a real etcd was started on the restored file and returned the expected data (see `drill`; requires an etcd
+  binary).
 
-From `coherent` on, one reading of the records proves all levels. Only if that fails, each level reads them again, to name the
-problem. Below `coherent`, a run that several points need is read once for each level. Problems of a point become findings.
-Only errors of the storage are raised, because they do not concern the backup.
+For `coherent` and above, a single pass over the records verifies all levels. If that pass fails, each level is checked
+separately to identify the problem. Below `coherent`, a data file shared by several backups is read once per level.
+Problems with a backup are reported as findings. Only storage errors are raised, because they are not a fault of the
+backup.
 """
 
 from collections.abc import Callable, Mapping
@@ -45,17 +49,18 @@ lazy from backstay.runtime import native
 
 _DAMAGE = (errors.ObjectDamaged, errors.ObjectMissing, errors.ChainBroken, errors.SignatureWrong)
 UNREADABLE = (*_DAMAGE, errors.KeyUnavailable, errors.PointUnproven, errors.FormatInvalid)
-"""The errors with which a `VerifyingReader` can end, and that a level explains."""
+"""The errors that a `VerifyingReader` may raise, which are then diagnosed by checking each verification level."""
 
 _FILE_MISSING = "this backup file is missing from the repository"
 
 
 @dataclass(frozen=True, slots=True)
 class PointVerification:
-    """The level that a point `reached`, the level that was `wanted`, and the problems. `server` is the etcd of the drill.
+    """The result of verifying one backup: the level reached, the level requested and any findings. `server` describes
+    the etcd used for the drill.
 
-    `seconds` is the duration, None without a clock. If the point reached `rebuilt`, all its records were read for this point
-    alone, so a restore takes no longer than that.
+    `seconds` is the duration, or None if it was not timed. If the backup reached `rebuilt`, all of its records were
+    read during that time, so the duration is an upper bound for a restore.
     """
 
     manifest: Manifest
@@ -67,21 +72,25 @@ class PointVerification:
 
     @property
     def milliseconds(self) -> int | None:
-        """The duration, as it is stored with the result; None if the point was not rebuilt."""
+        """The duration in milliseconds, as stored with the result, or None if the backup was not rebuilt."""
         return None if self.seconds is None or self.reached < Level.REBUILT else round(self.seconds * 1000)
 
     @property
     def level(self) -> str:
-        """The level reached, `drilled` included."""
+        """The name of the verification level reached, which may be `drilled`."""
         return DRILLED if self.server and not self.findings else str(self.reached)
 
     def tried(self, level: str) -> str:
-        """The level that was tried when `level` was requested. Without an identity or an etcd, it is only the level reached."""
+        """Return the level that was actually attempted when `level` was requested. If a private key or etcd binary was
+        missing, this is only the level reached.
+        """
         return level if any(finding.severity is Severity.ERROR for finding in self.findings) else self.level
 
 
 class PointVerifier:
-    """Verifies points, and remembers the result of each run and slot. `listed` has the size of every stored run and slot."""
+    """Verifies backups, caching the result for each data file and key slot. `listed` maps every stored data file and
+    key slot to its size.
+    """
 
     def __init__(self, repository: Repository, spill: Path, entropy: Entropy, progress: Progress) -> None:
         self._repository = repository
@@ -92,7 +101,9 @@ class PointVerifier:
         self._authentic: dict[str, Finding | None] = {}
 
     def verify(self, point: Manifest, wanted: Level) -> PointVerification | None:
-        """Verify a point. Returns None if a sweep has deleted it. Objects that a sweep deletes meanwhile are not damage."""
+        """Verify a backup, or return None if it has been pruned. Files deleted by a concurrent prune are not reported
+        as corruption.
+        """
         outcome = self._verify(as_promised(point, self.listed), wanted)
         while any(finding.severity is Severity.ERROR for finding in outcome.findings):
             now = self._stored()
@@ -110,7 +121,9 @@ class PointVerifier:
         return outcome
 
     def open_for_one_pass(self, point: Manifest) -> VerifyingReader | None:
-        """Verify the files that a restore does not read, and return a reader for the others. None if there is a problem."""
+        """Verify the files that a restore does not read, and return a verifying reader for the rest. Return None if a
+        problem is found.
+        """
         manifest = as_promised(point, self.listed)
         others = replace(manifest, runs=tuple(run for run in manifest.runs if run.kind not in RESTORED_CLASSES))
         if self._check_listed(manifest) or self._check_intact(others) or self._check_authentic(others):
@@ -183,8 +196,9 @@ class PointVerifier:
         return RUN_CHANGED.at(file.name, f"its SHA-256 checksum is {sha256}")
 
     def _check_authentic(self, manifest: Manifest) -> list[Finding]:
-        # The signature of the manifest and its place in the chain were checked when the catalogue was read.
-        runs = [run for run in manifest.runs if self._hashes[run.name] == run.sha256]  # the others were written off
+        # The manifest's signature and its position in the chain were already checked when the catalogue was read.
+        # Any data files that do not match have been written off.
+        runs = [run for run in manifest.runs if self._hashes[run.name] == run.sha256]
 
         def check() -> None:
             point = PointReader(self._repository, manifest, self.listed)
@@ -229,7 +243,9 @@ class PointVerifier:
 
 
 def verify_records(point: PointReader, spill: Path, entropy: Entropy, progress: Progress) -> None:
-    """Read and merge all records of `point`, and compare their digests with the recorded ones. Raises one of `UNREADABLE`."""
+    """Read and merge all records of a backup and compare their digests with the recorded ones. Raise one of the
+    `UNREADABLE` errors on failure.
+    """
     progress.begin(f"merging {point.manifest.id}", None)
     revisions = None
     if native.absent is None:
@@ -246,7 +262,7 @@ def _check_run(point: PointReader, run: RunReference) -> None:
 
 
 def _as_swept(repository: Repository, point: Manifest) -> Manifest | None:
-    """The point after the latest maintenance; None if a sweep has deleted it."""
+    """Return the backup's manifest as of the latest maintenance, or None if the backup has been pruned."""
     for lineage in read_catalogue(repository).lineages:
         if lineage.id == point.lineage and lineage.damage is None:
             states = lineage.states

@@ -1,10 +1,12 @@
-"""The marks that a person has made or confirmed on this host, with `backstay delete` (decision 0100).
+"""Record the deletion marks that an operator has created or confirmed on this host with `backstay delete` (decision
+0100).
 
     STATE/confirmed-marks/<confirmation>               read by the host's scheduled runs
-    STATE/maintainer/confirmed-marks/<confirmation>    read by a maintainer, and by `retention sweep`
+    STATE/maintainer/confirmed-marks/<confirmation>    read by maintenance runs and `retention sweep`
 
-Only such a mark lets a sweep delete a backup that the retention rules keep. A thief with a host's key can sign the same mark, but
-cannot write on the host that deletes. An agent's unit cannot reach the second directory, so it cannot instruct a maintainer.
+A backup that the retention policy keeps can only be pruned if its mark is confirmed. An attacker with a host's signing
+key can create the same mark, but cannot write to the host that prunes. The agent's systemd unit cannot access the
+second directory, so it cannot make a maintenance run delete backups.
 """
 
 import hashlib
@@ -19,12 +21,16 @@ lazy from backstay.durable import LocalDisk, write_durable
 
 
 def confirmation(backup: str, mark: str) -> str:
-    """The name under which a host confirms `mark` for one `backup`. A mark may name others too, or be copied to them."""
+    """Return the token with which a host confirms `mark` for one backup. It includes the backup's name because a mark
+    may also cover, or be copied to, other backups.
+    """
     return hashlib.sha256(f"{backup} {mark}".encode()).hexdigest()
 
 
 def confirm_marks(state: Path, confirmations: Iterable[str]) -> None:
-    """Remember these marks. Raises `StateUnusable`, and the errors of writing."""
+    """Record these deletion marks as confirmed on this host. Raise `StateUnusable` if the directory cannot be created.
+    Write errors are propagated.
+    """
     names = set(confirmations)
     for directory in (_directory(state, is_maintainer=False), _directory(state, is_maintainer=True)):
         try:
@@ -42,7 +48,9 @@ def confirm_marks(state: Path, confirmations: Iterable[str]) -> None:
 
 
 def confirmed_marks(state: Path, *, is_maintainer: bool = False) -> frozenset[str]:
-    """The `confirmation` of each confirmed mark; none if they cannot be read, so that their backups stay."""
+    """Return the tokens of the deletion marks confirmed on this host. If they cannot be read, return an empty set so
+    that the backups are kept.
+    """
     try:
         return frozenset(os.listdir(_directory(state, is_maintainer=is_maintainer)))
     except OSError:

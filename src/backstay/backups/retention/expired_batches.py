@@ -1,6 +1,6 @@
-"""Decides when a sweep deletes the batches that the timeline does not need.
+"""Decide when to prune archive batches that are no longer needed for point-in-time recovery.
 
-No commit names deleted batches, because there are ten thousand a day, and no manifest refers to them.
+Deleted batches are not recorded in a commit, because there are ten thousand per day and no manifest refers to them.
 """
 
 from collections.abc import Collection, Mapping
@@ -14,15 +14,17 @@ from backstay.repository.lineage.catalogue import Catalogue
 from backstay.repository.repository import Repository
 
 BATCH_AGE = timedelta(hours=96)
-"""Younger batches stay, because a command may still read them. The age only delays a deletion, and never causes one."""
+"""The minimum age of an archive batch before it can be deleted, because a command may still be reading it. Reaching
+this age does not by itself cause a deletion.
+"""
 
 
 def unneeded_batches(
     repository: Repository, catalogue: Catalogue, stored: Mapping[str, Blob], pinned: Collection[str], now: datetime
 ) -> tuple[Blob, ...]:
-    """The batches to delete, the last ones first: an interrupted sweep then leaves chains without a gap.
+    """Return the archive batches to delete, newest first, so that an interrupted prune does not leave gaps in a chain.
 
-    `pinned` are the ids of the backups that are in use.
+    `pinned` contains the IDs of the backups that are in use.
     """
     batches = batches_in(stored.values(), catalogue.named_runs)
     young = {blob.name for blob in batches if now - blob.modified < BATCH_AGE}

@@ -1,8 +1,9 @@
-"""The retention policy that this host has applied in its last check of a repository (docs/formats/history.md).
+"""Store the retention policy that this host applied when it last checked a repository (see docs/formats/history.md).
 
     STATE/<repository>/policy-<cluster>
 
-It explains the marks that were right until the policy became longer. It permits no deletion.
+The stored policy is used to explain deletion marks that were valid before retention was extended. It is never used to
+authorise a deletion.
 """
 
 import json
@@ -18,7 +19,7 @@ from backstay.text.time_zones import read_zone
 
 
 def last_policy(directory: Path, cluster: str) -> Policy | None:
-    """The policy of `cluster` in the state `directory` of a repository; None if it is missing or damaged."""
+    """Read the stored policy for `cluster` from a repository's state directory. Return None if the file is missing or corrupt."""
     try:
         return _decode(_file(directory, cluster).read_bytes())
     except OSError, ValueError, KeyError, TypeError, AttributeError, OverflowError:
@@ -26,7 +27,9 @@ def last_policy(directory: Path, cluster: str) -> Policy | None:
 
 
 def remember_policy(directory: Path, cluster: str, policy: Policy) -> None:
-    """Store `policy`, if this host has a state of the repository. After a failure, the next check tries again."""
+    """Save `policy` if this host has a state directory for the repository. Errors are ignored because the next check
+    tries again.
+    """
     if file_status.is_dir(directory) and policy != last_policy(directory, cluster):
         with suppress(OSError, errors.BackstayError):
             rewrite(LocalDisk(), _file(directory, cluster), _encode(policy), mode=0o600)

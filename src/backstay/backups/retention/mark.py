@@ -1,8 +1,8 @@
-"""Applies a retention plan: signed commits mark the points to delete, and drop the history of other points.
+"""Apply a retention plan by writing signed commits that mark backups for deletion or drop their revision history.
 
-Nothing is deleted yet, and `undelete` can undo both changes. The user gives `retention apply` the hash of a plan, so that only a
-plan that a person has read is applied. A scheduled run applies the plan that it has just made. A plan is refused if other
-maintenance was committed after the plan was made. New backups do not matter.
+No data is deleted at this stage, and `undelete` can undo both changes. `retention apply` requires the plan's hash so
+that only a plan that the user has reviewed is applied. A scheduled run applies the plan that it has just made. A plan
+is rejected if other maintenance was committed after it was made, but new backups do not invalidate it.
 """
 
 import contextlib
@@ -41,7 +41,9 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class MarkResult:
-    """The ids of the `points` that were marked or recalled, the new commits, and the ids of points that lost their history."""
+    """The IDs of the backups that were marked or undeleted (`points`), the new commits (`manifests`), and the IDs of
+    the backups whose revision history was dropped (`faded`).
+    """
 
     points: tuple[str, ...]
     manifests: tuple[Manifest, ...]
@@ -49,10 +51,11 @@ class MarkResult:
 
 
 def apply(repository: Repository, plan: Plan, key: SigningKey, *, now: datetime) -> MarkResult:
-    """Commit the changes of `plan`: one commit marks the points to delete, another names the points that lose their history.
+    """Commit the changes in `plan`. In each lineage, one commit marks backups for deletion and another drops revision
+    history. No private key is needed.
 
-    Needs no identity. Raises `RetentionRefused` if guards refuse the plan, `RetentionChanged` if other maintenance was committed
-    after the plan was made, `SigningKeyInvalid`, `CommitLost`.
+    Raise `RetentionRefused` if the plan failed a safety check, or `RetentionChanged` if other maintenance was committed
+    after the plan was made. May also raise `SigningKeyInvalid` or `CommitLost`.
     """
     if plan.refused:
         raise errors.RetentionRefused(
@@ -98,9 +101,10 @@ def apply(repository: Repository, plan: Plan, key: SigningKey, *, now: datetime)
 def mark_by_hand(
     repository: Repository, catalogue: Catalogue, points: Sequence[Manifest], key: SigningKey, *, now: datetime
 ) -> dict[str, Manifest]:
-    """Mark those of `points` that no person has marked. Returns the mark of each point, by its id. Raises as `apply` does.
+    """Mark backups for deletion on the user's behalf, skipping those already marked manually, and return each backup's
+    mark keyed by ID. Raise the same errors as `apply`.
 
-    A mark of the policy is replaced, because any host would remove that one if the policy became longer.
+    A mark set by the retention policy is replaced, because any host would remove it if retention were extended.
     """
     require_maintainer(repository, key)
     marks: dict[str, Manifest] = {}
@@ -111,7 +115,8 @@ def mark_by_hand(
         deleted |= {point.sequence for point in lineage.states.swept}
         if unmarked := [point for point in own if point.sequence not in deleted]:
             cluster = unmarked[0].cluster
-            window = promised_before(catalogue, cluster).window  # the next plan compares its policy with this
+            # The next retention plan compares its policy with this window.
+            window = promised_before(catalogue, cluster).window
             change = Expiry(_numbers(unmarked), BY_HAND, "a person has deleted it", int(window.total_seconds()))
             mark = commit_change(
                 repository, change, key, lineage=lineage.id, cluster=cluster, since=lineage.last, now=now
@@ -131,10 +136,11 @@ def undelete(
     now: datetime,
     clock: Clock | None = None,
 ) -> MarkResult:
-    """Recall `points` that are marked, or that a sweep has named but not deleted.
+    """Undelete backups that are marked for deletion, or that a prune has selected but not yet deleted. Their revision
+    history is also reinstated if it is still stored.
 
-    Their history comes back too if it is still stored. Raises `PointNotExpired` for a point that cannot be recalled, `LeaseHeld`
-    if a running sweep might delete one of the points, and the errors of `apply`.
+    Raise `PointNotExpired` if a backup cannot be undeleted, or `LeaseHeld` if a running prune might delete one of the
+    backups. May also raise the same errors as `apply`.
     """
     require_maintainer(repository, key)
     declared = {manifest.id for lineage in catalogue.lineages for manifest in lineage.states.swept}
@@ -179,7 +185,7 @@ def _commit_changes(
     since: int,
     now: datetime,
 ) -> list[Manifest]:
-    """Commit each change for its cluster, one after the other."""
+    """Commit each change in order and return the new manifests."""
     commits = []
     for change, cluster in changes:
         manifest = commit_change(repository, change, key, lineage=lineage, cluster=cluster, since=since, now=now)
@@ -189,9 +195,10 @@ def _commit_changes(
 
 
 def recallable(catalogue: Catalogue, sizes: Mapping[str, int]) -> tuple[Manifest, ...]:
-    """The points that `undelete` accepts: `marked_points`, and points whose history was dropped but is still stored.
+    """Return the backups that `undelete` accepts: those from `marked_points`, and those whose revision history was
+    dropped but is still stored.
 
-    `sizes` has the size of each stored run.
+    `sizes` maps each stored data file to its size.
     """
     originals = {manifest.id: manifest for lineage in catalogue.lineages for manifest in lineage.manifests}
     state_only = (
@@ -213,10 +220,10 @@ def commit_change(
     slots: tuple[SlotReference, ...] = (),
     only_after_backups: bool = True,
 ) -> Manifest:
-    """Commit a change to a lineage.
+    """Commit a change to a backup lineage.
 
-    `since` is the number of the last manifest that the caller has read. Raises `RetentionChanged` if a later manifest is not a
-    backup. Without `only_after_backups`, a later backup raises `RetentionChanged` too.
+    `since` is the sequence number of the last manifest that the caller read. Raise `RetentionChanged` if anything other
+    than a backup has been committed since then. If `only_after_backups` is false, a new backup also raises that error.
     """
 
     def refuse_concurrent(manifest: Manifest) -> None:
@@ -254,7 +261,7 @@ def commit_change(
 
 
 def require_maintainer(repository: Repository, key: SigningKey) -> None:
-    """Raise `SigningKeyInvalid` unless the repository accepts maintenance that is signed with `key`."""
+    """Raise `SigningKeyInvalid` unless the repository authorises `key` to perform maintenance."""
     writer = repository.trust.writer(key.public)
     if writer is None or writer.revoked is not None:
         raise errors.SigningKeyInvalid(

@@ -1,14 +1,15 @@
-"""Merges state runs: if all points between two remaining points were deleted, one merged run replaces the runs in between.
+"""Merge the incremental data files of deleted backups. If all backups between two retained backups have been deleted,
+the data files in between are replaced by one merged file.
 
-    1  find rows: consecutive state runs, of which only the last is the end of a remaining point
-    (`policy.retention.merge_candidates`)
-    2  merge each row, store the new run, and read it back (`repository.retention.run_merge`)
-    3  read all records of the newest and the oldest point that would use the new runs, and compare every digest
-    4  name the rows of a lineage in one commit; a sweep deletes the replaced runs after the grace period
+    1  Find the merge groups ("rows"): consecutive incremental files of which only the last ends a retained
+       backup (`policy.retention.merge_candidates`).
+    2  Merge each group, store the new file and read it back (`repository.retention.run_merge`).
+    3  Read all records of the newest and oldest backups that would use the new files, and check every digest.
+    4  Record each lineage's groups in one commit. The replaced files are pruned after the grace period.
 
-Merging needs an identity, because it reads the runs. A merged run is merged again only after it was proven (`merge_proof`). A row
-whose runs do not fit together, or cannot be read, is reported and left as it is; the other rows are still merged. If the process is
-killed before step 4, it leaves objects that no manifest names.
+Merging requires a private key because it reads the data files. A merged file is merged again only after it has been
+verified (see `merge_proof`). A group whose files are inconsistent or unreadable is reported and skipped. If the process
+is killed before step 4, it leaves unreferenced objects behind.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -42,7 +43,9 @@ _CHAIN = (ObjectClass.BASE, ObjectClass.STATE, ObjectClass.MERGED)
 
 @dataclass(frozen=True, slots=True)
 class MergeResult:
-    """How many rows were merged, how many runs they had, and their size before and after. The host should remember `merges`."""
+    """The result of a merge: the number of groups merged, the number of data files replaced, and their size before and
+    after. The host should save `merges` in its state.
+    """
 
     rows: int = 0
     replaced: int = 0
@@ -67,13 +70,13 @@ class MergeResult:
 
 @dataclass(frozen=True, slots=True)
 class MergePlan:
-    """The rows of each lineage."""
+    """The groups of data files to merge, keyed by backup lineage."""
 
     rows: Mapping[str, tuple[tuple[RunReference, ...], ...]]
 
     @property
     def runs(self) -> tuple[RunReference, ...]:
-        """All runs that would be replaced."""
+        """All data files that the merge would replace."""
         return tuple(run for rows in self.rows.values() for row in rows for run in row)
 
 
@@ -83,9 +86,9 @@ def plan_merge(
     largest: int | None = None,
     merges: MergeProofs | None = None,
 ) -> MergePlan:
-    """Find the rows that can be merged in sound lineages.
+    """Find the groups of data files that can be merged. The lineages must be intact, and no private key is needed.
 
-    Needs no identity. Each row has at most `largest` bytes. If `merges` is given, its `doubtful` merged runs are not merged again.
+    Each group is at most `largest` bytes. Unverified merged files (`merges.doubtful`) are not merged again.
     """
     by_lineage = {}
     for lineage in lineages:
@@ -103,7 +106,7 @@ def plan_merge(
 def _split_row(
     row: Sequence[RunReference], largest: int | None, doubtful: Collection[str]
 ) -> Iterator[tuple[RunReference, ...]]:
-    """Split the row so that no merged run is too large for the store. Leaves out `doubtful` runs."""
+    """Split a merge group so that no merged file exceeds the storage's size limit. Files in `doubtful` are excluded."""
     piece: list[RunReference] = []
     for run in row:
         is_too_large = largest is not None and sum(earlier.size for earlier in piece) + run.size > largest
@@ -129,12 +132,13 @@ def merge(
     epoch: EpochKey | None = None,
     proven: Collection[str] = (),
 ) -> MergeResult:
-    """Merge every row, with one commit for each lineage.
+    """Merge all eligible groups of data files, with one commit per backup lineage.
 
-    New runs are sealed with `epoch`, or with a new key. `proven` are the ids of rows that were merged or proven before.
+    New files are encrypted with the key `epoch`, or with a new key if it is None. `proven` contains the IDs of the
+    groups that this host has already merged or verified.
 
-    Raises `LeaseHeld`, `LeaseLost`, `RetentionChanged`, `KeyUnavailable`, `SigningKeyInvalid`, the errors of reading, and
-    the damage of the catalogue.
+    May raise `LeaseHeld`, `LeaseLost`, `RetentionChanged`, `KeyUnavailable`, `SigningKeyInvalid`, a read error, or an
+    error for a corrupt catalogue.
     """
     require_maintainer(repository, key)
     catalogue = read_catalogue(repository).require_intact()
@@ -145,7 +149,8 @@ def merge(
     if not plan_merge(catalogue.lineages, cluster, largest, merges).rows:
         return result
     with maintaining(repository.store, clock) as lease:
-        # Read the catalogue again: another host may have changed the repository before this host got the lease.
+        # Read the catalogue again, because another host may have changed the repository before this host acquired the
+        # lease.
         catalogue = read_catalogue(repository).require_intact()
         sizes = {blob.name: blob.size for blob in repository.store.list(object_names.RUNS)}
         merges = prove_rows(repository, catalogue.lineages, sizes, merges.rows)
@@ -188,7 +193,7 @@ def _merge_lineage(
     progress: Progress,
 ) -> MergeResult:
     states = lineage.states
-    # Include marked points and points that a sweep has named, because both may be recalled.
+    # Include backups that are marked or scheduled for deletion, because they can still be undeleted.
     points = (*states.points, *states.expired, *states.swept)
     slots = put_slots(repository, writer.epoch) if writer.epoch is not None else ()
     merged: list[MergedRow] = []
@@ -238,7 +243,7 @@ def _merge_lineage(
 
 
 def _points_with(points: Sequence[Manifest], runs: Sequence[RunReference]) -> list[Manifest]:
-    """The points that contain all of `runs` in this order, with no other run in between."""
+    """Return the backups that contain all data files in `runs` consecutively and in the same order."""
     names = [run.name for run in runs]
     return [point for point in points if index_of_runs(names, point.runs) is not None]
 
@@ -246,10 +251,11 @@ def _points_with(points: Sequence[Manifest], runs: Sequence[RunReference]) -> li
 def _require_coherent(
     repository: Repository, points: Sequence[Manifest], merged: Sequence[MergedRow], progress: Progress
 ) -> None:
-    """Read all records of the newest and the oldest point that use merged rows.
+    """Verify a merge by reading all records of the newest and oldest backups that use the merged files. Raise
+    `PointUnproven` or a corruption error if the merge made one of them unreadable.
 
-    Raises `PointUnproven`. If a point could not be read before the merge either, the rows are not to blame: somebody with the key
-    of a writer may have forged the point. Then the next point is read.
+    A backup that was already unreadable before the merge may have been forged with a host's signing key, so it is
+    skipped and the next backup is read instead.
     """
     by_first_run = rows_by_first_run(merged)
     changed = [
@@ -268,7 +274,7 @@ def _require_coherent(
 
 
 def _problem_of(repository: Repository, point: Manifest) -> errors.BackstayError | None:
-    """Read all records of a point. Returns the error, or None."""
+    """Read all records of a backup. Return the verification or corruption error, or None on success."""
     try:
         reader = PointReader(repository, point)
         for records in (reader.everything(), reader.state()):

@@ -1,7 +1,8 @@
-"""Proves merged runs by reading them: a signed commit alone is not enough to delete the runs that they replace.
+"""Verify merged data files by reading them, because a signed commit alone does not justify deleting the original files.
 
-A host remembers the rows that it has merged or proven (`backups.create.host_state`) and does not read them again. A host without an
-identity cannot prove anything, so the replaced runs stay until a host with an identity has proven the merged run.
+A host records the merges that it has performed or verified (see `backups.create.host_state`) and does not read them
+again. Verification requires a private key, so the original files are kept until a host with a private key has verified
+the merged file.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -30,9 +31,10 @@ _WRONG = (
 
 @dataclass(frozen=True, slots=True)
 class MergeProofs:
-    """The ids of proven `rows`, the ids of rows that this host cannot decrypt (`unread`), and findings about wrong rows.
+    """The verification status of merged data files.
 
-    `doubtful` has the ids of rows that are not proven, although the replaced runs still exist.
+    `rows` contains the IDs of the verified merges, and `unread` the merges that this host cannot decrypt. `doubtful`
+    contains the unverified merges whose original files still exist. `findings` describes the incorrect merges.
     """
 
     rows: frozenset[str]
@@ -44,7 +46,9 @@ class MergeProofs:
 def prove_rows(
     repository: Repository, lineages: Sequence[Lineage], sizes: Mapping[str, int], known: Collection[str]
 ) -> MergeProofs:
-    """Compare each merged run with its originals, if they still exist. Skips `known` rows. Raises the errors of the storage."""
+    """Compare each merged data file with its original files, if they still exist. Merges listed in `known` are skipped.
+    Storage errors are propagated.
+    """
     proven = set(known)
     unread = set[str]()
     wrong = set[str]()
@@ -55,8 +59,8 @@ def prove_rows(
         for row in lineage.states.rows:
             if row.id in proven:
                 continue
-            # A merged run can replace earlier merged runs. As long as an earlier merged run is not proven, the runs that it has
-            # replaced are compared instead.
+            # A merged file can replace earlier merged files. If an earlier one has not been verified yet, compare
+            # against the files that it replaced instead.
             points = points_by_run.get(row.run.name, ())
             originals_by_point = [(point, runs) for point in points if (runs := replaced_by(row, point, sizes, proven))]
             if not originals_by_point:
@@ -79,7 +83,7 @@ def prove_rows(
 
 
 def _by_merged_run(lineage: Lineage) -> Mapping[str, Sequence[Manifest]]:
-    """For each merged run, the points that use it."""
+    """Map each merged data file to the backups that use it."""
     states = lineage.states
     points = dict[str, list[Manifest]]()
     for point in (*states.points, *states.expired, *states.swept):
@@ -89,7 +93,7 @@ def _by_merged_run(lineage: Lineage) -> Mapping[str, Sequence[Manifest]]:
 
 
 class Compactions:
-    """The compact revisions of the points of a lineage. Each point is opened once."""
+    """Looks up and caches the compact revisions of the backups in a lineage."""
 
     def __init__(self, repository: Repository, lineage: Lineage, sizes: Mapping[str, int]) -> None:
         self._repository = repository
@@ -98,12 +102,14 @@ class Compactions:
         self._known: dict[int, int] = {}
 
     def lowest(self, points: Sequence[Manifest]) -> int:
-        """The lowest compact revision of `points`. Raises `KeyUnavailable`."""
+        """Return the lowest compact revision among the backups in `points`. Raise `KeyUnavailable` if a backup cannot
+        be decrypted.
+        """
         return min(self._of(point) for point in points)
 
     def _of(self, point: Manifest) -> int:
         if point.sequence not in self._known:
-            # A faded history that is still stored may be recalled.
+            # Dropped revision history can be undeleted for as long as it is still stored.
             faded = point.is_state_only and not has_history(self._named[point.sequence], self._sizes)
             facts = facts_of(self._repository, replace(point, is_state_only=faded))
             self._known[point.sequence] = facts.compact_revision
@@ -111,7 +117,7 @@ class Compactions:
 
 
 def _require_recipients(repository: Repository, run: RunReference, originals: Sequence[RunReference]) -> None:
-    """Raise `PointUnproven` if a recipient can open all originals, but has no slot for the merged run."""
+    """Raise `PointUnproven` if a recipient can decrypt all of the original files but has no key slot for the merged file."""
     if not repository.is_sealed:
         return
     trusted = {recipient.id for recipient in repository.trust.recipients}

@@ -1,9 +1,10 @@
-"""Locks the objects of a new point against deletion, and extends the locks if the point has to stay longer than planned.
+"""Apply object locks to the files of a new backup, and extend the locks if the backup must be kept longer than planned.
 
-The end of a lock depends on the class of the object and on the policy (`policy.retention.lock_expiry`). A backup that is
-held, or that stays for lack of a proof, is locked for as long as that lasts, and so is its hold. A lock also stops a thief whose
-credentials allow deletion. If a storage cannot lock (docs/decisions/0051), nothing is done and the report mentions it. For `lock`
-and `extend`, a failure is only a finding, so a backup succeeds without its lock.
+A lock's expiry depends on the object type and the retention policy (see `policy.retention.lock_expiry`). A backup that
+is on hold, or that has not yet been compared with a later backup, stays locked while that lasts, and so does its hold.
+Locks also protect against an attacker whose credentials allow deletion. If the storage does not support locks
+(docs/decisions/0051), this is reported and nothing is locked. `lock` and `extend` report failures as findings, so a
+backup succeeds even if it cannot be locked.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
@@ -27,22 +28,28 @@ from backstay.repository.repository import Repository
 from backstay.repository.retention import holds
 
 LEAST_LEFT = 0.25
-"""A lock is extended when less than this part of its time is left."""
+"""An object lock is extended when less than this fraction of its duration remains."""
 
 NOT_BEFORE = timedelta(seconds=60)
-"""How old an object must be before its lock is extended: some storages set their own lock only a while after the upload."""
+"""The minimum age of an object before its lock is extended, because some storage services apply their own lock a short
+time after the upload.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Locked:
-    """How many locks were set or extended. `is_supported` is false if the storage cannot lock."""
+    """The number of object locks that were set or extended. `is_supported` is false if the storage does not support
+    object locks.
+    """
 
     count: int = 0
     is_supported: bool = True
 
 
 class _Span(NamedTuple):
-    """The time of the first point that needs an object, the end of the lock for that point, and the latest end for any point."""
+    """The lock period of an object: the time of the first backup that needs it (`start`), the lock expiry for that
+    backup (`given`), and the latest expiry required by any backup (`until`).
+    """
 
     start: datetime
     given: datetime
@@ -52,10 +59,10 @@ class _Span(NamedTuple):
 def lock_point(
     repository: Repository, point: Manifest, policy: Policy, new_runs: Collection[str] | None = None
 ) -> Locked:
-    """Lock the objects of a new point, its manifest and the public documents.
+    """Lock a new backup's files, its manifest, and the repository's description and trust documents.
 
-    If `new_runs` is given, only these runs are locked. Runs of earlier points are locked already, and `extend_locks` extends their
-    locks before they end.
+    If `new_runs` is given, other data files are skipped. They were locked with earlier backups, and `extend_locks`
+    extends their locks before they expire.
     """
     wanted = dict.fromkeys(_root_documents(repository), lock_until("manifest", point.time, policy))
     for name, span in _spans([point], policy).items():
@@ -65,10 +72,10 @@ def lock_point(
 
 
 def extend_locks(repository: Repository, points: Iterable[Manifest], policy: Policy, *, now: datetime) -> Locked:
-    """Extend the locks of the remaining `points` if less than a quarter of the lock time is left.
+    """Extend the object locks of the retained backups if less than a quarter of the lock period remains.
 
-    An object stays locked as long as the last point that needs it, however old the object is. The manifests show when the first
-    lock of an object ends. Only shortly before that time, the storage is asked for the current lock.
+    An object stays locked for as long as the last backup that needs it, regardless of the object's age. The initial
+    expiry is computed from the manifests, so the storage is queried for the current lock only shortly before that time.
     """
     store = repository.store
     if store.features().locks is Answer.NO:
@@ -95,9 +102,10 @@ def extend_locks(repository: Repository, points: Iterable[Manifest], policy: Pol
 
 
 def lock_holds(repository: Repository, now: datetime, *, renew_all: bool = False) -> Locked:
-    """Lock each active hold and its backups, or renew their locks.
+    """Set or renew the object locks on each active retention hold and its backups.
 
-    The hold comes last, so its lock tells whether that is due, unless files were replaced and must be locked `anew`.
+    The hold file is locked last, so its lock shows whether a renewal is due. Pass `anew` to lock everything again after
+    files have been replaced.
     """
     store = repository.store
     if store.features().locks is Answer.NO:
@@ -113,7 +121,9 @@ def lock_holds(repository: Repository, now: datetime, *, renew_all: bool = False
 
 
 def _lock_uncompared(repository: Repository, points: Sequence[Manifest], policy: Policy, now: datetime) -> None:
-    """Lock the points that have outlived the policy for lack of a proof. A host may only be late, so the lock begins short."""
+    """Lock the expired backups that are kept because they have not been compared with a later backup. The initial lock
+    is short because the host that compares them may merely be late.
+    """
     old = [point for point in points[:-1] if lock_until("manifest", point.time, policy) <= now]
     waiting = uncompared_points(repository, read_catalogue(repository)) if old else frozenset()
     for point in (point for point in old if point.id in waiting):
@@ -123,7 +133,7 @@ def _lock_uncompared(repository: Repository, points: Sequence[Manifest], policy:
 
 
 def carry_locks(source: Repository, copy: Repository, now: datetime) -> Locked:
-    """Lock the backups and the holds of `copy` as long as those of its `source`. Raises the errors of the storages."""
+    """Lock the backups and holds in the replica `copy` until the same times as in `source`. Storage errors are propagated."""
 
     def is_behind(name: str) -> bool:
         until = source.store.locked_until(name)
@@ -135,11 +145,12 @@ def carry_locks(source: Repository, copy: Repository, now: datetime) -> Locked:
     try:
         if not catalogue.points or (source.store.locked_until(object_names.DESCRIPTION) or now) <= now:
             return Locked()
-    except errors.LockUnsupported, errors.StorageDenied:  # such credentials have set no lock either
+    except errors.LockUnsupported, errors.StorageDenied:  # Credentials that cannot read locks will not have set any.
         return Locked()
     active = _active_holds(copy, now)
     kept = uncompared_points(copy, catalogue).union(*(hold.points for hold in active))
-    # Oldest first, and each manifest last: after an interruption, the newest backups are still behind.
+    # Lock the oldest backups first and each manifest last, so that the remaining backups are still detected after an
+    # interruption.
     new = takewhile(lambda point: is_behind(point.where), reversed(catalogue.points))
     points = [
         *(point for point in catalogue.points if point.id in kept and is_behind(point.where)),
@@ -156,7 +167,7 @@ def carry_locks(source: Repository, copy: Repository, now: datetime) -> Locked:
 
 
 def _active_holds(repository: Repository, now: datetime) -> list[holds.Hold]:
-    with suppress(*DAMAGE):  # retention stops, and reports it
+    with suppress(*DAMAGE):  # Retention stops and reports a corrupt hold.
         return [hold for hold in holds.read_holds(repository) if hold.is_active(now)]
     return []
 
@@ -166,14 +177,18 @@ def _root_documents(repository: Repository) -> tuple[str, ...]:
 
 
 def _present_slots(repository: Repository, listed: str) -> list[str]:
-    """If `listed` is a slot: those of its epoch for today's recipients. A manifest lists only the slots of its own time."""
+    """If `listed` is a key slot, return the names of its epoch's slots for the current recipients. A manifest lists
+    only the slots that existed when it was written.
+    """
     if (epoch := object_names.slot_epoch(listed)) is None:
         return []
     return [object_names.slot(epoch, recipient.id, recipient.type) for recipient in repository.trust.recipients]
 
 
 def _lock_whole(repository: Repository, points: Sequence[Manifest], until: datetime) -> int:
-    """Lock everything that a restore of `points` needs. A missing object is left to verification."""
+    """Lock every object needed to restore the backups in `points`. Missing objects are skipped because verification
+    reports them.
+    """
     files = [file.name for point in points for file in point.objects]
     files += [name for listed in files for name in _present_slots(repository, listed)]
     count = 0
@@ -185,7 +200,7 @@ def _lock_whole(repository: Repository, points: Sequence[Manifest], until: datet
 
 
 def _spans(points: Iterable[Manifest], policy: Policy) -> dict[str, _Span]:
-    """How long each object of `points` must be locked."""
+    """Return the required lock period for each object of the backups in `points`."""
     found: dict[str, _Span] = {}
     for point in points:
         objects = [
@@ -203,7 +218,9 @@ def _spans(points: Iterable[Manifest], policy: Policy) -> dict[str, _Span]:
 
 
 def _lock(store: BlobStore, wanted: Mapping[str, datetime]) -> Locked:
-    """Lock as many objects as possible, and then raise the first refusal. Manifests come last (see `lock_earlier`)."""
+    """Lock as many objects as possible, then raise the first error. Manifests are locked last because `lock_earlier`
+    relies on their locks.
+    """
     count = 0
     refusals = []
     for name in sorted(wanted, key=lambda name: (name.startswith(object_names.MANIFESTS), name)):
@@ -220,19 +237,19 @@ def _lock(store: BlobStore, wanted: Mapping[str, datetime]) -> Locked:
 
 
 def lock(repository: Repository, point: Manifest, new_runs: Collection[str], policy: Policy) -> tuple[Finding, ...]:
-    """Lock the objects that a new point added, and the hold that it may have caused. A failure is only a finding."""
+    """Lock the objects added by a new backup, and any retention hold that it caused. Failures are returned as findings."""
     return _finding(repository, lambda: lock_point(repository, point, policy, new_runs)) or lock_held(
         repository, point.time
     )
 
 
 def lock_held(repository: Repository, now: datetime, *, renew_all: bool = False) -> tuple[Finding, ...]:
-    """Lock the active holds and their backups. A failure is only a finding."""
+    """Lock the active retention holds and their backups. Failures are returned as findings."""
     return _finding(repository, lambda: lock_holds(repository, now, renew_all=renew_all))
 
 
 def lock_again(repository: Repository, point: Manifest, policy: Policy, *, now: datetime) -> tuple[Finding, ...]:
-    """Lock all objects of a point of any age, for the time that is left. A failure is only a finding."""
+    """Lock all objects of an existing backup for the remainder of their lock period. Failures are returned as findings."""
     wanted = dict.fromkeys(_root_documents(repository), lock_until("manifest", point.time, policy))
     wanted |= {name: span.until for name, span in _spans([point], policy).items()}
     return _finding(
@@ -241,12 +258,12 @@ def lock_again(repository: Repository, point: Manifest, policy: Policy, *, now: 
 
 
 def lock_copy(source: Repository, copy: Repository, now: datetime) -> tuple[Finding, ...]:
-    """Give `copy` the locks of its `source`. A failure is only a finding."""
+    """Apply the object locks of `source` to the replica `copy`. Failures are returned as findings."""
     return _finding(copy, lambda: carry_locks(source, copy, now))
 
 
 def extend(repository: Repository, points: Sequence[Manifest], policy: Policy, *, now: datetime) -> tuple[Finding, ...]:
-    """Extend those locks of the remaining `points` that end soon. A failure is only a finding."""
+    """Extend any object locks on the retained backups that expire soon. Failures are returned as findings."""
 
     def extend_all() -> Locked:
         extended = extend_locks(repository, points, policy, now=now)
@@ -261,7 +278,9 @@ def extend(repository: Repository, points: Sequence[Manifest], policy: Policy, *
 def lock_merged(
     repository: Repository, points: Sequence[Manifest], earlier: Sequence[Manifest], policy: Policy, *, now: datetime
 ) -> tuple[Finding, ...]:
-    """Lock the runs that a merge has added to `points` since they were read as `earlier`. A failure is only a finding."""
+    """Lock the data files that a merge has added to `points`. `earlier` contains the same backups before the merge.
+    Failures are returned as findings.
+    """
     known = _spans(earlier, policy)
     wanted = {
         name: span.until for name, span in _spans(points, policy).items() if name not in known and span.until > now
@@ -272,7 +291,7 @@ def lock_merged(
 def lock_earlier(
     repository: Repository, points: Sequence[Manifest], policy: Policy, *, now: datetime
 ) -> tuple[Finding, ...]:
-    """Lock the points before the newest one that were made while locking failed. A failure is only a finding."""
+    """Lock earlier backups that were taken while locking was failing. Failures are returned as findings."""
 
     def lock_missed() -> Locked:
         for point in reversed(points[:-1]):
@@ -280,7 +299,8 @@ def lock_earlier(
             if wanted <= now or (repository.store.locked_until(point.where) or now) >= wanted:
                 break
             spans = _spans([point], policy)
-            with suppress(errors.BlobNotFound):  # the slot of a removed recipient; verification reports other losses
+            # The key slot of a removed recipient may be missing. Other missing files are reported by verification.
+            with suppress(errors.BlobNotFound):
                 _lock(repository.store, {name: span.until for name, span in spans.items() if span.until > now})
         return Locked()
 

@@ -1,12 +1,12 @@
-"""Finds small objects that are no longer needed: slots of old epochs, facts, proofs and tags.
+"""Find small repository objects that are no longer needed.
 
-    slots     all slots of an old epoch, if no remaining manifest or run needs its key
-    facts     facts older than 30 days, except the newest fact for each result about an existing point
-    proofs    proofs older than 30 days, except the newest complete proof for each recipient
-    tags      tags older than 30 days, if none of their points exists
+* Key slots: all slots of an old key epoch, if no remaining manifest or data file needs the key.
+* Verification results ("facts"): those older than 30 days, except the newest for each result of an existing backup.
+* Key verification records ("proofs"): those older than 30 days, except the newest complete one for each recipient.
+* Tags: those older than 30 days whose backups no longer exist.
 
-All slots of an epoch stay as long as a manifest names one of them, because slots change with the recipients. Each run has
-its epoch in its own header. Unreadable objects stay.
+All slots of an epoch are kept while a manifest references any of them, because the slots change with the recipients. A
+data file's epoch is read from its header. Unreadable objects are kept.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -25,7 +25,7 @@ from backstay.repository.repository import Repository
 
 DOCUMENT_AGE = timedelta(days=30)
 EPOCH_AGE = timedelta(days=30)
-"""No running backup uses the key of an older epoch."""
+"""The minimum age of a key epoch before its slots can be deleted. A backup in progress never uses a key this old."""
 
 
 def find_leftovers(
@@ -35,7 +35,9 @@ def find_leftovers(
     stored: Mapping[str, Blob],
     now: datetime,
 ) -> tuple[str, ...]:
-    """The names of the objects that are useless after `plans`."""
+    """Return the names of the key slots, verification records and tags that are no longer needed once `plans` have been
+    applied.
+    """
     remove_points = {point.id for plan in plans for point in plan.undeclared_points}
     keep_points = {point.id for point in (*catalogue.points, *catalogue.expired)} - remove_points
     return (
@@ -79,7 +81,7 @@ def _unused_slots(
         try:
             header = decode_header(b"".join(repository.store.get(name, length=HEADER_SIZE)), name)
         except errors.ObjectDamaged, errors.BlobNotFound, errors.RepositoryNewer:
-            return  # this run may need any of the slots
+            return  # The unreadable data file may need any of the key slots.
         unused_epochs.discard(header.epoch)
         if not unused_epochs:
             return
@@ -88,7 +90,8 @@ def _unused_slots(
 
 def _outdated_facts(repository: Repository, keep_points: set[str], now: datetime) -> Iterator[str]:
     facts = fact_documents.read_named_facts(repository)
-    # Each result stays with its newest fact. So a failure stays, and so does the pass that has ended it.
+    # Keep the newest record of each distinct result, so that both a failure and the later success that cleared it are
+    # preserved.
     newest = {
         (result.point, result.level, result.wanted): name
         for name, fact in facts

@@ -1,8 +1,8 @@
-"""Finds the points of a repository that other repositories have too, because only these may be deleted here.
+"""Find the backups that also exist in another repository, because only those may be deleted from this one.
 
-A copy of a repository has the same points with the same ids. If a host backs up to several repositories at once, it adds a point
-to each repository, and these points have different ids. Two such points count as the same if their cluster and time are equal,
-because they come from one snapshot.
+A replica contains the same backups with the same IDs. If a host backs up to several repositories at once, the backups
+have different IDs. They are then considered identical if they have the same cluster and time, because they come from
+the same snapshot.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -21,7 +21,9 @@ ENOUGH = str(Level.INTACT)
 
 
 def held_by(points: Iterable[Manifest], other: Repository) -> frozenset[str]:
-    """The ids of those `points` that the repository `other` has too, if they were verified in `other` to `intact` or better."""
+    """Return the IDs of the backups in `points` that also exist in the repository `other` and have been verified there
+    to at least the `intact` level.
+    """
     verified = newest_by_point(read_facts(other))
     held = [
         point
@@ -34,10 +36,11 @@ def held_by(points: Iterable[Manifest], other: Repository) -> frozenset[str]:
 
 
 def held_elsewhere(points: Sequence[Manifest], others: Iterable[Opened], *, promised: timedelta) -> frozenset[str]:
-    """The ids of `points` that may be deleted here, because one of `others` holds them or because they need no copy.
+    """Return the IDs of the backups that may be deleted because they exist in one of the `others` or do not need to be
+    replicated.
 
-    A point needs no copy if it is older than the newest point by more than `promised`, or is an extra backup, which may be in
-    one repository alone. A repository that cannot be read counts as empty.
+    A backup does not need to be replicated if it is more than `promised` older than the newest backup, or if it is an
+    extra backup, which may exist in only one repository. An unreadable repository is treated as empty.
     """
     newest = max((point.time for point in points), default=None)
     removable = {point.id for point in points if newest is not None and newest - point.time > promised}

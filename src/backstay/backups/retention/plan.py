@@ -1,7 +1,9 @@
-"""A retention plan: the points of a repository that can be deleted, why the others stay, and the runs that a deletion would free.
+"""Compute a retention plan, which lists the backups that can be deleted, the reasons for keeping the others, and the
+data files that would be freed.
 
-A plan changes nothing. Its hash covers the points to delete, the policy and the repository, so that `retention apply` does exactly
-what a person has read. A new backup changes the hash only if other points or objects can be deleted because of this backup.
+Planning does not modify the repository. The plan's hash covers the backups to delete, the policy and the repository, so
+that `retention apply` does exactly what the user reviewed. A new backup changes the hash only if it changes what can be
+deleted.
 """
 
 import hashlib
@@ -32,24 +34,28 @@ from backstay.repository.retention.break_holds import with_extra_backups
 from backstay.repository.retention.holds import Hold, held_backups
 
 HEAD_LEVEL = "coherent"
-"""The newest point must be verified to this level before older points can be deleted."""
+"""The verification level that the newest backup must reach before older backups can be deleted."""
 
 _FEW = 3
-"""So many points are never too many for a scheduled plan: a daily, a weekly and a monthly backup can expire in the same night."""
+"""The number of backups that a scheduled plan may always delete, because a daily, a weekly and a monthly backup can
+expire on the same night.
+"""
 
 HISTORY_DELAY = timedelta(days=1)
-"""Scheduled plans wait this long before they drop expired history, so that one commit drops the history of a whole day."""
+"""How long scheduled plans wait before dropping expired revision history, so that a single commit covers a whole day."""
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """The points to delete, and the reasons why all other points stay (`decision`).
+    """A retention plan.
 
-    `frees` are the runs that no remaining point needs. `refused` are the guards that forbid the plan. The points in
-    `remove_history_of` stay, but are older than the window in which every revision is kept.
-
-    `links` are state runs that stay only because remaining points need them; merging could replace them by `merges` runs.
-    `heads` has the newest sequence of each lineage.
+    * `decision` lists the backups to delete and the reasons for keeping the others.
+    * `frees` lists the data files that no remaining backup needs.
+    * `refused` lists the failed safety checks that block the plan.
+    * `remove_history_of` lists the retained backups that are older than the window in which every revision is kept.
+    * `links` lists the incremental files that are kept only because later backups depend on them. Merging could reduce
+      them to `merges` files.
+    * `heads` maps each lineage to its latest sequence number.
     """
 
     repository: str
@@ -65,17 +71,17 @@ class Plan:
 
     @property
     def freed_bytes(self) -> int:
-        """The size of all runs that would be freed."""
+        """The total size of the data files that would be freed."""
         return sum(run.size for run in self.frees)
 
     @property
     def link_bytes(self) -> int:
-        """The size of all `links`."""
+        """The total size of the data files in `links`."""
         return sum(run.size for run in self.links)
 
     @property
     def hash(self) -> str:
-        """The hash of the plan, as 64 hex digits."""
+        """The plan's SHA-256 hash, as 64 hex digits."""
         content = {
             "repository": self.repository,
             "policy": policy_text(self.policy),
@@ -102,15 +108,17 @@ def make_plan(
     head_level: str = HEAD_LEVEL,
     gradual: bool = False,
 ) -> Plan:
-    """Make the plan at `now`, for all clusters or for one.
+    """Compute the retention plan as of `now`, for all clusters or for `cluster` only.
 
-    `readable` returns the facts of a point, or None without an identity. `pinned` points are in use. `copied` are the points that
-    another repository holds, or None if no copy is required. The newest point must have reached `head_level`.
+    `readable` returns a backup's decrypted metadata, or None if there is no private key. `pinned` lists the backups in
+    use. `copied` lists the backups that exist in another repository, or is None if replication is not required. The
+    newest backup must have been verified to `head_level`.
 
-    If a `gradual` plan would be refused only because it drops too many points, it drops just the oldest, up to a fifth of all
-    points, or three. It drops history only when a whole day of history has expired, so that most scheduled runs need no commit.
+    If a `gradual` plan would be rejected only for deleting too many backups, it deletes just the oldest: up to 20% of
+    all backups or three, whichever is more. It also waits until a full day of revision history has expired before
+    dropping it, so that most scheduled runs do not need a commit.
 
-    Raises the first damage of the catalogue, because a plan needs all points.
+    Raise an error if the catalogue is corrupt, because a plan must account for every backup.
     """
     manifests = catalogue.require_intact().points
     stored = {blob.name: blob for blob in repository.store.list(object_names.MANIFESTS)}
@@ -178,7 +186,9 @@ def make_plan(
 
 
 def lost_archive(repository: Repository, catalogue: Catalogue, plan: Plan) -> Sequence[ArchivedSpan] | None:
-    """The times of the archive that go with the dropped and the faded points; None if a key to read them is missing."""
+    """Return the time ranges for which point-in-time recovery would be lost by applying `plan`, or None if the key
+    needed to read the change archive is missing.
+    """
     if not plan.decision.drop and not plan.remove_history_of:
         return ()
     after = _points_after(catalogue.points, plan.decision, plan.remove_history_of)
@@ -188,7 +198,9 @@ def lost_archive(repository: Repository, catalogue: Catalogue, plan: Plan) -> Se
 
 
 def promised_before(catalogue: Catalogue, cluster: str = "") -> Reach:
-    """The window in the newest `Expiry` and the window in the newest `Fade`. Each is zero if there is no such commit."""
+    """Return the retention windows recorded in the newest `Expiry` and `Fade` commits. A window is zero if there is no
+    such commit.
+    """
 
     def newest(kind: type[Expiry | Fade]) -> timedelta:
         marks = [
@@ -203,7 +215,7 @@ def promised_before(catalogue: Catalogue, cluster: str = "") -> Reach:
 
 
 def policy_text(policy: Policy) -> str:
-    """A policy as one line of text. Equal policies have equal texts."""
+    """Format a retention policy as a single line. Equal policies produce identical text."""
     return (
         f"rules {','.join(map(str, policy.every_rule))}; all within {policy.all_within}; points {policy.minimum_points}; "
         f"span {policy.minimum_span}; lineages {policy.lineage_grace}; zone {policy.zone}"
@@ -213,9 +225,10 @@ def policy_text(policy: Policy) -> str:
 def point_of(
     manifest: Manifest, stored: Blob | None, level: int, parents: Mapping[str, str], facts: PointFacts | None = None
 ) -> Point:
-    """Convert a point for policies. `stored` is the object of its manifest, and `level` is the rank of its best verification.
+    """Convert a manifest to the `Point` type used by retention policies.
 
-    `parents` comes from `Catalogue.parents_among`: the backup that names the parent of a lineage is usually deleted early.
+    `stored` is the manifest's storage object and `level` is the rank of its best verification. `parents` comes from
+    `Catalogue.parents_among`, because the backup that records a lineage's parent is usually deleted early.
     """
     original, _ = manifest.original
     return Point(
@@ -234,7 +247,7 @@ def point_of(
 
 
 def _two_newest(manifests: Sequence[Manifest]) -> set[str]:
-    """The ids of the last two points of each cluster. Only these are decrypted, to compare their numbers of keys."""
+    """Return the IDs of the last two backups of each cluster. Only these are decrypted, to compare their key counts."""
     clusters: dict[str, list[Manifest]] = {}
     for manifest in manifests:
         clusters.setdefault(manifest.cluster, []).append(manifest)
@@ -242,7 +255,7 @@ def _two_newest(manifests: Sequence[Manifest]) -> set[str]:
 
 
 def _points_to_keep(manifests: Sequence[Manifest], decision: Decision) -> tuple[Manifest, ...]:
-    """The points that stay, including those that the decision does not cover."""
+    """Return the backups that are kept, including those that the decision does not cover."""
     remove = {point.id for point in decision.drop}
     return tuple(manifest for manifest in manifests if manifest.id not in remove)
 
@@ -258,7 +271,9 @@ def _find_expired_history(
     together: timedelta,
     policy: Policy,
 ) -> tuple[Point, ...]:
-    """The points whose history can be dropped. A cluster is left out until its oldest history has been expired for `together`."""
+    """Return the backups whose revision history can be dropped. A cluster is skipped until its oldest history has been
+    expired for at least the duration `together`.
+    """
     with_history = {manifest.id: manifest for manifest in manifests if manifest.of_kind(ObjectClass.HISTORY)}
     expired = [point for point in fading_points(decision) if point.id in with_history]
     if copied is not None:
@@ -274,7 +289,7 @@ def _find_expired_history(
 def _points_after(
     manifests: Sequence[Manifest], decision: Decision, remove_history_of: Sequence[Point]
 ) -> list[Manifest]:
-    """The points as they are when the plan has been applied."""
+    """Return the backups as they will be after the plan has been applied."""
     state_only = {point.id for point in remove_history_of}
     return [
         without_history(point) if point.id in state_only else point for point in _points_to_keep(manifests, decision)

@@ -1,11 +1,12 @@
-"""Applies a policy to every point that is still stored, including those that a commit has marked or listed as deleted.
+"""Evaluate a retention policy against every stored backup, including those that a commit has marked or recorded as
+deleted.
 
-every_point      points that stay, marked points, and points that a sweep has named but not deleted
-marked_points    only marked points, and points that a sweep has named but not deleted; they can be recalled
-judge            finds the points that the policy keeps, and those that keep their history
-deleted_by_hand  marked points that a person has deleted on this host
-overdue_points   points that should have been deleted days ago
-notice           a warning for commands that list points
+* `every_point` returns the retained backups and those pending deletion.
+* `marked_points` returns only the backups pending deletion, which can be undeleted.
+* `judge` finds the backups that the policy keeps and those that keep their revision history.
+* `deleted_by_hand` returns the backups that an operator marked for deletion on this host.
+* `overdue_points` returns the backups that should have been deleted days ago.
+* `notice` returns a warning for commands that list backups.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -39,19 +40,25 @@ _TIME = attrgetter("time")
 
 @dataclass(frozen=True, slots=True)
 class Judgement:
-    """The reason for each point that the policy keeps, by its id, and the ids of the points that keep their history."""
+    """The result of evaluating a retention policy: the reason for keeping each backup, keyed by ID, and the IDs of the
+    backups that keep their revision history.
+    """
 
     keep_reasons: Mapping[str, str]
     keep_history: Collection[str]
 
 
 def every_point(catalogue: Catalogue, sizes: Mapping[str, int]) -> tuple[Manifest, ...]:
-    """All points that can be restored, some only after a recall. `sizes` has the size of each stored run."""
+    """Return all restorable backups, including those that must be undeleted first. `sizes` maps each stored data file
+    to its size.
+    """
     return (*catalogue.points, *marked_points(catalogue, sizes))
 
 
 def marked_points(catalogue: Catalogue, sizes: Mapping[str, int]) -> tuple[Manifest, ...]:
-    """The marked points, and those that a sweep has named but not deleted."""
+    """Return the backups that are marked for deletion, plus those that a prune has recorded as deleted but whose files
+    still exist.
+    """
     declared = (
         manifest
         for lineage in catalogue.lineages
@@ -62,7 +69,7 @@ def marked_points(catalogue: Catalogue, sizes: Mapping[str, int]) -> tuple[Manif
 
 
 def read_marked_points(repository: Repository, catalogue: Catalogue) -> tuple[Manifest, ...]:
-    """The same points as `marked_points`. If necessary, this function lists the stored runs itself."""
+    """Return the result of `marked_points`, listing the stored data files first if necessary."""
     return marked_points(catalogue, stored_runs(repository) if catalogue.swept else {})
 
 
@@ -77,7 +84,9 @@ def judge(
     cluster: str = "",
     kept: Kept | None = None,
 ) -> Judgement:
-    """Apply `policy` to the points of `cluster` (empty for all) among `manifests`. Points of other clusters keep their history."""
+    """Evaluate `policy` for the backups in `manifests` that belong to `cluster`, or for all of them if `cluster` is
+    empty. Backups of other clusters keep their revision history.
+    """
     parents = catalogue.parents_among(manifests)
     levels = {name: rank(point.level) for name, (_, point) in newest_by_point(facts).items()}
     points = [
@@ -109,7 +118,9 @@ def disputed_points(
     cluster: str,
     confirmed: Collection[str] = (),
 ) -> tuple[Manifest, ...]:
-    """The points of `cluster` that are marked, or that a sweep has named, although `policy` keeps them or they lack a proof."""
+    """Return the backups of `cluster` that are pending deletion even though `policy` retains them or they have not been
+    compared with a later backup.
+    """
     marked = [point for point in read_marked_points(repository, catalogue) if point.cluster == cluster]
     if not marked:
         return ()
@@ -123,13 +134,13 @@ def disputed_points(
 
 
 def deleted_by_hand(catalogue: Catalogue, confirmed: Collection[str]) -> set[str]:
-    """The ids of the points whose present mark is among the `confirmed_marks` of this host."""
+    """Return the IDs of the backups whose current deletion mark has been confirmed on this host."""
     marks = all_marks(catalogue) if confirmed else {}
     return {name for name, mark in marks.items() if confirmation(name, mark.sha256) in confirmed}
 
 
 def with_good_successor(repository: Repository, catalogue: Catalogue, points: Sequence[Manifest]) -> set[str]:
-    """The ids of those `points` after which a backup stays that has no known fault."""
+    """Return the IDs of the backups in `points` that are followed by a retained backup with no known problems."""
     if not points:
         return set()
     bad = failed_points(read_facts(repository)) | {point.id for point in damaged_points(repository, catalogue.points)}
@@ -138,12 +149,12 @@ def with_good_successor(repository: Repository, catalogue: Catalogue, points: Se
 
 
 def marks_of(catalogue: Catalogue, commits: Collection[str]) -> Mapping[str, Manifest]:
-    """Those of `all_marks` whose SHA-256 is in `commits`."""
+    """Return the entries of `all_marks` whose commit has a SHA-256 listed in `commits`."""
     return {name: mark for name, mark in all_marks(catalogue).items() if mark.sha256 in commits}
 
 
 def all_marks(catalogue: Catalogue) -> dict[str, Manifest]:
-    """The commit that has marked a point, by the id of the point."""
+    """Return the commit that marked each backup for deletion, keyed by backup ID."""
     return {
         f"{lineage.id}-{sequence}": mark
         for lineage in catalogue.lineages
@@ -160,9 +171,11 @@ def overdue_points(
     *,
     cluster: str,
 ) -> tuple[Manifest, ...]:
-    """The points of `cluster` that `policy` dropped at least `after` ago; none if a sweep has deleted any point since then.
+    """Return the backups of `cluster` that expired under `policy` at least `after` ago. Return an empty tuple if any
+    backup has been pruned since then.
 
-    The time counts back from the second newest backup: after a pause, or between weekly backups, nobody had a chance to delete.
+    The period is measured back from the second newest backup, because there may have been no opportunity to prune
+    during a pause or between weekly backups.
     """
     points = sorted((point for point in (*catalogue.points, *catalogue.expired) if point.cluster == cluster), key=_TIME)
     if len(points) < 2:
@@ -186,10 +199,11 @@ def overdue_points(
 def notice(
     repository: Repository, catalogue: Catalogue, own_marks: Collection[str] = (), confirmed: Collection[str] = ()
 ) -> str:
-    """A warning if the marked points, or those that a sweep has named, look like a mistake or an attack; else an empty string.
+    """Return a warning if the pending deletions look like a mistake or an attack, or an empty string otherwise.
 
-    Regular maintenance marks few points at a time. A regular sweep names only marked points, and deletes them at once. The warning
-    prevents no deletion, but each sweep judges the points again. `own_marks` are the commits that this host has made itself.
+    Normal maintenance marks only a few backups at a time, and a normal prune selects only marked backups and deletes
+    them immediately. The warning does not block deletion, but each prune re-evaluates the backups. `own_marks` lists
+    the commits made by this host.
     """
     if not catalogue.expired and not catalogue.swept:
         return ""
@@ -215,5 +229,5 @@ def notice(
 
 
 def stored_runs(repository: Repository) -> Mapping[str, int]:
-    """The size of each stored run, by its name."""
+    """Return the size of each stored data file, keyed by name."""
     return {blob.name: blob.size for blob in repository.store.list(object_names.RUNS)}

@@ -1,13 +1,15 @@
-"""Finds the objects of one lineage that can be deleted.
+"""Find the objects in one backup lineage that can be deleted. The `sweep` module performs the deletion.
 
-    points      marked points after their grace period that are compared, not held, not in use, and not kept by the policy
-    history     the older revisions of points that are kept; such a point can still restore its own revision
-    runs        runs that no kept point needs, that proven merged runs have replaced, or that no manifest names (orphans)
-    manifests   those below the floor, which is the first manifest that is still needed
+* Backups: marked backups whose grace period has passed, that have been compared with a later backup, and that are not
+  held, in use or retained by the policy.
+* History: the older revisions of retained backups, which can still be restored at their own revision.
+* Data files: those that no retained backup needs, that a verified merged file has replaced, or that no manifest
+  references.
+* Manifests: those below the floor, which is the first manifest that is still needed.
 
-In doubt an object is kept. A kept point protects the runs that it names, and the merged runs that replaced them. The age of a
-manifest counts from the time in it or from the time when it was stored, whichever is later. Manifests of a revoked writer stay as
-evidence. This module only finds objects; `sweep` deletes them.
+Objects are kept if in doubt. A retained backup protects the data files that it references and any merged files that
+replaced them. A manifest's age is measured from its own timestamp or its storage time, whichever is later. Manifests
+signed with a revoked key are kept as evidence.
 """
 
 import itertools
@@ -26,17 +28,21 @@ from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.lineage.point_states import as_stored, still_readable
 
 ORPHAN_AGE = timedelta(hours=96)
-"""Younger runs that no manifest names may belong to an upload that is still running."""
+"""The minimum age of an unreferenced data file before it is deleted. A newer file may belong to an upload in progress."""
 MANIFEST_AGE = timedelta(days=7)
 FOREIGN_AGE = timedelta(days=30)
-"""Runs of a lineage without any manifest stay until they are this old."""
+"""The minimum age of a data file before it is deleted if its lineage has no manifests."""
 MOST_RUNS = 100_000
-"""One sweep deletes at most this many runs of a lineage, because one signed document names them. Later sweeps delete the rest."""
+"""The maximum number of data files that one prune deletes from a lineage, because they must all be listed in a single
+signed document. Later prunes delete the rest.
+"""
 _MANIFESTS_WORTH_A_COMMIT = 100
 
 
 class FloorPlan(NamedTuple):
-    """The `floor` for the next commit, and the first manifest to keep. A floor that `is_new` justifies a commit by itself."""
+    """The manifest floor (the first manifest still needed) for the next commit, and the sequence number of the first
+    manifest to keep. If `is_new` is set, the floor alone justifies a commit.
+    """
 
     floor: Floor | None
     keep_from: int
@@ -45,36 +51,40 @@ class FloorPlan(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LineagePlan:
-    """What a sweep removes from one lineage. A commit must declare each point and each run before it is removed."""
+    """The objects that a prune deletes from one lineage. Each backup and data file must be declared in a commit before
+    it is deleted.
+    """
 
     lineage: str
     cluster: str
     last: int
-    """The number of the newest manifest that was read."""
+    """The sequence number of the newest manifest that was read."""
     keep_reasons: Mapping[str, str]
-    """Why a marked point is kept for now, by its id."""
+    """The reason why each marked backup is not yet deleted, keyed by backup ID."""
     remove_points: tuple[Manifest, ...]
     remove_history_of: tuple[Manifest, ...]
     remove_runs: tuple[Blob, ...]
     remove_manifests: tuple[str, ...]
     undeclared_points: tuple[Manifest, ...]
-    """Those of `remove_points` that no earlier sweep has declared."""
+    """The backups in `remove_points` that have not been declared by an earlier prune."""
     undeclared_runs: tuple[str, ...]
     floor: Floor | None
     is_floor_new: bool
 
     @property
     def needs_commit(self) -> bool:
-        """Whether the sweep removes something that no commit has declared yet."""
+        """Whether the prune deletes anything that has not yet been declared in a commit."""
         return bool(self.undeclared_points or self.undeclared_runs or self.is_floor_new)
 
 
 @dataclass(frozen=True, kw_only=True)
 class Inventory:
-    """What a sweep has read: the stored objects by name, and the ids of points that are held or in use (`pinned`).
+    """The repository state that a prune has read: the stored objects by name, and the IDs of the backups that are held
+    or in use (`pinned`).
 
-    `protected` points stay although they are marked; the values are the reasons. Points in `protected_history` keep their history.
-    `proven` are ids of rows (`MergedRow.id`) whose merged run was compared with the runs that it replaces.
+    `protected` maps backups that are kept despite a deletion mark to the reason. Backups in `protected_history` keep
+    their revision history. `proven` contains the IDs (`MergedRow.id`) of the merges that have been verified against
+    their original files.
     """
 
     now: datetime
@@ -86,26 +96,28 @@ class Inventory:
     protected_history: Collection[str] = ()
     proven: Collection[str] = ()
     writer: str = ""
-    """The public key of the maintainer; empty for a copy of a repository, because a sweep commits nothing to a copy."""
+    """The public key of the maintenance host. It is empty for a replica, because pruning a replica does not write commits."""
     batches: Collection[str] = ()
-    """The names of all batches of the archive. `unneeded_batches` decides about them, not this module."""
+    """The names of all archive batches. Their deletion is decided by `unneeded_batches` instead of this module."""
     continuing: Collection[str] = ()
-    """The lineages that continue another lineage which still has points."""
+    """The lineages whose parent lineage still has backups."""
     uncompared: Collection[str] = ()
-    """The ids of the points for which nothing proves that they may expire."""
+    """The IDs of the backups that cannot expire because they have not been compared with a later backup."""
     deleted_by_hand: Collection[str] = ()
-    """The ids of the points that a person has deleted on this host. They need neither the policy's consent nor a proof."""
+    """The IDs of the backups that an operator deleted on this host. They can be pruned regardless of the retention
+    policy and without a comparison with a later backup.
+    """
     proofs: Collection[str] = ()
-    """The ids of the points whose manifests have the proof for an existing point."""
+    """The IDs of the backups whose manifests contain the comparison result that allows an existing backup to expire."""
 
     @cached_property
     def sizes(self) -> Mapping[str, int]:
-        """The size of each stored object."""
+        """The size of each stored object, keyed by name."""
         return {name: blob.size for name, blob in self.stored.items()}
 
     @cached_property
     def of_lineage(self) -> Mapping[str, Sequence[Blob]]:
-        """The stored runs and manifests of each lineage."""
+        """The stored data files and manifests, grouped by lineage."""
         by_lineage: dict[str, list[Blob]] = {}
         for name, blob in self.stored.items():
             if name.startswith((object_names.RUNS, object_names.MANIFESTS)):
@@ -113,16 +125,17 @@ class Inventory:
         return by_lineage
 
     def age(self, manifest: Manifest) -> timedelta:
-        """The time since a manifest was signed or stored, whichever was later; zero if it is not stored."""
+        """Return the time since a manifest was signed or stored, whichever was later, or zero if it is not stored."""
         blob = self.stored.get(manifest.where)
         return timedelta(0) if blob is None else self.now - max(manifest.time, blob.modified)
 
 
 def plan_lineage(lineage: Lineage, inventory: Inventory) -> LineagePlan:
-    """Decide what to keep and what to remove in `lineage`, which must be sound."""
+    """Decide what to keep and what to delete in `lineage`, which must be intact."""
     states = lineage.states
     manifests = {manifest.sequence: manifest for manifest in (*lineage.manifests, *lineage.ignored)}
-    declared = still_readable(states, inventory.sizes)  # by an earlier sweep, which has not removed them
+    # An earlier prune declared these backups as deleted but did not remove them.
+    declared = still_readable(states, inventory.sizes)
 
     keep = list(states.points)
     keep_reasons = {}
@@ -159,7 +172,9 @@ def plan_lineage(lineage: Lineage, inventory: Inventory) -> LineagePlan:
 
 
 def _reason_to_keep(point: Manifest, mark: Manifest, inventory: Inventory) -> str:
-    """Why `point` is kept although the commit `mark` has marked it; "" if it can be removed."""
+    """Return the reason for keeping a backup that the commit `mark` has marked for deletion, or an empty string if it
+    can be deleted.
+    """
     if point.id in inventory.held:
         return "protected by a hold that is still active, or by one that ended less than a day ago"
     if point.id in inventory.pinned:
@@ -179,7 +194,7 @@ def _reason_to_keep(point: Manifest, mark: Manifest, inventory: Inventory) -> st
 
 
 def _has_expired_history(point: Manifest, lineage: Lineage, inventory: Inventory) -> bool:
-    """Whether a commit has dropped the history of `point`, and nothing protects that history any longer."""
+    """Check whether a commit has dropped the backup's revision history and the history is no longer protected from deletion."""
     if not point.is_state_only:
         return False
     protections = (inventory.held, inventory.pinned, inventory.uncompared, inventory.protected_history)
@@ -200,7 +215,7 @@ def _find_used_runs(
     keep: Collection[Manifest],
     state_only: Collection[Manifest],
 ) -> set[str]:
-    """The names of the runs to keep. The points in `state_only` do not use the runs of their history."""
+    """Return the names of the data files to keep. The history files of the backups in `state_only` are not included."""
     old_merges = {row.id for row in lineage.states.rows if inventory.age(manifests[row.sequence]) >= inventory.grace}
     trusted_merges = old_merges.intersection(inventory.proven)
     state_only_ids = {point.id for point in state_only}
@@ -209,7 +224,8 @@ def _find_used_runs(
     for point in keep:
         used.update(run.name for run in point.runs)
         used.update(run.name for run in as_stored(point, inventory.sizes, trusted_merges).runs)
-        # A commit may have dropped the history of a point without a good reason. The point's own manifest still names this history.
+        # A commit may have dropped a backup's history incorrectly, so take the history files from the backup's original
+        # manifest.
         original = manifests[point.sequence]
         if point.id not in state_only_ids:
             used.update(_history_runs(original))
@@ -241,10 +257,12 @@ def _first_used_manifest(
 ) -> int:
     used = {point.sequence for point in keep}
     used.update(row.sequence for row in lineage.states.rows if row.run.name in used_runs)
-    # The first manifest that names a run also lists the run's key slots. Without this list, nobody would notice a damaged slot.
+    # The first manifest that references a data file also lists its key slots, and that list is needed to detect a
+    # corrupt slot.
     used.update(number for number, manifest in manifests.items() if any(run.name in used_runs for run in manifest.runs))
     used.update(number for number, manifest in manifests.items() if manifest.id in inventory.proofs)
-    # Without the link to its parent, a policy would take the parent for another cluster, and keep its last point for ever.
+    # Keep the link to the parent lineage. Otherwise, the policy would treat the parent as a separate cluster and keep
+    # its last backup forever.
     if lineage.id in inventory.continuing and lineage.branching is not None:
         used.add(lineage.branching.sequence)
     return min(used, default=lineage.last)
@@ -253,8 +271,11 @@ def _first_used_manifest(
 def _plan_floor(
     lineage: Lineage, manifests: Mapping[int, Manifest], inventory: Inventory, *, first_used: int
 ) -> FloorPlan:
-    """Raise the floor if that frees many manifests, or all that are not used."""
-    # A gap that was written off begins no new part of the chain: a floor there would give up the manifests before it.
+    """Choose the manifest floor, below which manifests are deleted. The floor is raised only if that frees many
+    manifests or all of the unused ones.
+    """
+    # A written-off gap does not start a new chain segment, because a floor there would discard the manifests before the
+    # gap.
     part_starts = [number for number in manifests if number - 1 not in manifests and number not in lineage.bridged]
     last_part = max(part_starts)
     current = _current_floor(lineage, manifests, inventory.writer)
@@ -264,8 +285,8 @@ def _plan_floor(
         unchanged = FloorPlan(floor=current, keep_from=current.sequence)
 
     if first_used < last_part:
-        # A used manifest is older than a gap in the chain, so no new floor is possible. Only manifests before the previous gap
-        # can be removed.
+        # The floor cannot be raised because a required manifest precedes a gap in the chain. Only manifests before the
+        # previous gap can be deleted.
         if current is None:
             return unchanged
         return FloorPlan(floor=current, keep_from=max(number for number in part_starts if number <= first_used))
@@ -284,7 +305,9 @@ def _plan_floor(
 
 
 def _current_floor(lineage: Lineage, manifests: Mapping[int, Manifest], writer: str) -> Floor | None:
-    """The floor of the last sweep, if `writer` has signed it: a chain loses its beginning if the writer of its floor is revoked."""
+    """Return the manifest floor of the last prune if `writer` signed it. Another host's floor is not reused because the
+    chain would lose its starting point if that host were revoked.
+    """
     for commit in reversed(lineage.manifests):
         if not isinstance(commit.change, Sweep):
             continue
@@ -302,7 +325,7 @@ def _floor_at(number: int, manifests: Mapping[int, Manifest]) -> Floor | None:
 
 
 def _manifests_below(keep_from: int, lineage: Lineage, inventory: Inventory) -> tuple[str, ...]:
-    """The names of the stored manifests with lower numbers, oldest first."""
+    """Return the names of the stored manifests with a sequence number below `keep_from`, oldest first."""
     names = []
     for blob in inventory.of_lineage.get(lineage.id, ()):
         if parsed := object_names.parse_manifest_name(blob.name):

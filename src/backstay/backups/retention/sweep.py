@@ -1,19 +1,19 @@
-"""The sweep: it names unneeded objects in a signed commit, and then deletes them.
+"""Prune a repository by listing unneeded objects in a signed commit and then deleting them.
 
-    1  take the lease; read every manifest, hold and pin; list all objects; prove merged runs that are not proven yet
-    2  per lineage: find what can be deleted (`reachability`), and commit it; if somebody else commits first, begin again
-    3  look for pins once more; delete in batches, checking the lease before each; then remove manifests below the floor
-    4  remove documents about deleted points, and key slots of unused epochs (`orphans`)
+    1  Acquire the lease, read all manifests, holds and pins, list all objects, and verify any new merges.
+    2  For each lineage, find and commit what can be deleted (`reachability`). Restart if another commit wins.
+    3  Check the pins again, delete in batches while checking the lease, then delete manifests below the floor.
+    4  Delete the documents about deleted backups and the key slots of unused epochs (`orphans`).
 
-A sweep does not trust the commits of other hosts: a thief who takes over a host has its signing key, and can sign marks, merges and
-sweeps. So each sweep decides by itself. It deletes no backup without a proof (`history.proof`), and none that a given policy keeps,
-unless a person has deleted it on this very host (`confirmed_marks`).
-Without a policy, it refuses to delete more than a fifth of all points. In a copy of a repository, a sweep commits nothing, and
-deletes only objects that sweeps of the original repository have named.
+A prune does not trust other hosts' commits, because an attacker who compromises a host can use its key to sign marks,
+merges and prunes. Each prune therefore makes its own decision. It does not delete a backup that has not been compared
+with a later one (see `history.proof`) or that a given policy retains, unless an operator deleted it on this host (see
+`confirmed_marks`). Without a policy, it refuses to delete more than 20% of the backups. On a replica, it does not
+commit and deletes only the objects listed by prunes of the original repository.
 
-If a sweep is killed, it has deleted nothing that a point needs. The next sweep also deletes the objects that were named but not
-deleted. Objects that the storage has locked stay, and the result lists them; a locked object is not an error. A refusal
-without a lock is a finding. A point counts as deleted, and is recorded, only after the storage has deleted its files.
+An interrupted prune has not deleted anything that a remaining backup needs, and the next prune deletes the rest of the
+listed objects. Locked objects are kept and listed in the result, which is not an error. A deletion that is denied
+without a lock is reported as a finding. A backup is recorded as deleted only after its files have been deleted.
 """
 
 import logging
@@ -62,7 +62,9 @@ _ATTEMPTS = 5
 
 @dataclass(frozen=True, slots=True)
 class ClusterPolicy:
-    """The policy for the points of `cluster` (empty for all). If `copied` is given, only the points in it may be deleted."""
+    """The retention policy for the backups of `cluster`, or of all clusters if it is empty. If `copied` is given, only
+    the backups listed in it may be deleted.
+    """
 
     policy: Policy
     cluster: str = ""
@@ -71,20 +73,22 @@ class ClusterPolicy:
 
 @dataclass(frozen=True, slots=True)
 class SweepPlan:
-    """The plan of a sweep. `orphans` are runs of lineages without a manifest. `batches` are unneeded batches of the archive."""
+    """The plan for a prune. `orphans` lists the data files of lineages that have no manifest, and `batches` lists the
+    archive batches that are no longer needed.
+    """
 
     lineages: tuple[LineagePlan, ...]
     orphans: tuple[str, ...]
     leftovers: tuple[str, ...]
     points: int
-    """The number of stored points, including marked ones and those that a sweep has named but not deleted."""
+    """The number of stored backups, including those that are pending deletion."""
     merges: MergeProofs
     batches: tuple[Blob, ...] = ()
     deleted_by_hand: Collection[str] = ()
 
     @property
     def waiting(self) -> tuple[tuple[str, str], ...]:
-        """The id of each marked point that stays, with the reason."""
+        """The ID of each marked backup that is not being deleted yet, paired with the reason."""
         return tuple(item for lineage in self.lineages for item in lineage.keep_reasons.items())
 
     @property
@@ -101,29 +105,31 @@ class SweepPlan:
 
     @property
     def freed_bytes(self) -> int:
-        """The size of all runs and batches to delete."""
+        """The total size of the data files and archive batches to delete."""
         return sum(blob.size for blob in (*self.remove_runs, *self.batches))
 
 
 @dataclass(frozen=True, slots=True)
 class SweepResult:
-    """The result. `points` are ids of deleted points; `locked` are objects that the storage did not delete."""
+    """The result of a prune. `points` contains the IDs of the deleted backups, and `locked` the objects that the
+    storage refused to delete.
+    """
 
     points: tuple[str, ...] = ()
     removed: int = 0
     freed_bytes: int = 0
     locked: tuple[str, ...] = ()
     manifests: int = 0
-    """The number of old manifests that were removed. `removed` includes them."""
+    """The number of old manifests deleted. These are also counted in `removed`."""
     merges: MergeProofs = field(default_factory=lambda: MergeProofs(frozenset()))
-    """The state of merged runs, which the host should remember."""
+    """The verification status of merged data files, which the host should save in its state."""
     waiting: tuple[tuple[str, str], ...] = ()
-    """The id of each marked point that stays, with the reason."""
+    """The ID of each marked backup that was not deleted, paired with the reason."""
     refused: tuple[str, ...] = ()
-    """Those of the `locked` objects that no known lock protects."""
+    """The objects in `locked` whose deletion was denied even though they have no known object lock."""
 
     def refusals(self, repository: str) -> tuple[Finding, ...]:
-        """A finding if the storage of `repository` has refused a deletion."""
+        """Return a finding if the storage for `repository` denied a deletion."""
         evidence = f"the storage refused to delete {counted(len(self.refused), 'expired file')}"
         return (DELETION_REFUSED.at(repository, evidence),) if self.refused else ()
 
@@ -138,10 +144,10 @@ def plan_sweep(
     confirmed: Collection[str] = (),
     writer: str = "",
 ) -> SweepPlan:
-    """Predict what `sweep` would do.
+    """Compute what `sweep` would delete, without deleting anything.
 
-    `writer` is the public key of the maintainer; it is empty for a copy of a repository. Raises the damage of the catalogue,
-    because only a complete catalogue shows which objects are not needed.
+    `writer` is the maintenance host's public key, or empty for a replica. Raise an error if the catalogue is corrupt,
+    because a complete catalogue is required to determine which objects are unused.
     """
     catalogue = read_catalogue(repository).require_intact()
     inventory = _read_inventory(repository, now=now, grace=grace, writer=writer)
@@ -181,14 +187,15 @@ def sweep(
     confirmed: Collection[str] = (),
     allow_many: bool = False,
 ) -> SweepResult:
-    """Delete the points that were marked at least `grace` ago, and objects that no manifest names.
+    """Delete the backups that were marked at least `grace` ago, and any unreferenced objects.
 
-    With `policies`, a point is deleted only if its cluster has a policy, and that policy drops it too. Without any policy,
-    `RetentionRefused` is raised if more than a fifth of all points would be deleted, unless `allow_many` is set. Runs that a
-    merged run has replaced are deleted only if their row is in `proven`, or if this host has an identity and can prove the row now.
+    If `policies` is given, a backup is deleted only if its cluster has a policy and that policy does not retain it.
+    Otherwise, `RetentionRefused` is raised if more than 20% of the backups would be deleted, unless `allow_many` is
+    set. Data files replaced by a merge are deleted only if the merge is in `proven` or this host has a private key and
+    can verify it now.
 
-    Without a `key`, nothing is committed, and only objects that earlier sweeps named are deleted; this is the mode for copies.
-    Raises `LeaseHeld`, `LeaseLost`, `SigningKeyInvalid`, `RetentionChanged`, and the damage of the catalogue.
+    If `key` is None, as for a replica, nothing is committed and only objects listed by earlier prunes are deleted. May
+    raise `LeaseHeld`, `LeaseLost`, `SigningKeyInvalid`, `RetentionChanged` or an error for a corrupt catalogue.
     """
     if key is not None:
         require_maintainer(repository, key)
@@ -226,7 +233,7 @@ def sweep(
 
 
 def _declare(repository: Repository, plan: SweepPlan, key: SigningKey, lease: MaintenanceLease, clock: Clock) -> None:
-    """Name the points and runs to remove in one signed commit for each lineage."""
+    """Record the backups and data files to delete in one signed commit per lineage."""
     for lineage in plan.lineages:
         if not lineage.needs_commit:
             continue
@@ -246,7 +253,9 @@ def _declare(repository: Repository, plan: SweepPlan, key: SigningKey, lease: Ma
 
 
 class _Sweeper:
-    """Removes the objects of a plan. With `only_declared`, this sweep has made no commit, so it removes only what others named."""
+    """Deletes the objects in a prune plan. If `only_declared` is set, this prune has not committed anything, so it
+    deletes only the objects declared by earlier prunes.
+    """
 
     def __init__(
         self, repository: Repository, lease: MaintenanceLease, progress: Progress, *, only_declared: bool
@@ -262,7 +271,8 @@ class _Sweeper:
         self._deleted: set[str] = set()
 
     def execute(self, plan: SweepPlan) -> SweepResult:
-        # A reader may have pinned a point since the plan was made. It needs the point's runs, manifests and key slots.
+        # A reader may have pinned a backup since the plan was made, in which case its data files, manifests and key
+        # slots must be kept.
         pinned = pinned_points(self._repository.store, self._lease.now())
         pinned_runs = self._runs_of(pinned)
         pinned_lineages = {point.lineage for point in plan.remove_points if point.id in pinned}
@@ -293,7 +303,9 @@ class _Sweeper:
         )
 
     def _deleted_points(self, lineage: LineagePlan) -> Iterator[Manifest]:
-        """The points whose deletion this sweep has completed. A run that later points need stays, and is not waited for."""
+        """Yield the backups whose deletion was completed by this prune. A backup counts as deleted even if some of its
+        data files are kept for later backups.
+        """
         staying = {run.name for run in lineage.remove_runs} - self._deleted
         retried = self._deleted.difference(lineage.undeclared_runs)
         undeclared = {point.id for point in lineage.undeclared_points}
@@ -318,7 +330,9 @@ class _Sweeper:
         self._remove({run.name: run.size for run in lineage.remove_runs if run.name not in keep})
 
     def _remove_manifests(self, lineage: LineagePlan) -> int:
-        """Remove the oldest first, and stop at the first locked one, so that the chain has no gap. Returns their number."""
+        """Delete manifests oldest first and return the number deleted. Stop at the first locked manifest so that the
+        chain has no gaps.
+        """
         if self._only_declared and lineage.is_floor_new:
             return 0
         before = self._removed
@@ -326,7 +340,7 @@ class _Sweeper:
         return self._removed - before
 
     def _remove(self, sizes: Mapping[str, int], *, stop_at_locked: bool = False) -> None:
-        """Delete the objects with these names, in their order."""
+        """Delete the named objects in order."""
         for number, (name, size) in enumerate(sizes.items()):
             if number % BATCH == 0:
                 self._lease.check()
@@ -403,7 +417,9 @@ def _with_policies(
     facts: Sequence[Fact],
     policies: Sequence[ClusterPolicy],
 ) -> Inventory:
-    """`inventory` with what the policies keep. Each point follows the policy of its cluster; a point without one stays whole."""
+    """Return `inventory` updated with the backups and history that the policies protect. Backups of a cluster that has
+    no policy are kept in full.
+    """
     judged_clusters = {entry.cluster for entry in policies}
     others = (point for point in points if judged_clusters.isdisjoint(("", point.cluster)))
     protected = {point.id: "it belongs to a different cluster" for point in others}
@@ -419,7 +435,9 @@ def _with_policies(
 
 
 def _find_orphans(catalogue: Catalogue, inventory: Inventory) -> Iterator[str]:
-    """Old runs of lineages without a manifest. No commit can name them before they are deleted, so they must be very old."""
+    """Yield old data files from lineages that have no manifest. Their deletion cannot be declared in a commit, so a
+    much higher minimum age applies.
+    """
     known = {lineage.id for lineage in catalogue.lineages if lineage.last}
     for name, blob in inventory.stored.items():
         if (

@@ -1,6 +1,8 @@
-"""Marks on points that the retention policy keeps: which of them a shorter policy explains, and which may be a thief's.
+"""Classify deletion marks on backups that the retention policy keeps: a mark was either set under an earlier, shorter
+policy or may be an attack.
 
-Only this host's own memory explains a mark. What a commit says about its policy does not count, because a thief can sign anything.
+Only this host's local state is trusted to explain a mark. The policy recorded in a commit is ignored because an
+attacker with a signing key can forge it.
 """
 
 from collections.abc import Callable, Collection, Sequence
@@ -16,7 +18,9 @@ lazy from backstay.backups.retention.policy_check import all_marks, marks_of
 
 @dataclass(frozen=True, slots=True)
 class PreviousPolicy:
-    """The policy of this host's last check. It has applied `until` backstay.toml was last changed, at most."""
+    """The retention policy used in this host's last check. `until` is the time backstay.toml was last changed, which is
+    the latest that the policy can have applied.
+    """
 
     policy: Policy
     until: datetime
@@ -24,14 +28,14 @@ class PreviousPolicy:
 
 @dataclass(frozen=True, slots=True)
 class WrongMarks:
-    """The points that are marked or listed as deleted, although the policy keeps them."""
+    """The backups that are marked or recorded as deleted even though the retention policy keeps them."""
 
     outdated: tuple[Manifest, ...]
-    """This host has marked these, or another host has, as this host's previous policy wanted."""
+    """The backups that were marked by this host, or by another host in accordance with this host's previous policy."""
     disputed: tuple[Manifest, ...]
-    """The other points."""
+    """The backups whose deletion marks cannot be explained by an earlier policy."""
     inherited: tuple[Manifest, ...]
-    """The commits with which other hosts have marked `outdated` points, unless this host already remembers them."""
+    """The commits in which other hosts marked the `outdated` backups, excluding commits that this host has already recorded."""
 
 
 def wrong_marks(
@@ -41,7 +45,9 @@ def wrong_marks(
     find_previous: Callable[[], PreviousPolicy | None],
     own_marks: Collection[str],
 ) -> WrongMarks:
-    """Sort the marked points that `policy` keeps. `kept_by` returns the marked points that a policy keeps."""
+    """Classify the marked backups that `policy` keeps as outdated or disputed. `kept_by` returns the marked backups
+    that a given policy keeps.
+    """
     kept = kept_by(policy)
     own = marks_of(catalogue, own_marks)
     foreign = [point for point in kept if point.id not in own]
@@ -58,9 +64,11 @@ def wrong_marks(
 def _inherited(
     catalogue: Catalogue, points: Sequence[Manifest], kept_before: Sequence[Manifest], until: datetime
 ) -> dict[str, Manifest]:
-    """The commits that have marked `points` by the time `until`, and none of `kept_before`, by their SHA-256.
+    """Return the commits, keyed by SHA-256, that marked `points` no later than `until` and did not mark any backup in
+    `kept_before`.
 
-    A later commit comes from a host that still has the shorter policy. That host will delete the points, so it must be reported.
+    A later commit comes from a host that still uses the shorter policy. That host must be reported because it will
+    delete the backups.
     """
     marks = all_marks(catalogue)
     wrong_before = {marks[point.id].sha256 for point in kept_before}
@@ -70,5 +78,7 @@ def _inherited(
 
 
 def _is_by_policy(mark: Manifest) -> bool:
-    """What a person has deleted must not come back, because it may have a leaked Secret."""
+    """Check whether a deletion mark was set by a retention policy. A manually deleted backup must not be undeleted
+    automatically because it may contain a leaked Secret.
+    """
     return isinstance(mark.change, Expiry) and not is_by_hand(mark.change)

@@ -1,4 +1,4 @@
-"""Keeps the room on a disk that scheduled backups need.
+"""Reserve disk space for scheduled backups.
 
-spare_room   refuses the archive and extra backups if they would take that room
+The `spare_room` module rejects archive batches and extra backups that would use the reserved space.
 """

@@ -1,7 +1,8 @@
-"""The room on a disk that the archive and extra backups must leave to the scheduled backups of all clusters there.
+"""Compute the disk space that the change archive and extra backups must leave free for the scheduled backups of all
+clusters on the same disk.
 
-Another cluster's rules are unknown, so it is given the rules of this one. The free room of a bucket or an SFTP server is unknown,
-and is not checked.
+Other clusters' retention policies are unknown, so they are assumed to match this cluster's. Buckets and SFTP servers
+are not checked because their free space is unknown.
 """
 
 import os
@@ -25,14 +26,20 @@ lazy from backstay.policy.plain_retention import Retention
 
 _WHAT = "the upcoming scheduled backups, which take priority"
 _STILL_SCHEDULED = timedelta(days=8)
-"""Another cluster counts if it has stored a backup so recently. A weekly schedule does."""
+"""Space is reserved for another cluster if it has stored a backup within this period, which is long enough for a weekly
+schedule.
+"""
 
 File = tuple[datetime, int]
 _LEVELS = 2
-"""The search goes so many folders up, and from each as many down: `nas/cluster/repository`."""
+"""How many directory levels the search goes up, and then down from each level, to cover layouts such as
+`nas/cluster/repository`.
+"""
 _MOST_FOLDERS = 200
 _MOST_NAMES = 500
-"""Of each folder. A disk may have anything else, and a run looks every two minutes."""
+"""The maximum number of entries to read from each directory, because the disk may contain unrelated data and the search
+runs every two minutes.
+"""
 
 
 def require_spare_room(
@@ -44,10 +51,11 @@ def require_spare_room(
     scratch: Path | None = None,
     database_bytes: int = 0,
 ) -> None:
-    """Raise `TargetFull` unless the scheduled backups have their room until what is stored now expires.
+    """Raise `TargetFull` unless there is enough disk space for the scheduled backups until the data being stored now
+    expires.
 
-    `configured` are the locations of all copies in backstay.toml. `scratch` may be on the same disk. Without a `policy`, only the
-    next backups count.
+    `configured` lists the locations of all destinations in backstay.toml. `scratch` is taken into account if it is on
+    the same disk. If `policy` is None, only the upcoming backups are counted.
     """
     directory = Path(repository.store.location)
     if not file_status.is_dir(directory):
@@ -66,7 +74,9 @@ def require_spare_room(
 def require_spare_room_for_file(
     directory: Path, size: int, retention: Retention, *, extra: Collection[str], configured: Iterable[str]
 ) -> None:
-    """The same for an extra backup of `size` bytes among plain files. `extra` has the names of the earlier ones."""
+    """Raise `TargetFull` if an extra plain backup of `size` bytes would not leave enough disk space for the scheduled
+    backups. `extra` lists the names of the existing extra backups.
+    """
     kept = max(
         retention.keep // DAY, retention.keep_last, 0 if retention.policy is None else days_kept(retention.policy)
     )
@@ -77,7 +87,9 @@ def require_spare_room_for_file(
 
 
 def _room_for_others(directory: Path, configured: Iterable[str], kept: int, within: timedelta, own: Path) -> int:
-    """The room for all backups on the disk of `directory`, except those in `own`: a lineage, or a folder of plain files."""
+    """Return the space needed by the other scheduled backups on the same disk as `directory`. `own` is the lineage or
+    plain backup directory to exclude.
+    """
     needed = 0
     for folder in backup_folders_near(directory, configured):
         for lineage in _entries(folder / object_names.RUNS):
@@ -93,7 +105,9 @@ def _is_scheduled(backups: list[File]) -> bool:
 
 
 def _full_backups(lineage: Path) -> list[File]:
-    """Oldest first. The files are read directly, because the repository of another cluster cannot be opened."""
+    """Return the time and size of each full backup in a lineage, oldest first. The files are inspected directly because
+    another cluster's repository cannot be opened.
+    """
     paths = (Path(folder, name) for folder, _, names in os.walk(lineage / ObjectClass.BASE.label) for name in names)
     return list(_times_and_sizes(sorted(path for path in paths if not path.name.startswith("."))))
 
@@ -106,7 +120,7 @@ def _plain_backups(folder: Path, but: Collection[str] = ()) -> list[File]:
 
 def _times_and_sizes(paths: Iterable[Path]) -> Iterator[File]:
     for path in paths:
-        with suppress(OSError):  # it was deleted meanwhile
+        with suppress(OSError):  # The file may have been deleted since it was listed.
             status = path.stat()
             yield datetime.fromtimestamp(status.st_mtime, UTC), status.st_size
 
@@ -119,10 +133,10 @@ def _entries(folder: Path) -> list[Path]:
 
 
 def backup_folders_near(directory: Path, configured: Iterable[str]) -> list[Path]:
-    """Return `directory` and the nearby or `configured` repositories and plain backup directories on the same disk.
+    """Return `directory` and any nearby or `configured` repositories and plain backup directories on the same disk.
 
-    The search is needed because other hosts may write to a share. It does not access other file systems, because a dead share
-    would not respond.
+    Nearby directories are searched because other hosts may write to the same network share. Other file systems are not
+    accessed because an unreachable share would block.
     """
     devices = mounted_devices()
 
@@ -135,7 +149,7 @@ def backup_folders_near(directory: Path, configured: Iterable[str]) -> list[Path
     waiting = [(path, 0) for path in paths if path.is_absolute() and device_of(path) == device and not _has_link(path)]
     waiting += [(above, _LEVELS) for above in real.parents[:_LEVELS]]
     found = {real: directory}
-    for folder, levels in islice(waiting, _MOST_FOLDERS):  # the list grows meanwhile
+    for folder, levels in islice(waiting, _MOST_FOLDERS):  # The list grows during iteration.
         if folder in found or device_of(folder) != device:
             continue
         names = dict(_names_in(folder))
@@ -147,12 +161,14 @@ def backup_folders_near(directory: Path, configured: Iterable[str]) -> list[Path
 
 
 def _has_link(path: Path) -> bool:
-    """A link may lead to another file system, so the search begins at the root, and ends at the first one."""
+    """Check whether `path` contains a symlink. Components are checked from the root and the check stops at the first
+    symlink, because it may lead to another file system.
+    """
     return any(os.path.islink(part) for part in (*reversed(path.parents), path))
 
 
 def _names_in(folder: Path) -> Iterator[tuple[str, bool]]:
-    """Each name, and whether it is a folder. Links are not followed."""
+    """Yield the name of each directory entry and whether it is a directory. Symlinks are not followed."""
     with suppress(OSError), os.scandir(folder) as entries:
         for entry in islice(entries, _MOST_NAMES):
             yield entry.name, entry.is_dir(follow_symlinks=False)

@@ -1,1 +1,1 @@
-"""S3 and compatible storages: the store, and requests that obstore does not support."""
+"""The blob store driver for S3 and compatible services, including the requests that obstore does not support."""

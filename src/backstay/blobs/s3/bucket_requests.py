@@ -1,10 +1,10 @@
-"""Requests to an S3 bucket that obstore does not support. botocore builds them, and each one is tried once.
+"""Send the S3 requests that obstore does not support, using botocore without retries.
 
-    path style       https://HOST/BUCKET        for most self-hosted servers
-    virtual host     https://BUCKET.HOST        for AWS, and the only way at many providers
+    path style       https://HOST/BUCKET        used by most self-hosted servers
+    virtual host     https://BUCKET.HOST        used by AWS and required by many providers
 
-`listed` lists a bucket in which other programs have created names that obstore refuses, such as `a//b`. If a page of the
-listing has one such name, obstore fails to read the whole page, and the backups on that page would not be found.
+`listed` can list a bucket in which other tools have created keys that obstore rejects, such as `a//b`. obstore fails to
+read an entire listing page if it contains such a key, which would hide the backups on that page.
 """
 
 import ipaddress
@@ -26,14 +26,14 @@ DENIED = frozenset(
     {"AccessDenied", "InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "RequestTimeTooSkewed"}
 )
 KEYS_A_PAGE = 500
-"""Even with the longest names, a page is below the size limit for responses."""
+"""The number of keys per listing page, which keeps a response under the size limit even with the longest key names."""
 
 
 def virtual_host(bucket: str, service: str) -> str:
-    """The service's address with the bucket in its host. Raises `LOCATION_INVALID` where the host is an IP address."""
+    """Return the virtual-hosted-style URL for `bucket`. Raise `LocationInvalid` if the service's host is an IP address."""
     url = urlsplit(service)
     host = url.hostname or ""
-    if host.startswith(f"{bucket.lower()}."):  # the user has already added the bucket
+    if host.startswith(f"{bucket.lower()}."):  # The endpoint already includes the bucket name.
         return f"{url.scheme}://{url.netloc}{url.path}"
     try:
         ipaddress.ip_address(host)
@@ -43,7 +43,9 @@ def virtual_host(bucket: str, service: str) -> str:
 
 
 class BucketRequests:
-    """One bucket at the address `service`. `authority` is the PEM of a private CA; empty means the CAs of the machine."""
+    """A client for one S3 bucket at the URL `service`. `authority` is a private CA certificate in PEM format, or empty
+    to use the system CAs.
+    """
 
     def __init__(
         self,
@@ -61,7 +63,7 @@ class BucketRequests:
         self._client = AwsClient(
             "s3",
             credentials,
-            # The user may have put the bucket into the host name, and botocore would add it again.
+            # Strip the bucket from the host name if the user included it, because botocore would add it again.
             service if path_style else service.replace(f"://{bucket}.", "://", 1),
             partial(exchange, authority_pem=authority, environment=proxies),
             retries={"total_max_attempts": 1},
@@ -69,7 +71,9 @@ class BucketRequests:
         )
 
     def call(self, operation: str, **parameters: Any) -> AwsResponse:
-        """Call a method of botocore's S3 client. Raises `StorageUnreachable`, or `StorageDenied` if there are no credentials."""
+        """Call an operation on botocore's S3 client. Raise `StorageUnreachable` if the server does not respond, or
+        `StorageDenied` if there are no credentials.
+        """
         try:
             return self._client.call(operation, Bucket=self._bucket, **parameters)
         except NoCredentials as problem:
@@ -85,7 +89,7 @@ class BucketRequests:
             ) from problem
 
     def refused(self, answer: AwsResponse, what: str) -> errors.BackstayError:
-        """Return the declared error for an unexpected response."""
+        """Convert an unexpected response into a storage error."""
         kind: type[errors.BackstayError] = errors.StorageFailed
         if answer.code in DENIED or answer.status in (401, 403):
             kind = errors.StorageDenied
@@ -94,7 +98,9 @@ class BucketRequests:
         return kind(what, where=self.location, why=answer.reason)
 
     def entries(self, page: AwsResponse, field: str, what: str) -> list[Mapping[str, Any]]:
-        """Return the objects in `field` of one page of a listing. Raises `STORAGE_*` with the message `what`."""
+        """Return the entries in `field` of a listing page. Raise a storage error with the message `what` if the
+        response is not a valid listing.
+        """
         if page.status != 200:
             raise self.refused(page, what)
         entries: list[Mapping[str, Any]] = page.fields.get(field, [])
@@ -106,12 +112,14 @@ class BucketRequests:
 
 
 def with_zone(time: datetime) -> datetime:
-    """Return `time`, in UTC if the server has omitted the time zone."""
+    """Convert `time` to UTC, assuming UTC if the server omitted the time zone."""
     return time.replace(tzinfo=time.tzinfo or UTC).astimezone(UTC)
 
 
 def listed(requests: BucketRequests, folder: str, after: str = "") -> Iterator[tuple[str, int, datetime]]:
-    """Yield (key, size, time) of every object in `folder` after the key `after`, whatever its name. Raises `STORAGE_*`."""
+    """Yield (key, size, modification time) for every object in `folder` after the key `after`, including keys that
+    obstore rejects. Raise a storage error on failure.
+    """
     start = {"StartAfter": after} if after else {}
     while True:
         page = requests.call("list_objects_v2", Prefix=folder and f"{folder}/", MaxKeys=KEYS_A_PAGE, **start)

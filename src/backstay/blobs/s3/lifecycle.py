@@ -1,6 +1,7 @@
-"""Reads the lifecycle rules and the versioning of a bucket (GetBucketLifecycleConfiguration, GetBucketVersioning).
+"""Read a bucket's lifecycle rules and versioning status (GetBucketLifecycleConfiguration and GetBucketVersioning).
 
-Many credentials may not read them, and many servers do not have them. So a failure means "unknown", and is no error.
+Many credentials lack permission for these requests and many servers do not implement them, so a failure is treated as
+"unknown" instead of an error.
 """
 
 from collections.abc import Iterator, Mapping
@@ -16,7 +17,7 @@ _OFFLINE_CLASSES = ("GLACIER", "DEEP_ARCHIVE")
 
 
 def read_lifecycle(requests: BucketRequests, prefix: str) -> Lifecycle:
-    """The rules for the objects whose keys begin with `prefix`."""
+    """Read the lifecycle rules that apply to objects whose keys start with `prefix`."""
     versioning = _read_setting(requests, "get_bucket_versioning", "VersioningConfiguration")
     is_versioned = versioning is not None and versioning.get("Status") == "Enabled"
     configuration = _read_setting(requests, "get_bucket_lifecycle_configuration", "LifecycleConfiguration")
@@ -32,7 +33,9 @@ def read_lifecycle(requests: BucketRequests, prefix: str) -> Lifecycle:
 
 
 def has_never_had_versions(requests: BucketRequests) -> bool:
-    """Whether the bucket says that versioning was never enabled. A suspended one still has its versions."""
+    """Check whether the bucket reports that versioning has never been enabled. A bucket with suspended versioning still
+    has its old versions.
+    """
     versioning = _read_setting(requests, "get_bucket_versioning", "VersioningConfiguration")
     return versioning is not None and not versioning.get("Status")
 
@@ -49,7 +52,9 @@ def _read_setting(requests: BucketRequests, operation: str, tag: str) -> _Fields
 
 
 def _applies(rule: _Fields, prefix: str) -> bool:
-    """Check whether a rule covers objects below `prefix`. backstay does not set tags, so a rule for tagged objects does not."""
+    """Check whether a lifecycle rule applies to objects under `prefix`. Rules that filter on tags never apply because
+    backstay does not tag objects.
+    """
     condition = rule.get("Filter", {})
     condition = condition.get("And") or condition
     own = rule.get("Prefix") or condition.get("Prefix", "")

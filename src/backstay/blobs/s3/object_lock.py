@@ -1,10 +1,10 @@
-"""S3 Object Lock, through botocore because obstore does not support it.
+"""S3 Object Lock support, implemented with botocore because obstore does not provide it.
 
-A bucket with locks keeps versions, and a DELETE without a version only hides the object behind a marker, so
-`S3BlobStore.delete` first reads the date of the lock.
+Buckets with Object Lock are versioned, and a DELETE without a version ID only adds a delete marker.
+`S3BlobStore.delete` therefore checks the lock's expiry first.
 
-A user with `s3:BypassGovernanceRetention` can remove a `GOVERNANCE` lock. Nobody can remove a `COMPLIANCE`
-lock before its date.
+A user with `s3:BypassGovernanceRetention` can remove a `GOVERNANCE` lock. A `COMPLIANCE` lock cannot be removed before
+it expires.
 """
 
 from datetime import UTC, datetime
@@ -16,7 +16,9 @@ from backstay.https.aws_client import AwsResponse
 
 MODES = ("governance", "compliance")
 _NONE = frozenset({"NoSuchObjectLockConfiguration"})
-"""AWS' error code for an object without a lock. Other servers send the code for a bucket that does not support locks."""
+"""The AWS error code for an object that has no lock. Other servers return the same code as for a bucket that does not
+support locks.
+"""
 _CANNOT = frozenset(
     {
         "ObjectLockConfigurationNotFoundError", "InvalidBucketObjectLockConfiguration", "NotImplemented", "MethodNotAllowed",
@@ -31,7 +33,9 @@ class _Retention(NamedTuple):
 
 
 class ObjectLocks:
-    """The locks of one bucket; every request is tried once. Raises `STORAGE_*`, `LockUnsupported`, `BlobNotFound`."""
+    """Manages the object locks of one bucket, without retrying requests. Methods may raise `LockUnsupported`,
+    `BlobNotFound` or a storage error.
+    """
 
     def __init__(self, requests: BucketRequests, mode: str) -> None:
         self._requests, self._mode = requests, mode
@@ -40,11 +44,12 @@ class ObjectLocks:
         self._refusal: errors.BackstayError | None = None
 
     def refusal(self) -> errors.BackstayError | None:
-        """Why the bucket cannot lock objects: `LockUnsupported` or `StorageDenied`. None if it can.
+        """Return the error that explains why objects cannot be locked (`LockUnsupported` or `StorageDenied`), or None
+        if they can.
 
-        The answer of the bucket is kept, so later calls send no request.
-        Servers without locks answer this request in many ways. So every failure means "no locks", and all other operations still
-        work. Only a passing failure is different: it raises `StorageBusy`, and the next call asks again.
+        The result is cached. Servers without Object Lock respond to this request in many different ways, so any failure
+        is taken to mean that locks are unavailable, and other operations still work. The exception is a transient
+        failure, which raises `StorageBusy` and is not cached.
         """
         if not self._asked:
             self._refusal = self._find_refusal()
@@ -69,7 +74,7 @@ class ObjectLocks:
         )
 
     def until(self, path: str) -> datetime | None:
-        """The date of the lock of the object at `path`."""
+        """Return the lock expiry of the object at `path`, or None if it has no lock."""
         retention = self._retention(path)
         return None if retention is None else retention.until
 
@@ -83,15 +88,16 @@ class ObjectLocks:
         code = answer.code
         if code in _NONE or (code in _CANNOT and self.refusal() is None):
             return None
-        if answer.status == 405 and self.refusal() is None:  # the object was deleted, and only a delete marker is left
+        # The object has been deleted and only a delete marker remains.
+        if answer.status == 405 and self.refusal() is None:
             raise errors.BlobNotFound(f"the object `{path}` does not exist", where=self._requests.location)
         raise self._error(answer, path)
 
     def lock(self, path: str, until: datetime) -> None:
         """Lock the object at `path`. An existing lock is never shortened.
 
-        First checks that the bucket has locks: a server that ignores `?retention` would store this request as the new content of
-        the object.
+        Support for Object Lock is checked first, because a server that ignores `?retention` would overwrite the object
+        with the request body.
         """
         if (refusal := self.refusal()) is not None:
             raise refusal
@@ -108,7 +114,9 @@ class ObjectLocks:
             self._put_retention(path, before.mode, until)
 
     def _change_mode(self, path: str, before: _Retention, until: datetime) -> None:
-        """Some servers refuse another mode. Then the lock keeps its mode, which is an error only if new objects get that one."""
+        """Change the lock to the configured mode. If the server refuses, extend the lock in its current mode, and raise
+        an error only if the bucket's default retention applies governance mode to new objects.
+        """
         try:
             self._put_retention(path, self._mode, max(until, before.until))
         except (errors.LockUnsupported, errors.StorageDenied) as problem:
@@ -134,7 +142,7 @@ class ObjectLocks:
         )
 
     def _error(self, answer: AwsResponse, path: str) -> errors.BackstayError:
-        """The declared error for an unexpected answer."""
+        """Convert an unexpected response into a backstay error."""
         code = answer.code
         if code in _CANNOT or answer.status in (405, 501):
             return self._unsupported(answer.reason)

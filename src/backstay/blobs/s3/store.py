@@ -1,9 +1,10 @@
-"""A blob store in a bucket of S3 or of a compatible server (Ceph, MinIO, versitygw, ...), through obstore (see `object_store`).
+"""A blob store driver for S3 and compatible servers such as Ceph, MinIO and versitygw, built on obstore (see
+`object_store`).
 
-obstore does not support locks of objects, so the module `object_lock` sends the requests for them.
+Object Lock requests are sent by the `object_lock` module because obstore does not support them.
 
-The parts of an interrupted upload may stay and cost money. A lifecycle rule of the bucket
-(AbortIncompleteMultipartUpload) deletes them.
+The parts of an interrupted upload may remain and incur charges unless the bucket has an AbortIncompleteMultipartUpload
+lifecycle rule.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -26,7 +27,7 @@ from backstay.https.proxies import UnsupportedProxy, proxy_for
 from backstay.https.self_signed import Relay, is_own_authority
 from backstay.runtime.clock import SystemClock
 
-if TYPE_CHECKING:  # these names exist only in type stubs
+if TYPE_CHECKING:  # These types are defined only in obstore's type stubs.
     from obstore.store import S3Config, S3Credential
 
 _HOST_HAS_BUCKET = "add `path-style=no` to the location, because this server only accepts virtual-hosted-style requests"
@@ -34,7 +35,7 @@ S3 = ServiceCodes(
     container="bucket",
     container_absent=frozenset({"NoSuchBucket"}),
     blob_absent=frozenset({"NoSuchKey"}),
-    # versitygw sends ObjectParentIsFile for the name `a/b` if an object `a` exists.
+    # versitygw returns ObjectParentIsFile for the key `a/b` if an object named `a` exists.
     taken=frozenset({"PreconditionFailed", "ObjectParentIsFile"}),
     denied=frozenset(
         {"AccessDenied", "InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "RequestTimeTooSkewed"}
@@ -88,35 +89,37 @@ AWS = replace(
         "NoSuchBucket": f"{_ELSEWHERE}; otherwise create the bucket or correct its name",
     },
 )
-"""The same for a location without an endpoint. Users of other servers often forget the endpoint."""
+"""The S3 error codes and advice for a location without an endpoint. The advice mentions the endpoint because users of
+other S3 servers often forget to set it.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class S3Options:
-    """The address of the bucket, and how to connect. `repr` shows no secret."""
+    """The location and connection settings of an S3 bucket. Secrets are omitted from `repr`."""
 
     bucket: str
     credentials: AwsCredentials = field(repr=False)
     prefix: str = ""
-    endpoint: str = ""  # empty: AWS
+    endpoint: str = ""  # empty for AWS
     region: str = "us-east-1"
     path_style: bool = True
     allow_http: bool = False
-    checksum: str = "SHA256"  # empty: only the signature protects the content
-    authority: bytes = field(default=b"", repr=False)  # PEM of a private certificate authority
+    checksum: str = "SHA256"  # If empty, content integrity relies on the request signature alone.
+    authority: bytes = field(default=b"", repr=False)  # a private CA certificate in PEM format
     lock_mode: str = "governance"  # one of `object_lock.MODES`
-    encryption: str = ""  # the server-side encryption that each upload asks for
+    encryption: str = ""  # the server-side encryption requested for each upload
     encryption_key: str = ""
     proxies: Mapping[str, str] = field(default_factory=dict, repr=False)
 
     @property
     def service(self) -> str:
-        """The address of the service, without a bucket and without a slash at its end."""
+        """The service URL, without the bucket name or a trailing slash."""
         return self.endpoint.rstrip("/") or self.credentials.s3_address()
 
 
 class S3BlobStore(ObjectBlobStore):
-    """Objects below a prefix of one bucket."""
+    """A blob store backed by the objects under a prefix in an S3 bucket."""
 
     def __init__(self, options: S3Options) -> None:
         at = f" at {options.endpoint}" if options.endpoint else ""
@@ -164,7 +167,8 @@ class S3BlobStore(ObjectBlobStore):
         try:
             return super()._put_large(name, content, stream)
         except errors.StorageUnsupported:
-            # Cloudflare R2 takes a SHA-256 for a whole object, but not for a part. The signature still covers each part.
+            # Cloudflare R2 accepts a SHA-256 checksum for a whole object but not for a part, so retry without it. Each
+            # part is still covered by the request signature.
             if not self._part_options.checksum or not can_repeat(content):
                 raise
             self._part_options = replace(self._part_options, checksum="")
@@ -194,7 +198,7 @@ class S3BlobStore(ObjectBlobStore):
             return None
 
     def _objects(self, folder: str, after: str) -> Iterator[tuple[str, int, datetime]]:
-        """List with obstore, or with our own requests if another program's object has a name that obstore refuses."""
+        """List objects with obstore, falling back to botocore if the bucket contains a key that obstore rejects."""
         try:
             yield from list(super()._objects(folder, after))
         except errors.StorageNameUnreadable:
@@ -203,11 +207,12 @@ class S3BlobStore(ObjectBlobStore):
 
 def _bucket(options: S3Options, relay: str, *, retries: int) -> S3Store:
     config: S3Config = {"region": options.region, "virtual_hosted_style_request": not options.path_style}
-    config["disable_bulk_delete"] = True  # not every server can delete several objects with one request
+    config["disable_bulk_delete"] = True  # Not all servers support bulk deletion.
     endpoint = options.service if options.path_style else virtual_host(options.bucket, options.service)
     if relay:
         endpoint = endpoint.replace("https://", "http://", 1)
-    # Set both options. `aws_endpoint_url_s3` takes precedence, and if it is missing, obstore reads it from the environment.
+    # Set both options, because `aws_endpoint_url_s3` takes precedence and obstore reads it from the environment if it
+    # is unset.
     config["endpoint"] = config["aws_endpoint_url_s3"] = endpoint
     if options.checksum:
         config["checksum_algorithm"] = options.checksum
@@ -232,7 +237,7 @@ def _bucket(options: S3Options, relay: str, *, retries: int) -> S3Store:
 
 
 def _credential_provider(credentials: AwsCredentials) -> Callable[[], S3Credential]:
-    """A function that returns the keys of a role. obstore calls the function again when the keys expire."""
+    """Return a callback that provides the current credentials of an IAM role. obstore calls it again when they expire."""
 
     def current_credential() -> S3Credential:
         found = credentials.current()

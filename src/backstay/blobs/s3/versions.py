@@ -1,4 +1,4 @@
-"""Reads the older versions in a bucket (ListObjectVersions). In a bucket with versions, a DELETE only hides an object."""
+"""Read old object versions from a versioned bucket (ListObjectVersions), in which a DELETE only hides an object."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
@@ -17,7 +17,7 @@ class _Version(NamedTuple):
 
 
 class _VersionStore(ReadOnlyStore):
-    """One older version of each object."""
+    """A read-only view that contains one old version of each object."""
 
     def __init__(self, bucket: ObjectBlobStore, versions: Mapping[str, _Version]) -> None:
         super().__init__(bucket)
@@ -43,13 +43,15 @@ class _VersionStore(ReadOnlyStore):
 
 
 def read_versions(bucket: ObjectBlobStore, requests: BucketRequests, prefix: str) -> Sequence[BlobStore] | None:
-    """See `VersionedStore`. `prefix` is that of the keys of `bucket`. Raises `STORAGE_*`."""
+    """Return views of the old object versions under `prefix`, as described in `VersionedStore.older_versions`. Raise a
+    storage error on failure.
+    """
     if has_never_had_versions(requests):
         return ()
     generations: list[dict[str, _Version]] = []
     counts: dict[str, int] = {}
     try:
-        for version in _older_versions(requests, prefix):  # the newest of each key comes first
+        for version in _older_versions(requests, prefix):  # Each key's versions are listed newest first.
             name = version.blob.name
             age = counts[name] = counts.get(name, -1) + 1
             if age == len(generations):
@@ -65,7 +67,7 @@ def _older_versions(requests: BucketRequests, prefix: str) -> Iterator[_Version]
     while True:
         page = requests.call("list_object_versions", Prefix=prefix, MaxKeys=KEYS_A_PAGE, **start)
         if page.status in (405, 501) or page.code == "NotImplemented":
-            return  # the server does not support versions
+            return  # The server does not support versioning.
         for found in requests.entries(page, "Versions", "cannot list the object versions in the bucket"):
             name = found["Key"].removeprefix(prefix)
             if not found.get("IsLatest") and is_name(name):

@@ -1,1 +1,1 @@
-"""SFTP: the store, and its connection."""
+"""The SFTP blob store driver and its SSH connection."""

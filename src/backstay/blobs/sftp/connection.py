@@ -1,7 +1,7 @@
-"""The connection to an SSH server. It is opened when it is needed, and reopened if it was lost.
+"""Manage the connection to an SFTP server, which is opened on demand and reopened if it is lost.
 
-The known hosts file must always have the host key of the server. `~/.ssh/config` is not read. The rest of backstay is synchronous,
-so asyncssh runs in its own thread, and one connection serves all callers.
+The server's host key must be in the known hosts file. `~/.ssh/config` is not read. Because the rest of backstay is
+synchronous, asyncssh runs in its own thread, and all callers share one connection.
 """
 
 import asyncio
@@ -24,7 +24,7 @@ from backstay.runtime import file_status
 from backstay.runtime.small_files import read_small
 from backstay.text.odd_characters import SAVE_AS_UTF_8, undecodable_line
 
-KEEPALIVE_SECONDS, KEEPALIVES = 15.0, 4  # finds a dead connection after a minute
+KEEPALIVE_SECONDS, KEEPALIVES = 15.0, 4  # Detect a dead connection after one minute.
 CONNECT_SECONDS = 20.0
 NOTHING_THERE = (asyncssh.SFTPNoSuchFile, asyncssh.SFTPNoSuchPath, asyncssh.SFTPNotADirectory)
 _DENIED = (asyncssh.SFTPPermissionDenied, asyncssh.SFTPWriteProtect, asyncssh.SFTPCannotDelete)
@@ -34,15 +34,16 @@ _LOST = (asyncssh.SFTPConnectionLost, asyncssh.SFTPNoConnection, asyncssh.Discon
 
 @dataclass(frozen=True, slots=True)
 class SftpOptions:
-    """The address of the server, and the credentials. `repr` shows no secret."""
+    """The address and credentials of an SFTP server. Secrets are omitted from `repr`."""
 
     host: str
     user: str
-    directory: str  # relative: below the user's home
+    directory: str  # A relative path is resolved against the user's home directory.
     known_hosts: Path
     port: int = 22
     keys: tuple[Path, ...] = ()
-    key_chosen: bool = False  # whether the user chose the key; only then is an unusable key an error
+    # Whether the user specified the key explicitly, in which case an unusable key is an error.
+    key_chosen: bool = False
     passphrase: str = field(default="", repr=False)
     password: str = field(default="", repr=False)
     agent: str = ""
@@ -55,7 +56,7 @@ class _Session(NamedTuple):
 
 
 class SftpConnection:
-    """Runs coroutines with the SFTP client, for callers in any thread."""
+    """An SFTP connection that runs coroutines on behalf of callers in any thread."""
 
     def __init__(self, options: SftpOptions) -> None:
         self.options = options
@@ -65,16 +66,17 @@ class SftpConnection:
         self._thread: threading.Thread | None = None
         self._session: _Session | None = None
         self._connecting = asyncio.Lock()
-        self._locked = ""  # a key that was not used, because its passphrase is missing
+        self._locked = ""  # The path of a key that was skipped because its passphrase is missing.
 
     @property
     def location(self) -> str:
-        """The location."""
         options = self.options
         return f"sftp://{options.user}@{options.host}:{options.port}/{options.directory.lstrip('/')}"
 
     def run[T](self, work: Coroutine[Any, Any, T], name: str) -> T:
-        """Run `work` in the thread of the connection. `name` is the blob for the error message, or empty for the directory."""
+        """Run the coroutine `work` on the connection's thread and return its result. `name` is the blob name to use in
+        error messages, or empty for the directory.
+        """
         with self._lock:
             if self._loop is None:
                 self._loop = asyncio.new_event_loop()
@@ -114,7 +116,8 @@ class SftpConnection:
             )
             return errors.StorageUnreachable(what, where=where, why=why, next_step=step)
         if isinstance(problem, asyncssh.ChannelOpenError) and problem.code == OPEN_CONNECT_FAILED:
-            return errors.StorageUnreachable(what, where=where, why=why)  # lost, or too many sessions
+            # The connection was lost or the server has too many sessions.
+            return errors.StorageUnreachable(what, where=where, why=why)
         if isinstance(problem, asyncssh.ChannelOpenError):
             why = f"the server accepts SSH connections but not SFTP: {why}"
             step = (
@@ -138,7 +141,9 @@ class SftpConnection:
         return errors.StorageFailed(what, where=where, why=why)
 
     def _is_full(self) -> bool:
-        """Version 3 of the protocol reports only "failure" for a full disk, but the server may report the free space."""
+        """Check whether the server's disk is full by querying its free space. SFTP version 3 reports a full disk only
+        as a generic failure.
+        """
         session, loop = self._session, self._loop
         if session is None or loop is None:
             return False
@@ -151,7 +156,7 @@ class SftpConnection:
         return free < CHUNK_BYTES or (not answer.favail and total_files > 0)
 
     async def client(self) -> asyncssh.SFTPClient:
-        """The SFTP client. The first call opens the connection, and other calls wait until it is open."""
+        """Return the SFTP client, connecting on first use. Concurrent callers wait until the connection is open."""
         session = self._session
         if session is None:
             async with self._connecting:
@@ -159,7 +164,7 @@ class SftpConnection:
         return session.client
 
     def _about_host_key(self) -> str:
-        """The next step for a server whose host key is not in `known_hosts`."""
+        """Return the suggested fix for a server whose host key is not in `known_hosts`."""
         options = self.options
         folder = options.known_hosts.parent
         make = "" if file_status.is_dir(folder) else suggest(ROUTINE, "mkdir -p -m 700 {} && ", folder)
@@ -167,7 +172,7 @@ class SftpConnection:
         return f"add the key with `{scan}` and verify its fingerprint against the one on the server"
 
     def _about_login(self) -> str:
-        """The next step for a server that refuses the keys and the password."""
+        """Return the suggested fix for a failed SSH authentication."""
         options = self.options
         if self._locked:
             return (
@@ -228,7 +233,7 @@ class SftpConnection:
             ) from None
 
     async def _create_root(self, client: asyncssh.SFTPClient) -> None:
-        """Create the missing directory if the options allow it. Otherwise raises `StorageAbsent`."""
+        """Create the missing root directory if the options allow it, otherwise raise `StorageAbsent`."""
         why = ""
         if self.options.creates:
             try:
@@ -268,7 +273,8 @@ class SftpConnection:
                         "if the key has a passphrase, set BACKSTAY_SFTP_KEY_PASSPHRASE",
                     ) from problem
         if keys or self.options.password:
-            self._locked = ""  # then the server may have refused these
+            # Other credentials are available, so do not blame a login failure on the missing passphrase.
+            self._locked = ""
         return keys
 
 

@@ -1,10 +1,11 @@
-"""A blob store in a directory of an SSH server, through asyncssh: one file per blob, with the same paths as in `local`.
+"""A blob store driver for a directory on an SFTP server, built on asyncssh. It stores one file per blob, with the same
+layout as the `local` driver.
 
-A blob is first written to a hidden file (`.part-` and a random token), and synced if the server supports `fsync@openssh.com`. Then
-`hardlink@openssh.com` or SFTP's plain rename gives the file its final name. Both should fail if the name exists; `capability_probe`
-detects servers on which they replace the existing file.
-Replacing a blob needs `posix-rename@openssh.com`. SFTP cannot sync a directory. A lost connection
-may leave a hidden file, which is never listed.
+A blob is first written to a hidden file (`.part-` plus a random token) and synced if the server supports
+`fsync@openssh.com`. It then gets its final name through `hardlink@openssh.com` or a plain SFTP rename. Both should fail
+if the name exists, and `capability_probe` detects servers that overwrite the file instead. Replacing a blob requires
+`posix-rename@openssh.com`. SFTP cannot sync a directory. A lost connection may leave a hidden file behind, which is
+never listed.
 """
 
 import builtins
@@ -44,7 +45,7 @@ READS_AT_ONCE = 8
 
 
 class SftpStore:
-    """Objects as files below a directory of the server."""
+    """A blob store that keeps objects as files in a directory on an SFTP server."""
 
     def __init__(self, options: SftpOptions) -> None:
         self._connection = SftpConnection(options)
@@ -71,7 +72,7 @@ class SftpStore:
                 size += len(data)
             self._connection.run(self._publish(file, name, temporary, final, create_only=create_only), name)
         except BaseException:
-            # This fails too if the connection is lost. The hidden file stays, and readers ignore it.
+            # Cleanup also fails if the connection was lost. The temporary file then remains, but readers ignore it.
             with contextlib.suppress(errors.BackstayError):
                 self._connection.run(self._abandon(file, temporary), name)
             raise
@@ -135,7 +136,8 @@ class SftpStore:
                 try:
                     await client.mkdir(str(directory), asyncssh.SFTPAttrs(permissions=0o700))
                 except asyncssh.SFTPFailure, asyncssh.SFTPFileAlreadyExists:
-                    if not await client.lexists(str(directory)):  # otherwise another writer has just created it
+                    # If the directory exists now, another writer has just created it.
+                    if not await client.lexists(str(directory)):
                         raise
             if not await client.isdir(str(directory)):
                 raise exists(self, name, "a component of this path is a file, not a directory")
@@ -158,18 +160,18 @@ class SftpStore:
             try:
                 await client.link(temporary, final)
             except asyncssh.SFTPOpUnsupported, asyncssh.SFTPPermissionDenied, asyncssh.SFTPFailure:
-                # A disk without hard links (vfat, exFAT, some NAS) reports any of these errors. A plain rename also refuses
-                # an existing name.
+                # File systems without hard links (vfat, exFAT, some NAS devices) may report any of these errors. Fall
+                # back to a plain rename, which also fails if the name exists.
                 if await client.lexists(final):
                     raise
                 await client.rename(temporary, final)
                 return
         except asyncssh.SFTPError as problem:
-            # Version 3 of the protocol has no error code for "exists".
+            # SFTP version 3 has no error code for a file that already exists.
             if await client.lexists(final):
                 raise exists(self, name) from problem
             raise
-        # The blob has its final name. If its hidden file remains too, that does no harm.
+        # The blob has been published, so failing to remove the temporary file is harmless.
         with contextlib.suppress(asyncssh.SFTPError):
             await client.remove(temporary)
 
@@ -186,7 +188,8 @@ class SftpStore:
 
     async def _read(self, file: asyncssh.SFTPClientFile, size: int, offset: int) -> bytes:
         data = await file.read(size, offset)
-        return data.encode() if isinstance(data, str) else data  # always bytes, because the file is open in binary mode
+        # `data` is always bytes because the file is open in binary mode.
+        return data.encode() if isinstance(data, str) else data
 
     async def _lstat(self, path: str) -> asyncssh.SFTPAttrs:
         client = await self._connection.client()
@@ -204,7 +207,7 @@ class SftpStore:
                 raise
             return
         if is_in_finished_folder(blob):
-            with contextlib.suppress(asyncssh.SFTPError):  # it is not empty
+            with contextlib.suppress(asyncssh.SFTPError):  # The directory may not be empty.
                 await client.rmdir(str(PurePosixPath(path).parent))
 
     async def _walk(self, directory: PurePosixPath, above: str, prefix: str, after: str) -> Sequence[Blob]:
@@ -220,7 +223,9 @@ class SftpStore:
                 if may_contain(below, prefix, after):
                     try:
                         blobs += await self._walk(self._root / name, below, prefix, after)
-                    except NOTHING_THERE:  # an empty folder was removed, unless the whole store is gone
+                    except NOTHING_THERE:
+                        # An empty directory was removed concurrently. This is an error only if the root directory is
+                        # also missing.
                         await client.stat(str(self._root))
             elif name > after and name.startswith(prefix) and stat.S_ISREG(mode):
                 blobs.append(_blob(name, entry.attrs))
@@ -231,7 +236,7 @@ class SftpStore:
 
 
 def _gathered(content: Content) -> Iterator[bytes]:
-    """The content in chunks that are large enough for full speed."""
+    """Yield `content` in chunks that are large enough for efficient SFTP writes."""
     waiting = bytearray()
     for piece in pieces(content):
         view = memoryview(piece)

@@ -1,1 +1,1 @@
-"""Wrappers around a store, each with one addition: a cache, a rate limit, retries, or no writing."""
+"""Blob store wrappers that each add one feature, such as caching, rate limiting, retries or read-only access."""

@@ -1,4 +1,4 @@
-"""A blob store that forwards every call. Wrappers inherit from it and change a few methods."""
+"""The base class for blob store wrappers, which override only the methods that they change."""
 
 from collections.abc import Sequence
 from datetime import datetime
@@ -16,7 +16,7 @@ lazy from backstay.blobs.interface import (
 
 
 class ForwardingStore:
-    """Forwards to `inner`."""
+    """A blob store that delegates every call to `inner`."""
 
     def __init__(self, inner: BlobStore) -> None:
         self._inner = inner

@@ -1,11 +1,11 @@
-"""A blob store that caches blocks on the disk of this host, for repeated reads of a remote repository.
+"""A blob store wrapper that caches blocks on the local disk to speed up repeated reads from a remote repository.
 
-    DIR/<2 hex digits>/<SHA-256 of location, name and block number>     SHA-256 of the block (32 bytes), the block
+    DIR/<2 hex digits>/<SHA-256 of location, name and block number>     the block's SHA-256 (32 bytes), then the block
 
-Only objects below the given prefixes are cached; their content must never change. Encrypted objects stay encrypted in the cache.
-Blocks that no longer match their SHA-256 are fetched again. The cache has a limit, is not synced, and can be deleted at any
-time. If the cache cannot be used, all blocks are read from the storage. A verification must not use a cache, because it must
-read the real storage.
+Only objects under the given prefixes are cached, and they must be immutable. Encrypted objects stay encrypted in the
+cache. A block that fails its checksum is fetched again. The cache is limited in size, is not synced, and can be deleted
+at any time. If it is unusable, all blocks are read from the storage. Verification must bypass the cache so that it
+reads the actual stored data.
 """
 
 import contextlib
@@ -28,7 +28,7 @@ from backstay.runtime import file_status
 BLOCK_BYTES = 256 << 10
 LIMIT_BYTES = 1 << 30
 _FILE_BYTES = 4096
-"""The most that a file takes beyond its content."""
+"""The maximum disk overhead of one cache file."""
 _HASH = 32
 _AFTER_TIDYING = 0.8
 _READ_AT_ONCE = 16
@@ -36,14 +36,14 @@ _READ_AT_ONCE = 16
 
 @dataclass(slots=True)
 class CacheUsage:
-    """How many blocks were read from the cache, and how many from the store."""
+    """Counts of block cache hits and misses."""
 
     hits: int = 0
     misses: int = 0
 
 
 class CachingStore(ForwardingStore):
-    """`inner`, with a cache in `directory` for objects below `prefixes`."""
+    """A blob store wrapper that caches blocks of the objects under `prefixes` in `directory`."""
 
     def __init__(
         self,
@@ -78,11 +78,13 @@ class CachingStore(ForwardingStore):
                 left -= len(piece)
                 at += len(piece)
                 number += 1
-                if len(block) < self._block:  # the end of the object
+                if len(block) < self._block:  # A short block marks the end of the object.
                     return
 
     def _blocks(self, name: str, first: int, last: int) -> Iterator[bytes]:
-        """The blocks from `first` to `last`, or to the end of the object. Missing blocks in a row are fetched with one request."""
+        """Yield blocks `first` to `last`, stopping at the end of the object. Consecutive uncached blocks are fetched in
+        a single request.
+        """
         number = first
         while number <= last:
             kept = self._disk.read(self._key(name, number))
@@ -103,7 +105,7 @@ class CachingStore(ForwardingStore):
                     return
 
     def _fetched(self, name: str, first: int, last: int) -> Iterator[bytes]:
-        """Whole blocks; the last block of an object is shorter, or empty."""
+        """Fetch blocks `first` to `last` from the storage. An object's final block is short or empty."""
         held = bytearray()
         wanted = last - first + 1
         with closing(self._inner.get(name, offset=first * self._block, length=wanted * self._block)) as chunks:
@@ -121,9 +123,10 @@ class CachingStore(ForwardingStore):
 
 
 class ListingCacheStore(ForwardingStore):
-    """`inner`, whose small reads are repeated only if a listing shows that the object has another size or time.
+    """A blob store wrapper that caches small reads until a listing shows that the object's size or modification time
+    has changed.
 
-    Objects that were not listed through this store, and those below `uncached`, are always read.
+    Objects that were not listed through this wrapper, and objects under `uncached`, are always read from the storage.
     """
 
     def __init__(self, inner: BlobStore, directory: Path, *, uncached: tuple[str, ...] = ()) -> None:
@@ -154,7 +157,7 @@ class ListingCacheStore(ForwardingStore):
         yield content
 
     def unread(self, prefix: str, limit_bytes: int) -> int:
-        """How many objects below `prefix` would cost a request if `read_all` read them with this limit."""
+        """Count the objects under `prefix` for which `read_all` with `limit_bytes` would miss the cache."""
         return sum(not self._disk.has(self._key(blob, 0, limit_bytes + 1)) for blob in self.list(prefix))
 
     def _key(self, blob: Blob, offset: int, length: int | None) -> str:
@@ -163,7 +166,9 @@ class ListingCacheStore(ForwardingStore):
 
 
 class BlockFiles:
-    """The files of a cache. After an error of the disk, a block counts as missing. The `setting` chooses `directory`."""
+    """The on-disk files of a block cache. A disk error is treated as a cache miss. `setting` names the option that
+    controls `directory`, for use in warnings.
+    """
 
     def __init__(self, directory: Path, limit: int, setting: str) -> None:
         self._directory = directory
@@ -213,7 +218,9 @@ class BlockFiles:
             self._tidy(len(block) + _HASH)
 
     def _has_room(self, size: int) -> bool:
-        """Whether the cache may grow. After a refusal it no longer does."""
+        """Check whether there is enough disk space to add `size` bytes to the cache. After the first refusal, the cache
+        stops growing.
+        """
         if size > self._granted_bytes and not self._has_yielded:
             try:
                 grant_room(self._directory, size + STEP_BYTES, can_wait=True)
@@ -228,7 +235,7 @@ class BlockFiles:
         return not self._has_yielded
 
     def _tidy(self, added: int) -> None:
-        """Delete the blocks that were not read for the longest time, if the cache is too large."""
+        """Evict the least recently used blocks if the cache exceeds its size limit."""
         if self._size is not None and self._size + added <= self._limit:
             self._size += added
             return

@@ -1,4 +1,6 @@
-"""A read-only view of a store, in which some objects come from other stores. It shows a repository as a repair would leave it."""
+"""A read-only view of a blob store in which some objects are read from other stores. It is used to preview a repository
+as it would be after a repair.
+"""
 
 from collections.abc import Sequence
 
@@ -7,12 +9,12 @@ from backstay.blobs.wrappers.read_only import ReadOnlyStore
 
 
 class OverlayStore(ReadOnlyStore):
-    """`inner`, except for the objects in `sources`."""
+    """A read-only view of `inner` in which the objects listed in `sources` are read from other blob stores."""
 
     def __init__(self, inner: BlobStore) -> None:
         super().__init__(inner)
         self.sources: dict[str, BlobStore] = {}
-        """The store from which an object is read instead, by its name."""
+        """Maps object names to the blob store to read them from instead of `inner`."""
 
     def get(self, name: str, *, offset: int = 0, length: int | None = None) -> Chunks:
         return self.sources.get(name, self._inner).get(name, offset=offset, length=length)

@@ -1,10 +1,10 @@
-"""Reads many small objects ahead, several at a time, because each read from a remote storage takes a round trip.
+"""Prefetch many small objects concurrently, because each read from remote storage costs a round trip.
 
     for fetched in ahead((partial(read, name) for name in names), at_once=16):
-        use(fetched())      # in the order of the names; if reading has failed, this call raises the error
+        use(fetched())      # results are in order; a failed read raises its error here
 
-`Features.reads_at_once` has the best value of `at_once` for a store. With 1, nothing is read ahead and no thread is created. At
-most `2 * at_once` results are in memory.
+`Features.reads_at_once` gives the best value of `at_once` for a blob store. A value of 1 disables prefetching and does
+not create threads. At most `2 * at_once` results are held in memory.
 """
 
 from collections import deque
@@ -15,9 +15,9 @@ from backstay.errors.known_values import with_known_values
 
 
 def ahead[T](calls: Iterable[Callable[[], T]], at_once: int) -> Iterator[Callable[[], T]]:
-    """For each of `calls`, in their order, a function that returns the result of the call.
+    """Run `calls` concurrently and yield, in order, a function that returns each call's result.
 
-    If the caller stops early, the remaining calls are cancelled; those that have begun end in the background.
+    If the caller stops early, pending calls are cancelled and running calls finish in the background.
     """
     if at_once <= 1:
         yield from calls
@@ -34,5 +34,6 @@ def ahead[T](calls: Iterable[Callable[[], T]], at_once: int) -> Iterator[Callabl
     finally:
         for future in waiting:
             future.cancel()
-        # The garbage collector may run this in any thread, even in one that holds a lock that `Thread.join` needs.
+        # Do not wait, because the garbage collector may run this block in a thread that holds a lock needed by
+        # `Thread.join`.
         pool.shutdown(wait=False)

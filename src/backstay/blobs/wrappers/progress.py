@@ -1,4 +1,4 @@
-"""A blob store that reports how much is read from it, for progress."""
+"""A blob store wrapper that reports the number of bytes read, for progress display."""
 
 from collections.abc import Callable
 

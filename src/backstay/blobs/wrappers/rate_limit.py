@@ -1,4 +1,4 @@
-"""A blob store with a rate limit, so that a backup does not block the network of the cluster."""
+"""A blob store wrapper that limits bandwidth so that backups do not saturate the cluster's network."""
 
 import threading
 from collections.abc import Sequence
@@ -9,7 +9,9 @@ lazy from backstay.blobs.interface import CHUNK_BYTES, Blob, BlobStore, Chunks, 
 
 
 class Rate:
-    """A limit in bytes per second, shared by all threads. After a pause, the bytes of one second may be sent at once."""
+    """A thread-safe rate limiter in bytes per second. After an idle period, it allows a burst of up to one second's
+    worth of data.
+    """
 
     def __init__(self, bytes_per_second: float, clock: Clock) -> None:
         if bytes_per_second <= 0:
@@ -17,11 +19,11 @@ class Rate:
         self._bytes_per_second = bytes_per_second
         self._clock = clock
         self._lock = threading.Lock()
-        self._free_at = clock.monotonic() - 1.0  # the time from which further bytes may be sent
+        self._free_at = clock.monotonic() - 1.0  # the earliest time at which more bytes may be sent
 
     @property
     def bytes_of_a_second(self) -> int:
-        """How many bytes may be sent in a second, at least one."""
+        """The number of bytes allowed per second, with a minimum of one."""
         return max(1, int(self._bytes_per_second))
 
     def spend(self, size: int) -> None:
@@ -35,7 +37,7 @@ class Rate:
 
 
 class LimitedStore(ForwardingStore):
-    """`inner` with a limit for uploads and a limit for downloads. None means unlimited."""
+    """A blob store wrapper with separate upload and download rate limits. A limit of None means unlimited."""
 
     def __init__(self, inner: BlobStore, *, upload: Rate | None = None, download: Rate | None = None) -> None:
         super().__init__(inner)
@@ -44,7 +46,7 @@ class LimitedStore(ForwardingStore):
 
     def put(self, name: str, content: Content, *, create_only: bool = True) -> int:
         if self._upload is not None:
-            if isinstance(content, bytes) and len(content) <= CHUNK_BYTES:  # a small object is sent at once
+            if isinstance(content, bytes) and len(content) <= CHUNK_BYTES:  # Send a small object in one piece.
                 self._upload.spend(len(content))
             else:
                 content = observed(content, self._upload.spend)
@@ -58,7 +60,7 @@ class LimitedStore(ForwardingStore):
             if self._download is None:
                 yield chunk
                 continue
-            step = self._download.bytes_of_a_second  # so that a slow download shows progress
+            step = self._download.bytes_of_a_second  # Yield small pieces so that a slow download still shows progress.
             for start in range(0, len(chunk), step):
                 part = chunk[start : start + step]
                 self._download.spend(len(part))

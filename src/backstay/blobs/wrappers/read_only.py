@@ -1,6 +1,6 @@
-"""A read-only blob store, for dry runs and for commands that only read.
+"""A read-only blob store wrapper for dry runs and read-only commands.
 
-Code that gets this store cannot write by mistake, so it needs no special case for a dry run.
+Code that uses this wrapper cannot write by mistake, so it does not need a special case for dry runs.
 """
 
 from datetime import datetime
@@ -11,7 +11,7 @@ from backstay.blobs.wrappers.base import ForwardingStore
 
 
 class ReadOnlyStore(ForwardingStore):
-    """`inner` for reading. `put`, `delete` and `lock` raise `StorageReadOnly`."""
+    """A read-only view of a blob store. `put`, `delete` and `lock` raise `StorageReadOnly`."""
 
     def put(self, name: str, content: Content, *, create_only: bool = True) -> int:
         raise self._refusal(f"`{name}` was not written")

@@ -1,4 +1,6 @@
-"""A blob store that writes each request to the diagnostic log, and their number and total time at the end."""
+"""A blob store wrapper that writes each request to the diagnostic log, and logs the request count and total time when
+it is closed.
+"""
 
 import contextlib
 import logging
@@ -18,7 +20,7 @@ _ORDINARY_ANSWERS = (errors.BlobNotFound, errors.BlobExists, GeneratorExit)
 
 
 def with_request_log(store: BlobStore) -> BlobStore:
-    """`store` with its requests logged; `store` itself if no log is kept or shown."""
+    """Wrap `store` so that its requests are logged, or return it unchanged if logging is disabled."""
     if not _log.isEnabledFor(logging.INFO):
         return store
     return _LoggedStagingStore(store) if isinstance(store, StagingStore) else _LoggedStore(store)
@@ -41,7 +43,7 @@ class _LoggedStore(ForwardingStore):
             contextlib.closing(self._inner.get(name, offset=offset, length=length)) as chunks,
         ):
             for chunk in chunks:
-                with stopwatch.pause():  # a slow reader is not a slow storage
+                with stopwatch.pause():  # Do not count time spent in the consumer as storage latency.
                     yield chunk
 
     def stat(self, name: str) -> Blob:

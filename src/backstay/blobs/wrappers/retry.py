@@ -1,11 +1,11 @@
-"""A blob store that repeats failed calls. The clock and the random source are parameters.
+"""A blob store wrapper that retries calls after retryable errors, using exponential backoff with jitter.
 
-A call is repeated only after a retryable error. The pauses between the attempts are random and grow. After the last attempt, the
-store raises the last error, with the history of all attempts.
+After the final attempt, the last error is raised with the history of all attempts. The clock and random source are
+injected.
 
-Two calls are special. A `put` whose content can be read only once is not repeated. And an interrupted `put(create_only=True)` may
-have succeeded: if the name exists at the next attempt, the stored content is compared with the new content, and if both are equal,
-the call has succeeded. An interrupted `get` continues at the same offset.
+A `put` is not retried if its content can be read only once. An interrupted `put(create_only=True)` may have succeeded,
+so if the name exists on the next attempt, the call succeeds provided that the stored content matches. An interrupted
+`get` resumes at the offset it had reached.
 """
 
 import logging
@@ -27,9 +27,10 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class RetryPolicy:
-    """The number of attempts and the pauses.
+    """The retry limits and backoff settings.
 
-    The pause after attempt n is random: 50% to 100% of `min(first_pause_seconds * 2**(n-1), longest_pause_seconds)`.
+    The delay after attempt n is a random value between 50% and 100% of
+    `min(first_pause_seconds * 2**(n-1), longest_pause_seconds)`.
     """
 
     attempts: int = 5
@@ -45,7 +46,7 @@ class RetryPolicy:
 
 
 class Attempt(NamedTuple):
-    """One failed attempt: the error, and the seconds since the first attempt."""
+    """A failed attempt, with its error and the number of seconds since the first attempt."""
 
     seconds: float
     code: str
@@ -53,7 +54,7 @@ class Attempt(NamedTuple):
 
 
 def _final_error(last: errors.BackstayError, attempts: Sequence[Attempt]) -> errors.BackstayError:
-    """The last error of several attempts. Its details list all attempts, oldest first."""
+    """Build the error to raise after the final attempt. Its details list all attempts in order."""
     tried = f"gave up after {counted(len(attempts), 'attempt')} in {attempts[-1].seconds:.0f} s"
     others = dict.fromkeys(attempt.code for attempt in attempts[:-1] if attempt.code != last.kind.code)
     before = f"; earlier errors: {', '.join(others)}" if others else ""
@@ -63,7 +64,7 @@ def _final_error(last: errors.BackstayError, attempts: Sequence[Attempt]) -> err
 
 
 class _Trial:
-    """The attempts of one call."""
+    """Tracks the retry attempts of a single call."""
 
     def __init__(self, retry_policy: RetryPolicy, clock: Clock, source: random.Random) -> None:
         self._policy, self._clock, self._random = retry_policy, clock, source
@@ -72,11 +73,13 @@ class _Trial:
 
     @property
     def failed_before(self) -> bool:
-        """Whether there was a failed attempt."""
+        """Whether any attempt has failed so far."""
         return bool(self._attempts)
 
     def failed(self, error: errors.BackstayError) -> None:
-        """Wait before the next attempt. Raises `error` if it is not retryable, or after the last attempt."""
+        """Record a failure and wait before the next attempt. Raise `error` if it is not retryable or the retry limit
+        has been reached.
+        """
         if not error.kind.retryable:
             raise error
         elapsed = self._clock.monotonic() - self._begun
@@ -90,7 +93,9 @@ class _Trial:
 
 
 class RetryingStore(ForwardingStore):
-    """`inner` with retries. `random_source` varies the pauses, so that many clients do not retry at the same time."""
+    """A blob store wrapper that retries failed calls. `random_source` adds jitter so that clients do not all retry at
+    the same time.
+    """
 
     def __init__(
         self,
@@ -158,7 +163,9 @@ class RetryingStore(ForwardingStore):
                 trial.failed(error)
 
     def _ours(self, name: str, content: Content, error: errors.BackstayError) -> int:
-        """The size of `content` if the object `name` has the same content. Otherwise another writer created it: raises `error`."""
+        """Return the size of `content` if the existing object `name` is identical to it. Otherwise, another writer
+        created the object, so raise `error`.
+        """
         size = 0
         for there, wanted in zip_longest(self._even(self.get(name)), self._even(pieces(content))):
             if there != wanted:
@@ -168,7 +175,7 @@ class RetryingStore(ForwardingStore):
 
     @staticmethod
     def _even(stream: Iterator[bytes | bytearray | memoryview]) -> Iterator[bytes]:
-        """The same bytes in pieces of one size, so that two streams can be compared."""
+        """Split a stream into fixed-size chunks so that two streams can be compared."""
         waiting = bytearray()
         for piece in stream:
             waiting += piece

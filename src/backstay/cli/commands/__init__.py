@@ -1,1 +1,3 @@
-"""A module or package for each command, named as users type it. `cli/command_table.py` maps each command to its function."""
+"""The command implementations, with one module or package named after each command. `cli/command_table.py` maps
+commands to their functions.
+"""

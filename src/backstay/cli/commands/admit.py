@@ -85,7 +85,9 @@ def admit(call: RepositoryCall, *, root_key: tuple[Path, ...], writer: str, main
 
 
 def _label_in_all(call: RepositoryCall, copies: AllCopies, *, is_maintainer: bool) -> str:
-    """The name that this host has in some copy, or one that is free in all. Otherwise `revoke NAME` could hit two hosts."""
+    """Return the label that this host already has in a repository, or otherwise one that is unused in all of them. A
+    shared label could make `revoke NAME` revoke two hosts.
+    """
     usual = require_label((socket.gethostname() or "this host") + ("-maintainer" if is_maintainer else ""))
     taken: set[str] = set()
 

@@ -1,4 +1,4 @@
-"""`backstay archive`: store every change of a running etcd within seconds, so that any moment can be restored."""
+"""`backstay archive`: continuously archive the changes of a running etcd for point-in-time recovery."""
 
 import os
 import signal
@@ -137,7 +137,7 @@ def _keep_configured(
     scratch: Path | None,
     stopped: threading.Event,
 ) -> None:
-    """Archive the clusters of the configuration until the command is stopped. Raises `Usage` if no tier has an archive."""
+    """Archive the configured clusters until the command is stopped. Raise `Usage` if archiving is not enabled for any of them."""
     file = chosen_file(call.access.config)
     configuration = load(file)
     chosen = [named_cluster(configuration, cluster, file)] if cluster else list(configuration.clusters.values())
@@ -176,30 +176,32 @@ def _keep_configured(
 
 
 class _Reports:
-    """The reports of the command, while it runs and at its end."""
+    """Reports the archiver's progress and final status."""
 
     def __init__(self, call: RepositoryCall, cluster: str) -> None:
         self._call, self._cluster = call, cluster
         self._status: FollowerStatus | None = None
         self._reported = set[str]()
-        """The problems since the archive last worked. With several members, they alternate."""
+        """The problems reported since archiving last succeeded. A set is needed because errors from different members
+        can alternate.
+        """
         is_drawn = sys.stderr.isatty() and call.reporting.log_format is LogFormat.TEXT
         self._progress = call.reporting.watch() if is_drawn else SilentProgress()
 
     def first_backup(self, point: str) -> None:
-        """Report the backup with which the archive begins."""
+        """Report the initial backup that the change archive starts from."""
         self._call.reporting.note(
             f"took an initial backup as the starting point for the change archive of {self._cluster}: {point}"
         )
 
     def backup(self, point: str) -> None:
-        """Report a new backup, which was needed because the archive could not continue."""
+        """Report a backup that was taken because the change archive could not otherwise continue."""
         self._call.reporting.note(
             f"took a new backup so that the change archive of {self._cluster} can continue: {point}"
         )
 
     def status(self, status: FollowerStatus) -> None:
-        """Draw the status on a terminal. Report each new problem once, and its end."""
+        """Update the progress display. Report each new problem once, and report when it is resolved."""
         if resent := resent_text(self._status, status):
             self._call.reporting.warn(resent, code=errors.ObjectMissing.kind.code)
         self._status = status
@@ -223,7 +225,7 @@ class _Reports:
         self._progress.finish()
 
     def as_data(self) -> dict[str, Plain]:
-        """The last status for JSON and YAML. Scripts rely on the names of its fields."""
+        """Return the latest status for JSON and YAML output. Scripts depend on the field names."""
         found = self._status
         return {
             "cluster": self._cluster,
@@ -234,7 +236,7 @@ class _Reports:
         }
 
     def as_text(self) -> str:
-        """The last status for people."""
+        """Format the latest status as human-readable text."""
         found = self._status
         if found is None:
             return f"{self._cluster} was not archived"

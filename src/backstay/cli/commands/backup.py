@@ -1,4 +1,4 @@
-"""`backstay backup`: back up the running etcd to every copy now, or add any source to one repository."""
+"""`backstay backup`: back up the running etcd to all configured destinations, or back up any source to one repository."""
 
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -47,7 +47,7 @@ lazy from backstay.resolve.default_repository import configured_repositories
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _NewBackup:
-    """What each place has `stored`, and the `failures` of the others."""
+    """A newly taken backup, with the result for each destination that stored it and the error for each that failed."""
 
     cluster: str
     time: datetime
@@ -58,7 +58,7 @@ class _NewBackup:
 
     @property
     def backup(self) -> Backup:
-        """Its copies, those in repositories first."""
+        """The backup with all of its stored copies, listing repositories before plain destinations."""
         copies = (
             BackupCopy(
                 place=name,
@@ -76,7 +76,7 @@ class _NewBackup:
 
     @property
     def warnings(self) -> list[Finding]:
-        """Without the losses from before the last backup, which are no news."""
+        """The warnings to report, excluding history breaks that occurred before the previous backup and are already known."""
         return [
             finding
             for stored in self.stored.values()
@@ -197,7 +197,9 @@ def command(
 
 
 def _back_up_to_all(call: RepositoryCall, request: BackupRequest, tags: tuple[str, ...], why: str) -> int:
-    """The run of `run --now`, so that the schedule, the alerts, the metrics and the other hosts know of the backup."""
+    """Back up to all destinations using the same code as `run --now`, so that the schedule, alerts, metrics and other
+    hosts take the backup into account.
+    """
     options = RunOptions(
         cluster=request.cluster,
         connection=request.connection,
@@ -243,7 +245,9 @@ def _back_up_to_one(call: RepositoryCall, request: BackupRequest, tags: tuple[st
 
 
 def _with_repository(call: RepositoryCall) -> RepositoryCall:
-    """`call` for the repository that it names, or for the only one in backstay.toml. Raises `Usage`, also for plain files."""
+    """Return `call` bound to the specified repository, or to the only repository in backstay.toml. Raise `Usage` if
+    there is no single repository or the destination stores plain files.
+    """
     if call.location:
         return _call_for(call, call.name)
     names = [named.entry.name for named in configured_repositories(call.access.config, call.environment)]
@@ -266,7 +270,9 @@ def _call_for(call: RepositoryCall, name: str) -> RepositoryCall:
 
 
 def _finish(call: RepositoryCall, new: _NewBackup, why: str, public_tags: Sequence[str] = ()) -> int:
-    """Hold and tag the backup, and print it. A failure is only a warning, because the backup exists and must not be repeated."""
+    """Apply the requested hold and tags, print the result and return the exit status. Failures are only warnings,
+    because the backup already exists and must not be taken again.
+    """
     is_held, unlocked = _hold(call, new, why) if why else (False, [])
     are_tagged = [_tag(call, new, tag) for tag in public_tags]
     warnings = [*new.warnings, *unlocked]
@@ -285,10 +291,10 @@ def _finish(call: RepositoryCall, new: _NewBackup, why: str, public_tags: Sequen
 
 
 def _hold(call: RepositoryCall, new: _NewBackup, why: str) -> tuple[bool, list[Finding]]:
-    """Returns whether every copy is held, and the findings about locks."""
+    """Place the new backup on hold. Return whether this succeeded at every destination, and any object lock findings."""
     copies = call.all_copies(new.cluster)
     unlocked: list[Finding] = []
-    with suppress(errors.BackstayError):  # `failures` has it
+    with suppress(errors.BackstayError):  # The error is recorded in `copies.failures`.
         _, unlocked = copies.add_hold(new.backup, why, None)
     named = arguments(filter(None, (call.name, new.backup.first.id)))
     again = suggest(OWN, "backstay hold add {} --reason {}", named, why)
@@ -297,9 +303,9 @@ def _hold(call: RepositoryCall, new: _NewBackup, why: str) -> tuple[bool, list[F
 
 
 def _tag(call: RepositoryCall, new: _NewBackup, tag: str) -> bool:
-    """Returns whether every copy has the tag."""
+    """Tag the new backup and return whether this succeeded at every destination."""
     copies = call.all_copies(new.cluster)
-    with suppress(errors.BackstayError):  # `failures` has it
+    with suppress(errors.BackstayError):  # The error is recorded in `copies.failures`.
         copies.add_tag(new.backup, tag)
     again = suggest(OWN, "backstay tag {} {}", new.backup.first.id, tag)
     warn_of_failures(copies, call.reporting, "contains the backup, but the tag was not added", again=again)
@@ -307,7 +313,7 @@ def _tag(call: RepositoryCall, new: _NewBackup, tag: str) -> bool:
 
 
 def _show_plan_for_all(call: RepositoryCall, request: BackupRequest, cluster: Cluster) -> None:
-    """The details are those of the first repository."""
+    """Show the dry-run plan for all destinations, with details from the first repository."""
     places = list(cluster.places)
     first = next((name for name in places if name not in cluster.plain_copies), None)
     if first is None:
@@ -331,7 +337,9 @@ def _show_plan(call: RepositoryCall, backup: ManualBackup, places: Sequence[str]
 
 
 def _reason(hold: bool, reason: str, tags: tuple[str, ...]) -> str:
-    """The reason to protect the backup; empty without --hold. Raises `Usage`."""
+    """Return the reason to record for the hold, or an empty string if `--hold` was not given. Raise `Usage` if
+    `--reason` is invalid.
+    """
     if reason and not hold:
         raise errors.Usage(
             "--reason can only be used with --hold",
@@ -344,7 +352,9 @@ def _reason(hold: bool, reason: str, tags: tuple[str, ...]) -> str:
 
 
 def _as_data(new: _NewBackup) -> dict[str, Plain]:
-    """The new backup for JSON and YAML; keys are stable. All but `copies` and `failed` are about the first copy."""
+    """Describe the new backup for JSON and YAML output, using stable field names. All fields except `copies` and
+    `failed` refer to the first destination.
+    """
     first = new.backup.first
     stored = new.stored[first.place]
     return {

@@ -1,4 +1,4 @@
-"""`backstay check`: test a whole repository without a key."""
+"""`backstay check`: check the integrity of a whole repository without a private key."""
 
 import os
 

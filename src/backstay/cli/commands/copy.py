@@ -1,4 +1,4 @@
-"""`backstay copy`: copy a repository to another place, byte for byte."""
+"""`backstay copy`: copy a repository byte for byte to another location."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
@@ -96,7 +96,8 @@ def command(call: RepositoryCall, *, target: str, switch: bool) -> int:
         if move is not None:
             job = Switch(move, source, destination, target_access, call.reporting, progress)
             return _switch(call, move, job, source, target_access)
-        # This host records the copy before it writes the first object, so that an unfinished copy does not look like a rollback.
+        # Record the new replica in the host's state before writing the first object, so that an unfinished copy is not
+        # mistaken for a rollback.
         state = StateOfCopy(call.state(source).original, destination.location)
         report = copy_repository(
             source, destination, progress=progress, begin=lambda: state.pin(source.description.root)
@@ -112,12 +113,15 @@ def command(call: RepositoryCall, *, target: str, switch: bool) -> int:
 
 
 def _check_first_copy(call: RepositoryCall, source: Repository, location: str, destination: BlobStore) -> None:
-    """Raise `Usage` if `destination` is empty, and a cluster backs up to both it and a repository with the ID of `source`."""
+    """Raise `Usage` if `destination` is empty and copying would leave a cluster backing up to two repositories with the
+    same ID.
+    """
     configuration = call.access.find_configuration()
     target = call.access.storage_name(location)
     if configuration is None or not target or any(destination.list(object_names.TRUST)):
         return
-    # The source may be a replica or the former location of a configured repository.
+    # Also match by repository ID, because the source may be a replica or the former location of a configured
+    # repository.
     for name in (
         call.access.storage_name(call.location),
         *_names_with_id(source.id, configuration, call.access, target),
@@ -126,7 +130,9 @@ def _check_first_copy(call: RepositoryCall, source: Repository, location: str, d
 
 
 def _names_with_id(repository_id: str, configuration: Configuration, access: Access, target: str) -> Iterator[str]:
-    """Yield the reachable repositories with this ID that share a cluster with `target`."""
+    """Yield the names of the reachable repositories that have the ID `repository_id` and store backups of the same
+    cluster as `target`.
+    """
     entries = (entry for cluster in configuration.clusters_of(target) for entry in cluster.repositories)
     for entry in entries:
         with suppress(errors.BackstayError), opened_store(entry.location, access, read_only=True) as store:
@@ -135,14 +141,15 @@ def _names_with_id(repository_id: str, configuration: Configuration, access: Acc
 
 
 def _offer_switch(call: RepositoryCall, report: CopyReport, target: str) -> None:
-    """Only after the first copy: a job that updates a copy every night has no use for it."""
+    """Suggest `--switch` after the initial copy only, because the hint is of no use to a nightly job that updates a replica."""
     if call.access.named is not None and not report.plan.present:
         command = suggest(OWN, "backstay copy {} {} --switch", call.name, target)
         call.reporting.note(f"to make this the new location of {call.name} for future backups, run `{command}`")
 
 
 def _switch(call: RepositoryCall, move: Move, job: Switch, source: Repository, access: Access) -> int:
-    _lock(source, job.copy(), move.source, call.now())  # also before the switch, in case the command is killed
+    # Also apply the locks before switching, in case the command is killed.
+    _lock(source, job.copy(), move.source, call.now())
     report = job.commit()
     unlocked = _lock(source, report.copy, move.source, call.now())
     plain = _plain(report.copy.plan, changed=True) | {
@@ -205,7 +212,9 @@ def _switch_text(move: Move, report: SwitchReport, access: Access) -> str:
 
 
 def _lock(source: Repository, report: CopyReport, entry: Named | None, now: datetime) -> tuple[Finding, ...]:
-    """Lock the backups in the copy as in `source`, and as its `entry` in backstay.toml requires. Returns the failures."""
+    """Apply the source's object locks to the copied backups, plus any locks that `entry` in backstay.toml requires.
+    Return findings for any failures.
+    """
     unlocked = lock_copy(source, report.target, now)
     if entry is not None and entry.entry.lock:
         return tuple(unlocked or _lock_by_policy(report, entry, now))
@@ -213,7 +222,7 @@ def _lock(source: Repository, report: CopyReport, entry: Named | None, now: date
 
 
 def _warn_of_locks(call: RepositoryCall, unlocked: Sequence[Finding], entry: Named | None) -> bool:
-    """Warn about locks that could not be set, and return whether `entry` requires them."""
+    """Warn about object locks that could not be set, and return True if `entry` requires them."""
     for finding in unlocked:
         call.reporting.warn(
             f"the copied backups are not locked against deletion: {finding.evidence}", code=finding.code
@@ -237,7 +246,9 @@ def _warn_of_damage(call: RepositoryCall, report: CopyReport, target: str) -> No
 
 
 def _lock_by_policy(report: CopyReport, target: Named, now: datetime) -> tuple[Finding, ...]:
-    """Lock the backups in a copy that has `lock = true`, whether or not its source has locks."""
+    """Lock the copied backups according to the target's retention policy. This applies if the target sets
+    `lock = true`, even if the source has no locks.
+    """
     for name, cluster in target.configuration.clusters.items():
         if points := [point for point in report.catalogue.points if point.cluster == name]:
             policy = target.entry.retention(cluster.tier)

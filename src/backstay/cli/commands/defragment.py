@@ -1,4 +1,6 @@
-"""`backstay defragment`: defragment the members of a running cluster in a safe order, or the data directory of a stopped member."""
+"""`backstay defragment`: defragment a running cluster's members in a safe order, or defragment a stopped member's data
+directory.
+"""
 
 from functools import partial
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""`backstay demo`: back up a sample cluster, delete a namespace, bring it back, and open the console."""
+"""`backstay demo`: back up a sample cluster, delete and restore a namespace, and open the console."""
 
 import os
 import shutil
@@ -73,7 +73,7 @@ def _notify(cluster: SampleCluster) -> None:
 
 
 def _essence(line: str, output: str) -> str:
-    """A pipe gets details that a terminal would not show."""
+    """Return the essential part of a command's output. Captured output includes details that would not be shown in a terminal."""
     if line == BACK_UP:
         return output.splitlines()[0]
     paragraphs = output.split("\n\n")
@@ -81,10 +81,10 @@ def _essence(line: str, output: str) -> str:
 
 
 def _open_console(call: Call, cluster: SampleCluster) -> int:
-    """Run the console until the user ends it, and return its exit status."""
+    """Run the console until the user stops it, and return its exit status."""
     _print_message("\n  ".join([f"\nIn another terminal, change to {cluster.directory} and try:", *TO_TRY]))
     _print_message("\nView the deleted objects in your browser:")
-    # The browser needs the user's display and home directory.
+    # Pass on the user's environment, because the browser needs the display and home directory.
     desktop = {name: value for name, value in call.environment.items() if not name.startswith(FOREIGN)}
     words = [*command_of("backstay console"), "--page", cluster.page_of_deletion()]
     with subprocess.Popen(words, cwd=cluster.directory, env=desktop | cluster.environment) as console:

@@ -1,4 +1,6 @@
-"""`backstay doctor`: find out what is wrong with the etcd of this host, name one cause and one next step, and repair it."""
+"""The `backstay doctor` command, which diagnoses etcd on this host, reports the root cause and the next step, and
+optionally repairs the problem.
+"""
 
 import sys
 from dataclasses import replace
@@ -219,7 +221,8 @@ def command(
         with outliving_the_terminal(), call.progress() as progress:
             outcome = plan.carry_out(job.executor(facts, progress))
             facts, diagnosis = job.examine(progress)
-    if host.root == Path("/"):  # otherwise the user types the next command on another machine
+    # With any other host root, the user will run the suggested command on a different machine.
+    if host.root == Path("/"):
         diagnosis = replace(diagnosis, next_command=as_typed(diagnosis.next_command, environment))
     call.show(
         output.as_data(facts, checks, diagnosis, plan.repair if plan is not None else None, outcome)
@@ -241,7 +244,7 @@ def command(
 
 
 def selected(only: str, skip: str) -> tuple[Check, ...]:
-    """The checks that the flags select. Raises `Usage` for an unknown name."""
+    """Return the checks selected by --only and --skip. Raise `Usage` if --only contains an unknown check name."""
     wanted = _names_in(only)
     unwanted = _names_in(skip)
     if unknown := [name for name in wanted if name not in NAMES]:
@@ -252,7 +255,7 @@ def selected(only: str, skip: str) -> tuple[Check, ...]:
 
 
 def _skipped_codes(skip: str) -> tuple[str, ...]:
-    """The codes of findings in --skip. Raises `Usage` for a word that is neither a code nor a check."""
+    """Return the finding codes listed in --skip. Raise `Usage` if an entry is neither a finding code nor a check name."""
     codes = tuple(name for name in _names_in(skip) if name not in NAMES)
     if unknown := [code for code in codes if code not in catalogue()]:
         raise errors.Usage(

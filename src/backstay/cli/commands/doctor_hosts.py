@@ -1,4 +1,6 @@
-"""`backstay doctor --hosts`: one diagnosis of the cluster, with a row for each host; and one plan that repairs them all."""
+"""The `backstay doctor --hosts` command, which diagnoses the whole cluster, prints a row for each host and can repair
+the hosts under a single plan.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict
@@ -76,7 +78,7 @@ def examine_hosts(
     cause: str,
     identities: tuple[str, ...],
 ) -> int:
-    """Show the diagnosis, after the repairs if there are any. Returns the exit status."""
+    """Apply any requested repairs, print the cluster diagnosis and return the exit status."""
     refuse_other_options(
         ("--only", "--skip", "--user", "--password", "--data-dir", "--fix", "--cause", "--before-upgrade", "--identity")
     )
@@ -104,7 +106,9 @@ def examine_hosts(
 def confirm_and_repair(
     call: Call, hosts: Hosts, planned: list[HostRepair], request: RepairRequest, progress: Progress
 ) -> list[HostRepair]:
-    """Show the plan, and carry it out after one question. Returns the repairs, with their outcomes unless this is a dry run."""
+    """Print the repair plan, ask for confirmation once and apply the plan. Return the repairs, including their outcomes
+    unless this is a dry run.
+    """
     progress.finish()
     for repair in planned:
         steps = [f"  {number}. {step}" for number, step in enumerate(repair.steps, start=1)]
@@ -118,7 +122,7 @@ def confirm_and_repair(
 
 
 def show_diagnosis(call: Call, diagnosis: ClusterDiagnosis, repairs: Sequence[HostRepair] = (), **more: object) -> int:
-    """Returns the exit status. The JSON also has the fields in `more`."""
+    """Print the diagnosis and return the exit status. The fields in `more` are added to the JSON output."""
     data = {
         **more,
         "cause": diagnosis.cause,
@@ -193,13 +197,16 @@ def _details(row: HostDiagnosis) -> str:
 
 
 def _problem(row: HostDiagnosis, diagnosis: ClusterDiagnosis) -> str:
-    """Return the problem of this host itself. During an outage, unrelated warnings would distract from its cause."""
+    """Return the PROBLEM column for a host. During an outage, unrelated warnings are omitted so that they do not
+    distract from the root cause.
+    """
     is_about_another_member = row.cause == quorum.slow.cause and row.seen is not None and row.seen.serves
     if row.cause != NONE and not is_about_another_member:
         return row.cause
     if diagnosis.cause != NONE:
         return NONE
-    left_out = {kind.code for kind in stalls.KINDS.values()}  # a stall of this host would be its cause
+    # Skip stall warnings, because a stall on this host would already have been reported as its root cause.
+    left_out = {kind.code for kind in stalls.KINDS.values()}
     warning = main_warning(finding for finding in row.findings if finding.code not in left_out)
     return warning.code if warning is not None else NONE
 

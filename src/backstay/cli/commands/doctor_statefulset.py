@@ -1,4 +1,6 @@
-"""`backstay doctor --statefulset`: one diagnosis with a row for each pod, and the repair of a full quota."""
+"""The `backstay doctor --statefulset` command, which diagnoses etcd in a StatefulSet, prints a row for each pod and can
+repair an exceeded storage quota.
+"""
 
 from collections.abc import Sequence
 from contextlib import ExitStack
@@ -29,7 +31,7 @@ def examine_statefulset(
     skipped: tuple[str, ...],
     fix: bool,
 ) -> int:
-    """Show the diagnosis, and return the exit status."""
+    """Diagnose the StatefulSet, print the result and return the exit status."""
     refuse_other_options((*OPTIONS, "--only", "--skip", "--user", "--password", "--fix"), "--statefulset")
     if set(checks).isdisjoint(CHECKS):
         known = ", ".join(check.name for check in CHECKS)
@@ -46,7 +48,8 @@ def examine_statefulset(
         if fix and not call.dry_run:
             lock_hosts(hosts, administrator_of(call))
         diagnosis = diagnose_statefulset(volumes, names, login, skipped, call.now().timestamp())
-        if fix and diagnosis.cause == quota.exceeded.cause:  # the other repairs change files of a machine
+        # Only the quota repair applies to pods, because the other repairs modify files on a host.
+        if fix and diagnosis.cause == quota.exceeded.cause:
             request = RepairRequest(checks=tuple(check.name for check in CHECKS), login=login, is_unattended=True)
             planned = plan_repairs(hosts, list(hosts.connected)[:1], request)
             repairs = confirm_and_repair(call, hosts, planned, request, progress)

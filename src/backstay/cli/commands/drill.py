@@ -1,4 +1,4 @@
-"""`backstay drill`: rehearse the restore of a backup on a real etcd, and report the time of each phase."""
+"""The `backstay drill` command, which test-restores a backup into a real etcd and reports the duration of each phase."""
 
 import functools
 import os
@@ -177,10 +177,11 @@ def _drill_repository(
     scratch: Path,
     progress: Progress,
 ) -> tuple[DrillReport, str, tuple[Finding, ...]]:
-    """Verify a backup, drill it, and store the signed result. Returns also the backup in words, and its assessment.
+    """Verify a backup, run a restore test on it and store the signed result. Return the report, a description of the
+    backup and the warnings from its health assessment.
 
-    If the verification fails, the report says so, and there is no drill. Raises `KeyUnavailable` if no identity opens the backup:
-    such a backup may be valid, so it gets no report.
+    If verification fails, the restore test is skipped and the report records the failure. If no private key can decrypt
+    the backup, raise `KeyUnavailable` instead of reporting a failure, because the backup may be valid.
     """
     reports: list[DrillReport] = []
 
@@ -192,7 +193,7 @@ def _drill_repository(
     began, begun = clock.now(), clock.monotonic()
     with opened_repository(location, access, reporting) as repository:
         catalogue = read_catalogue(repository)
-        if not catalogue.is_named(point):  # a damaged manifest hides newer backups, so `restore` refuses too
+        if not catalogue.is_named(point):  # A corrupt manifest can hide newer backups, so fail here as `restore` does.
             catalogue.require_intact()
         chosen = choose_point(repository, catalogue.of_cluster(cluster), point or "latest")
         verified = verify(
@@ -217,7 +218,9 @@ def _drill_repository(
 
 
 def as_text(report: DrillReport, what: str, *, in_full: bool) -> str:
-    """The report about `what`, which ends with the verdict. `in_full` adds phases, comparisons, resources and the server."""
+    """Format the drill report for the backup described by `what`, ending with the overall result. `in_full` adds the
+    phases, comparisons, resource counts and server details.
+    """
     what = report.source if in_full else what
     differing = ", ".join(comparison.what for comparison in report.comparisons if not comparison.agrees)
     why = "etcd was not queried for the data" if report.server else "etcd was not started"

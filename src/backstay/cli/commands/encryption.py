@@ -1,4 +1,4 @@
-"""`backstay encryption new-key`: makes the key file of an encrypted store, or puts a new key into it."""
+"""The `backstay encryption new-key` command, which creates the embedded server's encryption key file or adds a new key to it."""
 
 import os
 from dataclasses import dataclass
@@ -21,7 +21,9 @@ _MODE = 0o600
 
 @dataclass(frozen=True, slots=True)
 class NewKey:
-    """The result for JSON and YAML: the file, the name of its new key, and the names of the older keys that stay in it."""
+    """The result of `encryption new-key` for JSON and YAML output: the key file, the name of the new key and the names
+    of the older keys that were kept.
+    """
 
     written: bool
     file: Path
@@ -64,7 +66,7 @@ def new_key(call: Call, *, file: Path) -> None:
 
 
 def _replace(file: Path, content: bytes) -> None:
-    """Replace the content of `file` in one step, so that the old keys cannot be lost."""
+    """Replace the contents of `file` atomically so that the old keys cannot be lost."""
     with durable_file(LocalDisk(), file, mode=_MODE, replaces=True) as new:
         if not new.keeps_access:
             raise errors.TargetUnwritable(

@@ -1,4 +1,6 @@
-"""`backstay estimate`: the storage, the cost and the restore time of a schedule, measured on two snapshots."""
+"""The `backstay estimate` command, which uses two snapshots to estimate the storage size, cost and restore time of a
+backup schedule.
+"""
 
 import os
 from dataclasses import replace
@@ -22,7 +24,9 @@ from backstay.snapshot.opened import Unpacking, open_store
 from backstay.text.values import size_text
 
 LIST_PRICE = 0.023
-"""US dollars per month for 10^9 bytes: the list price of Amazon S3 Standard, us-east-1, first 50 TB."""
+"""The default storage price in US dollars per GB (10^9 bytes) per month. This is the list price of Amazon S3 Standard
+in us-east-1 for the first 50 TB.
+"""
 
 
 @own_command(
@@ -79,9 +83,10 @@ def command(
 
 
 class Schedule:
-    """One schedule with its estimate.
+    """A backup schedule with its estimated storage size and restore time.
 
-    The sizes were measured on two snapshots, and `apart` is the time between them. The estimate scales the sizes to `every`.
+    The sizes are measured on two snapshots and then scaled from the time between the snapshots (`apart`) to the backup
+    interval (`every`).
     """
 
     def __init__(self, name: str, every: timedelta, keep: timedelta, measured: Measured, apart: timedelta) -> None:

@@ -1,4 +1,4 @@
-"""`backstay get`: show one key of a snapshot, a directory, a running etcd or a backup."""
+"""The `backstay get` command, which prints a single key from a snapshot, data directory, running etcd or backup."""
 
 import base64
 import sys
@@ -27,7 +27,7 @@ lazy from backstay.cli.output.tables import pairs, printable
 
 
 class ValueForm(Enum):
-    """How the value is written."""
+    """The output encoding of a value."""
 
     TEXT = "text"
     HEX = "hex"
@@ -152,7 +152,7 @@ def _print(call: Call, item: KeyValue, form: ValueForm, *, is_redacted: bool) ->
 
 
 def _print_history(call: Call, past: Sequence[Record], form: ValueForm, *, show_secrets: bool) -> None:
-    """Print every version of a key. A deletion has only a revision."""
+    """Print every version of a key. For a deletion, only the revision is shown."""
     rows: list[dict[str, Plain]] = []
     for (main, _, is_deletion), item in past:
         fields: dict[str, Plain] = {"revision": main, "version": 0 if is_deletion else item.version}

@@ -1,4 +1,4 @@
-"""`backstay hashkv`: the hash of all keys at a revision, printed as etcd's tools print it."""
+"""The `backstay hashkv` command, which prints the hash of all keys at a revision in the same format as etcd's tools."""
 
 import re
 from pathlib import Path
@@ -70,7 +70,7 @@ def hashkv(
 
 
 def _hashkv_text(answer: HashKV, output: EtcdFormat) -> str:
-    """`answer` in one of etcdutl's formats."""
+    """Format a HashKV result in one of etcdutl's output formats."""
     values: list[Any] = [answer.hash, answer.revision, answer.compact_revision]
     named = dict(zip(("hash", "hashRevision", "compactRevision"), values, strict=True))
     if output is EtcdFormat.JSON:

@@ -1,4 +1,4 @@
-"""`backstay hold`: protect backups from deletion, list the protections, and end them."""
+"""The `backstay hold` commands, which add, list and remove the retention holds that protect backups from deletion."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -44,7 +44,7 @@ lazy from backstay.jobs.status.configured import configured_statuses
 
 
 def _hold_plain(hold: Hold, now: datetime) -> dict[str, Plain]:
-    """A protection for JSON and YAML."""
+    """Convert a retention hold to plain data for JSON and YAML output."""
     released = hold.release
     return {
         "id": hold.id,
@@ -61,7 +61,7 @@ def _hold_plain(hold: Hold, now: datetime) -> dict[str, Plain]:
 
 
 def _state_text(hold: Hold, now: datetime) -> str:
-    """The state of a protection in a few words."""
+    """Return a short description of a retention hold's status."""
     if hold.release is not None:
         return f"released {time_plain(hold.release.time)}"
     if hold.until is None:
@@ -70,7 +70,7 @@ def _state_text(hold: Hold, now: datetime) -> str:
 
 
 def _parse_until(text: str, now: datetime) -> datetime:
-    """The time in `text`, in UTC; for a date, the end of that day. Raises `Usage` if the time is not after `now`."""
+    """Parse the --until value as a UTC time. A date means the end of that day. Raise `Usage` if the time is not in the future."""
     time = given_time(text, "--until", is_end=True)
     if time <= now:
         raise errors.Usage(
@@ -182,7 +182,9 @@ def list_holds(call: RepositoryCall, *, ended: bool) -> None:
 def _read_holds(
     copies: AllCopies, is_wanted: Callable[[Hold], bool], *, with_backups: bool = True
 ) -> tuple[list[Backup], list[SharedHold]]:
-    """The backups and the wanted holds. Unlike `AllCopies.backups`, this works while a list of backups is damaged."""
+    """Return the backups and the holds that match `is_wanted`. Unlike `AllCopies.backups`, this works even if a backup
+    listing is corrupt.
+    """
     read = copies.read(lambda place: (place.copies() if with_backups else [], place.holds()))
     backups = copies.match(listed for listed, _ in read.values())
     return backups, match_holds({name: list(filter(is_wanted, holds)) for name, (_, holds) in read.items()}, backups)
@@ -281,7 +283,9 @@ def _accept_loss(call: RepositoryCall, cluster: str, at: datetime | None, reason
 
 
 def _read_statuses(call: RepositoryCall, cluster: str) -> tuple[list[ClusterStatus], Access]:
-    """The clusters of REPO or of backstay.toml, each with all its repositories, and the access to these."""
+    """Return the status of each cluster in REPO or backstay.toml across all of its repositories, along with the
+    settings for accessing those repositories.
+    """
     named = with_entry_of(call.location, call.access).named if call.location else None
     if call.location and named is None:
         return repository_statuses(call.location, cluster, call.access, call.reporting), call.access
@@ -322,7 +326,9 @@ def _remove_named(call: RepositoryCall, word: str, reason: str) -> int:
 
 
 def _holds_of(backups: Sequence[Backup], holds: Sequence[SharedHold], word: str) -> list[SharedHold]:
-    """The hold that a person has put on one of `backups`. Raises `Usage` for several, because one may be somebody else's."""
+    """Return the manually added holds on `backups`. Raise `Usage` if several different holds match, because one of them
+    may belong to another operator.
+    """
     by_hand = (hold for hold in holds if hold.first.break_kind is None)
     found = [hold for hold in by_hand if any(map(hold.protects, backups))]
     if len({(hold.first.points, hold.first.reason) for hold in found}) > 1:
@@ -362,7 +368,9 @@ def _end_holds(
 
 
 def _release_backup(call: RepositoryCall, copies: AllCopies, backup: Backup, reason: str) -> None:
-    """Let a backup expire with which no later one was compared. Raises `Usage` for any other backup."""
+    """Allow a backup to expire even though it has not been compared with a later backup. Raise `Usage` if the backup is
+    being kept for any other reason.
+    """
     refusals = copies.run_on([backup], lambda place, own: _why_not_released(place, own[0], call.now()))
     waiting = only_copies([backup], lambda copy: copy.place in refusals and refusals[copy.place] is None)
     if not waiting:

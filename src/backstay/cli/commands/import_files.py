@@ -1,4 +1,4 @@
-"""`backstay import`: import a folder of dated backups into a repository."""
+"""The `backstay import` command, which imports a directory of timestamped backup files into a repository."""
 
 import os
 from contextlib import ExitStack
@@ -153,7 +153,11 @@ def command(
 
 
 def _usual_cluster(call: RepositoryCall, repository: Repository) -> str:
-    """The cluster of backstay.toml. But earlier releases imported as `etcd`, and a repeated import must find those backups."""
+    """Return the default cluster name for an import, which is normally the name in backstay.toml.
+
+    Earlier releases imported backups under the name `etcd`. If the repository contains such backups, use that name so
+    that a repeated import recognises them.
+    """
     configured = configured_cluster(call.access.named, "")
     if configured is None or any(point.cluster == USUAL_CLUSTER for point in read_catalogue(repository).points):
         return USUAL_CLUSTER
@@ -161,7 +165,7 @@ def _usual_cluster(call: RepositoryCall, repository: Repository) -> str:
 
 
 def _report_other_files(report: ImportReport, reporting: Reporting) -> None:
-    """List the files that are not backups, except those that usually accompany a backup."""
+    """Report the files that were skipped because they are not backups, except for files that commonly accompany a backup."""
     others = [candidate for candidate in report.beside if candidate.why or not report.files]
     if others:
         named = ", ".join(
@@ -175,7 +179,9 @@ def _report_other_files(report: ImportReport, reporting: Reporting) -> None:
 
 
 def _report_expiring(report: ImportReport, cluster: str, call: RepositoryCall) -> None:
-    """People delete the files after an import, and expect the repository to keep them."""
+    """Report how many imported backups the retention policy will delete within a week, because users often delete the
+    original files after an import.
+    """
     if (configured := configured_policy(with_entry_of(call.location, call.access), cluster)) is None:
         return
     times = [file.time for file in report.files if file.fate is not Fate.REFUSED]
@@ -189,7 +195,7 @@ def _report_expiring(report: ImportReport, cluster: str, call: RepositoryCall) -
 
 
 def zone_of(name: str) -> tzinfo:
-    """The time zone that is called `name`. Raises `Usage`."""
+    """Return the time zone with the given name. Raise `Usage` if the name is invalid."""
     try:
         return read_zone(name)
     except ValueError as problem:
@@ -241,7 +247,7 @@ def _text(report: ImportReport) -> str:
 
 
 def _name(file: ImportFile) -> str:
-    """The name of the file. If the time of the backup comes from the name of the folder, the folder is included."""
+    """Return the file name, prefixed with its directory if the backup's timestamp was taken from the directory name."""
     return f"{file.path.parent.name}/{file.path.name}" if file.time_source is TimeSource.FOLDER else file.path.name
 
 

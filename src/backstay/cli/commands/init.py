@@ -1,4 +1,4 @@
-"""`backstay init`: create a repository and its keys."""
+"""The `backstay init` command, which creates a repository and its keys."""
 
 import os
 import socket
@@ -112,7 +112,7 @@ def command(
 
     For scheduled backups, use `backstay config init`, which also creates the repositories, or `backstay config add`.
     """
-    parse_location(call.location)  # report an invalid location before any other error
+    parse_location(call.location)  # Report an invalid location before any other error.
     if plaintext and (recipient or offline_recipient or new_identity or call.access.passphrase):
         raise errors.Usage(
             "--plaintext cannot be combined with --recipient, --offline-recipient, --new-identity or --passphrase",
@@ -151,14 +151,17 @@ def command(
         return
 
     def keep(made: Founded, kit: str) -> None:
-        """Save or print the keys before the repository is created, because nobody can use a repository without its keys."""
+        """Save or print the keys. This happens before the repository is created, because a repository is unusable
+        without its keys.
+        """
         disk = LocalDisk()
         if own is not None and new_identity is not None:
             write_durable(disk, new_identity, identity_text(made, own))
         if recovery_kit is not None:
             write_durable(disk, recovery_kit, kit.encode())
         else:
-            _print_made(made, call, kit if root_key is None else "")  # the user already has a kit that was given
+            # A kit passed with --root-key is not printed because the user already has it.
+            _print_made(made, call, kit if root_key is None else "")
         remember_key_files(filter(None, (new_identity, recovery_kit)), made, call.access)
 
     try:
@@ -195,7 +198,9 @@ def _check_key_files(files: Mapping[str, Path | None]) -> None:
 def _with_existing_keys(
     options: InitOptions, call: RepositoryCall, root_key: Path | None, *, has_label: bool
 ) -> InitOptions:
-    """Add the key that backstay.toml names for this repository. If no recipient is given, also use --identity, or else inherit."""
+    """Add the key configured for this repository in backstay.toml as a recipient. If no recipient was specified, also
+    use the keys from --identity, or fall back to the keys of the existing setup.
+    """
     named = call.access.named
     has_recipients = bool(options.recipients or options.passphrase)
     files = [] if has_recipients else [Path(name) for name in call.access.identity_files]
@@ -217,7 +222,7 @@ def _with_existing_keys(
 def _with_keys_of_setup(
     options: InitOptions, call: RepositoryCall, root_key: Path | None, *, has_label: bool
 ) -> InitOptions:
-    """Take over the keys of the cluster's other repositories, or of the repository that used to be at this location."""
+    """Reuse the keys of the cluster's other repositories, or of the repository that previously existed at this location."""
     if (named := call.access.named) is None:
         return options
     clusters = named.configuration.clusters_of(named.entry.name)
@@ -232,7 +237,9 @@ def _with_keys_of_setup(
 
 
 def _print_made(made: Founded, call: RepositoryCall, kit: str = "") -> None:
-    """Print a summary of the new repository, and `kit` unless it is empty. Raises `OSError` if printing fails."""
+    """Print a summary of the new repository, followed by the recovery kit if `kit` is not empty. Raise `OSError` if
+    printing fails.
+    """
     data = as_data(made)
     if kit:
         data["recovery_kit"] = kit
@@ -243,7 +250,7 @@ def _print_made(made: Founded, call: RepositoryCall, kit: str = "") -> None:
 
 
 def as_data(made: Founded) -> dict[str, Plain]:
-    """The new repository for JSON and YAML, without secrets."""
+    """Describe the new repository for JSON and YAML output, without any secrets."""
     repository = made.repository
     return {
         "repository": repository.id,
@@ -280,7 +287,7 @@ def _as_text(made: Founded, location: str, state: str) -> str:
 
 
 def labelled_recipients(texts: tuple[str, ...]) -> list[tuple[str, str]]:
-    """The label and the key of each value of --recipient."""
+    """Parse the --recipient values into (label, public key) pairs."""
     return [_labelled(text, f"recipient-{number}") for number, text in enumerate(texts, 1)]
 
 

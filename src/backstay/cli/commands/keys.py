@@ -1,4 +1,4 @@
-"""`backstay keys`: list the keys of a snapshot, a directory, a running etcd or a backup."""
+"""The `backstay keys` command, which lists the keys in a snapshot, data directory, running etcd or backup."""
 
 import base64
 import heapq
@@ -131,13 +131,13 @@ def keys(
 
 
 def report_no_keys(source: Source, selection: str, at: Revision, reporting: Reporting) -> None:
-    """If no key matches `selection`, report how the keys of the source begin."""
+    """Report that no keys match `selection`, and list the key prefixes that exist in the source."""
     if selection and (there := beginnings(source.keys(Selection(), at))):
         reporting.note(printable(f"no keys match `{selection}`; existing keys by prefix: {there}"))
 
 
 def _print_table(entries: Iterable[_Listed], *, sizes: bool, values: bool) -> None:
-    """Print the rows in blocks, until the reader, such as `head`, closes the pipe."""
+    """Print the table in chunks so that output stops early if a consumer such as `head` closes the pipe."""
     header = ("MOD", "VERSION", *(("BYTES",) if sizes else ()), "KEY", *(("VALUE",) if values else ()))
     aligns = tuple(Align.LEFT if name in ("KEY", "VALUE") else Align.RIGHT for name in header)
     iterator = iter(entries)
@@ -157,7 +157,7 @@ def _row(entry: _Listed, *, sizes: bool, values: bool) -> tuple[object, ...]:
 
 
 def _shortened(entry: _Listed) -> str:
-    """The beginning of a value on one line."""
+    """Return the start of the value as a single line."""
     if not isinstance(entry, KeyValue):
         return ""
     text = "(hidden)" if is_secret(entry) else entry.value[:_SHOWN_BYTES].decode("utf-8", "backslashreplace")
@@ -190,9 +190,10 @@ _KIND = b"Secret"
 
 
 def is_secret(item: KeyValue) -> bool:
-    """Whether `item` is a Secret, for any prefix of the API server (`/registry`, `/clusters/shop`).
+    """Check whether `item` is a Kubernetes Secret, regardless of the API server's etcd prefix (such as `/registry` or
+    `/clusters/shop`).
 
-    Checks its key, `.../secrets/NAMESPACE/NAME`, and the kind in its value.
+    A Secret is recognised by its key (`.../secrets/NAMESPACE/NAME`) or by the kind stored in its value.
     """
     if _BELOW_SECRETS.search(item.key) is not None:
         return True

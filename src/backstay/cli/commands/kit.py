@@ -1,4 +1,4 @@
-"""`backstay kit`: list what a restore of a cluster would lack, so that you can add it before you need the restore."""
+"""The `backstay kit` command, which reports anything that is missing for a cluster restore so that it can be added in advance."""
 
 from datetime import timedelta
 
@@ -78,14 +78,16 @@ def command(call: RepositoryCall, *, at: str, cluster: str, proven_within: int) 
 
 
 def _promise(access: Access, cluster: str) -> Promise | None:
-    """What backstay.toml promises for the cluster; None if REPO or the cluster is not in this file."""
+    """Return the backup objectives that backstay.toml configures for the cluster, or None if REPO or the cluster is not
+    defined there.
+    """
     if access.named is None:
         return None
     found = access.named.configuration.clusters.get(cluster)
     try:
         return None if found is None else promise_of(found)
     except errors.BackstayError:
-        return None  # `config check` reports an invalid location
+        return None  # An invalid location is reported by `config check`.
 
 
 def _as_data(kit: Kit, promise: Promise | None, findings: tuple[Finding, ...]) -> dict[str, Plain]:

@@ -1,4 +1,6 @@
-"""`backstay list`: the backups and their copies, and the times that the archive covers."""
+"""The `backstay list` command, which lists backups, the repositories that contain them and the periods covered by the
+change archive.
+"""
 
 import sys
 from collections.abc import Mapping, Sequence
@@ -46,13 +48,13 @@ lazy from backstay.resolve.folders import is_folder
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Listing:
-    """What `list` has read in one place. `size` is None if nothing shows it."""
+    """The data that `list` read from one backup destination. `size` is None if the output does not need it."""
 
     copies: Sequence[BackupCopy]
     size: int | None
     spans: Sequence[ArchivedSpan] = ()
     staying: Mapping[str, str] = field(default_factory=dict)
-    """Why a backup cannot expire, by its id."""
+    """The reasons why backups cannot expire, keyed by backup ID."""
     odd_marks: str = ""
     damage: Sequence[errors.BackstayError] = ()
     is_unchecked: bool = False
@@ -100,7 +102,8 @@ def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: 
     listings = copies.read(partial(_read, call, copies, cluster, state), accepts_remains=True)
     backups = in_state(copies.match(listing.copies for listing in listings.values()), state)
     first = copies.names[0]
-    rows = [] if call.output is Format.TABLE else _as_data(backups, listings, first)  # slow for thousands of backups
+    # Skip building the structured output for tables, because it is slow with thousands of backups.
+    rows = [] if call.output is Format.TABLE else _as_data(backups, listings, first)
     nothing = "No backups are marked for deletion." if expired else "No backups yet."
     show_of_first(call, copies, rows, lambda: _as_text(backups, listings, len(copies.names) > 1) or nothing)
     if backups and not call.location and call.output is Format.TABLE and not _is_terminal(call):
@@ -118,7 +121,8 @@ def _read(call: RepositoryCall, copies: AllCopies, cluster: str, state: State, p
         return listing
     repository = place.repository
     catalogue = place.catalogue
-    if place.name == copies.names[0]:  # the other places would say the same
+    # Check only the first repository, because the others would repeat the same warnings.
+    if place.name == copies.names[0]:
         points = _points(place, cluster, state)
         warn_of_breaks(repository, copies.access_to(place.name), cluster, call.reporting)
         warn_of_shared_names(repository, points, call.reporting)
@@ -135,7 +139,9 @@ def _read(call: RepositoryCall, copies: AllCopies, cluster: str, state: State, p
 
 
 def _keeps_changes(copies: AllCopies, name: str, points: Sequence[Manifest]) -> bool:
-    """Whether a timer keeps the archive. Only --archive lists that one, because each run has added a file to read."""
+    """Check whether the change archive is written by the scheduled timer. Such an archive is listed only with
+    --archive, because every scheduled run adds a file that must be read.
+    """
     clusters = [copies.configured_cluster(name, cluster) for cluster in {point.cluster for point in points}]
     return all(cluster is not None and cluster.tier.changes is not None for cluster in clusters)
 
@@ -180,7 +186,9 @@ def _report_problems(
 
 
 def _as_data(backups: Sequence[Backup], listings: Mapping[str, _Listing], first: str) -> list[Plain]:
-    """Only the backups of the `first` place, because scripts take each id for one of that place."""
+    """Return the backups for JSON and YAML output. Only the `first` destination is included, because scripts assume
+    that every ID belongs to it.
+    """
     return [
         {
             **copy_plain(backup.first),
@@ -229,12 +237,14 @@ def _row(backup: Backup, *, seconds: bool, with_copies: bool) -> dict[str | Cell
 
 
 def _checked(backup: Backup) -> Cell:
-    """The best check of any copy, unless a copy has failed one."""
+    """Return the VERIFIED cell for a backup: the highest verification level in any repository, unless verification
+    failed in one of them.
+    """
     failed = [copy.place for copy in backup.copies if copy.has_failed]
     results = filter(None, (copy.verified for copy in backup.copies))
     cell = verified_cell(max(results, key=lambda result: rank(result[1].level), default=None), has_failed=bool(failed))
     if backup.first.manifest is None and not failed:
-        return Cell("saved", "when saved")  # a plain file has no record of later checks
+        return Cell("saved", "when saved")  # Later verifications are not recorded for plain snapshot files.
     return cell._replace(short=f"FAILED in {', '.join(failed)}") if 0 < len(failed) < len(backup.copies) else cell
 
 
@@ -249,8 +259,7 @@ def _summary(backups: Sequence[Backup], listings: Mapping[str, _Listing]) -> lis
 
 
 # --- the archive ---
-#
-# Shows the times that the archive covers, and the gaps between them, for `backstay list`.
+# Lists the periods covered by the change archive and the gaps between them.
 
 
 def _show_archive(call: RepositoryCall, copies: AllCopies, cluster: str, state: State) -> None:
@@ -267,7 +276,9 @@ def _show_archive(call: RepositoryCall, copies: AllCopies, cluster: str, state: 
 def spans_of(
     repository: Repository, points: Sequence[Manifest], reporting: Reporting, *, needs_key: bool = False
 ) -> Sequence[ArchivedSpan]:
-    """The times that the archive covers. Warns of damage. With `needs_key`, raises `KeyUnavailable` if nothing is readable."""
+    """Return the periods covered by the change archive, and warn about any corruption. With `needs_key`, raise
+    `KeyUnavailable` if none of the archive can be decrypted.
+    """
     timeline = Timeline(repository, points)
     found = archived_spans(timeline)
     for problem in timeline.damage:

@@ -1,4 +1,4 @@
-"""`backstay maintainers`: choose which hosts may delete old backups."""
+"""The `backstay maintainers` command, which sets the hosts that are allowed to delete old backups."""
 
 import os
 from collections.abc import Sequence
@@ -34,7 +34,8 @@ from backstay.resolve.repositories import remember_trust
     metavar="FILE",
     help="A file containing the recovery kit or just its root key.",
 )
-@click.option("--hosts-upgraded", cls=SwitchOption, hidden=True, expose_value=False)  # accepted, but has no effect
+# This option is accepted but has no effect.
+@click.option("--hosts-upgraded", cls=SwitchOption, hidden=True, expose_value=False)
 @click.argument("writers", metavar="[WRITER]...", nargs=-1)
 def maintainers(call: RepositoryCall, *, writers: tuple[str, ...], root_key: Path | None) -> None:
     """Set the maintenance hosts for REPO, which are allowed to delete old backups and run `hold remove`. Each WRITER is the name or
@@ -74,7 +75,7 @@ def maintainers(call: RepositoryCall, *, writers: tuple[str, ...], root_key: Pat
 
 
 def _keys(repository: Repository, trusted: Sequence[TrustedWriter], wanted: Sequence[str]) -> set[str]:
-    """The keys of the named writers. Raises `Usage`."""
+    """Return the signing keys of the hosts in `wanted`. Raise `Usage` unless each name matches exactly one trusted host."""
     found = set()
     for name in wanted:
         own = [writer.key for writer in trusted if name in (writer.label, writer.key)]

@@ -1,4 +1,4 @@
-"""`backstay pki init` creates the certificates of an etcd in kubeadm's layout; `backstay pki show` lists and checks them."""
+"""The `backstay pki` commands: `init` creates etcd certificates in kubeadm's layout, and `show` lists and checks them."""
 
 import os
 from dataclasses import dataclass
@@ -23,13 +23,15 @@ from backstay.https.loopback import is_loopback
 
 @dataclass(frozen=True, slots=True)
 class PkiReport:
-    """The result for JSON and YAML: the plan, whether it was carried out, and the flags with which programs use the files."""
+    """The result of `pki init` for JSON and YAML output: the plan, whether it was applied and the command-line flags
+    for using the certificates.
+    """
 
     written: bool
     plan: PkiPlan
     flags: TlsFiles
     addresses: TlsFiles
-    """The flags with https URLs. Without them, a server ignores its certificates, and speaks plain HTTP."""
+    """The flags that set https URLs. Without them, a server ignores its certificates and serves plain HTTP."""
 
 
 @own_command(
@@ -76,7 +78,9 @@ def init(call: Call, *, directory: Path, hosts: str, days: int, ca_days: int, ke
     options = PkiOptions(directory.absolute(), named, days, ca_days, Algorithm(key_algorithm), renew)
     plan = make_plan(options, call.now())
     if all(certificate.action is Action.CREATE for certificate in plan.certificates):
-        require_outside_git(directory, "DIR")  # an existing PKI must stay repairable, for example under etckeeper
+        # Check only a new PKI, so that an existing one can still be repaired if it is tracked in Git, for example by
+        # etckeeper.
+        require_outside_git(directory, "DIR")
     if not call.dry_run:
         write(plan, LocalDisk(), os.urandom)
     for notice in plan.notices:
@@ -87,7 +91,9 @@ def init(call: Call, *, directory: Path, hosts: str, days: int, ca_days: int, ke
 
 
 def _address_flags(hosts: tuple[str, ...]) -> TlsFiles:
-    """The flags for a server on the first of `hosts`. It listens for other machines only if that is no loopback address."""
+    """Return the URL flags for a server on the first of `hosts`. The server listens on all interfaces unless that host
+    is a loopback address.
+    """
     name = next((host.strip() for host in hosts if "*" not in host), "localhost")
     host = f"[{name}]" if ":" in name else name
     listening = host if is_loopback(name) else "0.0.0.0"
@@ -102,7 +108,7 @@ def _address_flags(hosts: tuple[str, ...]) -> TlsFiles:
 
 
 def _written_text(report: PkiReport) -> str:
-    """The plan or the result, and the flags to paste."""
+    """Format the plan or result of `pki init`, followed by the flags for each component."""
     plan = report.plan
     made = "created" if report.written else "would create"
     renewed = "renewed" if report.written else "would renew"
@@ -160,7 +166,7 @@ def show(call: Call, *, directory: Path) -> int:
 
 
 def _shown_text(shown: list[ShownCertificate], found: list[Finding]) -> str:
-    """The table, and the findings below it."""
+    """Format the certificate table, followed by any findings."""
     table = columns(
         ("CERTIFICATE", "SUBJECT", "USAGES", "EXPIRES", "DAYS", "KEY", "HOSTS"),
         [

@@ -1,6 +1,6 @@
-"""`backstay quiz`: questions about etcd, with answers from a running etcd.
+"""The `backstay quiz` command, which asks questions about etcd that can be answered by querying a running etcd.
 
-The next quiz begins with the questions that were answered wrong.
+Questions that were answered incorrectly are asked first in the next quiz.
 """
 
 from pathlib import Path
@@ -75,7 +75,7 @@ def command(call: Call, *, section: int | None, count: int, etcd: Path | None) -
 
 
 def _ask(question: Question, lab: Bench) -> bool:
-    """Ask one question. Returns whether the answer was right."""
+    """Ask one question and return whether the answer was correct."""
     show_text(lambda: paragraph(f"{question.number}. {question.ask}", indent="   "))
     while (answer := click.prompt("  ", default="", show_default=False, prompt_suffix="> ").strip()).startswith("!"):
         click.echo(lab.run(answer[1:]).stdout.rstrip())

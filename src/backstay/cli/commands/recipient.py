@@ -1,7 +1,7 @@
-"""`backstay recipient`: who can read the backups, in every copy or in one.
+"""The `backstay recipient` commands, which manage the keys that can decrypt backups in one or all repositories.
 
-`list` only reads. `add`, `remove` and `rotate` change the trust document, and need the root key. `rewrap` gives the
-present recipients the keys of older backups.
+`list` is read-only. `add`, `remove` and `rotate` modify the trust document and require the root key. `rewrap` grants
+the current recipients access to older backups.
 """
 
 import os
@@ -43,7 +43,7 @@ _ROOT_KEY_STAYS = (
 
 
 class _Listed(NamedTuple):
-    """The recipients of one repository, and when each was last proven, by its id."""
+    """The recipients of a repository, and the time at which each key was last tested, keyed by recipient ID."""
 
     recipients: Sequence[TrustedRecipient]
     proven: Mapping[str, datetime]
@@ -75,12 +75,12 @@ def list_recipients(call: RepositoryCall) -> None:
 
 
 def proven_plain(time: datetime | None) -> Plain:
-    """The time of the last successful test of a recipient."""
+    """Format the time of a recipient's last successful key test for JSON and YAML output."""
     return None if time is None else time_plain(time)
 
 
 def _recipient_plain(recipient: TrustedRecipient) -> dict[str, Plain]:
-    """A recipient for JSON and YAML."""
+    """Convert a recipient to plain data for JSON and YAML output."""
     return {
         "label": recipient.label,
         "id": recipient.id,
@@ -92,7 +92,7 @@ def _recipient_plain(recipient: TrustedRecipient) -> dict[str, Plain]:
 
 
 def _recipients_table(listed: Mapping[str, _Listed]) -> str:
-    """The recipients as a table. A key counts as proven when it is proven in all of its copies."""
+    """Format the recipients as a table. A key is shown as tested only if it has been tested in every repository that uses it."""
     recipients = {recipient.id: recipient for one in listed.values() for recipient in one.recipients}
     if not recipients:
         return "No recipients: this repository is not encrypted."
@@ -151,7 +151,7 @@ def add(
 
 
 def _was_removed(repository: Repository, recipient: TrustedRecipient) -> bool:
-    """Check whether the key was a recipient earlier, in which case older manifests list slots that have been deleted."""
+    """Check whether the recipient was previously removed, in which case older manifests refer to its deleted key slots."""
     former = {one.id for trust in repository.trust_history for one in trust.recipients}
     return recipient.id in former - {one.id for one in repository.trust.recipients}
 
@@ -161,7 +161,8 @@ def _add(
 ) -> KeyCommandResult:
     opened = place.repository
     label = recipient.label
-    is_repeated = recipient in opened.trust.recipients and not call.location  # for a copy that was away
+    # The command may be rerun to update a repository that was unavailable the first time.
+    is_repeated = recipient in opened.trust.recipients and not call.location
     if not is_repeated and any(one.public == recipient.public or one.label == label for one in opened.trust.recipients):
         raise errors.Usage(
             f"the repository already has a recipient named `{label}` or with the same key",
@@ -184,8 +185,8 @@ def _add(
     failed = 0
     if not call.dry_run:
         require_answer(recipient, opened.services, os.urandom)
-        # Write the new recipient's slots before the trust document, so that every recipient in this document can read all
-        # backups. If the trust document cannot be written, the extra slots are harmless.
+        # Write the new recipient's key slots before the trust document, so that every recipient listed in the document
+        # can decrypt all backups. If the document cannot be written, the extra slots are harmless.
         with call.progress() as progress:
             done = rewrap(opened, plan, progress)
         count = done.added
@@ -218,7 +219,8 @@ def _add(
     changes=True,
 )
 @kits_option
-@click.option("--remove-slots", cls=SwitchOption, hidden=True, expose_value=False)  # accepted, but has no effect
+# This option is accepted but has no effect.
+@click.option("--remove-slots", cls=SwitchOption, hidden=True, expose_value=False)
 @copies_argument(most_following=1)
 @click.argument("label")
 def remove(call: RepositoryCall, *, label: str, root_key: tuple[Path, ...]) -> int:
@@ -258,7 +260,7 @@ def remove(call: RepositoryCall, *, label: str, root_key: tuple[Path, ...]) -> i
 
 
 def _named(repository: Repository, label: str) -> list[TrustedRecipient]:
-    """Return the recipients with this label or ID, including removed ones, whose slots may still exist."""
+    """Return the recipients with this label or ID. Removed recipients are included because their key slots may still exist."""
     present = repository.trust.recipients
     found = [recipient for recipient in present if label in (recipient.label, recipient.id)]
     if len(found) > 1:

@@ -1,4 +1,6 @@
-"""`backstay recipient replace`: make a new recovery kit and new keys, and take all access from the old ones."""
+"""The `backstay recipient replace` command, which generates a new recovery kit and new keys and revokes the access of
+the old ones.
+"""
 
 import sys
 from collections.abc import Iterator, Mapping, Sequence
@@ -99,7 +101,9 @@ def command(call: RepositoryCall, *, names: tuple[str, ...], root_key: tuple[Pat
 def _report_other_repositories(
     plan: ReplacementPlan, kits: Kits, replaced: Sequence[str], directory: Path, call: RepositoryCall
 ) -> None:
-    """Complete the new kit if it serves several configurations, and list the repositories that are still missing from it."""
+    """Add the updated repositories to the new recovery kit, and report any repositories that the old kit lists but the
+    new kit does not yet cover.
+    """
     file = next((key.file for key in plan.keys if key.kit is not None), None)
     if file is None:
         return
@@ -167,7 +171,8 @@ def _result_text(plan: ReplacementPlan, results: Mapping[str, Replaced], *, is_c
         parts.append(keys_advice(away))
     hosts = sorted({host for result in results.values() for host in result.hosts})
     if plan.new_kit is not None and len(hosts) > 1:
-        # Until a host has read the repositories, somebody with the old kit could put the old documents back unnoticed.
+        # Until a host has read the updated repositories, an attacker with the old kit could restore the old trust
+        # documents without being detected.
         note = "informs each host of the new kit"
         parts.append(f"Next:\n  {suggest(OWN, 'backstay status --hosts {}', ','.join(hosts), note=note)}")
     return "\n\n".join(parts)
@@ -180,7 +185,7 @@ def _advice(key: NewKey) -> str:
 
 
 def _remains(plan: ReplacementPlan, results: Mapping[str, Replaced], call: RepositoryCall) -> Iterator[str]:
-    """What the old keys still open."""
+    """Yield a warning for each case in which the old keys can still decrypt data."""
     for name, result in results.items():
         if result.unopened:
             yield (

@@ -1,4 +1,6 @@
-"""`backstay recipient test`: test that the given identities open the backups, and record the result with its date."""
+"""The `backstay recipient test` command, which checks that the given private keys can decrypt the backups and records
+the result with a timestamp.
+"""
 
 import os
 from collections.abc import Mapping, Sequence
@@ -84,7 +86,7 @@ def command(call: RepositoryCall, *, root_key: Path | None) -> int:
 
 
 class _Test(NamedTuple):
-    """The result in one repository. `foreign` are the given files that have no key for it."""
+    """The key test result for one repository. `foreign` lists the given key files that do not match any of its recipients."""
 
     tried: list[tuple[TrustedRecipient, list[EpochProof]]]
     foreign: list[str]
@@ -96,7 +98,8 @@ def _test(call: RepositoryCall, opened: Repository, access: Access, root_key: Pa
     found = owners(opened, (*access.identities(), *asked_identities(access, opened)))
     tried = [(recipient, prove(opened, catalogue, recipient, identities)) for recipient, identities in found]
     for newest in {point.cluster: point for point in catalogue.points}.values():
-        with suppress(errors.BackstayError):  # the table shows a key that does not open it
+        # Ignore errors here because the result table already shows keys that cannot decrypt the backup.
+        with suppress(errors.BackstayError):
             for finding in second_key_findings(newest.cluster, companions_of(PointReader(opened, newest))):
                 call.reporting.note(finding.sentence, code=finding.code)
     proof = KeyProof(call.now(), tuple(_summary(recipient, epochs) for recipient, epochs in tried if epochs))
@@ -107,7 +110,7 @@ def _test(call: RepositoryCall, opened: Repository, access: Access, root_key: Pa
 
 
 def _remember_piped_copies(proof: KeyProof, opened: Repository, access: Access) -> None:
-    """Record the keys that passed the test and were pasted or piped, because they have a copy outside this host."""
+    """Record the pasted or piped keys that passed the test, because this shows that a copy of them exists outside this host."""
     custody = KeyCustody(access.state_directory)
     piped = [
         identities for name, identities in access.identities_by_file().items() if name in (*STANDARD_INPUT, PASTED)
@@ -120,7 +123,7 @@ def _remember_piped_copies(proof: KeyProof, opened: Repository, access: Access) 
 
 
 def _store(call: RepositoryCall, opened: Repository, proof: KeyProof, access: Access, root_key: Path | None) -> bool:
-    """Returns whether the proof was stored."""
+    """Sign the test result and store it in the repository. Return whether it was stored."""
     key = _signing_key(opened, access, root_key)
     if key is None:
         call.reporting.note(
@@ -130,7 +133,8 @@ def _store(call: RepositoryCall, opened: Repository, proof: KeyProof, access: Ac
         return False
     try:
         put_proof(opened, proof, key, os.urandom)
-    except errors.BackstayError as problem:  # a full storage must not hide the result
+    except errors.BackstayError as problem:
+        # A storage error, such as a full disk, must not prevent the result from being shown.
         call.reporting.warn(f"the test result was not stored in the repository: {problem}")
         return False
     return True
@@ -143,9 +147,9 @@ def _as_data(test: _Test) -> dict[str, Plain]:
 def owners(
     repository: Repository, identities: Sequence[SlotIdentity]
 ) -> list[tuple[TrustedRecipient, list[SlotIdentity]]]:
-    """Each recipient that owns some of `identities`, with these identities.
+    """Return each recipient that matches one or more of `identities`, paired with the matching identities.
 
-    Raises `KeyUnavailable` if the repository is encrypted and no recipient owns any of `identities`.
+    Raise `KeyUnavailable` if the repository is encrypted and no recipient matches.
     """
     found = [
         (recipient, [identity for identity in identities if identity.public == recipient.public])
@@ -161,7 +165,9 @@ def owners(
 
 
 def _foreign_files(repository: Repository, access: Access) -> list[str]:
-    """The given key files in which no key belongs to a recipient. A file may also have keys for other repositories."""
+    """Return the given key files that do not contain a key for any recipient. A file may also contain keys for other
+    repositories.
+    """
     recipients = {recipient.public for recipient in repository.trust.recipients}
     return [
         name
@@ -171,7 +177,9 @@ def _foreign_files(repository: Repository, access: Access) -> list[str]:
 
 
 def _signing_key(repository: Repository, access: Access, root_key: Path | None) -> SigningKey | None:
-    """Return this host's key if it is trusted. A signature by the root key therefore means that another machine ran the test."""
+    """Return this host's signing key if the repository trusts it, or else the root key if one was given. A signature by
+    the root key therefore indicates that the test ran on another machine.
+    """
     root = None if root_key is None else read_kit_file(root_key).keys.root
     state = state_of(access, repository)
     key = state.signing_key() if state.has_signing_key() else None

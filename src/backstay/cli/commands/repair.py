@@ -1,4 +1,6 @@
-"""`backstay repair`: replace the damaged files of a repository, write off what is lost, and make a full backup."""
+"""The `backstay repair` command, which replaces a repository's corrupt files, records unrecoverable data as lost and
+takes a full backup.
+"""
 
 from pathlib import Path
 

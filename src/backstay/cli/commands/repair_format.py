@@ -1,4 +1,4 @@
-"""`backstay repair --upgrade-format`: switch a repository to the newest format."""
+"""The `backstay repair --upgrade-format` command, which upgrades a repository to the latest format."""
 
 from pathlib import Path
 
@@ -13,7 +13,9 @@ from backstay.resolve.kits import read_kit_file
 
 
 def switch_format(call: RepositoryCall, root_key: Path | None) -> None:
-    """Show the plan, ask, and switch. A dry run needs no `root_key`, but checks one that is given."""
+    """Show the upgrade plan, ask for confirmation and upgrade the repository format. A dry run does not require
+    `root_key`, but validates it if given.
+    """
     root = None if root_key is None else read_kit_file(root_key).keys.root
     with call.opened() as opened:
         if root is not None:

@@ -1,4 +1,4 @@
-"""`backstay report`: what was promised against what has happened, from the record in the repositories."""
+"""The `backstay report` command, which compares the backup objectives with the history recorded in the repositories."""
 
 import re
 from datetime import datetime
@@ -83,7 +83,9 @@ def command(call: RepositoryCall, *, since: str, until: str, cluster: str, html:
 
 
 def _time_before(text: str, option: str, end: datetime, limit: str = "in the past") -> datetime:
-    """The time that `option` names; a period counts back from `end`, and a date must be before it. Raises `Usage`."""
+    """Parse the value of `option` as a date or as a duration before `end`. Raise `Usage` if it is invalid or not
+    earlier than `end`.
+    """
     next_step = "specify a duration such as 90d, 6mo or 1y, or a date such as 2026-01-01"
     try:
         return end - Period.parse(text).length
@@ -100,7 +102,7 @@ def _time_before(text: str, option: str, end: datetime, limit: str = "in the pas
 
 
 def as_plain(report: Report) -> dict[str, Plain]:
-    """A report for JSON and YAML; keys are stable."""
+    """Convert a report to plain data for JSON and YAML output. The field names are stable."""
     return {
         "cluster": report.status.cluster,
         **({"config": report.status.config} if report.status.config else {}),

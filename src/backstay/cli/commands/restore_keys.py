@@ -1,4 +1,4 @@
-"""`backstay restore-keys`: restore keys that were deleted from a running etcd, while clients continue to write to it."""
+"""The `backstay restore-keys` command, which restores deleted keys into a running etcd while clients continue to write to it."""
 
 from collections.abc import Sequence
 from contextlib import ExitStack
@@ -169,7 +169,7 @@ def _values(
     store_keys: Sequence[Path],
     opened: ExitStack,
 ) -> tuple[Values, str, Client]:
-    """Return the values to restore, a description of their origin, and a client of the running etcd."""
+    """Return the values to restore, a description of their source and a client for the running etcd."""
     if not revision and has_choice(source, sources):
         client = opened.enter_context(sources.connect(call.reporting))
         chosen = KeyChoice(caller_of(call), sources, source, client, wanted, store_keys).choose()
@@ -195,7 +195,7 @@ def _result(steps: Sequence[KeyStep], written: int) -> str:
 
 
 def _text(steps: Sequence[KeyStep]) -> str:
-    """For each action, the number of keys and the names of the first few."""
+    """Format the plan as a summary line per action, followed by the first few affected keys."""
     lines = []
     for action in KeyAction:
         found = [step for step in steps if step.action is action]

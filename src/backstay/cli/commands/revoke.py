@@ -1,4 +1,4 @@
-"""`backstay revoke`: stop trusting a host, from a given backup on."""
+"""The `backstay revoke` command, which revokes a host's signing key and can invalidate its backups from a given backup onwards."""
 
 import os
 import re
@@ -91,7 +91,9 @@ def _not_one_host(count: int, wanted: str, known: Iterable[str]) -> errors.Backs
 
 
 def _signed_backups(place: RepositoryPlace) -> list[Manifest]:
-    """Also those that are no longer trusted, because the command is repeated for a copy that was away."""
+    """Return the backup manifests in a repository. Revoked backups are included, because the command may be rerun to
+    update a repository that was unavailable.
+    """
     manifests = (one for lineage in place.catalogue.lineages for one in (*lineage.manifests, *lineage.ignored))
     return [manifest for manifest in manifests if manifest.kind == BACKUP]
 
@@ -105,7 +107,9 @@ def _find(copies: AllCopies, ids: Sequence[str]) -> list[Manifest]:
 
 
 def _id_in(place: RepositoryPlace, backup: Manifest, writer: str) -> str:
-    """The id of the copy of `backup` in `place`. Without it, nobody knows which backups are suspect there."""
+    """Return the ID that `backup` has in the repository `place`. Raise `PointNotFound` if it is not there, because the
+    suspect backups in that repository then cannot be identified.
+    """
     for own in _signed_backups(place):
         if (own.cluster, own.time) == (backup.cluster, backup.time):
             return own.id

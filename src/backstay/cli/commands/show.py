@@ -1,4 +1,4 @@
-"""`backstay show`: show one backup of a repository."""
+"""The `backstay show` command, which prints the details of a backup in a repository."""
 
 from backstay.cli.commands.restore.companions import companion_plain, companions_table
 from backstay.cli.options.repository import RepositoryCall, at_option, cluster_option, repository_command

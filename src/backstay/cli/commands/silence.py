@@ -1,4 +1,4 @@
-"""`backstay silence`: defer the availability alerts of a cluster during planned maintenance."""
+"""The `backstay silence` command, which mutes a cluster's availability alerts during planned maintenance."""
 
 from datetime import timedelta
 
@@ -86,7 +86,7 @@ def command(call: Call, *, length: str, reason: str, end: bool, cluster: str, ac
 
 
 def _duration(length: str, reason: str, *, end: bool) -> timedelta:
-    """Return the length of the new silence, which is zero with --end. Raises `Usage`."""
+    """Return the duration of the new silence, which is zero with --end. Raise `Usage` if the options are invalid."""
     if end == bool(length):
         raise errors.Usage(
             "specify either --for to start a silence or --end to end it",

@@ -1,4 +1,4 @@
-"""`backstay status`: compare the state of each cluster with what backstay.toml promises."""
+"""The `backstay status` command, which compares each cluster's backups with the objectives in backstay.toml."""
 
 from pathlib import Path
 

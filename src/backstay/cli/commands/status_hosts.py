@@ -1,4 +1,6 @@
-"""`backstay status --hosts`: what each host knows about the backups. Only a host sees its own runs, and its own member."""
+"""The `backstay status --hosts` command, which collects the backup status from each host. The results of a host's
+scheduled runs and the health of its etcd member are visible only on that host.
+"""
 
 import json
 from collections.abc import Mapping, Sequence
@@ -24,19 +26,19 @@ from backstay.text.plural import enumerated, plural
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HostStatus:
-    """The answer of one host. `problem` is its most urgent one in a few words; empty if all is well."""
+    """The backup status reported by one host. `problem` summarises its most urgent problem, or is empty if there is none."""
 
     host: str
     problem: str
     exit_status: int
     text: str = ""
     clusters: str = "[]"
-    """The JSON of `status` on that host."""
+    """The JSON output of `backstay status` on the host."""
     has_setup: bool = True
 
 
 def read_status(session: Session, name: str, cluster: str, verbose: bool) -> HostStatus:
-    """Runs on the host: `status` with its backstay.toml. Changes nothing."""
+    """Return the backup status according to the host's backstay.toml. This read-only function runs on the remote host."""
     file = session.host.path(SYSTEM_CONFIGURATION)
     if not file_status.exists(file):
         return HostStatus(
@@ -53,7 +55,7 @@ def read_status(session: Session, name: str, cluster: str, verbose: bool) -> Hos
 
 
 def show_hosts(call: Call, host_names: str, cluster: str) -> int:
-    """Show a row for each host, and the whole status of the worst one. Returns the exit status."""
+    """Print a row for each host, followed by the full status of the first host that has a problem. Return the exit status."""
     refuse_other_options(("--cluster",))
     verbose = call.reporting.verbose
     with call.progress() as progress, connected_hosts(call, host_names, progress) as hosts:

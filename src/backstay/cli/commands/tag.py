@@ -1,4 +1,4 @@
-"""`backstay tag`: add a tag to a backup."""
+"""The `backstay tag` command, which adds a tag to a backup."""
 
 import click
 

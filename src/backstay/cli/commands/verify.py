@@ -1,4 +1,4 @@
-"""`backstay verify`: test the backups of a repository up to a level."""
+"""The `backstay verify` command, which verifies the backups in a repository to a given level."""
 
 import functools
 import os
@@ -61,7 +61,7 @@ _NEVER = datetime.min.replace(tzinfo=UTC)
 
 
 class Subset(click.ParamType[str]):
-    """A part of the backups: `2/7` is the second of seven parts."""
+    """A parameter type that selects a subset of the backups. For example, `2/7` is the second of seven parts."""
 
     name = "part"
 
@@ -204,7 +204,9 @@ def verify_backups(
 
 
 def _show(call: RepositoryCall, verified: RepositoryVerification, level: str) -> None:
-    """Print the result. A person who has named no repository must not take it for that of all copies."""
+    """Print the verification result. If the user did not specify a repository, also list the repositories that were not
+    checked, so that the result is not assumed to cover them.
+    """
     named = call.access.named
     unread = _other_copies(named, verified) if named is not None and implied_repository() else []
 
@@ -229,7 +231,7 @@ def _unread_text(entry: RepositoryEntry) -> str:
 
 
 def _is_local_source(location: str) -> bool:
-    """Check whether `location` is a snapshot file, a folder of them or a data directory, rather than a repository."""
+    """Check whether `location` is a snapshot file, a directory of snapshots or a data directory, rather than a repository."""
     if os.path.isfile(location) or is_folder(location):
         return True
     return os.path.isdir(location) and os.access(location, os.R_OK) and is_data_directory(Path(location))
@@ -252,7 +254,9 @@ def _verify_files(call: RepositoryCall, level: str, at: str, cluster: str, subse
 
 
 def due_first(points: Sequence[Manifest], facts: Sequence[Fact], level: str) -> list[Manifest]:
-    """`points`, the most urgent first: backups that were never verified at `level`, then backups with the oldest verification."""
+    """Sort backups by verification priority: first those that have never been verified at `level`, then the least
+    recently verified.
+    """
     last: dict[str, datetime] = {}
     for fact in facts:
         for point in fact.points:
@@ -262,7 +266,7 @@ def due_first(points: Sequence[Manifest], facts: Sequence[Fact], level: str) -> 
 
 
 def as_data(verified: RepositoryVerification) -> dict[str, Plain]:
-    """The result for JSON and YAML; keys are stable."""
+    """Return the verification result as plain data for JSON and YAML output. The field names are stable."""
     return {
         "points": [
             {
@@ -280,7 +284,9 @@ def as_data(verified: RepositoryVerification) -> dict[str, Plain]:
 
 
 def as_text(verified: RepositoryVerification, wanted: str, reporting: Reporting, place: str = "") -> str:
-    """The result for people, which ends with the verdict. A terminal gets only the backups and findings that add to the verdict."""
+    """Format the verification result, ending with a summary. On a terminal, only the backups and findings that have
+    warnings or errors are listed.
+    """
     points, found = verified.points, verified.all_findings
     if not reporting.shows_rows:
         found = tuple(filter(_adds_to_verdict, found))

@@ -1,4 +1,4 @@
-"""`backstay version`: the versions, and whether the Rust extension runs."""
+"""The `backstay version` command, which prints version information and whether the Rust extension is in use."""
 
 import platform
 

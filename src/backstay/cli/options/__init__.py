@@ -1,1 +1,1 @@
-"""The options that commands share, and the objects that are made of them."""
+"""Options shared by several commands, and the objects that are built from them."""

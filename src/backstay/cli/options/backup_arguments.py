@@ -1,10 +1,12 @@
-"""The first argument of commands that read a backup. With a backstay.toml, it can be left out, or be an id from `list`.
+"""Handles the first argument of commands that read a backup. If a backstay.toml exists, the argument can be omitted or
+be a backup ID from `list`.
 
     show ID                 ->  show REPO --at ID
     restore --to a.db       ->  restore REPO --to a.db
     kube get pods           ->  kube get REPO pods
 
-Each class completes the line before click parses it, so the commands get a repository as if the user had typed it.
+Each argument class completes the command line before click parses it, so commands receive the repository as if the user
+had specified it.
 """
 
 import os
@@ -42,25 +44,29 @@ lazy from backstay.resolve.default_repository import (
 lazy from backstay.resolve.sources import Sources
 
 IMPLIED_SOURCE = "backstay.implied_source"
-"""The key in `click.Context.meta` for the name of the repository that stands for a SOURCE or REPO which was left out."""
+"""The `click.Context.meta` key for the name of the repository that was inferred for an omitted SOURCE or REPO."""
 ASKED_STATE = "backstay.asked_state"
-"""The key in `click.Context.meta` for the `AskedState` of a command that reads the best of all copies."""
+"""The `click.Context.meta` key for the `AskedState` of a command that selects the best of the configured repositories."""
 GUESSED_TYPE = "backstay.guessed_type"
-"""The key in `click.Context.meta` for a first argument that was taken for a custom type, although it may be a misspelled SOURCE."""
+"""The `click.Context.meta` key for a first argument that was interpreted as a custom resource type but may be a
+misspelled SOURCE.
+"""
 _TYPE = r"[A-Za-z][A-Za-z0-9]*(?:\.[a-z0-9][a-z0-9-]*)*"
 _CUSTOM_TYPE = re.compile(rf"(?P<types>{_TYPE}(?:,{_TYPE})*)(?P<name>/[^/@]+)?")
 _FILE_SUFFIX = re.compile(r"\.(?:db|snap|snapshot|etcd|bak|backup|age|gz|tgz|zst|xz|bz2|zip|tar)$")
 
 
 class AskedState(NamedTuple):
-    """The arguments of `Sources.of_all_copies`. A typed --at replaces `at`."""
+    """The arguments for `Sources.of_all_copies`. An explicit --at option overrides `at`."""
 
     at: str
     accepts_older: bool = True
 
 
 class RepositoryArgument(CompletedArgument):
-    """REPO. With `takes_first`, the default is the first repository even if some clusters do not use it."""
+    """The REPO argument. With `takes_first`, it defaults to the first repository even if some clusters do not use that
+    repository.
+    """
 
     def __init__(self, *args: Any, takes_first: bool = False, **attributes: Any) -> None:
         super().__init__(*args, **attributes)
@@ -85,9 +91,10 @@ class RepositoryArgument(CompletedArgument):
 
 
 class CopiesArgument(CompletedArgument):
-    """REPO of a command that otherwise works on all copies. It is then empty, and it may also name plain files.
+    """The optional REPO argument of a command that operates on all repositories by default. It is empty if omitted, and
+    may also specify a destination that stores plain files.
 
-    `most_following` arguments can come after it; None for any number.
+    `most_following` is the maximum number of arguments that can follow it, or None for no limit.
     """
 
     def __init__(self, *args: Any, most_following: int | None = 0, **attributes: Any) -> None:
@@ -96,13 +103,15 @@ class CopiesArgument(CompletedArgument):
 
     def complete(self, ctx: click.Context, words: list[Word]) -> list[Word]:
         arguments = arguments_of(words)
-        if arguments[:1] == [""]:  # or a script with an unset variable would change all copies
+        # Otherwise, an unset variable in a script would make the command modify all repositories.
+        if arguments[:1] == [""]:
             raise click.UsageError("The first argument is empty. Is a shell variable unset?", ctx)
         if self._most_following is not None and len(arguments) > self._most_following:
             return words
         others = (other for other in ctx.command.params if other is not self)
         following = sum(isinstance(other, click.Argument) and other.required for other in others)
-        may_be_directory = len(arguments) > following  # in `revoke cp2`, a directory cp2 is no repository
+        # In `revoke cp2`, `cp2` is a host even if a directory with that name exists.
+        may_be_directory = len(arguments) > following
         if arguments and ("/" in arguments[0] or (may_be_directory and os.path.isdir(arguments[0]))):
             return words
         names = _configured_names(ctx, words)
@@ -111,10 +120,14 @@ class CopiesArgument(CompletedArgument):
 
 
 class SourceArgument(CompletedArgument):
-    """SOURCE. With `before_type`, the next argument may be a Kubernetes type, which shows that SOURCE was left out.
+    """The SOURCE argument, which may be omitted if a backstay.toml exists.
 
-    With `before_command`, the words after `--` are a command, and never SOURCE. With `before_text`, a single argument is a text.
-    A command `with_archive` searches the history itself, so it cannot fall back to an older state if a key is missing.
+    * `before_type`: SOURCE is followed by a Kubernetes resource type, so a type in first position means that SOURCE was
+      omitted.
+    * `before_command`: the words after `--` are a command and are never treated as SOURCE.
+    * `before_text`: a single argument is treated as search text.
+    * `with_archive`: the command searches the history itself, so it cannot fall back to older data if a decryption key
+      is missing.
     """
 
     def __init__(
@@ -144,7 +157,8 @@ class SourceArgument(CompletedArgument):
             ctx.meta[ASKED_STATE] = AskedState(arguments[0], accepts_older=False)
             if not cluster:
                 return words
-            # The source is opened without regard to --cluster, which decides where `latest` is.
+            # Resolve the repository here, because --cluster determines which one contains `latest` but is ignored when
+            # the source is opened.
             named = repository_of(arguments[0], _repositories(ctx, words), _access(ctx, words), cluster)
             place = words.index(arguments[0])
             return [*words[:place], f"{name_as_source(named)}@{arguments[0]}", *words[place + 1 :]]
@@ -155,12 +169,15 @@ class SourceArgument(CompletedArgument):
             return words
         name = ctx.meta[IMPLIED_SOURCE] = name_as_source(_repository(ctx, words, repositories))
         with_archive = self._with_archive or (self._before_text and _has_option("--history", words))
-        at = "latest" if _has_option("--missing-in", words) else ""  # SOURCE is the older side of a comparison
+        # With --missing-in, SOURCE is the older side of a comparison.
+        at = "latest" if _has_option("--missing-in", words) else ""
         ctx.meta[ASKED_STATE] = AskedState(at, accepts_older=not with_archive)
         return [name, *words]
 
     def _is_left_out(self, ctx: click.Context, arguments: list[str], words: list[Word]) -> bool:
-        """Whether the first of `arguments` cannot be SOURCE, unless backstay.toml has a repository of that name."""
+        """Check whether SOURCE appears to have been omitted. The caller still has to check whether the first argument
+        is a repository name in backstay.toml.
+        """
         if os.path.lexists(arguments[0]):
             return False
         has_condition = any(value_of(option, words) for option in ("--label", "--field", "--jsonpath"))
@@ -171,19 +188,19 @@ class SourceArgument(CompletedArgument):
 
 
 def implied_repository() -> str:
-    """The name of the repository that the running command has chosen; empty if the user has named one."""
+    """Return the name of the repository that was selected automatically, or an empty string if the user specified one."""
     return str(click.get_current_context().meta.get(IMPLIED_SOURCE, ""))
 
 
 def copies_argument(*, most_following: int | None = 0, **attributes: Any) -> Callable[[CommandBody], CommandBody]:
-    """Add the argument REPO to a `repository_command` that uses `RepositoryCall.all_copies`."""
+    """Add the optional REPO argument to a `repository_command` that uses `RepositoryCall.all_copies`."""
     return click.argument(
         "repository", cls=CopiesArgument, metavar="[REPO]", most_following=most_following, **attributes
     )
 
 
 def source_argument(**kind: bool) -> Callable[[CommandBody], CommandBody]:
-    """Add the argument SOURCE, of the `kind` that `SourceArgument` explains; the function gets `source`."""
+    """Add the SOURCE argument, which the command receives as `source`. See `SourceArgument` for the keyword arguments."""
     argument = click.argument("source", cls=SourceArgument, metavar="[SOURCE]", **kind)
     return lambda function: attach(argument(function), [], Family("source", _in_best_copy))
 
@@ -197,7 +214,9 @@ def _has_option(name: str, words: list[Word]) -> bool:
 
 
 def _names_backup(ctx: click.Context, words: list[Word], arguments: list[str]) -> bool:
-    """Whether the last of `arguments` is a backup. A single argument may also be a repository with such a name."""
+    """Check whether the last argument identifies a backup. A single argument that matches a configured repository name
+    is treated as the repository.
+    """
     if not is_backup_name(arguments[-1]):
         return False
     if len(arguments) > 1:
@@ -207,7 +226,7 @@ def _names_backup(ctx: click.Context, words: list[Word], arguments: list[str]) -
 
 
 def is_type(word: str) -> bool:
-    """Whether `word` begins with a built-in type, as `pods`, `deploy,svc` and `cm/app` do."""
+    """Check whether `word` starts with a built-in Kubernetes resource type, as in `pods`, `deploy,svc` or `cm/app`."""
     if not (found := re.match(r"[A-Za-z][A-Za-z0-9.]*(?=$|[,/])", word)) or found[0] == "live":
         return False
     return found[0] == "all" or Resources().find(found[0]) is not None
@@ -216,9 +235,11 @@ def is_type(word: str) -> bool:
 def begins_with_custom_type(
     ctx: click.Context, arguments: Sequence[str], places: Callable[[], Collection[str]]
 ) -> bool:
-    """Check whether the first argument can only be a custom type or TYPE/NAME. `places` returns the names in backstay.toml.
+    """Check whether the first argument must be a custom resource type or TYPE/NAME. `places` returns the repository
+    names in backstay.toml.
 
-    The types of a source are unknown until it is opened, so this rules out everything that looks like a source instead.
+    A source's resource types are unknown until it is opened, so this works by ruling out anything that looks like a
+    source.
     """
     word = arguments[0]
     found = _CUSTOM_TYPE.fullmatch(word)
@@ -226,7 +247,8 @@ def begins_with_custom_type(
         return False
     if _FILE_SUFFIX.search(word) or (found["name"] and os.path.isdir(found["types"])):
         return False
-    if not found["name"] and any(map(is_type, arguments[1:2])):  # as in `kube get nas pods`
+    # A type in second position, as in `kube get nas pods`, means that the first argument is the source.
+    if not found["name"] and any(map(is_type, arguments[1:2])):
         return False
     if not (names := places()) or word in names:
         return False

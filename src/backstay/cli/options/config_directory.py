@@ -1,4 +1,6 @@
-"""`--config DIR` for commands that read one configuration: the cluster or repository on the command line selects the file."""
+"""Supports `--config DIR` for commands that read a single configuration. The cluster or repository on the command line
+selects the file.
+"""
 
 from pathlib import Path
 
@@ -10,7 +12,9 @@ from backstay.errors.suggest import advice, fragment
 
 
 def with_one_file(words: list[Word], directory: str, *, has_cluster_option: bool) -> list[Word]:
-    """Replace the `directory` in --config by one of its files. Raises `Usage` if the command line does not select one."""
+    """Replace the directory in --config with the matching configuration file. Raise `Usage` if the command line does
+    not identify a single file.
+    """
     file = file_of_cluster(directory, value_of("--cluster", words) or "")
     if file is None:
         file = _file_of_repository(directory, words, has_cluster_option=has_cluster_option)

@@ -1,4 +1,4 @@
-"""The option --hosts, and the connections that it asks for."""
+"""The --hosts option and the SSH connections to those hosts."""
 
 import sys
 import threading
@@ -37,7 +37,7 @@ hosts_option = click.option(
 
 
 def refuse_other_options(allowed: Collection[str], way: str = "--hosts") -> None:
-    """Raise `Usage` if the user has typed an option that has no effect together with the option `way`."""
+    """Raise `Usage` if the user specified an option that has no effect in combination with the option `way`."""
     context = click.get_current_context()
     for parameter in context.command.params:
         is_typed = context.get_parameter_source(parameter.name or "") is ParameterSource.COMMANDLINE
@@ -50,18 +50,20 @@ def refuse_other_options(allowed: Collection[str], way: str = "--hosts") -> None
 
 @contextmanager
 def connected_hosts(call: Call, host_names: str, progress: Progress) -> Iterator[Hosts]:
-    """Connect to the hosts."""
+    """Connect to the hosts listed in --hosts for the duration of the `with` block."""
     with connect(parse_names(host_names), caller_of(call, progress)) as hosts:
         yield hosts
 
 
 def administrator_of(call: Call) -> str:
-    """What a second administrator is told about this command, while it has locked the hosts."""
+    """Return a description of who started this command and when, which is shown to other administrators while the hosts
+    are locked.
+    """
     return f"{getpass.getuser()}@{socket.gethostname()} started it at {call.now():%H:%M:%S} UTC"
 
 
 def caller_of(call: Call, progress: Progress) -> Caller:
-    """This side of the sessions. A password for sudo is asked for once, and again only where it does not fit."""
+    """Return the local callbacks for remote sessions. The sudo password is requested once, and again only if a host rejects it."""
     passwords: list[str] = []
     showing = threading.Lock()
 

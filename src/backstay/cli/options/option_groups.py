@@ -1,11 +1,12 @@
-"""Families of options: the body of a command (its function) gets one object for each family, instead of the single options.
+"""Groups related options into a `Family`, so that a command function receives one object instead of the individual
+options.
 
-    @repository_options                          adds --identity and others; `given_access` makes `access` from them
+    @repository_options      # adds --identity and others, from which `given_access` builds `access`
     def command(*, access: Access, ...)
 
-The function `make` of a family makes the object. Each parameter of `make` has the name of an option, of an argument, or of the
-object that a decorator above has added, and gets its value. `Command.invoke` calls `made` before the body. Options that only a
-family needs are not passed to the body.
+A family's `make` function builds the object. Its parameters are matched by name to options, arguments or objects added
+by an outer decorator. `Command.invoke` calls `made` before calling the command function. Options that are used only by
+a family are not passed to the command function.
 """
 
 import inspect
@@ -15,19 +16,19 @@ from typing import Any, NamedTuple
 import click
 
 CommandBody = Callable[..., "int | None"]
-"""The function of a command. It returns the exit status, or None for success."""
+"""A command function, which returns an exit status or None for success."""
 
 
 class Family(NamedTuple):
-    """`make` returns the object for the parameter `name`."""
+    """A group of options that `make` combines into one object, which is passed to the command as the argument `name`."""
 
     name: str
     make: Callable[..., Any]
 
 
 def attach(function: CommandBody, parameters: Sequence[click.Parameter], *families: Family) -> CommandBody:
-    """Add parameters to `function`, like click's own decorators, and the families that use them."""
-    # click's own decorators use this list too: innermost first.
+    """Attach click parameters to `function`, as click's decorators do, together with the option groups that use them."""
+    # click's decorators append to the same list, innermost first.
     collected: list[click.Parameter] = [*getattr(function, "__click_params__", []), *reversed(parameters)]
     function.__click_params__ = collected  # type: ignore[attr-defined]  # click reads this attribute
     function.__families__ = [*families_of(function), *reversed(families)]  # type: ignore[attr-defined]  # as click does
@@ -35,13 +36,15 @@ def attach(function: CommandBody, parameters: Sequence[click.Parameter], *famili
 
 
 def families_of(function: object) -> Sequence[Family]:
-    """The families of a body, innermost first."""
+    """Return the option groups attached to a command function, innermost first."""
     found: Sequence[Family] = getattr(function, "__families__", ())
     return found
 
 
 def made(function: object, arguments: Mapping[str, Any]) -> dict[str, Any]:
-    """The arguments for the body, made of the values of all options. Raises the errors of the families."""
+    """Build a command function's keyword arguments from the parsed option values. Errors raised by an option group's
+    `make` function are propagated.
+    """
     families = families_of(function)
     if not families or not callable(function):
         return dict(arguments)
@@ -55,7 +58,9 @@ def made(function: object, arguments: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _parameters(function: Callable[..., Any]) -> list[str]:
-    """Return the parameter names of a function or class. `inspect.signature` would import the modules in its annotations."""
+    """Return the parameter names of a function or class. `inspect.signature` is avoided because it would import the
+    modules used in the annotations.
+    """
     if isinstance(function, type):
         _self, *names = _parameters(inspect.getattr_static(function, "__init__"))
         return names
@@ -63,12 +68,12 @@ def _parameters(function: Callable[..., Any]) -> list[str]:
 
 
 TYPED = "backstay.typed"
-"""The key in `click.Context.meta` for the values of a command's options, before `made` has combined them."""
+"""The `click.Context.meta` key for a command's raw option values, before `made` combines them."""
 FLAGS = "backstay.flags"
-"""The key in `click.Context.meta` for the values of options that may stand before or after the command."""
+"""The `click.Context.meta` key for the values of options that may appear before or after the command name."""
 
 
 def given_flags(ctx: click.Context) -> dict[str, tuple[str, ...]]:
-    """The collected values of each flag, in their order."""
+    """Return the collected values of each shared option, in command-line order."""
     flags: dict[str, tuple[str, ...]] = ctx.meta.get(FLAGS, {})
     return flags

@@ -1,11 +1,11 @@
-"""The options for opening a compressed or encrypted snapshot.
+"""Options for opening a compressed or encrypted snapshot.
 
-    @unpacking_options     -> unpacking: Unpacking       (--identity; BACKSTAY_IDENTITY, a file or the identity itself; --adopt-log;
-                                                        --source-wal-dir)
-    @adopt_log_option      -> adopt_log: bool            only --adopt-log, for commands with `repository_options`
-    @downloading("file")   -> file: Path                 a path, or an address in a bucket; directly above the function
+* `@unpacking_options` adds --identity, --adopt-log and --source-wal-dir, and passes `unpacking: Unpacking`.
+  BACKSTAY_IDENTITY may also specify a key file or contain the key itself.
+* `@adopt_log_option` adds only --adopt-log, for commands that use `repository_options`.
+* `@downloading("file")` converts a path or bucket URL to a local `Path`. It must be placed directly above the function.
 
-Commands that can also open a repository use `Access.unpacking`, which reads the same option --identity.
+Commands that can also open a repository use `Access.unpacking`, which reads the same --identity option.
 """
 
 import functools
@@ -30,7 +30,7 @@ SOURCE = "Source"
 
 
 def adopt_log_parameter() -> Option:
-    """The option --adopt-log."""
+    """Return the --adopt-log option."""
     help_text = (
         "When reading a data directory, also apply WAL entries that are not marked as committed. `backstay recover` "
         "does this by default if the WAL is intact."
@@ -39,7 +39,7 @@ def adopt_log_parameter() -> Option:
 
 
 def source_wal_dir_parameter() -> Option:
-    """The option --source-wal-dir."""
+    """Return the --source-wal-dir option."""
     return Option(
         ["--source-wal-dir"],
         type=click.Path(path_type=Path, readable=False),
@@ -51,17 +51,21 @@ def source_wal_dir_parameter() -> Option:
 
 
 def adopt_log_option(function: CommandBody) -> CommandBody:
-    """Add --adopt-log; the function gets `adopt_log`."""
+    """Add the --adopt-log option to a command, which receives it as `adopt_log`."""
     return attach(function, [adopt_log_parameter()])
 
 
 def log_options(function: CommandBody) -> CommandBody:
-    """Add --adopt-log and --source-wal-dir, for commands with `repository_options`; the function gets both values."""
+    """Add --adopt-log and --source-wal-dir to a command that uses `repository_options`. The command receives both
+    values as arguments.
+    """
     return attach(function, [adopt_log_parameter(), source_wal_dir_parameter()])
 
 
 def unpacking_options(function: CommandBody) -> CommandBody:
-    """Add --identity for a command that reads a snapshot; the function gets `unpacking`."""
+    """Add --identity and the WAL options to a command that reads a snapshot. The command receives them as its
+    `unpacking` argument.
+    """
 
     parameter = Option(
         ["--identity", "-i"],
@@ -79,9 +83,11 @@ def _unpacking(*, identity: tuple[str, ...], adopt_log: bool, source_wal_dir: Pa
 
 
 def downloading(*names: str, chooses: bool = False) -> Callable[[CommandBody], CommandBody]:
-    """Turn the text of the parameters `names` into paths. A snapshot in a bucket is downloaded for as long as the command runs.
+    """Return a decorator that converts the parameters in `names` to local paths. A snapshot in a bucket is downloaded
+    and kept until the command finishes.
 
-    If the command `chooses`, a folder of snapshots stands for its newest good file; the command must have `unpacking`.
+    With `chooses`, a directory of snapshots resolves to its latest valid file; this requires the command to have an
+    `unpacking` argument.
     """
 
     def decorate(function: CommandBody) -> CommandBody:
@@ -113,6 +119,6 @@ def _local(text: str, values: Mapping[str, Any]) -> AbstractContextManager[Path]
 
 
 def report_opening_findings(store: OpenedStore, reporting: Reporting) -> None:
-    """Report problems of a log as warnings, for a command whose result has no findings."""
+    """Print WAL problems found while opening a data directory as warnings, for commands whose output does not include findings."""
     for finding in store.findings:
         reporting.warn(finding.sentence, code=finding.code)

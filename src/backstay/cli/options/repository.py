@@ -1,13 +1,13 @@
-"""Commands about a repository: their options, and the `RepositoryCall` that their functions get.
+"""Options for commands that operate on a repository, and the `RepositoryCall` that those commands receive.
 
     @repository_command(examples="backstay tidy REPO", changes=True)
     def tidy(call: RepositoryCall) -> None:
         with call.opened() as repository: ...
 
-@at_option               -> at: str              the backup that the user names; `repository.points.selection` finds it
-@cluster_option          -> cluster: str         empty for all clusters
-@kits_option             -> root_key: tuple      the files of the recovery kits, for `RepositoryCall.change_trust`
-@repository_options      -> access: Access       the options for opening a repository, for a command that also accepts other sources
+* `@at_option` passes `at`, the requested backup, which `repository.points.selection` resolves.
+* `@cluster_option` passes `cluster`, which is empty for all clusters.
+* `@kits_option` passes `root_key`, the recovery kit files for `RepositoryCall.change_trust`.
+* `@repository_options` passes `access`, for commands that accept other sources as well as repositories.
 """
 
 import functools
@@ -53,7 +53,9 @@ NETWORK = "Network"
 
 
 class RepositoryCall(Call):
-    """One call of a command about the repository at `location`; `access` has the identities and the state of this host."""
+    """The context of a command that operates on the repository at `location`. `access` provides the private keys and
+    this host's local state.
+    """
 
     def __init__(
         self,
@@ -70,13 +72,14 @@ class RepositoryCall(Call):
 
     @property
     def name(self) -> str:
-        """The repository as the user types it."""
+        """The repository's name in backstay.toml, or its location if it was not specified by name."""
         return self.location if self.access.named is None else self.access.named.entry.name
 
     def opened(self, *, writes: bool = False, accepts_remains: bool = False) -> AbstractContextManager[Repository]:
-        """Open the repository. It is read-only in a dry run, and for a command without --dry-run.
+        """Open the repository. It is opened read-only in a dry run and for commands that do not have a --dry-run
+        option.
 
-        Set `writes` for a command without --dry-run that stores its result in the repository.
+        Set `writes` if such a command stores its result in the repository.
         """
         if self.is_change and not accepts_remains:
             return self._opened_for_change()
@@ -97,7 +100,9 @@ class RepositoryCall(Call):
             yield repository
 
     def turn_to_best_copy(self, at: str, cluster: str) -> CopyChoice | None:
-        """If the user has named no repository, make this a call about the copy with the best state for `at`."""
+        """If the user did not specify a repository, switch to the configured repository that has the best restore point
+        for `at`.
+        """
         default = self.access.named
         if default is None or not implied_repository():
             return None
@@ -109,13 +114,17 @@ class RepositoryCall(Call):
         return choice
 
     def all_copies(self, cluster: str = "") -> AllCopies:
-        """All places of backstay.toml, unless the user has named one. They are read-only as in `opened`."""
+        """Return all backup destinations in backstay.toml, or only the one that the user specified. They are read-only
+        under the same conditions as in `opened`.
+        """
         return AllCopies(self.location, self.access, self.reporting, cluster=cluster, may_write=self.is_change)
 
     def change_trust[Result](
         self, kit_files: Sequence[Path], work: Callable[[RepositoryPlace, KitFile], Result], copies: AllCopies
     ) -> dict[str, Result]:
-        """The result of `work` in each repository of `copies`, with its kit. The kit opens the backups too."""
+        """Call `work` for each repository with its recovery kit, and return the results by repository name. The kit's
+        private keys are also made available for decrypting backups.
+        """
         kits = Kits(kit_files)
 
         def with_kit(place: RepositoryPlace) -> Result:
@@ -130,7 +139,9 @@ class RepositoryCall(Call):
         return copies.run_in_repositories(with_kit)
 
     def note_other_copies(self) -> None:
-        """For a command that ends somebody's access in a named repository: name those of backstay.toml that it has left out."""
+        """List the other repositories in backstay.toml that were not changed. This is used by commands that revoke
+        access to a single repository.
+        """
         if (named := self.access.named) is None:
             return
         entries = named.configuration.repositories.values()
@@ -142,7 +153,9 @@ class RepositoryCall(Call):
             )
 
     def warn_of_wrong_keys(self, repository: Repository) -> None:
-        """For a command that goes on without a key: say so if no given one belongs to `repository`."""
+        """Warn if none of the given private keys matches a recipient of `repository`. This is used by commands that can
+        continue without a key.
+        """
         given = self.access.identities_by_file()
         public = {identity.public for identities in given.values() for identity in identities}
         if (
@@ -155,17 +168,18 @@ class RepositoryCall(Call):
             )
 
     def state(self, repository: Repository) -> WriterState:
-        """The state that this host keeps of the repository, and the signing keys of this host."""
+        """Return this host's local state for the repository, including its signing keys."""
         return state_of(self.access, repository)
 
 
 def repository_command(
     *, examples: str, changes: bool = False, asks: bool = False, reads_backup: bool = False
 ) -> Callable[[CommandBody], Command]:
-    """Make a function a command about a repository; see `own_command`. Its first parameter is `call: RepositoryCall`.
+    """Return a decorator like `own_command` for a command that operates on a repository. The function's first parameter
+    is `call: RepositoryCall`.
 
-    The command gets REPO as its first argument, unless the function already has an argument `repository`. REPO can come from
-    backstay.toml if the command changes nothing and has no other argument, or if it `reads_backup`.
+    REPO is added as the first argument unless the function already has a `repository` argument. REPO defaults to a
+    repository in backstay.toml if `reads_backup` is set, or if the command is read-only and has no other arguments.
     """
 
     def decorate(function: CommandBody) -> Command:
@@ -205,7 +219,7 @@ cluster_option = click.option("--cluster", default="", metavar="NAME", help="Use
 
 
 def limit_parameters() -> list[click.Parameter]:
-    """Speed limits, with the same option names as in restic."""
+    """Return the bandwidth limit options, which have the same names as in restic."""
     add = functools.partial(Option, type=click.IntRange(min=1), metavar="KIB", section=NETWORK)
     return [
         add(["--limit-upload"], help="Limit the upload rate, in KiB per second."),
@@ -214,7 +228,7 @@ def limit_parameters() -> list[click.Parameter]:
 
 
 def repository_options(function: CommandBody) -> CommandBody:
-    """Add the options for opening a repository; the function gets `access`, and `repository` as a location."""
+    """Add the options for opening a repository. The command receives `access`, and `repository` resolved to a location."""
 
     parameters = [
         Option(["--identity", "-i"], multiple=True, metavar="FILE", section=KEYS,
@@ -238,7 +252,7 @@ def given_access(
     limit_download: int | None,
     repository: str | None = None,
 ) -> Access:
-    """The access options. `repository` may be a name in the configuration."""
+    """Build an `Access` from the command-line options. `repository` may be a location or a name in backstay.toml."""
     environment = invocation.current().environment
     access = Access.from_arguments(
         identity,
@@ -265,7 +279,7 @@ def _works_on_copies() -> bool:
 
 
 def _require_use_of_passphrase(location: str) -> None:
-    """Check the location before the user types a passphrase. The command would check it only afterwards."""
+    """Validate the repository location before prompting for a passphrase, so that the user does not type it in vain."""
     parsed, is_new = parse_location(location), click.get_current_context().info_name == "init"
     if parsed.scheme != "file":
         return
@@ -277,5 +291,5 @@ def _require_use_of_passphrase(location: str) -> None:
 
 
 def _location(*, access: Access, repository: str | None = None) -> str | None:
-    """The location of the repository. If the user gave a name, the location comes from the configuration."""
+    """Return the repository's location, looking it up in the configuration if the user specified a name."""
     return access.named.entry.location if access.named is not None else repository

@@ -1,17 +1,18 @@
-"""The options that commands share, as decorators: each adds its options, and passes one value to the function of the command.
+"""Decorators for options shared by many commands. Each one adds its options and passes a single argument to the command
+function.
 
-Options that etcdctl accepts anywhere are also accepted before the command: `shared_parameters` adds them, hidden, to every
-group. Their values are collected in the click context and resolved when the command starts, so the last value on the
-line counts, whether it stands before or after the command.
+Options that etcdctl accepts in any position are also accepted before the command name, because `shared_parameters` adds
+them to every group as hidden options. Their values are collected in the click context and resolved when the command
+starts, so the last value on the command line wins.
 
     @connection_options    -> connection: ConnectionSettings
-    @output_options        -> output: Format              (-o/--output, also -w)
-    @etcd_output_option()  -> output: EtcdFormat          (-w/--write-out, also -o)
-    @reporting_options     -> reporting: Reporting        (--quiet, -v, --log-format, --progress)
+    @output_options        -> output: Format         (-o/--output, also -w)
+    @etcd_output_option()  -> output: EtcdFormat     (-w/--write-out, also -o)
+    @reporting_options     -> reporting: Reporting   (--quiet, -v, --log-format, --progress)
     @dry_run_option        -> dry_run: bool
     @yes_option            -> yes: bool
-    @switch_option("--skip-hash-check", help=...)         a boolean like in Go's flag package
-    @config_option         -> config: str               (--config); `chosen_file` returns the path of this file
+    @switch_option("--skip-hash-check", help=...)    a Go-style boolean flag
+    @config_option         -> config: str            (--config; resolve it with `chosen_file`)
 """
 
 import functools
@@ -43,7 +44,7 @@ OUTPUT = "Output"
 
 
 class Format(Enum):
-    """The output formats of our own commands."""
+    """The output formats of backstay's own commands."""
 
     TABLE = "table"
     JSON = "json"
@@ -51,7 +52,7 @@ class Format(Enum):
 
 
 class EtcdFormat(Enum):
-    """The output formats of etcd's tools, and yaml."""
+    """The output formats of etcd's tools, plus YAML."""
 
     SIMPLE = "simple"
     TABLE = "table"
@@ -62,11 +63,13 @@ class EtcdFormat(Enum):
 
 
 class UnsupportedOutputFormat(click.UsageError):
-    """This command does not support the output format. etcd's tools have a separate exit status for this error."""
+    """The error raised when a command does not support the requested output format. etcd's tools use a distinct exit
+    status for it.
+    """
 
 
 class Duration(click.ParamType[str]):
-    """A Go duration. This class only checks the text; `connection_options.resolve` converts it."""
+    """A parameter type for Go-style durations. It only validates the text; `connection_options.resolve` converts it."""
 
     name = "duration"
 
@@ -79,7 +82,7 @@ class Duration(click.ParamType[str]):
 
 
 def connection_options(function: CommandBody) -> CommandBody:
-    """Add the options for connecting to etcd; the function gets `connection`."""
+    """Add the etcd connection options to a command, which receives them as its `connection` argument."""
 
     return attach(function, connection_parameters(), Family("connection", _connection))
 
@@ -89,14 +92,14 @@ def _connection() -> ConnectionSettings:
 
 
 def output_options(function: CommandBody) -> CommandBody:
-    """Add -o/--output for a command of our own; the function gets `output`."""
+    """Add -o/--output to one of backstay's own commands, which receives it as its `output` argument."""
     return _output(function, Format, Format.TABLE, "--output", "-o", ("--write-out", "-w"), ("BACKSTAY_OUTPUT",))
 
 
 def etcd_output_option(
     *, default: EtcdFormat = EtcdFormat.SIMPLE, unsupported: Sequence[EtcdFormat] = (EtcdFormat.PROTOBUF,)
 ) -> Callable[[CommandBody], CommandBody]:
-    """Add -w/--write-out like etcd's tools; the function gets `output`."""
+    """Add a -w/--write-out option like the one in etcd's tools. The command receives it as its `output` argument."""
     variables = ("BACKSTAY_OUTPUT", "ETCDCTL_WRITE_OUT")
 
     def decorate(function: CommandBody) -> CommandBody:
@@ -108,13 +111,13 @@ def etcd_output_option(
 
 
 def reporting_options(function: CommandBody) -> CommandBody:
-    """Add --quiet, -v, --log-format and --progress; the function gets `reporting`."""
+    """Add --quiet, -v, --log-format and --progress to a command, which receives them as its `reporting` argument."""
 
     return attach(function, reporting_parameters(), Family("reporting", given_reporting))
 
 
 def given_reporting() -> Reporting:
-    """The values of the options for notes, logs and progress."""
+    """Build a `Reporting` from the options that control messages, logging and progress."""
     flags = given_flags(click.get_current_context())
     environment = invocation.current().environment
     log_format = flags.get("log_format", (environment.get("BACKSTAY_LOG_FORMAT") or LogFormat.TEXT.value,))[-1]
@@ -124,7 +127,7 @@ def given_reporting() -> Reporting:
             where="BACKSTAY_LOG_FORMAT",
             next_step="set this environment variable to text or json",
         )
-    # A bar would draw over the lines of the log.
+    # Disable the progress bar in verbose mode because it would overwrite the log lines.
     default_progress = ProgressMode.NEVER if "verbosity" in flags and sys.stderr.isatty() else ProgressMode.AUTO
     reporting = Reporting(
         quiet=flags.get("quiet", ("false",))[-1] == "true",
@@ -144,18 +147,18 @@ def _warn_of_move(reporting: Reporting, current: invocation.Invocation, warning:
 
 
 def dry_run_option(function: CommandBody) -> CommandBody:
-    """Add --dry-run; the function gets `dry_run`."""
+    """Add the --dry-run option to a command, which receives it as `dry_run`."""
     parameter = Option(["--dry-run"], is_flag=True, help="Show what would be done without making any changes.")
     return attach(function, [parameter])
 
 
 def yes_option(function: CommandBody) -> CommandBody:
-    """Add --yes; the function gets `yes`."""
+    """Add the --yes option to a command, which receives it as `yes`."""
     return attach(function, [Option(["--yes", "-y"], is_flag=True, help="Do not ask for confirmation.")])
 
 
 def switch_option(*names: str, help: str, default: bool = False) -> Callable[[CommandBody], CommandBody]:
-    """Add a boolean that can be written as `--flag`, `--flag=true` or `--flag=false`, like in Go."""
+    """Add a Go-style boolean flag, which can be written as `--flag`, `--flag=true` or `--flag=false`."""
 
     def decorate(function: CommandBody) -> CommandBody:
         return attach(function, [SwitchOption(list(names), help=help, default=default, show_default=False)])
@@ -164,7 +167,7 @@ def switch_option(*names: str, help: str, default: bool = False) -> Callable[[Co
 
 
 def config_option(function: CommandBody) -> CommandBody:
-    """Add --config; the function gets `config`, which is empty unless given."""
+    """Add the --config option to a command, which receives it as `config`. The default is an empty string."""
     help = (
         "The configuration file. Default: BACKSTAY_CONFIG, or the first backstay.toml found in ./, "
         "~/.config/backstay or /etc/backstay."
@@ -173,33 +176,39 @@ def config_option(function: CommandBody) -> CommandBody:
 
 
 def chosen_file(config: str) -> Path:
-    """The configuration file: `config`, or the first file that exists in the usual places. Raises `ConfigurationNotFound`."""
-    # The path stays relative, so that messages show a short name such as `backstay.toml`.
+    """Return the path of the configuration file, searching the default locations if `config` is empty. Raise
+    `ConfigurationNotFound` if there is none.
+    """
+    # Keep the path relative so that messages show a short name such as `backstay.toml`.
     return find(config, invocation.current().environment, Path())
 
 
 def chosen_files(config: str) -> list[Path]:
-    """The configuration files in the directory `config`. If `config` is not a directory, only the file that `chosen_file` returns.
+    """Return the configuration files in `config` if it is a directory, or otherwise the single file returned by
+    `chosen_file`.
 
-    Raises `ConfigurationNotFound`.
+    Raise `ConfigurationNotFound` if there are none.
     """
     directory = Path(config)
     if config and file_status.is_file(directory):
-        return [directory]  # `chosen_file` needs the context of click, which other threads do not have
+        # Avoid `chosen_file` here because it needs click's context, which is not available in other threads.
+        return [directory]
     if not config or not file_status.is_dir(directory):
         return [chosen_file(config)]
     return files_in(directory)
 
 
 def given_time(text: str, option: str, *, is_end: bool = False) -> datetime:
-    """The time in `text`. If `text` is a day, an hour or a minute, the result is its beginning.
+    """Parse a time given on the command line. A day, hour or minute resolves to its start, except that a day resolves
+    to its end if `is_end` is set.
 
-    With `is_end`, the result for a day is the end of that day. Raises `Usage`.
+    Raise `Usage` if the time is invalid.
     """
     try:
         span = read_time(text)
         if span is None and text.isdecimal() and len(text) != len("20261125"):
-            raise ValueError("a plain number is not a valid date")  # Python would read some Unix times as dates
+            # Reject plain numbers because Python would parse some Unix timestamps as dates.
+            raise ValueError("a plain number is not a valid date")
         time = datetime.fromisoformat(text) if span is None else span.begin
         if is_end and span is not None and span.length == timedelta(days=1):
             time += span.length
@@ -214,20 +223,22 @@ def given_time(text: str, option: str, *, is_end: bool = False) -> datetime:
 
 
 def ask_password(connection: ConnectionSettings) -> ConnectionSettings:
-    """Ask for the missing password of --user on the terminal. Raises `Usage` without a terminal."""
+    """Prompt for the password if --user was given without one. Raise `Usage` if there is no terminal to prompt on."""
     if not connection.needs_password or not sys.stdin.isatty():
         return password_required(connection)
     return replace(connection, password=click.prompt("Password", hide_input=True, err=True))
 
 
 def shared_parameters() -> list[click.Parameter]:
-    """The hidden options of every group. Users of etcdctl are used to writing these options before the command."""
+    """Return the hidden options added to every command group, because etcdctl users often put these options before the
+    command name.
+    """
     output = collecting(["--write-out", "-w", "--output", "-o", "output"], "output", hidden=True)
     return [*connection_parameters(hidden=True), output, *reporting_parameters(hidden=True)]
 
 
 def connection_parameters(*, hidden: bool = False) -> list[click.Parameter]:
-    """The connection options of etcdctl."""
+    """Return the etcdctl-compatible connection options."""
     add = functools.partial(collecting, section=CONNECTION, hidden=hidden)
     switch = functools.partial(collecting, section=CONNECTION, hidden=hidden, kind=SwitchOption)
     duration = functools.partial(add, type=Duration(), metavar="DURATION")
@@ -282,12 +293,12 @@ def connection_parameters(*, hidden: bool = False) -> list[click.Parameter]:
             "insecure_discovery",
             help="Accept non-TLS endpoints from DNS SRV discovery (the default).",
         ),
-        collecting(["--debug"], "debug", hidden=True, kind=SwitchOption),  # shows tracebacks
+        collecting(["--debug"], "debug", hidden=True, kind=SwitchOption),  # --debug enables tracebacks.
     ]
 
 
 def reporting_parameters(*, hidden: bool = False) -> list[click.Parameter]:
-    """The options for notes, logs and progress."""
+    """Return the options that control messages, logging and progress."""
     add = functools.partial(collecting, section=OUTPUT, hidden=hidden)
     logs, modes = [log_format.value for log_format in LogFormat], [mode.value for mode in ProgressMode]
     return [
@@ -304,7 +315,7 @@ def reporting_parameters(*, hidden: bool = False) -> list[click.Parameter]:
 
 
 def verbosity_parameter(*, hidden: bool = False) -> click.Parameter:
-    """The option -v, which `Command.invoke` reads."""
+    """Return the -v option, which is read by `Command.invoke`."""
     help = (
         "Show more detail, including each phase of the command. Use -vv to also show the debug log, which includes "
         "every request."
@@ -315,7 +326,9 @@ def verbosity_parameter(*, hidden: bool = False) -> click.Parameter:
 
 
 def collecting(names: list[str], name: str, *, kind: type[Option] = Option, **attributes: Any) -> Option:
-    """An option whose values are collected in the click context under `name`, whether it stands before or after the command."""
+    """Return an option whose values are collected in the click context under `name`, whether it appears before or after
+    the command name.
+    """
 
     def collect(ctx: click.Context, param: click.Parameter, value: Any) -> None:
         if value is None or value == () or (attributes.get("count") and not value):

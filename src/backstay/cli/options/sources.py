@@ -1,7 +1,7 @@
-"""The options for opening a SOURCE, for every command that reads keys or objects.
+"""Options for opening a SOURCE, shared by all commands that read keys or objects.
 
-@source_options                        -> sources: Sources     (connection, --at, --cluster, --identity, ...)
-with sources.open(source, reporting) as opened:                 a `backstay.sources.Source`
+`@source_options` adds the connection options, --at, --cluster, --identity and others, and passes `sources: Sources` to
+the command. Use `with sources.open(source, reporting)` to obtain a `backstay.sources.Source`.
 """
 
 from pathlib import Path
@@ -25,7 +25,7 @@ BACKUP = "Selecting a backup in a repository"
 
 
 def source_options(function: CommandBody) -> CommandBody:
-    """Add the options for opening a SOURCE; the function gets `sources`."""
+    """Add the options for opening a SOURCE to a command, which receives them as its `sources` argument."""
 
     parameters = [
         adopt_log_parameter(),
@@ -72,7 +72,9 @@ def _sources(
 
 
 def implied_source(sources: Sources, reporting: Reporting, option: str, at: str) -> tuple[str, Sources]:
-    """The copy with the best state for `at`, in place of the missing `option`. Raises `click.UsageError` without backstay.toml."""
+    """Choose the repository with the best restore point for `at` as the value of the omitted `option`. Raise
+    `click.UsageError` if there is no backstay.toml.
+    """
     access = sources.access
     if not (repositories := configured_repositories(access.config, access.environment)):
         raise click.MissingParameter(ctx=click.get_current_context(), param_hint=repr(option), param_type="option")

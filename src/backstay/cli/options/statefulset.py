@@ -1,4 +1,4 @@
-"""The option --statefulset, and those that belong to it."""
+"""The --statefulset option and its related options."""
 
 import functools
 from collections.abc import Callable
@@ -14,7 +14,7 @@ OPTIONS = ("--kubeconfig", "--context", "--image")
 
 
 def statefulset_options(command: Callable[..., Any]) -> Callable[..., Any]:
-    """The command gets `statefulset`: a `Target`, or None."""
+    """Add --statefulset and its related options to a command, which receives a `Target` or None as its `statefulset` argument."""
 
     @click.option(
         "--statefulset",

@@ -1,4 +1,4 @@
-"""Checks every time that selects a state before a command runs, and prints the command again with a time zone."""
+"""Rejects ambiguous restore point times before a command runs, and suggests the same command with an explicit time zone."""
 
 import os
 import re
@@ -19,19 +19,21 @@ _STATES = frozenset(("--at", "--at-a", "--at-b", "point", "points", "backup", "b
 _SOURCES = frozenset(
     ("--from", "--to", "--missing-in", "source", "repository", "file", "argument", "first", "second", "damaged")
 )
-"""Those whose value may be SOURCE@TIME, unless the command writes to it."""
+"""The options and arguments whose value may be SOURCE@TIME, unless the command uses them as an output path."""
 _SECRETS = ("--password", "--auth-jwt-token")
 _PASSWORD_IN_URL = re.compile(r"(?<=://)[^/@:]*:[^/@]*@")
 
 
 def require_zones(ctx: click.Context, words: Sequence[Word], written: Sequence[str]) -> None:
-    """Raise `Usage` if a time among the typed `words` is ambiguous. `written` are the parameters that name a path to write."""
+    """Raise `Usage` if a time on the command line has an ambiguous time zone. `written` lists the parameters that
+    specify output paths.
+    """
     for value, time in _possible_times(ctx, written):
         require_zone(time, SystemClock().now(), partial(_retyped, ctx, words, value, time))
 
 
 def _possible_times(ctx: click.Context, written: Sequence[str]) -> Iterator[tuple[str, str]]:
-    """Yield each value that may select a state by time, and the part of it that would be the time."""
+    """Yield each argument value that may select a restore point by time, together with the part that would be the time."""
     for parameter in ctx.command.params:
         given = ctx.params.get(parameter.name or "")
         values = [str(value) for value in (given if isinstance(given, tuple) else [given]) if value]
@@ -44,7 +46,7 @@ def _possible_times(ctx: click.Context, written: Sequence[str]) -> Iterator[tupl
 
 
 def _retyped(ctx: click.Context, words: Sequence[Word], value: str, time: str, new_time: str) -> Command:
-    """Return the typed command with `new_time` in place of `time`, and without its secrets."""
+    """Return the command line with `time` replaced by `new_time` and any secrets masked."""
 
     def changed(text: str) -> str:
         return _PASSWORD_IN_URL.sub("SECRET@", value.removesuffix(time) + new_time if text == value else text)
@@ -57,7 +59,7 @@ def _retyped(ctx: click.Context, words: Sequence[Word], value: str, time: str, n
             line.append(word.name)
         elif word.name in _SECRETS:
             line += [word.name, "SECRET"]
-        elif word.name == "--user":  # the command asks for the password
+        elif word.name == "--user":  # Drop the password, because the command will prompt for it.
             line += [word.name, word.value.partition(":")[0]]
         else:
             line += [word.name, changed(word.value)] if word.is_apart else [f"{word.name}={changed(word.value)}"]

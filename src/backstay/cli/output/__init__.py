@@ -1,3 +1,3 @@
-"""Converts results to text: pure functions, and the progress bar."""
+"""Output formatting: pure functions that convert results to text, and the progress bar."""
 
 __all__: list[str] = []

@@ -1,4 +1,4 @@
-"""The times that the archive covers, or that a plan loses, as data and as a table."""
+"""Formats the periods that the change archive covers, or that a plan would remove from it, as structured data or a table."""
 
 from collections.abc import Sequence
 
@@ -10,7 +10,9 @@ from backstay.repository.archive.spans import ArchivedSpan, gap_ends
 
 
 def spans_plain(spans: Sequence[ArchivedSpan]) -> list[dict[str, Plain]]:
-    """The covered times for JSON and YAML; keys are stable. `hole_until` is the end of the gap after a span, or null."""
+    """Return the archived periods as plain data for JSON and YAML output, with stable field names. `hole_until` is the
+    end of the gap that follows a period, or None.
+    """
     return [
         {
             "cluster": span.cluster,
@@ -28,7 +30,7 @@ def spans_plain(spans: Sequence[ArchivedSpan]) -> list[dict[str, Plain]]:
 
 
 def spans_table(spans: Sequence[ArchivedSpan]) -> str:
-    """The covered times as a table for people."""
+    """Format the archived periods as a table."""
     if not spans:
         return "No changes have been archived."
     rows = [

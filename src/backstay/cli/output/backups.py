@@ -1,4 +1,4 @@
-"""Converts backups to data for JSON and YAML, whose keys are stable, and to rows of text for people."""
+"""Formats backups as text rows and as structured data with stable field names for JSON and YAML output."""
 
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
@@ -19,7 +19,7 @@ lazy from backstay.repository.notes.tags import all_tags
 lazy from backstay.repository.notes.verification_results import Fact, PointFact
 
 SEALED = Cell("encrypted", "-")
-"""Printed instead of a value that can be read only with an identity."""
+"""The placeholder for a value that cannot be read without a private key."""
 
 _ENCRYPTED = "encrypted (specify --identity to show)"
 _LEVEL_WORDS = {
@@ -33,13 +33,15 @@ _LEVEL_WORDS = {
 
 
 type Verified = tuple[Fact, PointFact] | None
-"""The record of a verification, and the result of one backup in this record; None if the backup was never verified."""
+"""A verification record together with its result for one backup, or None if the backup has never been verified."""
 
 
 def point_plain(
     manifest: Manifest, facts: PointFacts | None, verified: Verified = None, tags: Sequence[str] = ()
 ) -> dict[str, Plain]:
-    """A backup for JSON and YAML. `facts` is None if no identity can decrypt them; `tags` were added by `backstay tag`."""
+    """Convert a backup to plain data for JSON and YAML output. `facts` is None if the backup's metadata cannot be
+    decrypted, and `tags` are the tags added with `backstay tag`.
+    """
     data: dict[str, Plain] = {
         "id": manifest.id,
         "lineage": manifest.lineage,
@@ -80,7 +82,7 @@ def point_plain(
 
 
 def verified_plain(verified: Verified) -> dict[str, Plain] | None:
-    """Level, date, host and software of a verification."""
+    """Return the level, time, host and software of a verification for JSON and YAML output."""
     if verified is None:
         return None
     fact, point = verified
@@ -88,12 +90,14 @@ def verified_plain(verified: Verified) -> dict[str, Plain] | None:
 
 
 def level_text(level: str) -> str:
-    """What a level of verification has shown, in a word or two."""
+    """Return a short description of a verification level, such as "checksums OK"."""
     return _LEVEL_WORDS.get(level, level)
 
 
 def verified_cell(verified: Verified, *, has_failed: bool, with_day: bool = False) -> Cell:
-    """The best verification of a backup. A terminal shows a later failure instead, because `drill passed` would hide it."""
+    """Return a table cell showing a backup's highest verification level. On a terminal, a later failure is shown
+    instead so that an earlier success does not hide it.
+    """
     if verified is None:
         return Cell("never", "FAILED" if has_failed else "not yet")
     fact, point = verified
@@ -102,7 +106,7 @@ def verified_cell(verified: Verified, *, has_failed: bool, with_day: bool = Fals
 
 
 def summary_rows(manifest: Manifest, facts: PointFacts | None, tags: Sequence[str] = ()) -> list[tuple[str, object]]:
-    """A backup as labels and values, without the hashes and counters of `point_rows`."""
+    """Return label and value pairs that summarise a backup, without the hashes and counters that `point_rows` includes."""
     words = all_tags(manifest, facts, tags)
     content = _ENCRYPTED if facts is None else f"{counted(facts.keys, 'key')} at revision {facts.revision}"
     return [
@@ -117,7 +121,7 @@ def summary_rows(manifest: Manifest, facts: PointFacts | None, tags: Sequence[st
 
 
 def point_rows(manifest: Manifest, facts: PointFacts | None, tags: Sequence[str] = ()) -> list[tuple[str, object]]:
-    """A backup as labels and values."""
+    """Return label and value pairs that describe a backup in detail."""
     rows: list[tuple[str, object]] = [
         ("Backup", manifest.id),
         ("Time", time_plain(manifest.time)),
@@ -151,12 +155,14 @@ def point_rows(manifest: Manifest, facts: PointFacts | None, tags: Sequence[str]
 
 
 def state_time(state: State) -> datetime | None:
-    """When etcd had this state, or else the last known time before it; None if no record tells either."""
+    """Return the time of a restore point, or the latest known time before it. Return None if neither was recorded."""
     return state.time or state.since or (state.point.time if state.revision is None else None)
 
 
 def state_rows(state: State, facts: PointFacts, keys: int | None = None) -> list[tuple[str, object]]:
-    """A state as labels and values. `facts` are those of its backup; `keys` is None if they were not counted yet."""
+    """Return label and value pairs that describe a restore point. `facts` is the metadata of the underlying backup, and
+    `keys` is None if the keys have not been counted yet.
+    """
     point, time = state.point, state_time(state)
     if state.revision is None:
         rows = point_rows(point, facts)
@@ -175,7 +181,7 @@ def state_rows(state: State, facts: PointFacts, keys: int | None = None) -> list
 
 
 def state_summary(state: State, facts: PointFacts, keys: int | None = None) -> list[tuple[str, object]]:
-    """Like `state_rows`, but a backup comes without its hashes and sizes."""
+    """Return the same rows as `state_rows`, but without the backup's hashes and sizes."""
     if state.revision is None and (state_time(state) or state.point.time) <= state.point.time:
         rows = summary_rows(state.point, facts)
     else:
@@ -184,7 +190,9 @@ def state_summary(state: State, facts: PointFacts, keys: int | None = None) -> l
 
 
 def state_name(state: State) -> str:
-    """A state in a sentence: `the backup of 29 Dec 02:00 UTC`, or `revision 812 (29 Dec 14:07:11 UTC)`."""
+    """Describe a restore point for use in a sentence, such as `the backup from 29 Dec 02:00 UTC` or
+    `revision 812 (29 Dec 14:07:11 UTC)`.
+    """
     if state.revision is not None:
         return f"revision {state.revision} ({_when(state, partial(moment, seconds=True))})"
     name, time = f"the backup from {moment(state.point.time)}", state_time(state)
@@ -204,7 +212,7 @@ def _when(state: State, written: Callable[[datetime], str]) -> str:
 
 
 def state_plain(state: State, facts: PointFacts, keys: int | None = None) -> dict[str, Plain]:
-    """A state for JSON and YAML. `point` is the backup from which it is built; the other fields describe the state itself."""
+    """Convert a restore point to plain data for JSON and YAML output. The `point` field describes the underlying backup."""
     time = state_time(state)
     return {
         "point": point_plain(state.point, facts),
@@ -215,7 +223,7 @@ def state_plain(state: State, facts: PointFacts, keys: int | None = None) -> dic
 
 
 def report_other_clusters(catalogue: Catalogue, cluster: str, reporting: Reporting) -> None:
-    """If the named cluster has no backups, list the clusters that have some."""
+    """If the repository has no backups of `cluster`, list the clusters that it does contain."""
     if others := catalogue.others_than(cluster):
         reporting.note(
             printable(
@@ -234,7 +242,9 @@ _SOURCES = {
 
 
 def _source_text(source: Mapping[str, str], *, in_full: bool = True) -> str:
-    """What a backup was made of. Every further fact follows with its name, such as the encryption keys that the backup needs."""
+    """Describe the source from which a backup was taken. Any additional metadata, such as the encryption keys that the
+    backup requires, is appended by name.
+    """
     template = _SOURCES.get(source.get("kind", ""), "")
     used = {"kind", *(name for _, name, _, _ in Formatter().parse(template) if name)}
     if not template or not used <= source.keys():

@@ -1,4 +1,4 @@
-"""What the commands for all copies of a backup say in the same way."""
+"""Output helpers shared by the commands that operate on all repositories."""
 
 import textwrap
 from collections.abc import Callable, Collection, Mapping
@@ -18,7 +18,9 @@ lazy from backstay.jobs.backup.all_copies import AllCopies
 
 
 def copy_plain(copy: BackupCopy) -> dict[str, Plain]:
-    """A backup in one place, for JSON and YAML. A plain file has only some of the fields."""
+    """Convert a backup in one destination to plain data for JSON and YAML output. Plain snapshot files have only a
+    subset of the fields.
+    """
     if copy.manifest is not None:
         return point_plain(copy.manifest, copy.facts, copy.verified, copy.tags)
     return {
@@ -32,12 +34,14 @@ def copy_plain(copy: BackupCopy) -> dict[str, Plain]:
 
 
 def copies_plain(backup: Backup, places: Collection[str]) -> list[Plain]:
-    """The id of `backup` in each of these places, for JSON and YAML."""
+    """Return the ID of `backup` in each of the given destinations, for JSON and YAML output."""
     return [{"name": copy.place, "id": copy.id} for copy in backup.copies if copy.place in places]
 
 
 def warn_of_failures(copies: AllCopies, reporting: Reporting, effect: str, *, again: str = "") -> ExitStatus:
-    """Warn of each place that has failed, with the `effect` of that. The command `again` makes up for it."""
+    """Print a warning for each destination that failed, and return the exit status. `effect` describes the consequence,
+    and `again` is the command to retry with.
+    """
     for name, problem in copies.failures.items():
         step = f"; after fixing this, run `{again}`" if again else ""
         reporting.warn(f"{name} {effect}: {problem}{step}", code=problem.kind.code)
@@ -45,7 +49,7 @@ def warn_of_failures(copies: AllCopies, reporting: Reporting, effect: str, *, ag
 
 
 class KeyCommandResult(NamedTuple):
-    """What a command about keys has done in one repository: for JSON, and for people."""
+    """The result of a key management command in one repository, as structured data and as text."""
 
     data: dict[str, Plain]
     text: str
@@ -53,7 +57,9 @@ class KeyCommandResult(NamedTuple):
 
 
 def show_outcomes(call: RepositoryCall, copies: AllCopies, outcomes: Mapping[str, KeyCommandResult]) -> ExitStatus:
-    """Print the outcome in the named repository, or in each. JSON has the fields of the first, and then all as `repositories`."""
+    """Print the result for the specified repository, or for each repository if none was specified. In the latter case,
+    the JSON output has the first repository's fields at the top level and all results under `repositories`.
+    """
     first = next(iter(outcomes.values()))
     if call.location:
         call.show(first.data, lambda: first.text)
@@ -72,7 +78,9 @@ def _under_name(name: str, text: str) -> str:
 
 
 def show_of_first(call: Call, copies: AllCopies, data: object, table: Callable[[], str]) -> None:
-    """Print a list. Scripts rely on the first place alone: `data` is about that one, and only its failure is an error."""
+    """Print a listing of several destinations. Because scripts depend on the first destination, `data` covers only that
+    one, and failures in the others are reported as warnings.
+    """
     failure = copies.failures.get(copies.names[0])
     if failure is None or call.output is Format.TABLE:
         call.show(data, table)

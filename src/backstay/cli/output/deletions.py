@@ -1,4 +1,4 @@
-"""Deleted namespaces and definitions, as `status` and `kube lost` print them."""
+"""Formats deleted namespaces and CRDs for `status` and `kube lost`."""
 
 from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime
@@ -15,7 +15,9 @@ lazy from backstay.cli.output.json_yaml import Plain
 
 
 def deletions_text(cluster: ClusterStatus, *, verbose: bool) -> str:
-    """The largest deletions, or with `verbose` all; empty if there are none, and etcd has answered."""
+    """Describe the largest deletions in a cluster, or all of them if `verbose` is set. The result is empty if there are
+    no deletions and etcd was reachable.
+    """
     if (summary := cluster.deletions) is None:
         return ""
     listed = summary.besides(cluster.events)
@@ -29,7 +31,7 @@ def deletions_text(cluster: ClusterStatus, *, verbose: bool) -> str:
 
 
 def largest_deletions(clusters: Sequence[ClusterStatus]) -> Iterator[str]:
-    """One line for each of several clusters that has deletions."""
+    """Yield a summary line for each cluster that has deletions."""
     for cluster in clusters:
         if cluster.deletions is not None and cluster.deletions.listed:
             largest, *others = cluster.deletions.listed
@@ -40,7 +42,7 @@ def largest_deletions(clusters: Sequence[ClusterStatus]) -> Iterator[str]:
 def deletion_lines(
     listed: Sequence[ListedDeletion], now: datetime, command: Callable[[ListedDeletion], str] = attrgetter("restore")
 ) -> Iterator[str]:
-    """Three lines for each. The command is never broken, so that it can be pasted."""
+    """Yield three lines for each deletion. The restore command is not wrapped so that it can be pasted."""
     for one in listed:
         yield paragraph(printable(f"DELETED: {one.what}, {one.when(now)}."))
         yield paragraph(printable(f"  {one.details(now)}"))
@@ -48,7 +50,9 @@ def deletion_lines(
 
 
 def summary_plain(summary: DeletionSummary | None) -> Plain:
-    """The deletions for JSON and YAML; keys are stable. None means that they are unknown on this host."""
+    """Return the deletions as plain data for JSON and YAML output, with stable field names. Return None if this host
+    has no information about deletions.
+    """
     if summary is None:
         return None
     return {

@@ -1,4 +1,4 @@
-"""The report of `doctor`: one answer on one screen, the plan of a repair, and the same as data."""
+"""Formats the output of `doctor`: the one-screen diagnosis, the repair plan and the equivalent structured data."""
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
@@ -49,7 +49,7 @@ _LINK_NAMES = {
 def as_text(
     facts: Facts, diagnosis: Diagnosis, outcome: RepairReport | None, *, verbose: bool, prevention: str = ""
 ) -> str:
-    """The answer on one screen. The last line is the bare command, which is never broken."""
+    """Format the diagnosis to fit on one screen. The last line is the suggested command, which is not wrapped."""
     sheet = diagnosis.sheet
     has_sheet = verbose or is_needed(
         sheet, diagnosis.fault, cause=diagnosis.cause, decision=diagnosis.decision, next_command=diagnosis.next_command
@@ -79,7 +79,7 @@ def _cause_lines(diagnosis: Diagnosis, most_lines: int, *, has_sheet: bool) -> I
 
 
 def unknown_lines(symptoms: str, most_lines: int) -> Iterator[str]:
-    """The beginning of an answer without a cause."""
+    """Yield the opening lines of a diagnosis for which no root cause was found."""
     yield "etcd is unhealthy, but doctor could not determine the cause. Observed symptoms:"
     yield from labelled("SEEN", symptoms, most_lines)
 
@@ -97,7 +97,8 @@ def _advice_lines(
         task = "; ".join(filter(None, (f"if this was intentional, run `{acceptance}`", task)))
     elif warning is not None:
         remedy = warning.remedy
-        command = NO_COMMAND if command.runs("explain") else command  # it would only repeat the remedy
+        # `backstay explain` would only repeat the remedy.
+        command = NO_COMMAND if command.runs("explain") else command
     return [
         *labelled("WARN", warned, 6),
         *labelled("TO DO", remedy, 11),
@@ -110,17 +111,19 @@ def _advice_lines(
 
 
 def next_lines(command: str, sheet: FactSheet) -> list[str]:
-    """The command to type, if there is one."""
+    """Return the NEXT line with the suggested command, if there is one."""
     return [f"NEXT:  {command}"] if step_beside(sheet, command) else []
 
 
 def _columns() -> int:
-    """The width of the answer. It is the same in a pipe, because people paste it into bug reports."""
+    """Return the width of the diagnosis. Piped output is wrapped too, because users paste it into bug reports."""
     return min(width() or COLUMNS, COLUMNS)
 
 
 def with_sheet(above: Sequence[str], sheet: FactSheet, below: Sequence[str], *, verbose: bool, taken: int = 0) -> str:
-    """The sheet between two parts of the answer, in the lines that they leave. Other lines of the screen are `taken`."""
+    """Insert the fact sheet between `above` and `below`, shortening it to fit the remaining screen height. `taken` is
+    the number of lines used by other output.
+    """
     if not sheet.cells:
         return "\n".join((*above, *below))
     screen_lines = _SCREEN_OF_ONE if len(sheet.members) == 1 else _SCREEN_OF_SEVERAL
@@ -130,12 +133,16 @@ def with_sheet(above: Sequence[str], sheet: FactSheet, below: Sequence[str], *, 
 
 
 def findings_text(findings: Sequence[Finding], explained: Collection[str]) -> str:
-    """All findings for --verbose. The answer has the remedy of those that its cause explains."""
+    """Format all findings for --verbose. Findings explained by the root cause omit their remedy, because the diagnosis
+    already shows it.
+    """
     return findings_table([replace(one, remedy="") if one.code in explained else one for one in findings])
 
 
 def link_lines(links: Sequence[LinkState], text: str) -> Iterator[str]:
-    """One line for each broken link, from kubectl down. None if there is only one, and the answer has `said` its fact."""
+    """Yield a line for each failing layer between kubectl and the host. Yield nothing if only one layer is failing and
+    `said` already describes it.
+    """
     broken = [one for one in links if one.state is State.BROKEN][-_MOST_LINKS:]
     if len(broken) == 1 and text and (broken[0].fact in text or broken[0].fact.endswith(text)):
         return
@@ -148,7 +155,7 @@ def link_lines(links: Sequence[LinkState], text: str) -> Iterator[str]:
 
 
 def links_data(links: Sequence[LinkState]) -> list[Plain]:
-    """All links for JSON and YAML."""
+    """Return the status of each layer between kubectl and the host, for JSON and YAML output."""
     return [
         {
             "link": one.link.name.lower().replace("_", "-"),
@@ -161,7 +168,7 @@ def links_data(links: Sequence[LinkState]) -> list[Plain]:
 
 
 def accepted_text(codes: Collection[str], accepted: Sequence[Finding], shown: Sequence[Finding]) -> str:
-    """A line for each `accepted` warning, and for each of the accepted `codes` that was not found."""
+    """Format a line for each suppressed warning, and for each suppressed code in `codes` that was not detected."""
     absent = acceptable(codes) - {finding.code for finding in (*accepted, *shown)}
     lines = [f"{finding.sentence} [{finding.code}]" for finding in accepted]
     lines += [f"not currently detected [{code}]" for code in sorted(absent)]
@@ -169,7 +176,7 @@ def accepted_text(codes: Collection[str], accepted: Sequence[Finding], shown: Se
 
 
 def report_unacceptable(call: Call, codes: Iterable[str]) -> None:
-    """Say which of the `codes` of --skip or `accept_warnings` have no effect."""
+    """Warn about codes in --skip or `accept_warnings` that cannot be suppressed."""
     for code in sorted(set(codes)):
         if why := why_not_acceptable(code):
             call.reporting.warn(f"{code} cannot be skipped or suppressed because {why}")
@@ -178,7 +185,8 @@ def report_unacceptable(call: Call, codes: Iterable[str]) -> None:
 def _proof_text(proof: Finding | None) -> str:
     if proof is None:
         return ""
-    return proof.evidence if proof.code == ETCD_UNSTABLE.code else proof.sentence  # symptoms name their members
+    # The evidence for this code already names the affected members.
+    return proof.evidence if proof.code == ETCD_UNSTABLE.code else proof.sentence
 
 
 def _event_of(warning: Finding, facts: Facts) -> Event | None:
@@ -187,13 +195,15 @@ def _event_of(warning: Finding, facts: Facts) -> Event | None:
 
 
 def warning_text(warning: Finding) -> str:
-    """What a warning means, with its evidence."""
+    """Format a warning as its headline followed by its evidence."""
     kind = catalogue().get(warning.code)
     return f"{kind.headline} ({warning.sentence})" if kind else warning.sentence
 
 
 def background_lines(background: Background, *, has_sheet: bool) -> Iterator[str]:
-    """The symptoms and the past. A sheet also has the changed files, and what could not be read."""
+    """Yield the observed symptoms and recent events. Changed files and unreadable data are included unless the fact
+    sheet already shows them.
+    """
     yield from labelled("SEEN", background.seen, 4)
     yield from labelled("PAST", "; ".join(background.recent), 4)
     if background.changed and not has_sheet:
@@ -203,7 +213,7 @@ def background_lines(background: Background, *, has_sheet: bool) -> Iterator[str
 
 
 def background_data(background: Background) -> dict[str, Plain]:
-    """The same for JSON and YAML."""
+    """Return the symptoms, recent events and other background information for JSON and YAML output."""
     return {
         "seen": background.seen or None,
         "changed": background.changed or None,
@@ -215,7 +225,7 @@ def background_data(background: Background) -> dict[str, Plain]:
 
 
 def plan_text(repair: Repair, diagnosis: Diagnosis, *, is_undo: bool) -> str:
-    """The steps of a repair and their diff, so that a person can check them, or make the changes by hand."""
+    """Format a repair's steps and diff so that the user can review them or apply them manually."""
     lines = [] if is_undo or diagnosis.repair is None else list(labelled("CAUSE", diagnosis.sentence, 6))
     lines.append(f"Plan: undo these steps of `{repair.title}`" if is_undo else f"Plan: {repair.title}")
     for number, step in enumerate(repair.steps[:LISTED_STEPS], start=1):
@@ -227,10 +237,10 @@ def plan_text(repair: Repair, diagnosis: Diagnosis, *, is_undo: bool) -> str:
 
 
 def report_no_repair(call: Call, wanted: str, found: str, *, has_repair: bool) -> None:
-    """Say why --fix changes nothing. `wanted` is the value of --cause, and `found` the cause that doctor has found."""
+    """Explain why --fix did not change anything. `wanted` is the value of --cause, and `found` is the diagnosed root cause."""
     if wanted and wanted != found:
         call.reporting.warn(f"nothing was changed because doctor diagnosed `{found}`, but --cause specifies `{wanted}`")
-    elif has_repair and (wanted or not call.yes):  # --hosts examines the hosts again for its screen
+    elif has_repair and (wanted or not call.yes):  # with --hosts, the hosts are examined again for the report
         call.reporting.warn(
             "nothing was changed because doctor found that this repair was needed only when it rechecked the hosts "
             "at the end; run the command again to apply the repair"
@@ -247,7 +257,7 @@ def report_no_repair(call: Call, wanted: str, found: str, *, has_repair: bool) -
 def as_data(
     facts: Facts, checks: Sequence[Check], diagnosis: Diagnosis, planned: Repair | None, outcome: RepairReport | None
 ) -> dict[str, Plain]:
-    """The report for JSON and YAML. Scripts rely on the names of its fields."""
+    """Return the diagnosis as plain data for JSON and YAML output. Scripts depend on the field names."""
     repair = diagnosis.repair
     return {
         "cause": diagnosis.cause,
@@ -277,7 +287,7 @@ def _steps(repair: Repair) -> list[Plain]:
 
 
 def labelled(label: str, text: str, most_lines: int) -> Iterator[str]:
-    """The lines of one part of the answer; none for an empty `text`."""
+    """Yield `text` as wrapped lines with a label prefix, or nothing if `text` is empty."""
     room = _columns() - len(_INDENT)
     lines = wrapped(printable(from_here(text)), room) if text else []
     if len(lines) > most_lines and room + len(_INDENT) == COLUMNS:
@@ -287,7 +297,9 @@ def labelled(label: str, text: str, most_lines: int) -> Iterator[str]:
 
 
 def _other_findings(diagnosis: Diagnosis, shown: Finding | None) -> str:
-    """The codes of the errors and warnings that the cause does not explain, and a count of the rest."""
+    """List the codes of the errors and warnings that are unrelated to the root cause, followed by counts of the
+    remaining findings.
+    """
     others = [
         finding
         for finding in diagnosis.findings

@@ -1,8 +1,9 @@
-"""The output of etcd's own tools, byte for byte: their tables, `simple` lines and `fields` lines.
+"""Reproduces the `table`, `simple` and `fields` output formats of etcd's tools byte for byte.
 
-Pure: values in, text out, without the last line break. Up to release 3.6, etcd draws tables in ASCII, and from 3.7 on
-with box characters. Both styles have a centred header and right-aligned cells. If the number of spaces around a header is odd, the
-right side has one more. `data/etcd/*/snapshot.expect.json` has the tables of five releases. Scripts should read JSON instead.
+The functions are pure and return text without a trailing newline. etcd 3.6 and earlier draw tables in ASCII, while 3.7
+and later use box-drawing characters. Both styles centre the header, with any odd space on the right, and right-align
+the cells. `data/etcd/*/snapshot.expect.json` contains reference tables from five releases. Scripts should use JSON
+output instead.
 """
 
 from collections.abc import Sequence
@@ -14,7 +15,9 @@ lazy from backstay.cli.output.tables import Align, cell_width, pad
 
 @dataclass(frozen=True, slots=True)
 class _Lines:
-    """The characters of a border. `top`, `middle` and `bottom` each have a left end, a junction and a right end."""
+    """The characters used to draw table borders. `top`, `middle` and `bottom` each consist of a left end, a junction
+    and a right end.
+    """
 
     top: str
     middle: str
@@ -24,23 +27,23 @@ class _Lines:
 
 
 class TableStyle(Enum):
-    """How a release of etcd draws its tables."""
+    """The table border styles used by different etcd releases."""
 
     ASCII = _Lines("+++", "+++", "+++", "-", "|")
-    """For the releases 3.4, 3.5 and 3.6."""
+    """The style used by etcd 3.4, 3.5 and 3.6."""
 
     BOX = _Lines("┌┬┐", "├┼┤", "└┴┘", "─", "│")
-    """For the release 3.7."""
+    """The style used by etcd 3.7."""
 
 
 def style_of(release: str) -> TableStyle:
-    """The style of a release such as `3.5` or `3.7.3`."""
+    """Return the table style for an etcd release such as `3.5` or `3.7.3`."""
     major, minor = (int(part) for part in release.split(".")[:2])
     return TableStyle.BOX if (major, minor) >= (3, 7) else TableStyle.ASCII
 
 
 def table(header: Sequence[str], rows: Sequence[Sequence[object]], style: TableStyle) -> str:
-    """A table as etcd's tools print it for `-w table`; `header` is printed unchanged, without a conversion to capitals."""
+    """Format a table as etcd's tools do for `-w table`. `header` is not converted to upper case."""
     lines = style.value
     texts = [[str(cell) for cell in row] for row in rows]
     widths = [max(cell_width(line[index]) for line in (header, *texts)) for index in range(len(header))]
@@ -60,12 +63,12 @@ def table(header: Sequence[str], rows: Sequence[Sequence[object]], style: TableS
 
 
 def simple(values: Sequence[object]) -> str:
-    """One line as etcd's tools print it for `-w simple`. If the last value is empty, the line ends with a separator."""
+    """Format a line as etcd's tools do for `-w simple`. If the last value is empty, the line ends with a separator."""
     return ", ".join(str(value) for value in values)
 
 
 def fields(values: Sequence[tuple[str, object]]) -> str:
-    """Lines as etcd's tools print them for `-w fields`: only the label is quoted."""
+    """Format lines as etcd's tools do for `-w fields`, quoting the labels but not the values."""
     return "\n".join(f'"{label}" : {value}' for label, value in values)
 
 

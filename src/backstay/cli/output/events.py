@@ -1,4 +1,4 @@
-"""An event as `status`, `run` and `doctor` print it: what has happened, where the data is, and two commands."""
+"""Formats an event for `status`, `run` and `doctor`: what happened, where the data is preserved and two suggested commands."""
 
 from datetime import datetime
 
@@ -8,7 +8,7 @@ from backstay.history.events import Event
 
 
 def event_text(event: Event, now: datetime) -> str:
-    """The lines of `event`. Its commands are never broken, so that they can be pasted."""
+    """Format an event as text. Its commands are not wrapped so that they can be pasted."""
     sentences = (f"{str(event.finding.severity).upper()}: {event.sentence(now)}.", f"  {event.protection(now)}")
     steps = [(f"{label}:", command) for label, command in event.steps()]
     width = max(len(label) for label, _ in steps)

@@ -1,4 +1,4 @@
-"""The fact sheet of `doctor` on a screen, and as data."""
+"""Renders the fact sheet of `doctor` as text and as structured data."""
 
 import textwrap
 from collections.abc import Iterator, Sequence
@@ -19,7 +19,9 @@ _CUT = " ..."
 
 
 class _Detail(NamedTuple):
-    """How many lines each kind of cell gets. Without `has_usual`, a long row shows fewer usual cells."""
+    """The maximum number of lines for each kind of fact sheet cell. If `has_usual` is False, long rows omit some
+    unremarkable cells.
+    """
 
     message: int
     marked: int
@@ -40,13 +42,13 @@ _DETAILS = (
     *(_Detail(message=_UNLIMITED, marked=lines, usual=1, has_usual=False) for lines in (3, 2, 1)),
     *(_Detail(message=lines, marked=1, usual=1, has_usual=False) for lines in (4, 3, 2)),
 )
-"""Messages are shortened last, because the error is at their end."""
+"""The detail levels to try, from most to least detailed. Quoted messages are truncated last because the error is at their end."""
 _LEAST = _Detail(message=1, marked=1, usual=1, has_usual=False)
 _ALL = _Detail(message=_UNLIMITED, marked=_UNLIMITED, usual=_UNLIMITED)
 
 
 def sheet_lines(sheet: FactSheet, columns: int, most_lines: int | None) -> list[str]:
-    """The sheet in as much detail as fits. Without `most_lines`, nothing is cut."""
+    """Render the fact sheet in as much detail as fits in `most_lines`, or in full if `most_lines` is None."""
     if most_lines is None:
         return list(_lines(sheet, columns, _ALL))
     for detail in _DETAILS:
@@ -56,7 +58,7 @@ def sheet_lines(sheet: FactSheet, columns: int, most_lines: int | None) -> list[
 
 
 def sheet_data(sheet: FactSheet) -> list[Plain]:
-    """A cell for each row and member. `text` is null if it could not be read."""
+    """Return one entry per row and member for JSON and YAML output. `text` is None if the value could not be read."""
     cells = {(one.row, one.member): one for one in sheet.cells}
     data: list[Plain] = []
     for row in Row:
@@ -92,7 +94,7 @@ def _is_important(cell: Cell) -> bool:
 
 
 def _has_message(cell: Cell) -> bool:
-    """Check whether `cell` quotes an error or a line of a log."""
+    """Check whether `cell` quotes an error message or a log line."""
     return '"' in cell.text and (cell.is_marked or cell.row is Row.LOG)
 
 
@@ -101,7 +103,9 @@ def _line(label: str, text: str) -> str:
 
 
 def _side_by_side(cells: Sequence[Cell], members: Sequence[str], column: int, detail: _Detail) -> list[str]:
-    """The row as a part of the table; empty if it has one fact, or if a cell would be cut without need."""
+    """Render a row with one column per member. Return an empty list if all members share the same long text or if a
+    cell would be truncated unnecessarily.
+    """
     if len({(one.text, one.is_marked) for one in cells}) == 1 and len(cells[0].text) > column - 3:
         return []
     by_member = {one.member: one for one in cells}
@@ -120,7 +124,7 @@ def _side_by_side(cells: Sequence[Cell], members: Sequence[str], column: int, de
 
 
 def _one_below_another(cells: Sequence[Cell], members: Sequence[str], room: int, detail: _Detail) -> list[str]:
-    """Members with the same fact share its lines."""
+    """Render a row as stacked lines, grouping members that have the same value."""
     if not detail.has_usual:
         cells = list(filter(_is_important, cells)) or cells[:1]
     lines = []

@@ -1,7 +1,7 @@
-"""Findings as a table and as plain data, and the exit status that follows from them.
+"""Formats findings as a table or structured data, and derives an exit status from them.
 
-The most severe findings come first; findings of the same severity keep their order. Each remedy is printed once per code, below
-the table.
+The table lists the most severe findings first, otherwise preserving their order. Remedies are printed below the table,
+once per code.
 """
 
 from collections.abc import Iterable
@@ -16,9 +16,10 @@ HEADER = ("SEVERITY", "CODE", "SUBJECT", "EVIDENCE")
 
 
 def findings_table(findings: Iterable[Finding]) -> str:
-    """A table of the findings, with the remedy for each code below it; an empty text without findings.
+    """Format the findings as a table followed by the remedy for each code. Return an empty string if there are no
+    findings.
 
-    Evidence is too long for a row on a terminal, so each finding is a paragraph there.
+    On a terminal, each finding is printed as a paragraph because the evidence is too long for a table row.
     """
     ordered = sorted(findings, key=lambda finding: -finding.severity)
     if not ordered:
@@ -35,7 +36,7 @@ def findings_table(findings: Iterable[Finding]) -> str:
 
 
 def findings_plain(findings: Iterable[Finding]) -> list[Plain]:
-    """The findings for JSON and YAML, in the order in which they were found."""
+    """Return the findings as plain data for JSON and YAML output, in the order in which they were found."""
     return [
         {
             "severity": str(finding.severity),
@@ -56,7 +57,7 @@ def _subject(finding: Finding) -> str:
 
 
 def exit_status(findings: Iterable[Finding]) -> ExitStatus:
-    """`VERIFICATION_FAILED` if there is an error, `WARNINGS` if there is only a warning, else `OK`."""
+    """Return `VERIFICATION_FAILED` if any finding is an error, `WARNINGS` if the worst is a warning, and `OK` otherwise."""
     severity = worst(findings)
     if severity is Severity.ERROR:
         return ExitStatus.VERIFICATION_FAILED

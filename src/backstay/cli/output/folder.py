@@ -1,4 +1,4 @@
-"""The files of a folder of snapshots with their outcomes, for `list`, `verify` and `snapshot verify`."""
+"""Prints the verification results for a directory of snapshots, for `list`, `verify` and `snapshot verify`."""
 
 from collections import Counter
 from collections.abc import Sequence
@@ -31,8 +31,10 @@ _FOREIGN = "other cluster"
 def show_verified(
     call: Call, sources: Sequence[Path], unpacking: Unpacking, level: Level, etcd_version: str = ""
 ) -> ExitStatus:
-    """Verify and print the files in `sources`. The status is 0 only if each file is good, and all are of one cluster."""
-    level = max(level, Level.COHERENT)  # a lower level would call a damaged file good
+    """Verify the files in `sources` and print the results. The exit status is 0 only if all files are valid and belong
+    to the same cluster.
+    """
+    level = max(level, Level.COHERENT)  # A lower level could report a corrupt file as valid.
     with call.progress() as progress:
         found = survey(
             sources, replace(unpacking, progress=progress), call.now(), level=level, etcd_version=etcd_version
@@ -45,7 +47,9 @@ def show_verified(
 
 
 def show_listed(call: Call, folder: str, unpacking: Unpacking, cluster: str) -> None:
-    """Verify and print the files in `folder`; with `cluster`, only its files. Raises the errors of `choose` for a wrong name."""
+    """Verify and list the snapshots in a directory, optionally only those of `cluster`. If the cluster name is unknown,
+    the error from `choose` is propagated.
+    """
     with call.progress() as progress:
         found = survey([Path(folder)], replace(unpacking, progress=progress), call.now())
     named = next((each for each in found.clusters if each.name == cluster), None)

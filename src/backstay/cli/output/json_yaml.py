@@ -1,6 +1,6 @@
-"""Converts results to plain data, and plain data to JSON and YAML. The keys have the order of the fields.
+"""Converts results to plain data and serialises it as JSON or YAML, preserving the order of fields.
 
-Bytes are refused: the caller must decide whether they are text, base64 or hex.
+Bytes are rejected because the caller must choose whether to encode them as text, base64 or hex.
 """
 
 import json
@@ -22,7 +22,7 @@ def plain(value: object) -> Plain:
     if isinstance(value, Enum):
         return str(value) if not isinstance(value.value, str) else value.value
     if isinstance(value, str):
-        return str(value)  # YAML refuses a subclass of str
+        return str(value)  # The YAML serialiser rejects subclasses of `str`.
     if value is None or isinstance(value, bool | int | float):
         return value
     if is_dataclass(value) and not isinstance(value, type):
@@ -39,25 +39,29 @@ def plain(value: object) -> Plain:
 
 
 _COMPACT = (",", ":")
-# Go escapes these characters for use in HTML. backstay does the same, for scripts that compare the output byte for byte.
+# Go's JSON encoder escapes these characters for safe use in HTML. backstay does the same for scripts that compare
+# output byte for byte.
 _GO_ESCAPES = str.maketrans({char: f"\\u{ord(char):04x}" for char in "<>&\u2028\u2029"})
 
 
 def json_text(value: object, *, pretty: bool) -> str:
-    """`value` as JSON for our own commands: `pretty` for a terminal, with control characters escaped."""
+    """Serialise `value` as JSON for backstay's own commands, escaping control characters. `pretty` indents the output
+    for a terminal.
+    """
     if pretty:
         return escape(json.dumps(plain(value), ensure_ascii=False, indent=2))
     return escape(json.dumps(plain(value), ensure_ascii=False, separators=_COMPACT))
 
 
 def etcd_json(value: object) -> str:
-    """`value` as JSON like etcd's tools print it, on one line."""
+    """Serialise `value` as single-line JSON, as etcd's tools do."""
     return json.dumps(plain(value), ensure_ascii=False, separators=_COMPACT).translate(_GO_ESCAPES)
 
 
 def yaml_text(value: object) -> str:
-    """`value` as block-style YAML, without the last line break."""
+    """Serialise `value` as block-style YAML without a trailing newline."""
     text: str = yaml.safe_dump(plain(value), sort_keys=False, allow_unicode=True, width=120)
-    if escape(text) != text:  # escape control characters, which YAML does in double quotes
+    # Disable Unicode output so that YAML escapes the control characters in double-quoted strings.
+    if escape(text) != text:
         text = yaml.safe_dump(plain(value), sort_keys=False, allow_unicode=False, width=120)
     return text.removesuffix("\n").removesuffix("\n...")

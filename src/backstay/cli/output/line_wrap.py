@@ -1,7 +1,8 @@
-"""Wraps text to the width of a terminal, but never inside a command that people copy, a time, or a number with its unit.
+"""Wraps text to the terminal width without breaking commands, timestamps or numbers with units.
 
-Inside `fitted()`, tables, pairs and sentences keep to the width of the terminal. If BACKSTAY_HOST_ROOT is the current
-directory, as in a lab, paths in this directory are printed as relative paths. Output to files and pipes has whole lines and paths.
+Inside a `fitted()` block, tables, label-value pairs and paragraphs are fitted to the terminal. If BACKSTAY_HOST_ROOT is
+the current directory, as in a lab, paths below it are printed as relative paths. Output to files and pipes is neither
+wrapped nor shortened.
 """
 
 import os
@@ -16,7 +17,7 @@ lazy import shutil
 from backstay.text.times import MONTHS
 
 NARROWEST = 40
-"""On a narrower terminal, text is not wrapped, because lines of single words are hard to read."""
+"""The minimum terminal width for wrapping. Narrower terminals would show only a word or two per line, which is hard to read."""
 
 _width: ContextVar[int | None] = ContextVar("width", default=None)
 _here: ContextVar[str] = ContextVar("here", default="")
@@ -27,15 +28,16 @@ _UNBROKEN = re.compile(
     r"|\d (?:[kMGT]?B|s|min|h|days)\b"
 )
 _COMMAND_LINE = re.compile(r" +(?:[\w ]+:  +)?(?:sudo|backstay) ")
-"""An indented line that is a command, perhaps after a label."""
+"""Matches an indented command line, optionally preceded by a label."""
 _GLUE = "\x00"
 
 
 @contextmanager
 def fitted(stream: TextIO, environment: Mapping[str, str]) -> Iterator[None]:
-    """In this block, text is wrapped for `stream`, if it is a terminal with a known width.
+    """Enable line wrapping within the `with` block if `stream` is a terminal of known width.
 
-    A program such as `expect` runs backstay in a pseudo-terminal, often without a width. Then lines are not wrapped.
+    Tools such as `expect` often use a pseudo-terminal that does not report a width, in which case lines are not
+    wrapped.
     """
     columns = 0
     if stream.isatty():
@@ -51,35 +53,35 @@ def fitted(stream: TextIO, environment: Mapping[str, str]) -> Iterator[None]:
 
 
 def width() -> int | None:
-    """The largest width of a line; None if lines are not wrapped."""
+    """Return the maximum line width, or None if wrapping is disabled."""
     return _width.get()
 
 
 def is_screen() -> bool:
-    """Whether the text goes to a terminal with a known width, and not to a file or a pipe."""
+    """Check whether output is going to a terminal of known width rather than a file or pipe."""
     return _width.get() is not None
 
 
 def from_here(text: str) -> str:
-    """`text` with paths relative to the current directory."""
+    """Rewrite paths in `text` as relative paths if the host root is the current directory."""
     return text.replace(_here.get(), "") if _here.get() else text
 
 
 def wrapped(text: str, room: int, *, indent: str = "") -> list[str]:
-    """`text` in lines of at most `room` cells. A longer word or command in backticks gets its own line."""
+    """Wrap `text` to at most `room` columns. A word or backquoted command that is longer than that is placed on its own line."""
     glued = _UNBROKEN.sub(lambda found: found[0].replace(" ", _GLUE), text)
     lines = textwrap.wrap(glued, max(room, 1), subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)
     return [line.replace(_GLUE, " ") for line in lines] or [""]
 
 
 def paragraph(text: str, *, indent: str = "  ") -> str:
-    """A paragraph; all lines but the first are indented by `indent`."""
+    """Wrap `text` to the terminal width, prefixing continuation lines with `indent`."""
     text, limit = from_here(text), width()
     return text if limit is None or len(text) <= limit else "\n".join(wrapped(text, limit, indent=indent))
 
 
 def wrapped_lines(text: str) -> str:
-    """Wrap each line of `text` by itself, and indent its further parts more than its beginning. Commands stay whole."""
+    """Wrap each line of `text` separately with a hanging indent. Command lines are not wrapped."""
     return "\n".join(
         from_here(line)
         if _COMMAND_LINE.match(line)

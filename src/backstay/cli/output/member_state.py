@@ -1,4 +1,4 @@
-"""The STATE column in the tables of `doctor --hosts` and `recover --hosts`."""
+"""Formats the STATE column for `doctor --hosts` and `recover --hosts`."""
 
 from backstay.cli.output.tables import Cell
 from backstay.verdict.state import Status
@@ -7,5 +7,5 @@ _ON_A_TERMINAL = {Status.SERVES.value: "healthy", Status.RUNS.value: "unhealthy"
 
 
 def state_cell(state: str) -> Cell:
-    """Return the cell for the state of a host. Piped output has the same value as JSON, because scripts may parse it."""
+    """Return the table cell for a host's status. Piped output uses the same value as JSON because scripts may parse it."""
     return Cell(state, _ON_A_TERMINAL.get(state, state))

@@ -1,4 +1,4 @@
-"""The command that starts the backups, after backstay.toml was written or changed."""
+"""Suggests the command that starts taking backups after backstay.toml has been created or changed."""
 
 import os
 from collections.abc import Sequence
@@ -14,16 +14,17 @@ from backstay.runtime import machine
 def next_commands(
     file: Path, cluster: str, variables: Sequence[str], *, needs_no_root: bool = False
 ) -> tuple[Command, ...]:
-    """The command that makes all backups from now on: by systemd, or by itself without systemd or root.
+    """Return the command that starts scheduled backups, using systemd if it is available and root is required, or
+    `backstay run` otherwise.
 
-    It needs the `variables` of this shell.
+    `variables` are the environment variables that the command needs from the current shell.
     """
     config = options("--config", [] if file in (Path(NAME), machine.system_configuration()) else [file])
     if needs_no_root:
         return (suggest(OWN, "backstay run{}", config, note="runs continuously; --now takes a single backup"),)
     if systemd.running_systemd() is None:
         note = "systemd not found: leave this running"
-        if os.geteuid() == 0:  # then the state directory belongs to root
+        if os.geteuid() == 0:  # If the setup ran as root, the state directory is owned by root.
             return (suggest(OWN, "sudo backstay run --cluster {}{}", cluster, config, note=note),)
         return (suggest(OWN, "backstay run --cluster {}{}", cluster, config, note=note),)
     note = "back up now, then on a schedule"
@@ -34,7 +35,7 @@ def next_commands(
 
 
 def keys_advice(descriptions: Sequence[str]) -> str:
-    """Return the paragraph that lists new key files, and explains how to move them off the host safely."""
+    """Return a paragraph that lists the new key files and explains how to move them off the host safely."""
     test = suggest(OWN, "backstay recipient test --identity -")
     return (
         f"Move these keys off this host. Copy them, test your copy with\n`{test}`, and only then delete the originals:\n"

@@ -1,12 +1,12 @@
-"""Changes of Kubernetes objects between two states, as lines for people, as data, and as a patch.
+"""Formats changes to Kubernetes objects as text, structured data or a unified diff.
 
     + configmaps shop/prices
     ~ deployments.apps shop/web
         spec.replicas: 3 -> 5
     - secrets shop/token
-    ± configmaps shop/settings (deleted and created again)
+    ± configmaps shop/settings (deleted and recreated)
 
-Pure. The caller chooses colours.
+All functions are pure. The caller decides whether to use colour.
 """
 
 import difflib
@@ -34,11 +34,15 @@ _MANAGED_FIELDS = re.compile(r"metadata\.managedFields(?:$|[.\[])")
 _VALUE_LIMIT = 100
 _SHOWN_FIELDS = 40
 _PATCH_LINES = 20_000
-"""If two texts have more lines than this, the patch replaces all lines, because finding the differences would take too long."""
+"""The maximum combined number of lines to diff. Above this limit, the patch replaces every line because computing a
+diff would be too slow.
+"""
 
 
 def change_lines(change: ObjectChange, colours: bool, *, managed_fields: bool = False) -> Iterator[str]:
-    """A change as lines for people, with at most `_SHOWN_FIELDS` fields. As in kubectl, managedFields appear only on request."""
+    """Yield the text lines for a change, listing at most `_SHOWN_FIELDS` fields. As in kubectl, managedFields are shown
+    only on request.
+    """
     fields = [field for field in change.fields if managed_fields or not _MANAGED_FIELDS.match(field.path)]
     again = " (deleted and recreated)" if change.change is Change.RECREATED else ""
     deletion = unfinished_deletion(change)
@@ -59,12 +63,12 @@ def change_lines(change: ObjectChange, colours: bool, *, managed_fields: bool = 
 
 
 def title(obj: KubernetesObject) -> str:
-    """The name of an object, or its key."""
+    """Return an object's name, or its etcd key if its resource type is unknown."""
     return str(obj.identity) if obj.identity.resource else key_text(obj.key)
 
 
 def value_text(value: Any) -> str:
-    """A value on one line, shortened if it is long."""
+    """Format a field value on a single line, truncating it if it is long."""
     if value is MISSING:
         return "(missing)"
     text = printable(value if isinstance(value, str) and value else compact_json(value))
@@ -72,13 +76,13 @@ def value_text(value: Any) -> str:
 
 
 def summary(counts: Counter[Change]) -> str:
-    """The number of changes of each kind, such as `3 created, 1 deleted`, or `no differences`."""
+    """Summarise the number of changes of each kind, such as `3 created, 1 deleted` or `no differences`."""
     parts = [f"{counts[change]} {change.value}" for change in Change if counts[change]]
     return ", ".join(parts) or "no differences"
 
 
 def change_plain(change: ObjectChange) -> dict[str, Plain]:
-    """A change as data."""
+    """Convert an object change to plain data for JSON and YAML output."""
     newest = change.newest
     plain: dict[str, Plain] = {
         "change": change.change.value,
@@ -99,7 +103,7 @@ def change_plain(change: ObjectChange) -> dict[str, Plain]:
 
 
 def change_patch(change: ObjectChange, colours: bool, *, managed_fields: bool = False) -> Iterator[str]:
-    """A change as a unified diff of YAML."""
+    """Yield a unified diff of the object's YAML before and after the change."""
     before, after = _yaml_lines(change.before, managed_fields), _yaml_lines(change.after, managed_fields)
     name = key_text(change.key).lstrip("/")
     old = "/dev/null" if change.before is None else f"a/{name}"

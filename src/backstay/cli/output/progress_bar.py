@@ -1,4 +1,4 @@
-"""The progress bar of a terminal, drawn by rich. `Reporting.watch` imports this module only when a bar is needed."""
+"""The terminal progress bar, rendered with rich. `Reporting.watch` imports this module only when a bar is needed."""
 
 from rich.console import Console, RenderableType
 from rich.progress import (
@@ -18,28 +18,28 @@ _STYLES = {"bar.complete": "cyan", "bar.finished": "green", "bar.pulse": "cyan",
 
 
 class _OfBytes(ProgressColumn):
-    """A column that stays empty in a phase without bytes, because `0/? bytes` has no meaning."""
+    """A progress column that is left blank in phases that do not count bytes, instead of showing `0/? bytes`."""
 
     def __init__(self, column: ProgressColumn) -> None:
         super().__init__()
         self._column = column
 
     def render(self, task: Task) -> RenderableType:
-        """The column for `task`."""
+        """Render the wrapped column, or nothing if `task` has no byte counts."""
         return self._column.render(task) if task.completed or task.total else ""
 
 
 class BarProgress:
-    """One bar for the current phase, with the rate and the time left. It leaves nothing on the screen."""
+    """A progress bar for the current phase, with the transfer rate and remaining time. It is erased when finished."""
 
     def __init__(self, *, always: bool = False, console: Console | None = None) -> None:
         self._bars = Progress(
             TextColumn("{task.description}", markup=False),
             BarColumn(),
             *map(_OfBytes, (TaskProgressColumn(), DownloadColumn(), TransferSpeedColumn(), TimeRemainingColumn())),
-            # Rich uses red for unfinished bars and speeds, which looks like an error.
+            # Override rich's default red for unfinished bars and speeds, which looks like an error.
             console=console or Console(stderr=True, force_terminal=always or None, theme=Theme(_STYLES)),
-            redirect_stdout=False,  # other output must go to its own stream, perhaps a file
+            redirect_stdout=False,  # Leave stdout alone because it may be redirected to a file.
             transient=True,
         )
         self._task = self._bars.add_task("", visible=False)
@@ -62,7 +62,7 @@ class BarProgress:
             self._open = False
 
     def _end_phase(self) -> None:
-        """A phase counts as complete even if it has read less than it announced."""
+        """Mark the phase as complete even if it processed fewer bytes than expected."""
         (task,) = self._bars.tasks
         full = task.completed if task.total is None else task.total
         self._bars.update(self._task, total=full, completed=full)

@@ -1,4 +1,4 @@
-"""The text of `backstay report`: one sentence, the promises, and what went wrong."""
+"""Formats the text output of `backstay report`: a summary, the backup objectives and any incidents."""
 
 from collections.abc import Iterator, Sequence
 
@@ -23,7 +23,9 @@ from backstay.cli.output.times import time_cell
 
 
 def report_text(reports: Sequence[Report], *, verbose: bool) -> str:
-    """One cluster in full, or one line for each of several. With `verbose`, all in full, and with every entry."""
+    """Format a full report for a single cluster, or one line per cluster if there are several. With `verbose`, every
+    cluster is shown in full with all of its records.
+    """
     if len(reports) > 1 and not verbose:
         rows = [(report.status.label, present_text(report), incidents_text(report)) for report in reports]
         period = period_text(reports[0]).removeprefix("in ").upper()

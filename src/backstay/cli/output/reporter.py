@@ -1,6 +1,6 @@
-"""The notes, warnings and progress that a command prints on stderr, beside its result.
+"""Prints a command's notes, warnings and progress to stderr.
 
-`reporting_options` makes the `Reporting` of a command. `cli/error_handler.py` prints errors.
+`reporting_options` creates the `Reporting` for a command. Errors are printed by `cli/error_handler.py`.
 """
 
 import json
@@ -23,18 +23,18 @@ lazy from backstay.runtime.clock import Clock, SystemClock
 lazy from backstay.telemetry.progress import LoggedProgress, Progress, SilentProgress
 
 WAIT_SECONDS = 1.0
-"""The time before a waiting user gets a progress display."""
+"""How long an operation must run before progress is displayed."""
 
 
 class LogFormat(Enum):
-    """How messages on stderr are written."""
+    """The format of messages written to stderr."""
 
     TEXT = "text"
     JSON = "json"
 
 
 class ProgressMode(Enum):
-    """When progress is drawn; `auto` means only on a terminal."""
+    """When to display progress. `auto` displays it only on a terminal."""
 
     AUTO = "auto"
     ALWAYS = "always"
@@ -43,30 +43,34 @@ class ProgressMode(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Reporting:
-    """The values of --quiet, --log-format and --progress. `json_phases` is true with `-o json`, which makes stderr JSON too."""
+    """Reports messages and progress according to --quiet, --log-format and --progress. `json_phases` is set by
+    `-o json` and switches stderr to JSON as well.
+    """
 
     quiet: bool = False
     log_format: LogFormat = LogFormat.TEXT
     progress: ProgressMode = ProgressMode.AUTO
     json_phases: bool = False
     verbose: bool = False
-    """Whether -v was given: plans and reports then have their details."""
+    """Whether -v was specified, which adds details to plans and reports."""
 
     @property
     def shows_rows(self) -> bool:
-        """Whether a result includes the table that its sentence sums up: with -v, and in files and pipes."""
+        """Whether to print detail tables in addition to the summary, which is the case with -v or when output is redirected."""
         return self.verbose or not sys.stdout.isatty()
 
     def note(self, message: str, **fields: object) -> None:
-        """Print a note. `fields` are for programs, and appear only in JSON."""
+        """Print an informational message. `fields` are included only in JSON output."""
         self._print_message("info", message, fields)
 
     def warn(self, message: str, **fields: object) -> None:
-        """Print a warning, on which the user should act. --quiet does not hide it."""
+        """Print a warning that the user should act on. Warnings are shown even with --quiet."""
         self._print_message("warning", message, fields)
 
     def watch(self) -> Progress:
-        """The progress for long work: a bar on a terminal, one line of JSON for each phase with `-o json`, else nothing."""
+        """Return a progress reporter for a long operation. It draws a bar on a terminal, prints a JSON line per phase
+        with `-o json`, and is silent otherwise.
+        """
         display = self._display()
         return LoggedProgress(display) if printed_log.isEnabledFor(logging.INFO) else display
 
@@ -81,9 +85,9 @@ class Reporting:
 
     @contextmanager
     def waiting(self, phase: str) -> Iterator[None]:
-        """Show progress for `phase`, which has no known size, if it takes longer than a second.
+        """Show an indeterminate progress indicator for `phase` if the `with` block takes more than a second.
 
-        The block must not print anything or show other progress.
+        The block must not print anything or display other progress.
         """
         drawn: list[Progress] = []
 
@@ -103,7 +107,8 @@ class Reporting:
                 progress.finish()
 
     def _print_message(self, level: str, message: str, fields: dict[str, object]) -> None:
-        is_defect = fields.get("code") == "unexpected"  # its text may quote a value
+        # Do not log the text of an unexpected error, because it may contain user data.
+        is_defect = fields.get("code") == "unexpected"
         printed_log.info("%s: %s", level, "an unexpected error" if is_defect else message)
         if self.quiet and level == "info":
             return
@@ -115,7 +120,7 @@ class Reporting:
 
 
 class JsonProgress:
-    """Prints one line of JSON for each phase, when the phase has ended."""
+    """A progress reporter that prints a JSON line at the end of each phase."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
@@ -148,7 +153,9 @@ class JsonProgress:
 
 
 def for_terminal(text: str, environment: Mapping[str, str] | None = None) -> str:
-    """Format `text` for stderr. Control characters are escaped even in a pipe, because logs are read on terminals too."""
+    """Format `text` for stderr. Control characters are escaped even when output is redirected, because logs are also
+    viewed on terminals.
+    """
     if not sys.stderr.isatty():
         return escape(text)
     environment = invocation.current().environment if environment is None else environment

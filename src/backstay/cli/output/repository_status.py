@@ -1,4 +1,4 @@
-"""Reads the state of one repository, and prints its notes and warnings. `status` and the console use it."""
+"""Reads the backup status of a single repository and prints its warnings. Used by `status` and the console."""
 
 from dataclasses import replace
 
@@ -17,9 +17,10 @@ lazy from backstay.jobs.status.plain import read_plain_status
 
 
 def repository_statuses(location: str, cluster: str, access: Access, reporting: Reporting) -> list[ClusterStatus]:
-    """The verdicts on the clusters in one repository. Raises the errors of reading it.
+    """Return the status of each cluster in a repository. Errors from reading the repository are propagated.
 
-    A cluster for which backstay.toml names this repository gets the same verdict as without REPO, but only this copy is listed.
+    If backstay.toml configures a cluster to use this repository, the cluster's status is assessed across all of its
+    repositories, but only this one is listed.
     """
     named = with_entry_of(location, access).named
     configured = [] if named is None else named.configuration.clusters_of(named.entry.name)

@@ -1,4 +1,6 @@
-"""The texts that `restore` and `snapshot restore` share. A file, a folder and a repository end with the same sentences."""
+"""Output shared by `restore` and `snapshot restore`, so that restores from a file, a directory and a repository are
+reported in the same way.
+"""
 
 import shutil
 from collections.abc import Sequence
@@ -16,7 +18,7 @@ lazy from backstay.jobs.restore.snapshot import RestoreOutput
 def restored_text(
     what: str, target: str, keys: int, *, details: str = "", notes: Sequence[str] = (), following: str = ""
 ) -> str:
-    """The result of `restore`: one sentence, and what a person must know to use it."""
+    """Format the result of a restore as a one-sentence summary, followed by any details, notes and next steps."""
     parts = [paragraph(printable(f"Restored {what} to {target}: {counted(keys, 'key')}, verified.")), details]
     if notes:
         parts.append(f"Note:\n{bullets(notes)}")
@@ -24,7 +26,7 @@ def restored_text(
 
 
 def next_steps(plan: RestorePlan) -> str:
-    """How to start etcd on the restored data."""
+    """Return instructions for starting etcd on the restored data."""
     (first, *others) = plan.members
     if plan.encrypted_with:
         serve = suggest(OWN, "backstay serve --data-dir {} --encryption-config FILE", first.directory or "DIR")
@@ -42,7 +44,7 @@ def next_steps(plan: RestorePlan) -> str:
 
 
 def report_text(output: RestoreOutput) -> str:
-    """The whole plan or result, with every change."""
+    """Format the full restore plan or result, including every change made to the data."""
     plan = output.plan
     result = output.result
     rolled = output.roll_forward

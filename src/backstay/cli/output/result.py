@@ -1,4 +1,4 @@
-"""Prints the result of a command in the chosen format."""
+"""Prints a command's result in the selected output format."""
 
 import sys
 from collections.abc import Callable, Iterable
@@ -13,7 +13,7 @@ lazy from backstay.cli.output.json_yaml import json_text, yaml_text
 
 
 def show(value: object, output: Format, table: Callable[[], str]) -> None:
-    """Print `value` as JSON or YAML, or the text of `table`."""
+    """Print `value` as JSON or YAML, or print the text returned by `table`."""
     if output is Format.JSON:
         text = json_text(value, pretty=sys.stdout.isatty())
     elif output is Format.YAML:
@@ -26,7 +26,7 @@ def show(value: object, output: Format, table: Callable[[], str]) -> None:
 
 
 def show_each(values: Iterable[object], output: Format) -> None:
-    """Print a list in JSON or YAML, one value after the other, because a long list may not fit into memory."""
+    """Print a list as JSON or YAML one element at a time, because a long list may not fit in memory."""
     pretty = sys.stdout.isatty()
     begin, between, end = ("[\n  ", ",\n  ", "\n]") if pretty else ("[", ",", "]")
     if output is Format.YAML:
@@ -43,9 +43,9 @@ def show_each(values: Iterable[object], output: Format) -> None:
 
 
 def show_text(draw: Callable[[], str], *, err: bool = False) -> None:
-    """Print the text of `draw` for people: on a terminal, wrapped to its width and with colours.
+    """Print the text returned by `draw`, wrapped and coloured if the output is a terminal.
 
-    With `err`, the text goes to stderr. This is for text that is not part of the result, such as a plan.
+    Set `err` to write to stderr instead, for text that is not part of the result, such as a plan.
     """
     stream = sys.stderr if err else sys.stdout
     with fitted(stream, invocation.current().environment):

@@ -1,4 +1,4 @@
-"""The text of `backstay status`: the verdict first, then the facts, on one screen."""
+"""Formats the text output of `backstay status` to fit on one screen, with the overall status first and the details below."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -42,7 +42,9 @@ _HEADER = ("REPOSITORY", Cell("NEWEST BACKUP", "NEWEST BACKUP (UTC)"), Cell("VER
 
 
 def status_text(clusters: Sequence[ClusterStatus], *, verbose: bool) -> str:
-    """One cluster in full, or one line for each of several. With `verbose`, all in full, and with every finding."""
+    """Format the full status of a single cluster, or an overview if there are several. With `verbose`, every cluster is
+    shown in full with all of its findings.
+    """
     ordered = worst_first(clusters)
     if len(ordered) > 1 and not verbose:
         of_etcd = (f"{cluster.label}: {line}" for cluster in ordered for line in list(_etcd_lines(cluster))[:1])
@@ -55,7 +57,7 @@ def status_text(clusters: Sequence[ClusterStatus], *, verbose: bool) -> str:
 
 
 def details_hint(clusters: Sequence[ClusterStatus]) -> str:
-    """The sentence that says how to select one of `clusters`."""
+    """Return a hint on how to show the details of one of `clusters`."""
     choice = (
         "specify its configuration file with --config"
         if any(cluster.config for cluster in clusters)
@@ -73,7 +75,7 @@ def _label(problem: Finding) -> str:
 
 
 def _overview(clusters: Sequence[ClusterStatus]) -> str:
-    """A terminal gets the clusters with a trouble, and a pipe gets all."""
+    """Format an overview of several clusters. A terminal shows only the clusters with problems; piped output lists all of them."""
     failing = [cluster for cluster in clusters if not is_ok(cluster)]
     verdict = f"{headline_of(clusters)}."
     if not is_screen():
@@ -128,7 +130,9 @@ def _cluster_text(cluster: ClusterStatus, *, verbose: bool) -> str:
 
 
 def _spelled_out(finding: Finding, cluster: ClusterStatus) -> Finding:
-    """Turn the note about local keys, which contains only a location and file names, into a sentence for a terminal."""
+    """On a terminal, expand the note about locally stored keys, which consists of only a location and file names, into
+    a full sentence.
+    """
     if finding.code != KEYS_ON_HOST.code or finding.severity is not Severity.NOTE or not is_screen():
         return finding
     evidence = f"private keys are still stored {finding.subject} ({finding.evidence})"
@@ -136,7 +140,9 @@ def _spelled_out(finding: Finding, cluster: ClusterStatus) -> Finding:
 
 
 def _verdicts(cluster: ClusterStatus, problems: Sequence[Finding | Event]) -> Sequence[str]:
-    """The paragraphs about the backups, etcd and the alerts, the worst first. An outage also explains a failed backup."""
+    """Return the status paragraphs for the backups, etcd and alerting, most severe first. An etcd outage comes first
+    because it also explains failed backups.
+    """
     etcd = _paragraphs(_etcd_lines(cluster))
     alerts = _paragraphs(_undelivered_lines(cluster))
     if not problems:
@@ -185,7 +191,9 @@ def _verdict(cluster: ClusterStatus) -> Iterator[str]:
 
 
 def _saved_changes(cluster: ClusterStatus) -> str:
-    """The sentence about an archive that the timer keeps up to date."""
+    """Return a sentence stating when the scheduled job last archived changes, or an empty string if the archive is not
+    up to date.
+    """
     if cluster.archived is None or all(report.paused for report in cluster.kept_changes.values()):
         return ""
     age = max(cluster.now - cluster.archived, timedelta())
@@ -258,7 +266,9 @@ def _kept_changes(cluster: ClusterStatus, kept: timedelta) -> Iterator[tuple[str
 
 
 def _loss(cluster: ClusterStatus) -> Event | None:
-    """The last loss after which etcd has other data. The newer backups and changes are then not those that a person means."""
+    """Return the most recent data loss that replaced etcd's data, if any. Backups and changes after that loss do not
+    contain the data that the user wants to protect.
+    """
     losses = [event for event in cluster.events if event.backup.kind is not None and not event.backup.is_deletion]
     return losses[-1] if losses else None
 
@@ -294,7 +304,9 @@ def _last_drill(cluster: ClusterStatus) -> str:
 
 
 def _key_use(copies: Sequence[CopyStatus]) -> str:
-    """Drills use the host's own key, so they do not show that anybody still has the secret key."""
+    """Describe when a private key was last tested. Restore tests use the host's own key, so they do not show that the
+    private key is still available.
+    """
     used = {copy.name: copy.state.key_used for copy in copies if copy.state and copy.state.key_used}
     if not used:
         return f"not yet tested; run `{suggest(OWN, 'backstay recipient test {} --identity -', copies[0].name)}`"

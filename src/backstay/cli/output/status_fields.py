@@ -1,4 +1,4 @@
-"""The fields of `backstay status` in JSON and YAML."""
+"""Builds the JSON and YAML output of `backstay status`."""
 
 from backstay.backups.agent.destination import Verified
 from backstay.backups.agent.etcd_health import EtcdHealth
@@ -13,7 +13,7 @@ lazy from backstay.cli.output.json_yaml import Plain
 
 
 def as_plain(cluster: ClusterStatus) -> dict[str, Plain]:
-    """The state of a cluster for JSON and YAML; keys are stable."""
+    """Convert a cluster's status to plain data for JSON and YAML output. The field names are stable."""
     promise = cluster.promised
     rebuilt = cluster.rebuilt
     lost = cluster.lost_now
@@ -54,7 +54,7 @@ def as_plain(cluster: ClusterStatus) -> dict[str, Plain]:
 
 
 def silence_plain(silence: Silence) -> dict[str, Plain]:
-    """Return the fields of a silence."""
+    """Convert an alert silence to plain data for JSON and YAML output."""
     return {
         "since": time_plain(silence.time),
         "until": time_plain(silence.until),
@@ -65,7 +65,7 @@ def silence_plain(silence: Silence) -> dict[str, Plain]:
 
 
 def verified_plain(verified: Verified | None) -> dict[str, Plain] | None:
-    """A verification with its backup, date and software."""
+    """Return the backup ID, level, time, software and duration of a verification for JSON and YAML output."""
     if verified is None:
         return None
     return {

@@ -1,4 +1,4 @@
-"""Adapts a suggested command to this host: sudo may not find backstay, or may not be installed."""
+"""Adapts suggested commands to this host, where sudo may not be installed or may not have backstay on its PATH."""
 
 import os
 import shutil
@@ -13,9 +13,10 @@ from backstay.runtime.sudo_path import SUDO_PATH
 def as_typed(
     command: Command, environment: Mapping[str, str], *, started_as: str = "", is_root: bool | None = None
 ) -> Command:
-    """`command` with the path of backstay if the shell would not find backstay, and without `sudo` if root has no sudo.
+    """Return `command` with backstay's full path if it is not on the PATH, and without `sudo` if the user is root and
+    sudo is not installed.
 
-    By default, `started_as` and `is_root` describe this process.
+    `started_as` and `is_root` default to the values for this process.
     """
     started_as = started_as or sys.argv[0]
     is_root = os.geteuid() == 0 if is_root is None else is_root

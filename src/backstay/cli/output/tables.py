@@ -1,10 +1,11 @@
-"""Tables, pairs, lists and trees for people: values in, text out, without the last line break.
+"""Formats tables, label-value pairs, lists and trees as text without a trailing newline.
 
-A file or a pipe gets the whole table. On a terminal (`line_wrap.fitted`), cells have their short forms, and a table that is too
-wide loses columns. Widths count terminal cells, so East Asian names stay aligned. `etcd_tables.py` draws etcd's own tables.
+Files and pipes receive the complete table. On a terminal (see `line_wrap.fitted`), cells use their short forms and
+columns are dropped if the table is too wide. Widths are measured in terminal cells so that East Asian characters stay
+aligned. etcd-compatible tables are in `etcd_tables.py`.
 
-The rows are not rendered with `rich.table`, which adds a third to the CPU time of a short `list`, is about 40 times
-slower per row, and truncates or breaks long cells.
+`rich.table` is not used because it adds a third to the CPU time of a short `list`, is about 40 times slower per row,
+and truncates or wraps long cells.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -19,10 +20,10 @@ lazy from backstay.cli.output import line_wrap
 
 GAP = "  "
 _WIDEST = 1024
-"""The largest width of a column. A longer cell does not widen the column: it only shifts the rest of its own row."""
+"""The maximum width of a column. A longer cell shifts the rest of its own row instead of widening the column."""
 _SENTENCE_WORDS = 6
 _SENTENCE_WIDTH = 20
-"""If their column would be narrower, sentences get a line below the row."""
+"""The minimum width of a column that contains prose. If less space is available, the text is moved below the row."""
 
 
 class Align(Enum):
@@ -33,7 +34,7 @@ class Align(Enum):
 
 
 class Cell(NamedTuple):
-    """A cell or a heading with two forms: `whole` for files and pipes, and `short` for a terminal."""
+    """A table cell or heading with two forms: `whole` for files and pipes, and `short` for terminals."""
 
     whole: object
     short: object
@@ -53,9 +54,9 @@ def columns(
     aligns: Sequence[Align] | None = None,
     optional: Sequence[str] = (),
 ) -> str:
-    """Rows under a header. Numbers are right-aligned, unless `aligns` is given. No line ends with spaces.
+    """Format rows as a table without trailing spaces. Numeric columns are right-aligned unless `aligns` is given.
 
-    `optional` has the headings of the columns that a narrow terminal may lose, the least important first.
+    `optional` lists the headings of columns that may be dropped on a narrow terminal, least important first.
     """
     table = []
     for index, heading in enumerate(header):
@@ -74,7 +75,9 @@ def _form(value: object) -> object:
 
 
 def _lines(table: Sequence[_Column], limit: int | None = None) -> Iterator[str]:
-    """A row that is wider than `limit` continues below, between two cells: the terminal would break it inside a cell."""
+    """Yield the lines of a table. Rows wider than `limit` are wrapped between cells so that the terminal does not break
+    them mid-cell.
+    """
     for row in zip(*([column.heading, *column.cells] for column in table), strict=True):
         for cells in zip_longest(*(cell.split("\n") for cell in row), fillvalue=""):
             line, start = "", 0
@@ -89,9 +92,10 @@ def _lines(table: Sequence[_Column], limit: int | None = None) -> Iterator[str]:
 
 
 def _lines_within(table: Sequence[_Column], limit: int, optional: Sequence[str]) -> list[str]:
-    """Leave out columns until the table fits: empty ones, those that are equal in all rows, and then the optional ones.
+    """Drop columns until the table fits: first empty columns, then columns with the same value in every row, then
+    optional columns.
 
-    Only an optional column disappears without a trace: the common value of another one is printed below the table.
+    If a dropped column is not optional, its common value is printed below the table.
     """
     kept, common = list(table), []
 
@@ -118,13 +122,15 @@ def _is_uniform(column: _Column) -> bool:
 
 
 def _has_sentences(column: _Column) -> bool:
-    """Whether the column explains something in words. Options and commands, which people copy, do not count."""
+    """Check whether a column contains prose. Options and commands do not count, because users copy them."""
     is_typed = any(cell.startswith(("-", "backstay ", "sudo ")) and " " in cell for cell in column.cells)
     return not is_typed and any(len(cell.split()) >= _SENTENCE_WORDS for cell in column.cells)
 
 
 def _narrowed(column: _Column, width: int, limit: int) -> _Column:
-    """The last resort, which loses nothing: sentences continue below, and any other long cell affects only its own row."""
+    """Narrow a column without losing content, as a last resort. Prose is wrapped, and any other long cell overflows
+    only in its own row.
+    """
     if _has_sentences(column):
         width = width if width >= _SENTENCE_WIDTH else min(column.width, limit - len(GAP))
         return column._replace(cells=["\n".join(line_wrap.wrapped(cell, width)) for cell in column.cells], width=width)
@@ -133,7 +139,7 @@ def _narrowed(column: _Column, width: int, limit: int) -> _Column:
 
 
 def pairs(rows: Sequence[tuple[str, object]], *, indent: str = "") -> str:
-    """Labels and values below each other, the values aligned."""
+    """Format label-value pairs one per line, with the values aligned."""
     width = max((cell_width(label) for label, _ in rows), default=0) + 1
     lines = []
     for label, value in rows:
@@ -144,22 +150,22 @@ def pairs(rows: Sequence[tuple[str, object]], *, indent: str = "") -> str:
 
 
 def bullets(texts: Iterable[object]) -> str:
-    """A list with dashes."""
+    """Format `texts` as a bulleted list."""
     return "\n".join(line_wrap.paragraph(f"  - {printable(text)}", indent="    ") for text in texts)
 
 
 def printable(value: object) -> str:
-    """`value` as one line of text, with control characters escaped."""
+    """Convert `value` to a single line of text with control characters escaped."""
     return "" if value is None else escaped(line_wrap.from_here(str(value)))
 
 
 def cell_width(text: str) -> int:
-    """The width of `text` in terminal cells."""
+    """Return the display width of `text` in terminal cells."""
     return len(text) if text.isascii() else cell_len(text)
 
 
 def pad(text: str, width: int, align: Align) -> str:
-    """`text`, filled with spaces to a width of `width` cells."""
+    """Pad `text` with spaces to `width` terminal cells."""
     blanks = " " * (width - cell_width(text))
     return blanks + text if align is Align.RIGHT else text + blanks
 
@@ -177,7 +183,7 @@ def _natural(cells: Sequence[object]) -> Align:
 
 
 class TreeRow(NamedTuple):
-    """A node: its label, its cells, and its children."""
+    """A tree node with a label, table cells and child nodes."""
 
     label: str
     cells: tuple[object, ...]
@@ -185,7 +191,7 @@ class TreeRow(NamedTuple):
 
 
 def tree_text(header: Sequence[str], roots: Iterable[TreeRow]) -> str:
-    """Trees under a header. All columns but the first are right-aligned."""
+    """Format trees as a table in which all columns except the first are right-aligned."""
     rows = [(label, *cells) for root in roots for label, cells in _tree_lines(root, "", "")]
     aligns = (Align.LEFT, *(Align.RIGHT,) * (len(header) - 1))
     return columns(header, rows, aligns=aligns)

@@ -1,8 +1,9 @@
-"""Text for terminals: control characters in data are escaped, so that they cannot move the cursor, and severities get colours.
+"""Prepares text for terminals: escapes control characters in data so that they cannot move the cursor, and colours
+severity labels.
 
-Every way out of a command passes `escape` before it adds its own colours: results (`result.py`), messages (`reporter.py`), and
-long lists (`Printed`, `painted`). Data formats keep their bytes in files and pipes. `ctl` does not use this module, because its
-output must equal that of etcdctl.
+All output passes through `escape` before colours are added, including results (`result.py`), messages (`reporter.py`)
+and long lists (`Printed`, `painted`). Data formats are written unchanged to files and pipes. `ctl` does not use this
+module because its output must match etcdctl's.
 """
 
 import re
@@ -20,17 +21,17 @@ _BEFORE_LABEL = re.compile(r"\n(?=[^\S\n]*(?:Error|warning|where|why|next|log|co
 
 
 def terminal_text(text: str) -> str:
-    """`text` for stdout: escaped on a terminal. Line breaks and tabs stay."""
+    """Escape control characters in `text` if stdout is a terminal. Newlines and tabs are preserved."""
     return escape(text) if sys.stdout.isatty() else text
 
 
 def escape(text: str) -> str:
-    """Write control characters as `\\u001b`, which is also valid in JSON strings."""
+    r"""Escape control characters in the form `\u001b`, which is also valid in JSON strings."""
     return text if text.isascii() and text.isprintable() else _CONTROL.sub(_escaped, text)
 
 
 def escape_message(text: str) -> str:
-    """Escape control characters, and any line break after which quoted text would pass for a line of an error or a warning."""
+    """Escape control characters, as well as any newline that would let quoted text pose as a separate error or warning line."""
     return _BEFORE_LABEL.sub(r"\\n", escape(text))
 
 
@@ -39,9 +40,11 @@ def _escaped(found: re.Match[str]) -> str:
 
 
 class Printed:
-    """Buffers text for stdout in a `with` block: a short text is printed at the end, a long text in parts.
+    """A context manager that buffers text for stdout. Short output is printed on exit, and long output is flushed in
+    chunks.
 
-    So a command that fails early prints nothing, and a gigabyte of output does not fill the memory.
+    As a result, a command that fails early does not print partial output, and very large output does not exhaust
+    memory.
     """
 
     _HELD = 1 << 20
@@ -51,7 +54,7 @@ class Printed:
         self._size = 0
 
     def write(self, text: str) -> None:
-        """Add text."""
+        """Append `text` to the buffer, flushing it if it is full."""
         self._held.append(text)
         self._size += len(text)
         if self._size >= self._HELD:
@@ -80,19 +83,19 @@ _FOREGROUND = ("red", "yellow", "green", None)
 
 
 def wants_colours(stream: TextIO | None = None, environment: Mapping[str, str] | None = None) -> bool:
-    """Whether `stream`, which is standard output unless given, is a terminal with colours."""
+    """Check whether `stream` (stdout by default) is a terminal on which colour is enabled."""
     environment = invocation.current().environment if environment is None else environment
     terminal = (stream or sys.stdout).isatty()
     return terminal and not environment.get("NO_COLOR") and environment.get("TERM") != "dumb"
 
 
 def painted(text: str, colour: str, colours: bool) -> str:
-    """`text`, escaped; in a colour if `colours` is true."""
+    """Escape `text`, and apply `colour` if `colours` is true."""
     return click.style(escape(text), fg=colour) if colours and colour else escape(text)
 
 
 def coloured(text: str) -> str:
-    """Colour the severity at the beginning of each line."""
+    """Colour the severity label at the start of each line."""
 
     def paint(found: re.Match[str]) -> str:
         colour = _FOREGROUND[(found.lastindex or 1) - 1]

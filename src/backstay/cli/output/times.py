@@ -1,4 +1,6 @@
-"""Times in the output of commands: exact for programs and pipes, and as people say them on a terminal and in sentences."""
+"""Formats times for command output: exact timestamps for JSON and pipes, and short human-readable forms for terminals
+and messages.
+"""
 
 from datetime import datetime
 
@@ -7,25 +9,25 @@ from backstay.text.times import day_text, moment_text
 lazy from backstay.cli.output.tables import Cell
 
 ZONE_NOTE = "times are UTC"
-"""For the line below a table with `time_cell`."""
+"""The time zone note printed below tables that use `time_cell`."""
 
 
 def time_plain(time: datetime) -> str:
-    """A time for JSON and pipes; `--at` accepts this form."""
+    """Format a time as an ISO 8601 timestamp for JSON and piped output. `--at` accepts this format."""
     return f"{time:%Y-%m-%dT%H:%M:%S}Z"
 
 
 def moment(time: datetime, *, seconds: bool = False) -> str:
-    """A time for a sentence, such as `29 Dec 02:00 UTC`."""
+    """Format a time for use in a sentence, such as `29 Dec 02:00 UTC`."""
     return f"{moment_text(time, SystemClock().now(), seconds=seconds)} UTC"
 
 
 def day(time: datetime) -> str:
-    """A date for a sentence, such as `29 Dec`."""
+    """Format a date for use in a sentence, such as `29 Dec`."""
     return day_text(time, SystemClock().now())
 
 
 def time_cell(time: datetime, *, seconds: bool = False) -> Cell:
-    """A time for a table. Days with one digit are padded, so that the months align."""
+    """Return a table cell for a time. Single-digit days are padded so that the months line up."""
     padding = " " if time.day < 10 else ""
     return Cell(time_plain(time), padding + moment_text(time, SystemClock().now(), seconds=seconds))

@@ -1,13 +1,13 @@
-"""The certificates of an etcd, in kubeadm's layout: one authority, and the certificates that it has issued.
+"""Manages etcd's certificates in kubeadm's layout: one CA and the certificates that it issues.
 
-layout    lists the files, and which programs use them
-plan      decides which files are created, kept or renewed, and refuses files that do not match
-generate  creates keys and certificates in memory
-write     writes the files, keys first; replaces only renewed certificates
-inspect   reads and compares existing certificates
+* `layout` defines the files and the components that use them.
+* `plan` decides which files to create, keep or renew, and rejects mismatched files.
+* `generate` creates keys and certificates in memory.
+* `write` writes the files, keys first, and replaces only renewed certificates.
+* `inspect` reads and compares existing certificates.
 
-`backstay pki` and clusters on this machine use this package. To replace a key and its certificate, move both files away and make
-a new plan.
+This package is used by `backstay pki` and by local clusters. To replace a key and its certificate, move both files away
+and create a new plan.
 """
 
 from backstay.cluster.certificates.generate import Algorithm

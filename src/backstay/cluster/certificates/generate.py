@@ -1,7 +1,8 @@
-"""Creates, signs and parses keys and certificates in memory. It writes nothing and reads no clock.
+"""Creates, signs and parses keys and certificates in memory, without writing files or reading the clock.
 
-The extensions are those of kubeadm's certificates. Subject and authority key identifiers are added because strict verifiers
-require them, such as the default context of Python 3.13. Private keys have the traditional PEM formats of kubeadm.
+The certificates have the same extensions as kubeadm's. Subject and authority key identifiers are added because strict
+verifiers, such as Python 3.13's default SSL context, require them. Private keys use the same traditional PEM formats as
+kubeadm.
 """
 
 from collections.abc import Callable
@@ -27,10 +28,12 @@ from backstay.https.certificate_names import general_name
 
 PrivateKey = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey
 Entropy = Callable[[int], bytes]
-"""Returns the given number of random bytes: `os.urandom`, except in tests that need fixed serial numbers."""
+"""A function that returns the given number of random bytes. This is `os.urandom`, except in tests that need fixed
+serial numbers.
+"""
 
 BACKDATED = timedelta(minutes=5)
-"""The validity of a certificate begins this long before its creation, for machines whose clocks are slow."""
+"""How far a certificate's validity is backdated to allow for clock skew."""
 
 _SERIAL_BYTES = 16
 _RSA_BITS = 2048
@@ -45,7 +48,7 @@ class Algorithm(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Validity:
-    """The period in which a certificate is valid."""
+    """The validity period of a certificate."""
 
     begin: datetime
     end: datetime
@@ -53,31 +56,31 @@ class Validity:
 
 @dataclass(frozen=True, slots=True)
 class Issuer:
-    """An authority that can sign."""
+    """A CA certificate and its private key, used to sign other certificates."""
 
     certificate: x509.Certificate
     key: PrivateKey
 
 
 def new_key(algorithm: Algorithm) -> PrivateKey:
-    """A new private key."""
+    """Generate a private key."""
     if algorithm is Algorithm.RSA_2048:
         return rsa.generate_private_key(public_exponent=65537, key_size=_RSA_BITS)
     return ec.generate_private_key(ec.SECP256R1())
 
 
 def key_pem(key: PrivateKey) -> bytes:
-    """`key` in the format of its file."""
+    """Serialise a private key as unencrypted PEM."""
     return key.private_bytes(Encoding.PEM, PrivateFormat.TraditionalOpenSSL, NoEncryption())
 
 
 def certificate_pem(certificate: x509.Certificate) -> bytes:
-    """`certificate` in the format of its file."""
+    """Serialise a certificate as PEM."""
     return certificate.public_bytes(Encoding.PEM)
 
 
 def read_key(pem: bytes) -> PrivateKey:
-    """The private key in `pem`. Raises `ValueError` if `pem` has no key, or a key that etcd's tools do not support."""
+    """Parse a PEM private key. Raise `ValueError` if `pem` does not contain a key that etcd's tools support."""
     try:
         key = load_pem_private_key(pem, password=None)
     except TypeError as problem:
@@ -88,13 +91,13 @@ def read_key(pem: bytes) -> PrivateKey:
 
 
 def is_key_of(key: PrivateKey, certificate: x509.Certificate) -> bool:
-    """Whether `key` is the private key of `certificate`."""
+    """Check whether `key` is the private key for `certificate`."""
     form = (Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
     return key.public_key().public_bytes(*form) == certificate.public_key().public_bytes(*form)
 
 
 def is_issued_by(certificate: x509.Certificate, authority: x509.Certificate) -> bool:
-    """Whether `authority` signed `certificate`."""
+    """Check whether `certificate` was signed by `authority`."""
     try:
         certificate.verify_directly_issued_by(authority)
     except ValueError, TypeError, InvalidSignature:
@@ -103,7 +106,7 @@ def is_issued_by(certificate: x509.Certificate, authority: x509.Certificate) -> 
 
 
 def is_authority(certificate: x509.Certificate) -> bool:
-    """Whether `certificate` may sign other certificates."""
+    """Check whether `certificate` is a CA certificate."""
     try:
         return certificate.extensions.get_extension_for_class(x509.BasicConstraints).value.ca
     except x509.ExtensionNotFound:
@@ -118,9 +121,10 @@ def issue(
     issuer: Issuer | None,
     entropy: Entropy,
 ) -> x509.Certificate:
-    """A certificate of `kind` for `key`, signed by `issuer`, or self-signed if `issuer` is None.
+    """Issue a certificate of the given `kind` for `key`, signed by `issuer` or self-signed if `issuer` is None.
 
-    `hosts` are its names and addresses; the first of them is the common name if `kind` has no common name.
+    `hosts` are the subject alternative names. The first one is also used as the common name if `kind` does not define
+    one.
     """
     parts = ((NameOID.ORGANIZATION_NAME, kind.organization), (NameOID.COMMON_NAME, kind.common_name or hosts[0]))
     subject = x509.Name([x509.NameAttribute(name, value) for name, value in parts if value])

@@ -1,7 +1,8 @@
-"""Reads the certificate files of an installation: their names, expiry dates, and whether they match each other.
+"""Reads an etcd installation's certificates to get their names and expiry dates and to check that the files match each
+other.
 
-`backstay doctor` and `backstay pki show` use this module. `backstay recover` uses it to check the certificates before it stops
-etcd. Each key is compared with its certificate, and then forgotten.
+This module is used by `backstay doctor` and `backstay pki show`, and by `backstay recover` before it stops etcd.
+Private keys are compared with their certificates and then discarded.
 """
 
 import contextlib
@@ -26,10 +27,11 @@ _PURPOSES = (("server", ExtendedKeyUsageOID.SERVER_AUTH), ("client", ExtendedKey
 
 @dataclass(frozen=True, slots=True)
 class CertificateFile:
-    """One certificate with its properties. If it could not be read, `problem` is the reason, and the rest is empty.
+    """The properties of a certificate file. If it could not be read, `problem` gives the reason and the other
+    properties are empty.
 
-    `key_fits` and `is_issued_by_authority` are None if there is no key or no authority to compare with. `key_problem` is the reason
-    why the key cannot be used.
+    `key_fits` and `is_issued_by_authority` are None if there is no key or CA to compare with. `key_problem` explains
+    why the private key is unusable.
     """
 
     path: Path
@@ -51,13 +53,15 @@ class CertificateFile:
 
     @property
     def missing_names(self) -> frozenset[str]:
-        """The wanted names for which this certificate is not valid."""
+        """The required host names that this certificate is not valid for."""
         return frozenset(name for name in self.wanted_names if not is_valid_for(self.names, name))
 
 
 @dataclass(frozen=True, slots=True)
 class CertificatePaths:
-    """The files of a certificate. For a server certificate, `wanted_names` are the names that clients use for the server."""
+    """The paths of a certificate, its key and its CA. For a server certificate, `wanted_names` are the host names that
+    clients connect to.
+    """
 
     what: str
     certificate: Path
@@ -65,11 +69,13 @@ class CertificatePaths:
     authority: Path | None = None
     wanted_names: frozenset[str] = frozenset()
     signed: tuple[Path, ...] = ()
-    """For a bundle of authorities: the certificates that it has to vouch for."""
+    """For a CA bundle, the certificates that must be verifiable against it."""
 
 
 def read(paths: CertificatePaths) -> CertificateFile:
-    """Read one certificate. An unreadable or invalid certificate raises no error: `problem` has the reason."""
+    """Read a certificate and check it against its key and CA. An unreadable or invalid certificate is reported in
+    `problem` instead of raising an error.
+    """
     try:
         certificate, *chain = x509.load_pem_x509_certificates(_bytes(paths.certificate))
     except PermissionError:
@@ -103,9 +109,9 @@ def read(paths: CertificatePaths) -> CertificateFile:
 def paths_from_flags(
     flags: Mapping[str, Path], wanted_names: frozenset[str], peer_names: frozenset[str] = frozenset()
 ) -> list[CertificatePaths]:
-    """The certificates that etcd's flags name; `flags` maps the names of flags to paths on this machine.
+    """Return the certificates referenced by etcd's flags. `flags` maps flag names to local paths.
 
-    Clients connect to `wanted_names`, and the other members to `peer_names`.
+    `wanted_names` are the host names that clients connect to, and `peer_names` are those that other members connect to.
     """
     found = []
     if "cert-file" in flags:
@@ -133,7 +139,7 @@ def paths_from_flags(
 
 
 def with_signed(all_paths: Sequence[CertificatePaths]) -> list[CertificatePaths]:
-    """`all_paths`, in which each authority lists the others that it has to vouch for."""
+    """Return `all_paths` with each CA's `signed` field set to the certificates that it must verify."""
     return [
         replace(paths, signed=tuple(one.certificate for one in all_paths if one.authority == paths.certificate))
         for paths in all_paths
@@ -141,10 +147,11 @@ def with_signed(all_paths: Sequence[CertificatePaths]) -> list[CertificatePaths]
 
 
 def _authority_in_use(bundle: Sequence[x509.Certificate], signed: Sequence[Path]) -> x509.Certificate:
-    """The authority of a bundle whose dates matter. After a change of the CA, the replaced one often stays in the file.
+    """Return the CA in a bundle whose expiry date is relevant. After a CA rotation, the old CA often remains in the
+    file.
 
-    Each authority on the path of a `signed` certificate is needed, so the first to end counts. A renewed one has the same key as
-    its predecessor, and replaces it.
+    Every CA that verifies one of the `signed` certificates is needed, so the one that expires first is returned. A
+    renewed CA supersedes an older one with the same key.
     """
 
     def end(certificate: x509.Certificate) -> datetime:
@@ -152,7 +159,7 @@ def _authority_in_use(bundle: Sequence[x509.Certificate], signed: Sequence[Path]
 
     chains = []
     for path in signed:
-        with contextlib.suppress(OSError, ValueError):  # its own check says what is wrong with it
+        with contextlib.suppress(OSError, ValueError):  # An unreadable certificate is reported by its own check.
             chains.append(x509.load_pem_x509_certificates(_bytes(path)))
     vouching = (one for one in sorted(bundle, key=end) if any(is_trusted(chain, [one]) for chain in chains))
     needed = {one.public_key().public_bytes(*_KEY_FORM): one for one in vouching}
@@ -165,7 +172,7 @@ def _bytes(path: Path) -> bytes:
 
 
 def usages_of(certificate: x509.Certificate) -> tuple[str, ...]:
-    """What the certificate may be used for: `signs` (an authority), `server`, `client`."""
+    """Return the certificate's permitted usages: any of `signs` (for a CA), `server` and `client`."""
     found = []
     with contextlib.suppress(x509.ExtensionNotFound):
         if certificate.extensions.get_extension_for_class(x509.BasicConstraints).value.ca:
@@ -182,12 +189,14 @@ def _key_fits(certificate: x509.Certificate, key: Path | None) -> bool | None:
     try:
         private = load_pem_private_key(_bytes(key), password=None)
     except OSError, ValueError, TypeError:
-        return None  # another check reports an unreadable key
+        return None  # An unreadable key is reported by a separate check.
     return private.public_key().public_bytes(*_KEY_FORM) == certificate.public_key().public_bytes(*_KEY_FORM)
 
 
 def _key_problem(key: Path) -> str:
-    """Why etcd cannot use a key; "" if it can, or if this user may not read the key."""
+    """Return the reason why etcd cannot use a private key, or an empty string if the key is valid or this user is not
+    allowed to read it.
+    """
     try:
         content = _bytes(key)
         load_pem_private_key(content, password=None)
@@ -210,7 +219,9 @@ def _is_issued_by(chain: Sequence[x509.Certificate], authority: Path | None) -> 
 
 
 def is_trusted(chain: Sequence[x509.Certificate], authorities: Sequence[x509.Certificate]) -> bool:
-    """Whether an authority has signed the first certificate, directly or through the intermediate CAs that follow it."""
+    """Check whether the first certificate in `chain` was signed by one of `authorities`, either directly or through the
+    intermediate CAs that follow it.
+    """
     for number, certificate in enumerate(chain):
         if certificate in authorities or any(is_issued_by(certificate, candidate) for candidate in authorities):
             return True

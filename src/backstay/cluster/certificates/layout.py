@@ -1,25 +1,25 @@
-"""The certificates that an etcd needs, and their places in kubeadm's layout.
+"""Defines the certificates that etcd needs and their paths in kubeadm's layout.
 
-    DIR/etcd/ca.crt                  ca.key                     signs the other certificates; ca.key is needed only for this
-    DIR/etcd/server.crt              server.key                 etcd's certificate for clients
+    DIR/etcd/ca.crt                  ca.key                     the CA; ca.key is needed only for signing
+    DIR/etcd/server.crt              server.key                 presented by etcd to clients
     DIR/etcd/peer.crt                peer.key                   for connections between members, in both directions
     DIR/etcd/healthcheck-client.crt  healthcheck-client.key     for etcdctl and backup tools
     DIR/apiserver-etcd-client.crt    apiserver-etcd-client.key  for kube-apiserver
 
-This module only computes paths and flags. etcd's server certificate is also a client certificate, because etcd's JSON gateway
-connects to etcd's gRPC port as a client.
+This module only computes paths and flags. The server certificate is also a client certificate, because etcd's JSON
+gateway connects to etcd's gRPC port as a client.
 """
 
 from dataclasses import dataclass
 from pathlib import Path
 
 LOOPBACK_HOSTS = ("localhost", "127.0.0.1", "::1")
-"""Every server certificate is also valid for these names."""
+"""The loopback names that are added to every server certificate."""
 
 
 @dataclass(frozen=True, slots=True)
 class CertificateKind:
-    """One certificate of the layout. If `common_name` is empty, the first host becomes the common name."""
+    """A certificate in kubeadm's layout. If `common_name` is empty, the first host is used as the common name."""
 
     name: str
     place: str
@@ -28,21 +28,21 @@ class CertificateKind:
     for_servers: bool = False
     is_authority: bool = False
     organization: str = ""
-    """Kubernetes takes it as the group of the client."""
+    """The subject's organisation, which Kubernetes treats as the client's group."""
 
     @property
     def usages(self) -> tuple[str, ...]:
-        """What the certificate may be used for: `signs` for an authority, else `client`, and also `server` for servers."""
+        """The certificate's permitted usages: `signs` for a CA, `server` and `client` for a server, and otherwise `client`."""
         if self.is_authority:
             return ("signs",)
         return ("server", "client") if self.for_servers else ("client",)
 
     def certificate_in(self, directory: Path) -> Path:
-        """The path of the certificate."""
+        """Return the path of the certificate file in `directory`."""
         return directory / f"{self.place}.crt"
 
     def key_in(self, directory: Path) -> Path:
-        """The path of the private key that belongs to the certificate."""
+        """Return the path of the certificate's private key in `directory`."""
         return directory / f"{self.place}.key"
 
 
@@ -63,7 +63,7 @@ KINDS = (AUTHORITY, SERVER, PEER, HEALTHCHECK, API_SERVER)
 
 @dataclass(frozen=True, slots=True)
 class TlsFiles:
-    """The files of a layout as command-line flags, one list for each program."""
+    """The command-line flags with which each component uses the certificate files."""
 
     etcd: tuple[str, ...]
     serve: tuple[str, ...]
@@ -72,7 +72,9 @@ class TlsFiles:
 
 
 def files_for(directory: Path) -> TlsFiles:
-    """The flags that make etcd, `backstay serve`, clients and kube-apiserver use the layout in `directory`."""
+    """Return the flags that configure etcd, `backstay serve`, clients and kube-apiserver to use the certificates in
+    `directory`.
+    """
 
     def pair(kind: CertificateKind, certificate: str, key: str) -> tuple[str, str]:
         return f"--{certificate}={kind.certificate_in(directory)}", f"--{key}={kind.key_in(directory)}"

@@ -1,8 +1,8 @@
-"""The plan for a certificate directory: which certificates are created, kept or renewed.
+"""Plans which certificates in a directory to create, keep or renew.
 
-A certificate with its key stays as it is, unless the certificate has to be renewed. A key without a certificate was left by an
-interrupted run, so a certificate is created for this key. A certificate without its key, an authority that cannot sign, and files
-that do not match each other are refused before anything is written.
+An existing certificate and key are kept unless the certificate needs to be renewed. A key without a certificate is
+assumed to be left over from an interrupted command, and a certificate is issued for it. A certificate without its key,
+a CA that cannot sign, and mismatched files are rejected before anything is written.
 """
 
 import ipaddress
@@ -30,7 +30,7 @@ _LONGEST_NAME = 253
 
 
 class Action(Enum):
-    """What happens to one certificate."""
+    """The planned action for a certificate."""
 
     CREATE = "create"
     KEEP = "keep"
@@ -39,7 +39,9 @@ class Action(Enum):
 
 @dataclass(frozen=True, slots=True)
 class PkiOptions:
-    """The user's request. `hosts` are names and addresses of the servers; `LOOPBACK_HOSTS` are always added."""
+    """The options for creating certificates. `hosts` are the servers' names and addresses, to which `LOOPBACK_HOSTS`
+    are always added.
+    """
 
     directory: Path
     hosts: tuple[str, ...] = ()
@@ -47,12 +49,12 @@ class PkiOptions:
     authority_days: int = 3650
     algorithm: Algorithm = Algorithm.ECDSA_P256
     renews: bool = False
-    """Whether to issue a new certificate for an existing key if the old one has expired, or expires within `RENEWED_BEFORE`."""
+    """Whether to reissue certificates that have expired or will expire within `RENEWED_BEFORE`, reusing their keys."""
 
 
 @dataclass(frozen=True, slots=True)
 class PlannedCertificate:
-    """One certificate and the action for it. `has_key`: its private key already exists."""
+    """A certificate and the action planned for it. `has_key` indicates whether its private key already exists."""
 
     name: str
     action: Action
@@ -68,7 +70,7 @@ class PlannedCertificate:
 
 @dataclass(frozen=True, slots=True)
 class PkiPlan:
-    """All certificates of the layout, the authority first; `notices` are messages for the user."""
+    """The planned actions for all certificates, starting with the CA. `notices` are warnings for the user."""
 
     directory: Path
     algorithm: Algorithm
@@ -77,17 +79,19 @@ class PkiPlan:
 
     @property
     def changes_something(self) -> bool:
-        """Whether anything would be written."""
+        """Whether the plan writes any files."""
         return any(certificate.action is not Action.KEEP for certificate in self.certificates)
 
 
 def checked_hosts(hosts: tuple[str, ...]) -> tuple[str, ...]:
-    """`hosts` as certificates spell them, without duplicates, and then `LOOPBACK_HOSTS`. Raises `Usage` for an invalid host."""
+    """Return `hosts` normalised and deduplicated, followed by `LOOPBACK_HOSTS`. Raise `Usage` if a host is invalid."""
     return tuple(dict.fromkeys([_checked_host(host) for host in hosts] + list(LOOPBACK_HOSTS)))
 
 
 def make_plan(wish: PkiOptions, now: datetime) -> PkiPlan:
-    """The plan for `wish`. Raises `Usage`, `PkiUnfit` and the errors of reading files."""
+    """Plan the certificates to create or renew. Raise `Usage` for invalid options, `PkiUnfit` for unusable existing
+    files and `CredentialsUnreadable` if a file cannot be read.
+    """
     with known(certificates=str(wish.directory)):
         return _make_plan(wish, now)
 
@@ -152,7 +156,7 @@ def _make_plan(wish: PkiOptions, now: datetime) -> PkiPlan:
 
 
 def read_pem(path: Path) -> bytes | None:
-    """The bytes of a small file; None if it does not exist. Raises `CredentialsUnreadable`."""
+    """Return the contents of a PEM file, or None if it does not exist. Raise `CredentialsUnreadable` if it cannot be read."""
     try:
         with path.open("rb") as file:
             return file.read(SIZE_LIMIT_BYTES)
@@ -165,7 +169,9 @@ def read_pem(path: Path) -> bytes | None:
 
 
 def read_pair(kind: CertificateKind, directory: Path) -> tuple[x509.Certificate | None, PrivateKey | None]:
-    """The existing certificate and key of `kind`. Raises `PkiUnfit` if a file does not contain a valid certificate or key."""
+    """Return the existing certificate and key for `kind`, each of which is None if missing. Raise `PkiUnfit` if either
+    file is invalid.
+    """
     certificate, key = None, None
     path = kind.certificate_in(directory)
     try:
@@ -235,7 +241,7 @@ def _notices(
     directory: Path,
     now: datetime,
 ) -> list[str]:
-    """Messages about the problems of a kept certificate. Raises `PkiUnfit` if it comes from another authority."""
+    """Return warnings about an existing certificate that is being kept. Raise `PkiUnfit` if it was issued by a different CA."""
     if kind.is_authority:
         return []
     path = kind.certificate_in(directory)

@@ -1,7 +1,8 @@
-"""Carries out a certificate plan: writes the missing files, each complete or not at all, and replaces only renewed certificates.
+"""Applies a certificate plan by atomically writing each missing file. Existing files are replaced only when a
+certificate is renewed.
 
-Keys are written before their certificates. After an interrupted run, some keys may have no certificate; the next run creates the
-missing certificates.
+Keys are written before their certificates. An interruption may therefore leave a key without a certificate, which is
+issued when the command is rerun.
 """
 
 from backstay.cluster.certificates import generate
@@ -16,7 +17,9 @@ CERTIFICATE_MODE = 0o644
 
 
 def write_certificates(plan: PkiPlan, disk: Disk, entropy: Entropy) -> None:
-    """Create the files of `plan`. Raises the errors of writing, and `TargetExists` if another process has created a file first."""
+    """Write the files in `plan`. Raise `TargetExists` if another process creates one of them first; other write errors
+    are propagated.
+    """
     issuer: Issuer | None = None
     by_name = {planned_certificate.name: planned_certificate for planned_certificate in plan.certificates}
     for kind in KINDS:
@@ -29,7 +32,8 @@ def write_certificates(plan: PkiPlan, disk: Disk, entropy: Entropy) -> None:
         key = key or _new_key(planned, plan, disk)
         validity = Validity(planned.not_before, planned.not_after)
         certificate = generate.issue(kind, key, planned.hosts, validity, issuer, entropy)
-        # etcd reads a renewed certificate at its next handshake. It matches the key, because a renewal does not change the key.
+        # etcd loads a renewed certificate on the next TLS handshake. This is safe because renewal does not change the
+        # key.
         is_renewed = planned.action is Action.RENEW
         with durable_file(disk, planned.certificate, mode=CERTIFICATE_MODE, replaces=is_renewed) as file:
             file.write([generate.certificate_pem(certificate)])

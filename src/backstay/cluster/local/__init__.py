@@ -1,19 +1,20 @@
-"""A real etcd cluster of several members on this machine: for experiments, rehearsals, and for growing a single-member store.
+"""Runs a multi-member etcd cluster on this machine, for experiments, recovery rehearsals and expanding a single-member
+database.
 
-    DIR/cluster.json     describes the cluster (`cluster_json`); written before anything starts, so that `down` can always clean up
-    DIR/pki/             with TLS: the certificates (`cluster.certificates`)
-    DIR/data/NAME/       the data directories that this cluster has created
+    DIR/cluster.json     the cluster description (`cluster_json`), written first so that `down` can always clean up
+    DIR/pki/             the certificates, if TLS is enabled (`cluster.certificates`)
+    DIR/data/NAME/       the data directories created for this cluster
     DIR/1.log            the log of member 1
-    DIR/1.process.json   the process of member 1 (`processes`)
+    DIR/1.process.json   the process identity of member 1 (`processes`)
 
-plan             decides what will happen, and refuses impossible requests
-up               creates, restores, grows or starts a cluster; a repeated call continues an interrupted one
-grow             turns one member into several: learners first, then voters
-status           shows the state of the members
-fault_injection  kills a member, or removes its data, for rehearsals
-down             ends the processes, and with `purge` removes the files
+* `plan` decides what to do and rejects invalid requests.
+* `up` creates, restores, expands or starts a cluster, and resumes if it was interrupted.
+* `grow` adds members to a single-member cluster as learners and then promotes them.
+* `status` reports the status of the members.
+* `fault_injection` kills a member or removes its data.
+* `down` stops the processes and, with `purge`, removes the files.
 
-All members share one machine, so this is not high availability; otherwise the cluster is a real etcd cluster.
+The result is a real etcd cluster, but it is not highly available because all members share one machine.
 """
 
 from backstay.cluster.local.cluster_json import load_cluster

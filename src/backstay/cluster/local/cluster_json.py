@@ -1,12 +1,12 @@
-"""The description of a cluster on this machine: its members, addresses and program, stored in `cluster.json`.
+"""Reads and writes `cluster.json`, which describes a local cluster's members, addresses and etcd binary.
 
     {"format": 1, "name": "local", "token": "local-5f0c...", "etcd": {"path": "/usr/bin/etcd", "version": "3.7.3"},
      "tls": true, "origin": "directory", "source": "/var/lib/store",
      "members": [{"name": "default", "client_url": "https://127.0.0.1:21000", "peer_url": "https://127.0.0.1:21001"}, ...]}
 
-The file is written before anything starts, and never changed; the process of each member is in a file of its own. The cluster keeps
-all files in the directory of `cluster.json`, with one exception: if an existing data directory was grown into the cluster, it stays
-in its place and belongs to the first member.
+The file is written before any member starts and is never modified; each member's process is recorded in a separate
+file. All of the cluster's files are in the same directory as `cluster.json`, except that an existing data directory
+from which the cluster was created stays in place and belongs to the first member.
 """
 
 import json
@@ -31,7 +31,9 @@ SAFE_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}", re.ASCII)
 
 
 class Origin(Enum):
-    """Where the first keys come from: nowhere, a snapshot file, or a data directory that continues as the first member."""
+    """The source of a cluster's initial data: none, a snapshot file, or an existing data directory that becomes the
+    first member.
+    """
 
     NEW = "new"
     FILE = "file"
@@ -40,7 +42,7 @@ class Origin(Enum):
 
 @dataclass(frozen=True, slots=True)
 class LocalMember:
-    """One member. `number` counts from 1."""
+    """A member of a local cluster. `number` starts at 1."""
 
     number: int
     name: str
@@ -50,13 +52,13 @@ class LocalMember:
 
     @property
     def has_data(self) -> bool:
-        """Whether the member was ever started or restored."""
+        """Whether the member has a WAL directory, which means that it has been started or restored."""
         return file_status.is_dir(self.data_directory / "member" / "wal")
 
 
 @dataclass(frozen=True, slots=True)
 class LocalCluster:
-    """A cluster on this machine. `directory` is absolute."""
+    """An etcd cluster that runs on this machine. `directory` is an absolute path."""
 
     directory: Path
     name: str
@@ -69,33 +71,37 @@ class LocalCluster:
 
     @property
     def pki(self) -> Path:
-        """The directory of the certificates, if the cluster uses TLS."""
+        """The directory that contains the certificates if the cluster uses TLS."""
         return self.directory / "pki"
 
     @property
     def data(self) -> Path:
-        """The parent of the data directories that `cluster up` has created."""
+        """The directory that contains the data directories created by `cluster up`."""
         return self.directory / "data"
 
     @property
     def initial_cluster(self) -> str:
-        """All members in the format of etcd's --initial-cluster."""
+        """The member list in the format of etcd's --initial-cluster flag."""
         return ",".join(f"{member.name}={member.peer_url}" for member in self.members)
 
     def log(self, member: LocalMember) -> Path:
-        """The log file of `member`."""
+        """Return the path of a member's log file."""
         return self.directory / f"{member.number}.log"
 
     def process_file(self, member: LocalMember) -> Path:
-        """The file that identifies the process of `member`."""
+        """Return the path of the file that identifies a member's process."""
         return self.directory / f"{member.number}.process.json"
 
     def emptied_file(self, member: LocalMember) -> Path:
-        """This file exists from the moment when `fault_injection` removes the data of `member` until `member` has joined again."""
+        """Return the path of the marker file that exists from when `fault_injection` removes a member's data until the
+        member has rejoined.
+        """
         return self.directory / f"{member.number}.emptied"
 
     def credentials(self, user: str = "", password: str = "") -> Credentials:
-        """The credentials of clients: the health check's certificate with TLS, and a user if the store has users."""
+        """Return the client credentials: the health check certificate if TLS is enabled, and the user name and password
+        if given.
+        """
         if not self.is_tls:
             return Credentials(user=user, password=password)
         certificate, key = HEALTHCHECK.certificate_in(self.pki), HEALTHCHECK.key_in(self.pki)
@@ -103,12 +109,12 @@ class LocalCluster:
         return Credentials(str(authority), str(certificate), str(key), user=user, password=password)
 
     def options(self, *members: LocalMember, user: str = "", password: str = "") -> ConnectionOptions:
-        """The connection options for `members`, or for all of them."""
+        """Return the connection options for the given members, or for all members by default."""
         urls = [member.client_url for member in members or self.members]
         return ConnectionOptions.of(urls, self.credentials(user, password))
 
     def environment(self) -> dict[str, str]:
-        """The variables that make etcdctl and backstay use this cluster."""
+        """Return the environment variables that point etcdctl and backstay at this cluster."""
         fields = {"ETCDCTL_ENDPOINTS": ",".join(member.client_url for member in self.members)}
         credentials = self.credentials()
         files = {"CACERT": credentials.cacert, "CERT": credentials.cert, "KEY": credentials.key}
@@ -116,7 +122,7 @@ class LocalCluster:
 
 
 def encode_cluster(cluster: LocalCluster) -> bytes:
-    """The bytes of `cluster.json`."""
+    """Serialise a cluster description as the contents of `cluster.json`."""
     fields = {
         "format": FORMAT,
         "name": cluster.name,
@@ -134,7 +140,9 @@ def encode_cluster(cluster: LocalCluster) -> bytes:
 
 
 def load_cluster(directory: Path) -> LocalCluster:
-    """The cluster in `directory`. Raises `ClusterAbsent`, and `FormatInvalid` if `cluster.json` does not describe a cluster."""
+    """Load the cluster description from `directory`. Raise `ClusterAbsent` if there is no `cluster.json`, and
+    `FormatInvalid` if it is invalid.
+    """
     directory = directory.absolute()
     path = directory / FILE_NAME
     try:

@@ -1,7 +1,7 @@
-"""Stops a cluster on this machine: ends its processes, and with `purge` also removes its files.
+"""Stops a local cluster's processes and, with `purge`, removes its files.
 
-It removes only files that `cluster up` has created. A data directory that existed before the cluster stays, and unknown files stay
-too.
+Only files created by `cluster up` are removed. A data directory that existed before the cluster and any unknown files
+are kept.
 """
 
 import os
@@ -28,7 +28,9 @@ POLL_SECONDS = 0.02
 
 @dataclass(frozen=True, slots=True)
 class StoppedMember:
-    """A member whose process has ended, or would end. `was_killed`: the process did not end after SIGTERM."""
+    """A member whose process was stopped, or would be in a dry run. `was_killed` is True if the process did not exit
+    after SIGTERM.
+    """
 
     name: str
     pid: int
@@ -37,7 +39,7 @@ class StoppedMember:
 
 @dataclass(frozen=True, slots=True)
 class DownPlan:
-    """The processes that will end and the files that will be removed; `kept` are the files that stay."""
+    """The processes to stop, the files to remove and the files to keep when shutting down a local cluster."""
 
     cluster: LocalCluster
     processes: tuple[tuple[str, ProcessIdentity], ...]
@@ -47,7 +49,7 @@ class DownPlan:
 
 @dataclass(frozen=True, slots=True)
 class DownReport:
-    """The processes that were ended and the files that were removed."""
+    """The processes that were stopped and the files that were removed when shutting down a local cluster."""
 
     name: str
     directory: str
@@ -57,7 +59,7 @@ class DownReport:
 
 
 def plan_down(cluster: LocalCluster, *, purge: bool) -> DownPlan:
-    """The plan for stopping the cluster."""
+    """Plan the shutdown of a local cluster, including the removal of its files if `purge` is set."""
     running = [(member.name, find_member(cluster, member)) for member in cluster.members]
     processes = tuple((name, identity) for name, identity in running if identity is not None)
     if not purge:
@@ -66,7 +68,7 @@ def plan_down(cluster: LocalCluster, *, purge: bool) -> DownPlan:
     for member in cluster.members:
         made += [cluster.log(member), cluster.process_file(member), cluster.emptied_file(member)]
     made += find_leftovers(cluster.directory)
-    made.append(cluster.directory / FILE_NAME)  # last, so that an interrupted purge can be repeated
+    made.append(cluster.directory / FILE_NAME)  # Remove cluster.json last so that an interrupted purge can be rerun.
     known = {path.name for path in made}
     with translated(cluster.directory):
         kept = [path for path in sorted(cluster.directory.iterdir()) if path.name not in known]
@@ -77,11 +79,13 @@ def plan_down(cluster: LocalCluster, *, purge: bool) -> DownPlan:
 
 
 def take_down(plan: DownPlan, clock: Clock, progress: Progress) -> DownReport:
-    """Carry out `plan`. Raises `ClusterBusy`, `HostRefused`, and `ClusterNotReady` if a process does not end."""
+    """Stop the processes and remove the files in `plan`. Raise `ClusterNotReady` if a process does not exit;
+    `ClusterBusy` and `HostRefused` may also be raised.
+    """
     cluster = plan.cluster
     with exclusive(cluster):
-        # End one member after the other, so that a leader can hand over to a running member. If all members ended at once, the
-        # leader would wait for seconds.
+        # Stop the members one at a time so that the leader can transfer leadership to a running member. Otherwise, the
+        # leader would wait for several seconds.
         stopped = [_stop(name, identity, clock, progress) for name, identity in plan.processes]
         for path in plan.removes:
             with translated(path):
@@ -110,7 +114,7 @@ def _stop(name: str, identity: ProcessIdentity, clock: Clock, progress: Progress
 
 
 def await_end(identity: ProcessIdentity, name: str, clock: Clock) -> None:
-    """Wait until a killed process has ended. Raises `ClusterNotReady`."""
+    """Wait for a killed process to exit. Raise `ClusterNotReady` if it is still running after `KILL_SECONDS`."""
     if not wait_until(lambda: has_ended(identity), clock, timeout=KILL_SECONDS, interval=POLL_SECONDS):
         raise errors.ClusterNotReady(
             f"member {name} (process {identity.pid}) is still running {KILL_SECONDS:.0f} s after SIGKILL",

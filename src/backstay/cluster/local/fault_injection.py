@@ -1,11 +1,11 @@
-"""Breaks a member of a cluster on this machine on purpose, so that every failure can be rehearsed before it happens.
+"""Deliberately breaks a member of a local cluster so that failures can be rehearsed.
 
-    kill   ends its process at once, as in a power failure. `cluster up` starts it again
-    empty  also removes its data, as after the loss of a disk. `cluster up` lets it join again: as a learner, with a new id
+* `kill` terminates the process immediately, as in a power failure. `cluster up` restarts it.
+* `empty` also removes the member's data, as in a disk failure. `cluster up` rejoins it as a learner with a new ID.
 
-This module changes only files that `cluster up` has created. It deletes nothing: the data of an emptied member stays beside its
-old place until the cluster is purged. `DIR/2.emptied` means that member 2 must not start under its old id, because it has lost the
-votes and entries that it acknowledged.
+Only files created by `cluster up` are changed, and an emptied member's data is moved aside rather than deleted until
+the cluster is purged. The marker `DIR/2.emptied` means that member 2 must not start with its old ID, because it has
+lost the votes and log entries that it acknowledged.
 """
 
 import signal
@@ -26,7 +26,9 @@ from backstay.runtime.clock import Clock
 
 @dataclass(frozen=True, slots=True)
 class BreakPlan:
-    """What will happen to `member`. `process` is None if `member` does not run; `aside` is None if its data is not moved."""
+    """The plan for injecting a fault into a member. `process` is None if the member is not running, and `aside` is None
+    if its data will not be moved.
+    """
 
     cluster: LocalCluster
     member: LocalMember
@@ -36,10 +38,10 @@ class BreakPlan:
 
 @dataclass(frozen=True, slots=True)
 class BreakReport:
-    """What has happened, and the command that brings the member back.
+    """The result of injecting a fault, and the command that recovers the member.
 
-    `serves`: the other running members are a majority. `has_quorum`: the members with data are a majority, so starting them is
-    enough.
+    `serves` is True if the remaining running members form a majority. `has_quorum` is True if the members that still
+    have data form a majority, in which case starting them is enough to recover.
     """
 
     member: str
@@ -52,7 +54,7 @@ class BreakReport:
 
 
 def plan_kill(cluster: LocalCluster, name: str) -> BreakPlan:
-    """Plan to end the process of the member `name`. Raises `Usage` if the member does not exist or does not run."""
+    """Plan to kill the process of the member `name`. Raise `Usage` if the member does not exist or is not running."""
     member = _member(cluster, name)
     process = find_member(cluster, member)
     if process is None:
@@ -66,7 +68,9 @@ def plan_kill(cluster: LocalCluster, name: str) -> BreakPlan:
 
 
 def plan_empty(cluster: LocalCluster, name: str) -> BreakPlan:
-    """Plan to end the member `name` and move its data away. Raises `Usage`, also if the data existed before the cluster."""
+    """Plan to kill the member `name` and move its data aside. Raise `Usage` if the member does not exist, has no data
+    or uses a data directory that predates the cluster.
+    """
     member = _member(cluster, name)
     if cluster.origin is Origin.DIRECTORY and member.number == 1:
         raise errors.Usage(
@@ -89,14 +93,17 @@ def plan_empty(cluster: LocalCluster, name: str) -> BreakPlan:
 
 
 def break_member(plan: BreakPlan, clock: Clock, disk: Disk) -> BreakReport:
-    """Carry out `plan`. Raises `ClusterBusy`, `HostRefused`, and `ClusterNotReady` if a process does not end."""
+    """Inject the fault described by `plan`. Raise `ClusterNotReady` if the process does not exit; `ClusterBusy` and
+    `HostRefused` may also be raised.
+    """
     cluster, member = plan.cluster, plan.member
     with exclusive(cluster):
         if plan.process is not None:
             send(plan.process, signal.SIGKILL)
             await_end(plan.process, member.name, clock)
         if plan.aside is not None:
-            # The marker comes first: without it, an interrupted command would leave a member that starts under its old id.
+            # Write the marker file first so that the member cannot start with its old ID if this command is
+            # interrupted.
             if not file_status.exists(cluster.emptied_file(member)):
                 write_durable(disk, cluster.emptied_file(member), b"")
             with translated(plan.aside):
@@ -106,7 +113,7 @@ def break_member(plan: BreakPlan, clock: Clock, disk: Disk) -> BreakReport:
 
 
 def report_of(plan: BreakPlan) -> BreakReport:
-    """The result of `plan`, whether it was carried out or not."""
+    """Build the report for `plan`, whether or not the plan has been applied."""
     cluster, member = plan.cluster, plan.member
     others = [local_member for local_member in cluster.members if local_member != member]
     return BreakReport(

@@ -1,9 +1,9 @@
-"""Turns one member into several: a real etcd starts on the store's directory, and members are added one by one.
+"""Expands a single-member data directory into a multi-member etcd cluster.
 
-    start etcd on the directory -> change its peer URL to a URL that the other members can reach
-    for each other member: add it as a learner -> start it -> make it a voter when it has caught up
+etcd is started on the existing directory, and its peer URL is changed to one that the other members can reach. Each
+additional member is then added as a learner, started, and promoted once it has caught up.
 
-Each step first checks whether it is already done, so an interrupted run can be continued.
+Each step is skipped if it is already complete, so an interrupted expansion can be resumed.
 """
 
 from backstay.cluster.local.cluster_json import LocalMember
@@ -15,9 +15,11 @@ from backstay.runtime import file_status
 
 
 def grow(starter: Starter) -> None:
-    """Complete the cluster of `starter`. Raises the errors of `Starter`; `ClusterNotReady` if etcd keeps refusing a change."""
+    """Start the first member and add the remaining members to its cluster. Raise `ClusterNotReady` if etcd keeps
+    rejecting a membership change; errors from `Starter` are propagated.
+    """
     first, *others = starter.cluster.members
-    # After an interruption, the other members that already have data may be needed for the quorum.
+    # When resuming after an interruption, members that already have data may be needed for quorum.
     grown = [
         first,
         *(member for member in others if member.has_data),
@@ -32,16 +34,17 @@ def grow(starter: Starter) -> None:
         for member in others:
             if not file_status.exists(starter.cluster.emptied_file(member)):
                 _join(starter, membership, member)
-    # Wait only after all members are voters. A learner that does not find a leader at once needs seven seconds more than a voter.
+    # Wait for the members only after promoting all of them. A learner that does not find a leader immediately takes
+    # seven seconds longer to become ready than a voter.
     for member in others:
         if not file_status.exists(starter.cluster.emptied_file(member)):
             starter.wait_until_serving(member)
 
 
 def rejoin(starter: Starter, member: LocalMember) -> None:
-    """Let `member`, which has lost its data, join again: its old entry is removed, and it returns as a learner with a new id.
+    """Rejoin a member that has lost its data by removing its old entry and adding it as a learner with a new ID.
 
-    Raises the errors of `grow`. The other members must be a majority.
+    The other members must form a majority. This raises the same errors as `grow`.
     """
     with starter.client(*whole_members(starter.cluster)) as client:
         membership = Membership(client, starter.clock, str(starter.cluster.directory))
@@ -66,7 +69,7 @@ def _settle_peer_address(starter: Starter, membership: Membership, first: LocalM
 
 
 def _join(starter: Starter, membership: Membership, member: LocalMember) -> None:
-    """Make `member` a voter, whether it has already been added or not."""
+    """Add `member` as a learner if necessary, start it and promote it to a voting member."""
     starter.progress.begin(f"adding {member.name}", None)
     membership.add_learner((member.peer_url,), member.name)
     names = {local_member.peer_url: local_member.name for local_member in starter.cluster.members}

@@ -1,7 +1,8 @@
-"""Reads the data directory of a single member before other members join: its name, and the HashKV that all of them must have.
+"""Inspects a single member's data directory before other members join it, to get its name and the HashKV that all
+members must report.
 
-It refuses the directory of a cluster with several members, because one member may lack data that the others have. It also refuses
-a directory that a server uses, that is damaged, or that needs a newer release of etcd than `program`. Only `close_gaps` writes.
+A directory from a multi-member cluster is rejected, because one member may not have all of the data. A directory that
+is in use, is corrupt or requires a newer etcd release is also rejected. Only `close_gaps` modifies the directory.
 """
 
 from dataclasses import dataclass
@@ -34,7 +35,9 @@ _RESTORE = "backstay snapshot restore {} --data-dir NEW"
 
 @dataclass(frozen=True, slots=True)
 class GrownDirectory:
-    """A directory of a single member. `has_users`: changing the members needs a user with the role root."""
+    """The properties of a single member's data directory. If `has_users` is set, authentication is enabled and
+    membership changes require a user with the root role.
+    """
 
     name: str
     peer_urls: tuple[str, ...]
@@ -44,10 +47,10 @@ class GrownDirectory:
 
 
 def read_directory(directory: Path, program: EtcdProgram) -> GrownDirectory:
-    """Read `directory`.
+    """Inspect a single member's data directory and check that the given etcd binary can use it.
 
-    Raises the errors of `open_directory`, `DirectorySeveralMembers`, `SnapshotInvalid`, `EtcdProgramOld` and
-    `EtcdProgramNew`.
+    Raise `DirectorySeveralMembers`, `SnapshotInvalid`, `EtcdProgramOld` or `EtcdProgramNew` if it cannot. Errors from
+    `open_directory` are propagated.
     """
     try:
         with open_directory(directory) as store:
@@ -81,14 +84,16 @@ def read_directory(directory: Path, program: EtcdProgram) -> GrownDirectory:
 
 
 def promise_of(directory: Path, program: EtcdProgram) -> HashPromise:
-    """The HashKV that etcd must have when `program` runs on `directory`."""
+    """Return the HashKV that the given etcd binary is expected to report when started on `directory`."""
     with open_directory(directory) as store:
         hashed = hash_kv_of(store, Revision(0), rule_of(program.version))
     return HashPromise(hashed.revision, hashed.hash)
 
 
 def close_gaps(directory: Path) -> None:
-    """Close the version gaps of `directory`, if it has any. Raises the errors of `read_directory` and `mend_directory`."""
+    """Repair any gaps in the key version numbers in `directory`. Errors from `read_directory` and `repair_directory`
+    are propagated.
+    """
     with open_directory(directory) as store:
         has_gaps = _has_version_gaps(directory, store.database)
     if has_gaps:
@@ -96,7 +101,9 @@ def close_gaps(directory: Path) -> None:
 
 
 def _has_version_gaps(directory: Path, database: Database) -> bool:
-    """Whether the database has version gaps. Raises `SnapshotInvalid` if closing them would delete readable history."""
+    """Check whether the database has gaps in its key version numbers. Raise `SnapshotInvalid` if repairing them would
+    delete readable history.
+    """
     gap = last_version_gap(database)
     if is_miscounted(database, gap):
         raise errors.SnapshotInvalid(
@@ -121,9 +128,10 @@ def _refuse_newer(directory: Path, version: str, program: EtcdProgram) -> None:
 
 
 def _refuse_old_requests(directory: Path, program: EtcdProgram) -> None:
-    """Refuse a log with requests that etcd 3.4 and 3.5 write at every start, because etcd 3.7 panics when it reads them.
+    """Reject a WAL containing the v2 requests that etcd 3.4 and 3.5 write on every start, because etcd 3.7 panics when
+    it reads them.
 
-    etcd 3.7 does not read them if a raft snapshot was taken afterwards (etcd-files 5.6).
+    etcd 3.7 does not read these requests if a Raft snapshot was taken after them (etcd-files 5.6).
     """
     if version_numbers(program.version)[:2] < FIRST_WITHOUT_OLD_REQUESTS:
         return

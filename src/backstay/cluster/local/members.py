@@ -1,4 +1,6 @@
-"""Starts the members of a cluster and waits for them; creating, growing and restarting a cluster share this code."""
+"""Starts the members of a local cluster and waits until they are ready. This code is shared by cluster creation,
+expansion and restart.
+"""
 
 import subprocess
 from dataclasses import dataclass
@@ -26,9 +28,9 @@ POLL_SECONDS = 0.05
 
 @dataclass(frozen=True, slots=True)
 class Starter:
-    """Starts the members of one cluster, and connects to them. `user` is needed if the store has users.
+    """Starts and connects to the members of a local cluster. `user` is required if authentication is enabled.
 
-    If `held` is given, the started processes are added to this list, and end when their standard input is closed.
+    If `held` is given, each started process is appended to it and exits when its standard input is closed.
     """
 
     cluster: LocalCluster
@@ -40,22 +42,22 @@ class Starter:
     held: list[subprocess.Popen[bytes]] | None = None
 
     def start(self, member: LocalMember, initial_cluster: str, state: str) -> None:
-        """Start `member` unless it runs. `initial_cluster` and `state` have an effect only at its very first start."""
+        """Start `member` if it is not already running. `initial_cluster` and `state` take effect only on its first start."""
         if find_member(self.cluster, member) is None:
             self.progress.begin(f"starting {member.name}", None)
             entries = arguments(self.cluster, member, initial_cluster, state)
             if self.held is not None:
-                # For five seconds after a change, etcd accepts no new member, to protect the quorum. A cluster that exists only
-                # for a drill does not need this protection.
+                # To protect quorum, etcd rejects new members for five seconds after a membership change. A temporary
+                # cluster for a restore test does not need this check.
                 entries.append("--strict-reconfig-check=false")
             start_member(self.cluster, member, entries, self.disk, held=self.held)
 
     def client(self, *members: LocalMember) -> Client:
-        """A client for `members`, or for all of them."""
+        """Return a client for the given members, or for all members by default."""
         return Client(self.cluster.options(*members, user=self.user, password=self.password), clock=self.clock)
 
     def wait_until_serving(self, member: LocalMember) -> None:
-        """Wait until `member` answers a read that needs a quorum, or refuses the read because the store requires a user."""
+        """Wait until `member` serves a linearizable read, or rejects it because authentication is required."""
         self.progress.begin(f"waiting for {member.name}", None)
         timeout = seconds_to_start(member.data_directory, READY_SECONDS)
         with self.client(member) as client:
@@ -75,7 +77,9 @@ class Starter:
         ) from entries
 
     def wait_for_cluster_version(self, member: LocalMember) -> None:
-        """A restored etcd can serve before it has decided the cluster's version. A member that joins then ends as incompatible."""
+        """Wait until etcd has determined the cluster version. A restored etcd can serve requests before then, but a
+        member that joins too early exits as incompatible.
+        """
         for _ in poll(self.clock, timeout=READY_SECONDS, interval=POLL_SECONDS):
             if not is_version_undecided(member.peer_url, self.cluster.credentials()):
                 return
@@ -86,7 +90,7 @@ class Starter:
         )
 
     def refuse_ended(self, member: LocalMember) -> None:
-        """If `member` no longer runs, raise `EtcdDoesNotStart` with the end of the member's log."""
+        """Raise `EtcdDoesNotStart`, including the end of the member's log, if `member` is no longer running."""
         identity = find_member(self.cluster, member)
         if identity is None or has_ended(identity):
             log = self.cluster.log(member)
@@ -100,7 +104,7 @@ class Starter:
 
 
 def arguments(cluster: LocalCluster, member: LocalMember, initial_cluster: str, state: str) -> list[str]:
-    """The command line of `member`, without the program."""
+    """Return the etcd command-line arguments for `member`."""
     entries = [
         f"--name={member.name}",
         f"--data-dir={member.data_directory}",

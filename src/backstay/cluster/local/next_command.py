@@ -1,4 +1,4 @@
-"""Chooses the command to run next if members of a cluster on this machine do not run, or have lost their data."""
+"""Suggests the command to run when members of a local cluster are stopped or have lost their data."""
 
 from backstay.cluster.local.cluster_json import LocalCluster, LocalMember
 from backstay.errors.suggest import OWN, suggest
@@ -6,7 +6,7 @@ from backstay.runtime import file_status
 
 
 def whole_members(cluster: LocalCluster, without: LocalMember | None = None) -> list[LocalMember]:
-    """The members whose data was not removed on purpose. `without` is a member that does not count."""
+    """Return the members whose data has not been removed by fault injection, excluding the member `without`."""
     return [
         member
         for member in cluster.members
@@ -15,12 +15,14 @@ def whole_members(cluster: LocalCluster, without: LocalMember | None = None) -> 
 
 
 def has_quorum(cluster: LocalCluster, without: LocalMember | None = None) -> bool:
-    """Whether the members in `whole_members` are a majority. If they are, it is enough to start them."""
+    """Check whether the members that still have their data form a majority, in which case starting them restores quorum."""
     return 2 * len(whole_members(cluster, without)) > len(cluster.members)
 
 
 def next_command(cluster: LocalCluster, without: LocalMember | None = None) -> str:
-    """The command that brings every member back. Without a majority, it creates another cluster from the remaining data."""
+    """Return the command that recovers all members. Without a majority, the command creates a new cluster from the
+    remaining data.
+    """
     if has_quorum(cluster, without):
         return suggest(OWN, "backstay cluster up --directory {}", cluster.directory)
     left = [member for member in whole_members(cluster, without) if member.has_data]

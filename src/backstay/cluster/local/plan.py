@@ -1,7 +1,7 @@
-"""The plan of `cluster up`: members, addresses and steps; and errors for impossible requests.
+"""Plans `cluster up`: chooses the members, addresses and steps, and rejects invalid requests.
 
-It reads the source and looks for free ports, but changes nothing. If the directory already has a cluster, that cluster
-continues, and contradicting options are refused.
+Planning reads the source and looks for free ports, but does not change anything. If the directory already contains a
+cluster, that cluster is resumed and conflicting options are rejected.
 """
 
 import contextlib
@@ -30,14 +30,16 @@ from backstay.telemetry import Progress
 DEFAULT_MEMBERS = 3
 DEFAULT_NAME = "local"
 PORTS = range(20_000, 32_000)
-"""These ports are below the range that kernels use for outgoing connections, so conflicts are rare."""
+"""The ports that local clusters use. They are below the kernel's ephemeral port range, so conflicts are rare."""
 
 _PORT_ATTEMPTS = 1000
 
 
 @dataclass(frozen=True, slots=True)
 class UpOptions:
-    """The user's request; None means no preference. `user` is needed if the store in the source directory has users."""
+    """The options for `cluster up`, where None means unspecified. `user` is required if the source directory has
+    authentication enabled.
+    """
 
     directory: Path
     program: EtcdProgram | None
@@ -48,12 +50,14 @@ class UpOptions:
     user: str = ""
     password: str = ""
     unpacking: Unpacking | None = None
-    """How to open a packed source."""
+    """The settings for opening a compressed or encrypted source."""
 
 
 @dataclass(frozen=True, slots=True)
 class UpPlan:
-    """What will happen. `is_new` is false if an existing cluster continues; `promise` is the HashKV that all members must have."""
+    """The plan for `cluster up`. `is_new` is False when resuming an existing cluster, and `promise` is the HashKV that
+    all members are expected to report.
+    """
 
     cluster: LocalCluster
     is_new: bool
@@ -64,12 +68,14 @@ class UpPlan:
 
     @property
     def changes_source(self) -> bool:
-        """Whether the given directory becomes a member, which cannot be undone."""
+        """Whether the source directory will be used in place as a member's data directory, which cannot be undone."""
         return self.is_new and self.cluster.origin is Origin.DIRECTORY
 
 
 def plan_up(wish: UpOptions, chance: random.Random, progress: Progress) -> UpPlan:
-    """The plan for `wish`. Raises `ClusterDiffers`, `EtcdProgramMissing`, `Usage`, and the errors of reading the source."""
+    """Plan `cluster up`. Raise `ClusterDiffers` if the options conflict with an existing cluster, `EtcdProgramMissing`
+    if there is no etcd binary and `Usage` if an option is invalid. Errors from reading the source are propagated.
+    """
     directory = wish.directory.absolute()
     if file_status.exists(directory / FILE_NAME):
         return _going_on(load_cluster(directory), wish)
@@ -103,7 +109,7 @@ def plan_up(wish: UpOptions, chance: random.Random, progress: Progress) -> UpPla
 
 
 def targets_of(cluster: LocalCluster) -> tuple[NewCluster, tuple[Target, ...]]:
-    """The new cluster of a restore, and the data directories of its members."""
+    """Return the cluster definition and the member data directories to use for a restore."""
     new = snapshot_restore.new_cluster(cluster.initial_cluster, cluster.token)
     return new, tuple(Target(member.name, member.data_directory) for member in cluster.members)
 
@@ -120,7 +126,8 @@ def _cluster(
 ) -> LocalCluster:
     assert options.program is not None
     ports = iter(_free_ports(2 * count, chance))
-    # A backup contains every Secret, and without client certificates every local user could read them.
+    # Use TLS by default for a restored backup, because without client certificates any local user could read its
+    # Secrets.
     is_tls = origin is Origin.FILE if options.tls is None else options.tls
     scheme = "https" if is_tls else "http"
     members: list[LocalMember] = []
@@ -192,7 +199,7 @@ def _growing(cluster: LocalCluster, grown: GrownDirectory, options: UpOptions) -
 
 
 def _going_on(cluster: LocalCluster, options: UpOptions) -> UpPlan:
-    """The plan for an existing cluster; a contradicting request is refused."""
+    """Return the plan for resuming an existing cluster. Raise `ClusterDiffers` if the options conflict with its settings."""
     source = options.source.absolute() if options.source is not None else cluster.source
     differences = [
         ("--members", options.member_count, len(cluster.members)),
@@ -229,7 +236,7 @@ def _first_steps(cluster: LocalCluster) -> list[str]:
 
 
 def _as_typed(value: object) -> str:
-    """The value of a setting as a person would say it."""
+    """Format a setting's value for an error message."""
     if value is None:
         return "none"
     return ("yes" if value else "no") if isinstance(value, bool) else str(value)
@@ -240,7 +247,7 @@ def _names(members: tuple[LocalMember, ...]) -> str:
 
 
 def _free_ports(count: int, chance: random.Random) -> list[int]:
-    """Free ports at 127.0.0.1."""
+    """Return `count` random free ports on 127.0.0.1."""
     found: list[int] = []
     with contextlib.ExitStack() as held:
         for _ in range(_PORT_ATTEMPTS):

@@ -1,12 +1,12 @@
-"""Starts, identifies and ends the processes of members. They continue to run when the command that started them has ended.
+"""Starts, identifies and stops the member processes of a local cluster, which outlive the command that started them.
 
-A process is identified by its id, its start time and the boot, so an id that the kernel has reused is never signalled. A pidfd
-makes sure that the signal reaches the process that was checked.
+A process is identified by its PID, start time and boot ID, so a reused PID is never signalled. A pidfd ensures that the
+signal reaches the process that was checked. The identity is stored in a file such as `DIR/1.process.json`:
 
-    {"pid": 4711, "start_ticks": 8123456, "boot": "2f6e..."}          DIR/1.process.json
+    {"pid": 4711, "start_ticks": 8123456, "boot": "2f6e..."}
 
-If a command is interrupted after starting a member and before writing this file, no file identifies the process. This module then
-finds the process by its program and its --data-dir, which only one etcd at a time can use.
+If a command is interrupted before it writes this file, the process is found by its binary and its --data-dir, which
+only one etcd can use at a time.
 """
 
 import contextlib
@@ -31,7 +31,7 @@ PROC = Path("/proc")
 
 @dataclass(frozen=True, slots=True)
 class ProcessIdentity:
-    """Identifies one process, even if its id is reused later."""
+    """The unique identity of a process, which remains unambiguous even if its PID is reused."""
 
     pid: int
     start_ticks: int
@@ -39,7 +39,7 @@ class ProcessIdentity:
 
 
 def identify(pid: int) -> ProcessIdentity | None:
-    """The process that has this id now; None if there is no such process, or if it is a zombie."""
+    """Return the identity of the process that currently has this PID, or None if there is no such process or it is a zombie."""
     start = procfs.start_ticks(PROC, pid) if procfs.is_running(PROC, pid) else None
     return ProcessIdentity(pid, start, boot_id()) if start is not None else None
 
@@ -52,9 +52,9 @@ def start_member(
     *,
     held: list[subprocess.Popen[bytes]] | None = None,
 ) -> ProcessIdentity:
-    """Start `member` in a session of its own, and record its process.
+    """Start `member` in a new session and record its process identity. Raise `EtcdDoesNotStart` if it fails to start.
 
-    If `held` is given, the started process is added to this list, and ends when backstay ends. Raises `EtcdDoesNotStart`.
+    If `held` is given, the process is appended to it and exits when backstay does.
     """
     command = [str(cluster.program.path), *arguments]
     with translated(cluster.log(member)):
@@ -78,7 +78,7 @@ def start_member(
     if held is not None:
         held.append(process)
     else:
-        process.returncode = 0  # otherwise Python would warn that the process still runs
+        process.returncode = 0  # Prevent Python from warning that the subprocess is still running.
     identity = identify(process.pid)
     if identity is None:
         reap(process.pid)
@@ -94,7 +94,7 @@ def start_member(
 
 
 def find_member(cluster: LocalCluster, member: LocalMember) -> ProcessIdentity | None:
-    """The running process of `member`; None if it does not run."""
+    """Return the process identity of `member`, or None if it is not running."""
     noted = _noted(cluster.process_file(member))
     if noted is not None and identify(noted.pid) == noted:
         return noted
@@ -106,7 +106,9 @@ def find_member(cluster: LocalCluster, member: LocalMember) -> ProcessIdentity |
 
 
 def send(identity: ProcessIdentity, number: signal.Signals) -> bool:
-    """Signal exactly this process; returns False if it has ended. Raises `HostRefused` without permission."""
+    """Send a signal to the identified process, or return False if it has already exited. Raise `HostRefused` if
+    permission is denied.
+    """
     try:
         descriptor = open_process(identity.pid)
     except ProcessLookupError:
@@ -127,13 +129,13 @@ def send(identity: ProcessIdentity, number: signal.Signals) -> bool:
 
 
 def has_ended(identity: ProcessIdentity) -> bool:
-    """Whether the process has ended."""
+    """Check whether the process has exited."""
     reap(identity.pid)
     return identify(identity.pid) != identity
 
 
 def reap(pid: int) -> None:
-    """Collect the exit status of the process `pid` if it is a child of this process; other processes are not affected."""
+    """Reap the process `pid` if it is a child of this process and has exited."""
     with contextlib.suppress(ChildProcessError):
         os.waitpid(pid, os.WNOHANG)
 
@@ -143,7 +145,7 @@ def _noted(path: Path) -> ProcessIdentity | None:
         fields = json.loads(path.read_bytes()[:4096])
         return ProcessIdentity(int(fields["pid"]), int(fields["start_ticks"]), str(fields["boot"]))
     except OSError, ValueError, KeyError, TypeError:
-        return None  # never started, or the file was incomplete after a power failure
+        return None  # The member was never started, or the file is incomplete after a power failure.
 
 
 def _forget(cluster: LocalCluster, member: LocalMember) -> None:

@@ -1,8 +1,8 @@
-"""A cluster of several real members that exists for a `with` block, to test that a restored directory can grow into a cluster.
+"""Runs a temporary multi-member etcd cluster to test that a restored data directory can be expanded into a cluster.
 
-It starts like a real recovery: one member has the data; the others join as learners, copy everything, and are promoted. Peers
-and clients need certificates that exist only in the scratch directory, so other users of this machine cannot read the data through
-the loopback ports. The members end with the block, and also if this process is killed.
+As in a real recovery, one member has the data, and the others join as learners, replicate it and are promoted. Peers
+and clients need certificates that exist only in the scratch directory, so other local users cannot read the data
+through the loopback ports. The members exit when the `with` block ends, even if this process is killed.
 """
 
 import os
@@ -38,9 +38,11 @@ def rehearsed(
     clock: Clock,
     progress: Progress,
 ) -> Iterator[LocalCluster]:
-    """Let `data_directory` grow to `member_count` members, and wait until all answer.
+    """Expand `data_directory` into a temporary cluster of `member_count` members, and yield it once all members
+    respond.
 
-    `scratch_dir` is a new directory for the other files. Raises the errors of `plan_up` and `grow.grow`.
+    `scratch_dir` is a new directory for the cluster's other files. Errors from `plan_up` and `grow.grow` are
+    propagated.
     """
     options = UpOptions(
         scratch_dir, program, "drill", member_count, data_directory, tls=True, user=user, password=password
@@ -55,8 +57,9 @@ def rehearsed(
         grow.grow(Starter(cluster, disk, clock, progress, user, password, held))
         yield cluster
     finally:
-        # End one member after the other: a leader waits for seconds if it finds no running member to hand over to.
+        # Stop the members one at a time, because the leader waits for several seconds if there is no running member to
+        # transfer leadership to.
         for process in held:
             assert process.stdin is not None
-            process.stdin.close()  # this ends the member: see `linked_command`
+            process.stdin.close()  # Closing stdin stops the member; see `linked_command`.
             process.wait()

@@ -1,4 +1,4 @@
-"""The state of the members of a cluster on this machine, and whether their processes run."""
+"""Reports the health and process status of a local cluster's members."""
 
 import contextlib
 from dataclasses import dataclass
@@ -17,7 +17,9 @@ from backstay.text.values import hex_id
 
 @dataclass(frozen=True, slots=True)
 class MemberReport:
-    """One member. `lag` is the number of raft entries that the member lacks; unknown values are None, sizes are in bytes."""
+    """The status of a member. `lag` is the number of Raft entries by which it trails the leader. Sizes are in bytes,
+    and unknown values are None.
+    """
 
     name: str
     endpoint: str
@@ -38,7 +40,9 @@ class MemberReport:
 
 @dataclass(frozen=True, slots=True)
 class ClusterStatus:
-    """The whole cluster. `serves`: a quorum answers. `wants_user`: the store requires a user, so `serves` is unknown."""
+    """The status of a local cluster. `serves` is True if a quorum responds. `wants_user` is True if etcd requires
+    authentication, in which case `serves` is not meaningful.
+    """
 
     name: str
     directory: str
@@ -49,7 +53,7 @@ class ClusterStatus:
     alarms: tuple[str, ...]
     environment: dict[str, str]
     next_step: str = ""
-    """The command to run next; empty if everything is healthy."""
+    """The suggested next command, or an empty string if the cluster is healthy."""
 
     @property
     def is_whole(self) -> bool:
@@ -58,7 +62,7 @@ class ClusterStatus:
 
 
 def cluster_status(cluster: LocalCluster, clock: Clock, *, user: str = "", password: str = "") -> ClusterStatus:
-    """Ask every member. Raises only errors of the client's own configuration, such as unreadable certificates."""
+    """Query the status of every member. Only client configuration errors, such as unreadable certificates, are raised."""
     with contextlib.ExitStack() as opened:
         options = [cluster.options(member, user=user, password=password) for member in cluster.members]
         clients = [opened.enter_context(Client(option, clock=clock)) for option in options]

@@ -1,7 +1,7 @@
-"""Starts a cluster: creates a new cluster, continues an interrupted start, or restarts a stopped cluster.
+"""Brings up a local cluster by creating it, resuming an interrupted start or restarting it.
 
-Every step first checks whether it is already done, so `bring_up` does all three. If `bring_up` fails, the members that it has
-started keep running: `down` ends them, and another `up` continues.
+Each step is skipped if it is already complete, so `bring_up` handles all three cases. If it fails, the members that it
+started keep running; `down` stops them, and another `up` resumes.
 """
 
 import contextlib
@@ -33,7 +33,7 @@ DIRECTORY_MODE = 0o700
 
 @dataclass(frozen=True, slots=True)
 class UpTools:
-    """The resources that starting a cluster needs."""
+    """The dependencies needed to start a local cluster."""
 
     disk: Disk
     clock: Clock
@@ -44,10 +44,10 @@ class UpTools:
 
 @dataclass(frozen=True, slots=True)
 class UpReport:
-    """A cluster that answers.
+    """The result of starting a local cluster.
 
-    `hash` is the HashKV of all members at `revision`; None if the store answers only requests with a user. `is_proven`: the source
-    has the same HashKV.
+    `hash` is the HashKV that all members report at `revision`, or None if etcd requires authentication. `is_proven` is
+    True if it was verified to match the source.
     """
 
     cluster: LocalCluster
@@ -60,9 +60,10 @@ class UpReport:
 
 
 def bring_up(plan: UpPlan, tools: UpTools, *, user: str = "", password: str = "") -> UpReport:
-    """Carry out `plan`.
+    """Start the cluster described by `plan`.
 
-    Raises `EtcdDoesNotStart`, `ClusterNotReady`, `MembersDisagree`, `ClusterBusy`, and the errors of restoring and writing.
+    Raise `EtcdDoesNotStart`, `ClusterNotReady`, `MembersDisagree` or `ClusterBusy` on failure. Errors from restoring
+    and writing files are propagated.
     """
     cluster, clock = plan.cluster, tools.clock
     began, start = clock.now(), clock.monotonic()
@@ -74,7 +75,8 @@ def bring_up(plan: UpPlan, tools: UpTools, *, user: str = "", password: str = ""
                 tools.disk.sync_directory(cluster.directory.parent)
     with exclusive(cluster):
         if plan.is_new and cluster.origin is Origin.DIRECTORY:
-            close_gaps(cluster.members[0].data_directory)  # first, because a continued run starts etcd at once
+            # Repair version gaps before writing cluster.json, because a resumed command starts etcd immediately.
+            close_gaps(cluster.members[0].data_directory)
         if plan.is_new:
             write_durable(tools.disk, cluster.directory / FILE_NAME, encode_cluster(cluster))
         if cluster.is_tls:
@@ -114,7 +116,9 @@ def bring_up(plan: UpPlan, tools: UpTools, *, user: str = "", password: str = ""
 
 @contextlib.contextmanager
 def exclusive(cluster: LocalCluster) -> Iterator[None]:
-    """Prevent other commands from starting or stopping this cluster during the block. Raises `ClusterBusy`."""
+    """Lock the cluster so that other commands cannot start or stop it during the `with` block. Raise `ClusterBusy` if
+    it is already locked.
+    """
     with translated(cluster.directory):
         descriptor = os.open(cluster.directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
@@ -130,7 +134,9 @@ def exclusive(cluster: LocalCluster) -> Iterator[None]:
 
 
 def _require_room_for_servers(cluster: LocalCluster) -> None:
-    """etcd does not ask for room. Each member allocates two files for its log, and one that joins gets the database."""
+    """Check that there is enough disk space for the members, because etcd does not check this itself. Each member
+    allocates two WAL files, and each joining member receives a copy of the database.
+    """
     needed = len(cluster.members) * 2 * LOG_FILE_BYTES
     database = cluster.members[0].data_directory / "member" / "snap" / "db"
     if cluster.origin is Origin.DIRECTORY and file_status.is_file(database):
@@ -139,7 +145,9 @@ def _require_room_for_servers(cluster: LocalCluster) -> None:
 
 
 def _restored(cluster: LocalCluster, tools: UpTools) -> HashPromise | None:
-    """Restore the directories of the members, unless they exist; returns the HashKV that the cluster must have."""
+    """Restore the members' data directories unless they already exist. Return the expected HashKV, or None if nothing
+    was restored.
+    """
     if file_status.exists(cluster.data):
         return None
     if cluster.origin is not Origin.FILE:
@@ -158,7 +166,9 @@ def _restored(cluster: LocalCluster, tools: UpTools) -> HashPromise | None:
 
 
 def _agreed(starter: Starter, promise: HashPromise | None) -> HashPromise | None:
-    """The HashKV of all members; None if the store answers only requests with a user. Raises `MembersDisagree`."""
+    """Return the HashKV that all members report, or None if etcd requires authentication. Raise `MembersDisagree` if
+    they differ.
+    """
     cluster = starter.cluster
     with contextlib.ExitStack() as opened:
         clients = {member.name: opened.enter_context(starter.client(member)) for member in cluster.members}

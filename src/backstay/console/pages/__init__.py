@@ -1,4 +1,4 @@
-"""Finds the page for an address: `/CLUSTER`, `/CLUSTER/objects`, and so on."""
+"""Route URLs such as `/CLUSTER` and `/CLUSTER/objects` to their pages."""
 
 from collections.abc import Callable, Mapping, Sequence
 from http import HTTPStatus
@@ -27,7 +27,7 @@ _PAGES: dict[str, Callable[[Visit], Answer]] = {
 
 
 def page_of(site: Site, cache: StateCache, parts: Sequence[str], query: Mapping[str, str]) -> Answer:
-    """The page for a path, which is split at its slashes. Raises the errors of reading, and `RedirectRequired`."""
+    """Return the page for a URL path, given as a list of segments. Read errors and `RedirectRequired` are propagated."""
     if not parts:
         first = next(iter(site.datasets))
         return Redirect(address(first)) if len(site.datasets) == 1 else clusters.page(site)

@@ -1,4 +1,4 @@
-"""One backup: what it is, who made it, how far it was verified, and the commands that restore it."""
+"""The detail page for one backup: its contents, origin and verification level, and the commands that restore it."""
 
 from itertools import takewhile
 
@@ -9,7 +9,7 @@ from backstay.console.templates import command_text
 
 
 def page(visit: Visit) -> Answer:
-    """The page `/CLUSTER/backup?at=...`."""
+    """Render the page `/CLUSTER/backup?at=...`."""
     is_default = visit.dataset.is_repository and not visit.given("at")
     backup = (visit.latest_backup if is_default else visit.moment).backup
     if backup is None:

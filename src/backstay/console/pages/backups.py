@@ -1,4 +1,6 @@
-"""The backups of a cluster: whether the newest backup is good, the times without backups, and whether the promise is kept."""
+"""The Backups page of a cluster, which shows the health of the latest backup, gaps in the backup history, and whether
+the RPO and RTO are met.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -26,21 +28,23 @@ from backstay.repository.record.entries import OK, Entry, Kind
 ROWS = 20
 _TOP, _BOTTOM, _DOTS, _BAR = 26.0, 158.0, 173.0, 11.0
 _LINKS = 150
-"""If there are more backups than this, each link in the picture stands for several of them."""
+"""The maximum number of links on the timeline. If there are more backups, each link represents several backups."""
 
 
 class Row(NamedTuple):
-    """A backup in the table. `change` is how much the number of keys has changed since the backup `before`; None if unknown."""
+    """A row in the table of backups. `change` is the change in key count since the previous backup (`before`), or None
+    if unknown.
+    """
 
     backup: Backup
     change: int | None
     before: Backup | None = None
     gap: timedelta | None = None
-    """The time without a backup, if the record has a gap that ends with this one."""
+    """The length of the gap that ends with this backup, if the operations record shows one."""
 
 
 class Attempt(NamedTuple):
-    """A run of this host for the copy `storage`. `meaning` explains its error."""
+    """A backup attempt by this host for the repository `storage`. `meaning` explains the error if the attempt failed."""
 
     storage: str
     run: Run
@@ -48,17 +52,17 @@ class Attempt(NamedTuple):
 
 
 class Kept(NamedTuple):
-    """One part of the promise: its present value, and the share of the allowed amount that this value uses."""
+    """A backup objective such as the RPO or RTO, with its current value and the fraction of the limit that this value uses."""
 
     label: str
     value: str
     share: float | None
-    """None if nothing was promised."""
+    """The fraction of the limit that is used, or None if no objective is configured."""
     details: str
 
 
 class Area(NamedTuple):
-    """A part of the time line that is a link to a backup."""
+    """A clickable region of the timeline that links to a backup."""
 
     x: str
     width: str
@@ -66,7 +70,7 @@ class Area(NamedTuple):
 
 
 class Picture(NamedTuple):
-    """The time line with a dot for each backup. The dots of backups with similar levels of verification are one path."""
+    """The timeline graphic, with a dot for each backup. Backups with similar verification levels share one SVG path."""
 
     line: Timeline
     drilled: str
@@ -75,15 +79,15 @@ class Picture(NamedTuple):
     unverified: str
     areas: tuple[Area, ...]
     deleted: str
-    """The path of the backups that only the record still has."""
+    """The SVG path that marks backups which have been deleted but still appear in the operations record."""
     drop: str
-    """The position of the largest loss of keys; empty if there was none."""
+    """The x position of the largest drop in key count; empty if there was no drop."""
     labels: tuple[Label, ...]
     has_only_users_keys: bool
 
 
 def page(visit: Visit) -> Answer:
-    """The page `/CLUSTER`."""
+    """Render the page `/CLUSTER`."""
     words = visit.complete(("status", visit.dataset.source))
     if form := visit.given("as"):
         return Output(words, form)
@@ -93,7 +97,9 @@ def page(visit: Visit) -> Answer:
 
 
 def status_page(site: Site, statuses: Sequence[ClusterStatus], words: Words) -> Page:
-    """The backups of all clusters as one page without links, to be kept as a file. Of several, those that are OK are folded."""
+    """Render the backups of all clusters as a standalone page without links, for saving to a file. If there are several
+    clusters, the healthy ones are collapsed.
+    """
     ordered = worst_first(statuses)
     names = [status.cluster for status in ordered]
     failing = [status.cluster for status in ordered if not is_ok(status)]
@@ -109,11 +115,13 @@ def status_page(site: Site, statuses: Sequence[ClusterStatus], words: Words) -> 
 
 
 def contents(site: Site, dataset: Dataset, before: str) -> dict[str, Any]:
-    """The values of the template. The table has the backups before the backup `before`, or the newest if `before` is empty."""
+    """Return the template variables for the Backups page. The table lists the backups older than `before`, or the
+    newest backups if `before` is empty.
+    """
     (backups, status), now = site.overview(dataset), site.clock.now()
     events = [event for event in status.events if event.is_news(now)] if status is not None else []
     deletions = largest_deletions(site, dataset, status)
-    if status is not None:  # each event stands on the page once
+    if status is not None:  # Drop findings that duplicate an event, so that each event appears only once.
         status = replace(
             status, findings=tuple(one for one in status.findings if not any(one in event.kept for event in events))
         )
@@ -158,7 +166,7 @@ def contents(site: Site, dataset: Dataset, before: str) -> dict[str, Any]:
 
 
 def _runs(status: ClusterStatus | None) -> list[Attempt]:
-    """The last runs of this host for all copies, the newest first."""
+    """Return this host's recent backup attempts for all repositories, newest first."""
     kinds = errors.catalogue()
     found = [
         Attempt(copy.name, run, kinds[run.problem].meaning if run.problem in kinds else "")
@@ -184,7 +192,8 @@ def _picture(backups: Sequence[Backup], entries: Sequence[Entry], spans: Sequenc
     times = [backup.time for backup in backups]
     counts = {backup.time: backup.keys for backup in backups}
     recorded = {one.time: one.keys for one in entries if one.keys is not None and times[0] <= one.time <= times[-1]}
-    is_recorded = None in counts.values() and len(recorded) > 1  # the record needs no key, but counts only users' keys
+    # The key counts in the operations record can be read without a private key, but they include only user keys.
+    is_recorded = None in counts.values() and len(recorded) > 1
     if is_recorded:
         counts, drop = {time: recorded.get(time) for time in times}, None
     line = timeline(list(counts), list(counts.values()), spans, top=_TOP, bottom=_BOTTOM)
@@ -206,7 +215,7 @@ def _picture(backups: Sequence[Backup], entries: Sequence[Entry], spans: Sequenc
 
 
 def _areas(backups: Sequence[Backup], line: Timeline) -> Iterator[Area]:
-    """One area for each backup. It reaches half of the way to the previous backup and to the next backup."""
+    """Yield a clickable region for each backup, extending halfway to the previous and next backups."""
     positions = [line.scale.share(saved.time) for saved in backups]
     borders = [0.0, *((before + after) / 2 for before, after in pairwise(positions)), 1.0]
     for backup, (begin, end) in zip(backups, pairwise(borders), strict=True):

@@ -1,4 +1,4 @@
-"""The list behind a number of the page *Changes*: all objects or keys with one kind of change, 100 at a time."""
+"""The list behind each count on the Changes page: all objects or keys with one type of change, 100 per page."""
 
 from bisect import bisect_right
 from collections.abc import Sequence
@@ -16,7 +16,9 @@ _VERBS = {Change.RECREATED: "recreated"}
 
 
 class Entry(NamedTuple):
-    """An object or a key that differs. `identity` is None for a key. `remark` says what holds an object that is being deleted."""
+    """An object or key that differs between two states. `identity` is None for a plain key. For an object that is being
+    deleted, `remark` describes what is blocking the deletion.
+    """
 
     change: Change
     key: bytes
@@ -25,7 +27,7 @@ class Entry(NamedTuple):
 
 
 def wanted_change(visit: Visit) -> Change | None:
-    """The kind of change that the address asks to list; None for the summary. Raises `Usage`."""
+    """Return the change type that the URL asks to list, or None for the summary. Raise `Usage` if the type is invalid."""
     try:
         return Change(visit.given("list")) if visit.given("list") else None
     except ValueError:
@@ -38,7 +40,9 @@ def wanted_change(visit: Visit) -> Change | None:
 
 
 def target_of(visit: Visit, entry: Entry, first: Moment, last: Moment) -> str:
-    """The page of an object or key, at a moment at which it exists. Empty if only the running etcd has it."""
+    """Return the URL of an object or key at a point in time at which it exists, or an empty string if it exists only in
+    the running etcd.
+    """
     moment = first if entry.change is Change.DELETED or last.is_running else last
     if entry.change is Change.CREATED and last.is_running:
         return ""
@@ -50,7 +54,7 @@ def target_of(visit: Visit, entry: Entry, first: Moment, last: Moment) -> str:
 def contents(
     visit: Visit, entries: Sequence[Entry], change: Change, noun: str, first: Moment, last: Moment
 ) -> dict[str, Any]:
-    """The values of the template `change_list.html`. `entries` are sorted by key."""
+    """Return the template variables for `change_list.html`. `entries` must be sorted by key."""
     listed = [entry for entry in entries if entry.change is change]
     after = key_bytes(visit.given("after"))
     begin = bisect_right(listed, after, key=lambda entry: entry.key) if after else 0

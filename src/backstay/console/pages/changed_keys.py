@@ -1,4 +1,4 @@
-"""The changes of an etcd without Kubernetes between two moments: deleted, changed and new keys."""
+"""The Changes page for an etcd without Kubernetes data: keys that were deleted, changed or created between two points in time."""
 
 from collections import Counter
 from collections.abc import Sequence
@@ -23,11 +23,11 @@ from backstay.sources.tombstones import deleted_keys, last_readable
 MOST_ROWS = 200
 _NAMED = 4
 _CLOSE = 100
-"""Deletions belong together if there are at most this many writes between one and the next."""
+"""The maximum number of revisions between two deletions that are grouped together."""
 
 
 class Row(NamedTuple):
-    """A key that differs. `value` is the beginning of its value if it exists in only one of the two states."""
+    """A key that differs between two states. `value` is a preview of the key's newer value."""
 
     change: Change
     key: bytes
@@ -36,7 +36,9 @@ class Row(NamedTuple):
 
 
 class Comparison(NamedTuple):
-    """The comparison of two states. `rows` has the first keys that differ, `entries` all of them."""
+    """The result of comparing two states. `entries` lists every key that differs, and `rows` has details for the first
+    created or changed keys.
+    """
 
     rows: tuple[Row, ...]
     entries: tuple[Entry, ...]
@@ -44,12 +46,11 @@ class Comparison(NamedTuple):
 
     @property
     def deleted(self) -> list[bytes]:
-        """The deleted keys."""
         return [entry.key for entry in self.entries if entry.change is Change.DELETED]
 
 
 class Folder(NamedTuple):
-    """The deleted keys with the same first part."""
+    """A group of deleted keys that share their first path segment."""
 
     name: str
     keys: int
@@ -58,7 +59,9 @@ class Folder(NamedTuple):
 
 
 def before_last_deletions(source: Source, prefix: str) -> int:
-    """The revision before the last deletions, which may be a whole folder. Without deletions, the oldest revision."""
+    """Return the revision before the most recent group of deletions, which may cover a whole directory. If there are no
+    deletions, return the oldest available revision.
+    """
     oldest = max(1, source.compact_revision)
     found = sorted({key.revision for key in deleted_keys(source, Selection.parse(prefix))}, reverse=True)
     first = found[0] if found else oldest + 1
@@ -70,7 +73,7 @@ def before_last_deletions(source: Source, prefix: str) -> int:
 
 
 def contents(visit: Visit, before: State, after: State, first: Moment, last: Moment) -> dict[str, Any]:
-    """The values of the template `changed_keys.html`, or of `change_list.html` if the address asks for a list."""
+    """Return the template variables for `changed_keys.html`, or for `change_list.html` if the URL requests a list."""
     wanted = visit.given("prefix")
     name = (
         visit.dataset.name,
@@ -84,7 +87,8 @@ def contents(visit: Visit, before: State, after: State, first: Moment, last: Mom
         wanted,
     )
     found = visit.cache.remembered(name, lambda: compare(before, after, Selection.parse(wanted)))
-    words = () if wanted else same_words(visit, first, last)  # no command compares only a prefix
+    # There is no equivalent command for comparing a single prefix.
+    words = () if wanted else same_words(visit, first, last)
     if (change := wanted_change(visit)) is not None:
         entries = [entry for entry in found.entries if visit.given("folder") in ("", beginning(entry.key))]
         listed = change_list.contents(visit, entries, change, "key", first, last)
@@ -105,7 +109,9 @@ def contents(visit: Visit, before: State, after: State, first: Moment, last: Mom
 
 
 def compare(before: State, after: State, selection: Selection) -> Comparison:
-    """Compare the selected keys of two states. As in `kube diff`, a key that was written again has changed."""
+    """Compare the selected keys in two states. As in `kube diff`, a key that was rewritten is treated as changed, even
+    if its value is the same.
+    """
     rows: list[Row] = []
     entries: list[Entry] = []
     counts: Counter[Change] = Counter()
@@ -134,7 +140,9 @@ def _heading(found: Comparison, wanted: str) -> str:
 
 
 def without_deletions(counts: Counter[Change], noun: str, where: str) -> str:
-    """The heading of a comparison without a deletion. Its number is one of the numbers below it."""
+    """Return the heading for a comparison that found no deletions. The count in the heading matches one of the counts
+    shown below it.
+    """
     verbs = {Change.CHANGED: "changed", Change.RECREATED: "been recreated", Change.CREATED: "been created"}
     for change, verb in verbs.items():
         if counts[change]:
@@ -159,7 +167,7 @@ def _folders(visit: Visit, deleted: Sequence[bytes]) -> list[Folder]:
 
 
 def _restore_command(visit: Visit, after: State, deleted: Sequence[bytes], first: Moment, last: Moment) -> str:
-    """The command that restores the keys as they were before the first of them was deleted."""
+    """Return the command that restores the deleted keys to their values before the first deletion."""
     if last.is_running:
         return keys_back(visit, deleted, first)
     source, wanted = after.objects.source, frozenset(deleted)
@@ -171,7 +179,7 @@ def _restore_command(visit: Visit, after: State, deleted: Sequence[bytes], first
 
 
 def same_words(visit: Visit, first: Moment, last: Moment) -> Words:
-    """The command that prints the same changes."""
+    """Return the CLI command that prints the same changes as the page."""
     source = visit.dataset.source_of(first.at)
     if last.is_running:
         older = first.name

@@ -1,4 +1,6 @@
-"""The changes between two moments: first the deleted objects, by kind, with the command that brings them back."""
+"""The Changes page, which compares two points in time. Deleted objects are listed first, grouped by kind, with the
+command that restores them.
+"""
 
 from collections import Counter
 from collections.abc import Sequence
@@ -55,7 +57,9 @@ _SIGNS = {
 
 
 class Difference(NamedTuple):
-    """One object that differs, with its first changed fields; `more` is the number of other changed fields."""
+    """An object that differs between two states, with its first few changed fields. `more` is the number of additional
+    changed fields.
+    """
 
     change: Change
     identity: Identity
@@ -65,18 +69,20 @@ class Difference(NamedTuple):
     written: str = ""
     """When the object was last written, and by which field managers."""
     held: str = ""
-    """For an object that is being deleted: what holds it, and what happens when the deletion goes on."""
+    """For an object that is being deleted, a description of what is blocking the deletion and what will happen when it
+    proceeds.
+    """
 
     @property
     def entry(self) -> Entry:
-        """The row in a list of changes."""
+        """This difference as an entry in a change list."""
         return Entry(self.change, self.key, self.identity if self.identity.resource else None, self.held)
 
 
 class Comparison(NamedTuple):
-    """The comparison of two states. `namespaces` has the names of deleted namespaces, and when they were deleted, if that is known.
+    """The result of comparing two states. `namespaces` maps each deleted namespace to its deletion time, if known.
 
-    `short_lived` are the objects that were created and deleted again in between.
+    `short_lived` lists the objects that were both created and deleted between the two states.
     """
 
     differences: tuple[Difference, ...]
@@ -87,11 +93,11 @@ class Comparison(NamedTuple):
     short_lived: tuple[Identity, ...]
     rollout_revisions: Counter[str]
     restored: int
-    """The number of objects that were deleted and created again with the same content."""
+    """The number of objects that were deleted and then recreated with the same content."""
 
 
 class Group(NamedTuple):
-    """The deleted objects of one kind."""
+    """A group of deleted objects of the same kind."""
 
     kind: str
     objects: int
@@ -100,7 +106,7 @@ class Group(NamedTuple):
 
 
 class Row(NamedTuple):
-    """A changed object."""
+    """A table row for a changed object."""
 
     sign: str
     tone: str
@@ -114,7 +120,7 @@ class Row(NamedTuple):
 
 
 def page(visit: Visit) -> Answer:
-    """The page `/CLUSTER/changes?from=...&to=...`."""
+    """Render the page `/CLUSTER/changes?from=...&to=...`."""
     if not visit.given("from") and (answer := _without_key(visit)) is not None:
         return answer
     if (states := compared_states(visit)) is None:
@@ -165,7 +171,7 @@ def page(visit: Visit) -> Answer:
     focus = wanted or (next(iter(found.namespaces)) if len(found.namespaces) == 1 else "")
     gone = [difference for difference in found.differences if _is_gone(difference, focus)]
     others = [difference for difference in found.differences if not _is_gone(difference, focus)]
-    # Without --at, the restore also finds the changes between the backup and the deletion.
+    # Without --at, the restore also includes changes made between the backup and the deletion.
     is_last_accident = (
         (focus in found.namespaces or bool(archived))
         and first.backup is not None
@@ -195,7 +201,9 @@ def page(visit: Visit) -> Answer:
 
 
 def _listed_deletions(visit: Visit) -> Sequence[ListedDeletion]:
-    """The namespaces and definitions that are gone. A comparison with a later backup does not show them."""
+    """Return the deleted namespaces and CRDs that the cluster status reports. A comparison with a backup taken after
+    the deletion would not show them.
+    """
     status = visit.site.status_of(visit.dataset)
     if status is None or status.deletions is None:
         return ()
@@ -212,7 +220,7 @@ def _heading_of_week(listed: Sequence[ListedDeletion]) -> str:
 
 
 def _without_key(visit: Visit) -> Answer | None:
-    """The page for a host that knows of deletions, but can read no backup."""
+    """Return a page that lists the known deletions if this host cannot decrypt any backup. Otherwise return None."""
     if any(backup.keys is not None for backup in visit.site.backups(visit.dataset)):
         return None
     if not (listed := _listed_deletions(visit)):
@@ -224,7 +232,7 @@ def _without_key(visit: Visit) -> Answer | None:
 
 
 def _frame(visit: Visit, before: State, after: State, first: Moment, last: Moment) -> dict[str, Any]:
-    """The values for the top of the page. The running etcd has no place on the scale."""
+    """Return the template variables for the page header. The running etcd is not shown on the timeline."""
     if last.is_running:
         ruler = ruler_of(visit, before, first, names=("from",))
     else:
@@ -234,12 +242,14 @@ def _frame(visit: Visit, before: State, after: State, first: Moment, last: Momen
 
 
 def _kind_words(visit: Visit) -> Words:
-    """The type of a list, as an argument. No type begins like an option."""
+    """Return the requested resource type as a command-line argument. A value that looks like an option is dropped,
+    because it cannot be a valid type.
+    """
     return (visit.given("kind"),) if visit.given("kind")[:1].isalnum() else ()
 
 
 def _keys(visit: Visit, before: State, after: State, first: Moment, last: Moment) -> Answer:
-    """The page for an etcd without Kubernetes."""
+    """Render the Changes page for an etcd without Kubernetes data."""
     found = changed_keys.contents(visit, before, after, first, last)
     if form := visit.given("as"):
         return Output(changed_keys.same_words(visit, first, last), form, f"changes.{form}")
@@ -248,7 +258,7 @@ def _keys(visit: Visit, before: State, after: State, first: Moment, last: Moment
 
 
 def compare(before: State, after: State, namespace: str | None) -> Comparison:
-    """Compare two states. Values of Secrets are redacted unless the user allowed them."""
+    """Compare two states. Secret values are redacted unless the user chose to show them."""
     answer = lost(before.objects, after.objects, namespace=namespace)
     counts: Counter[Change] = Counter()
     found, keys, listed = [], {}, 0
@@ -257,7 +267,7 @@ def compare(before: State, after: State, namespace: str | None) -> Comparison:
         identity = change.identity
         if change.change is Change.DELETED and identity.resource == "namespaces":
             keys[change.key] = identity.name
-        if change.change is Change.DELETED or listed >= MOST_ROWS:  # the page does not show the fields
+        if change.change is Change.DELETED or listed >= MOST_ROWS:  # The page does not show fields for these objects.
             held = str(unfinished_deletion(change) or "")
             found.append(Difference(change.change, identity, change.key, (), 0, held=held))
         else:
@@ -265,7 +275,7 @@ def compare(before: State, after: State, namespace: str | None) -> Comparison:
             found.append(_difference(change if before.show_secrets else shown(change)))
     since = Revision(min(before.objects.revision, after.objects.revision) + 1)
     times = deletions(after.objects, keys.keys(), since)
-    if len(keys) == 1:  # the page shows no time for several
+    if len(keys) == 1:  # The deletion time is shown only when a single namespace was deleted.
         times |= {key: marked for key in keys if (marked := _marked_at(after.objects, key, since))}
     namespaces = {name: times.get(key) for key, name in keys.items()}
     brief = tuple(short_lived(before.objects, after.objects, namespace))
@@ -276,7 +286,9 @@ def compare(before: State, after: State, namespace: str | None) -> Comparison:
 
 
 def _marked_at(objects: Objects, key: bytes, since: Revision) -> Moments | None:
-    """The deletionTimestamp of a namespace, if the history has it. Leases and Events only narrow that time down."""
+    """Return a namespace's `deletionTimestamp` if the revision history contains it. This is more precise than the
+    estimate from Leases and Events.
+    """
     for record in objects.source.records(Selection(key, seek=seek_among({key})), since):
         if record.item.key == key and (seconds := deletion_time(record.item.value)):
             time = stamp(datetime.fromtimestamp(seconds, UTC))
@@ -285,7 +297,9 @@ def _marked_at(objects: Objects, key: bytes, since: Revision) -> Moments | None:
 
 
 def _when(found: Moments | None, first: Moment, last: Moment) -> str:
-    """The time of a deletion as a sentence, or empty. If etcd has no later time, the compared backups narrow it down."""
+    """Describe the time of a deletion in a sentence, or return an empty string if it is unknown. If etcd contains no
+    later timestamp, the times of the compared backups provide the bounds.
+    """
     if found is not None and (time := read_stamp(found.before)) is not None:
         return f"On {full_moment(time)}. "
     earliest = max(filter(None, (read_stamp(found.after) if found else None, first.time)), default=None)
@@ -304,7 +318,7 @@ def _difference(change: ObjectChange) -> Difference:
 
 
 def _last_write(change: ObjectChange) -> str:
-    """Describe when and by whom the changed fields were written, as far as the object records it."""
+    """Describe when and by which field managers the changed fields were written, based on the object's metadata."""
     before = change.before.json if change.before is not None and change.change is Change.CHANGED else None
     after = change.after.json if change.after is not None else None
     entries = writing_entries(before, after, () if before is None else change.fields)
@@ -315,7 +329,7 @@ def _last_write(change: ObjectChange) -> str:
 
 
 def _is_gone(difference: Difference, namespace: str) -> bool:
-    """Whether this is a deleted object in `namespace`; the empty text means every namespace."""
+    """Check whether `difference` is a deleted object in `namespace`. An empty string matches every namespace."""
     return (
         difference.change is Change.DELETED
         and bool(difference.identity.resource)
@@ -331,7 +345,7 @@ def _is_in(identity: Identity, namespace: str) -> bool:
 
 
 def _heading(found: Comparison, wanted: str, first: Moment, last: Moment) -> tuple[str, str]:
-    """The result of the comparison in one sentence, and a second text with the details."""
+    """Return a one-sentence summary of the comparison and a second string with details."""
     gone = found.counts[Change.DELETED]
     where = f" in {wanted}" if wanted else ""
     if len(found.namespaces) == 1:
@@ -365,7 +379,7 @@ def _groups(visit: Visit, gone: Sequence[Difference], namespace: str) -> list[Gr
 
 
 def _sort_key(identity: Identity) -> tuple[bool, int]:
-    """The sort key: namespaces first, then workloads, services, configuration and so on."""
+    """Return a sort key that puts namespaces first, followed by workloads, Services, configuration and so on."""
     return identity.resource != "namespaces", list(Category).index(category_of(identity, is_custom=False))
 
 
@@ -380,9 +394,9 @@ def _row(visit: Visit, first: Moment, last: Moment, difference: Difference) -> R
 
 
 def _same(visit: Visit, first: Moment, last: Moment, where: Words) -> Words:
-    """The command that prints the same changes."""
+    """Return the CLI command that prints the same changes as the page."""
     old = ("--at" if first.at else "--revision", first.name) if first.name else ()
-    is_revision = not last.at or last.backup is None  # of a file, or of the running etcd
+    is_revision = not last.at or last.backup is None  # The revision belongs to a file or to the running etcd.
     new = ("--to-revision", str(last.number)) if last.number and is_revision else ()
     return visit.complete(
         (
@@ -408,6 +422,8 @@ def _source_at(visit: Visit, moment: Moment) -> str:
 
 
 def _export(visit: Visit, first: Moment, last: Moment, where: Words) -> Words:
-    """The command that writes the manifests of deleted objects. Secrets are left out unless the user allowed them."""
+    """Return the command that exports the manifests of the deleted objects. Secrets are omitted unless the user chose
+    to show them.
+    """
     other = _source_at(visit, last)
     return visit.command("kube", "export", "SOURCE", *where, "--missing-in", other, "-o", "-", moment=first)

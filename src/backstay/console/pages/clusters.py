@@ -1,4 +1,4 @@
-"""All clusters, the worst first, each with the verdict about its backups."""
+"""The page that lists all clusters with their backup status, most urgent first."""
 
 from collections import Counter
 from collections.abc import Sequence
@@ -17,7 +17,7 @@ from backstay.runtime.workers import of_all_clusters
 
 
 class Line(NamedTuple):
-    """One cluster. `newest` is its newest backup, and `tasks` is the number of its troubles."""
+    """A row in the list of clusters. `newest` is the cluster's latest backup, and `tasks` is the number of open problems."""
 
     dataset: Dataset
     verdict: Headline
@@ -27,7 +27,7 @@ class Line(NamedTuple):
 
 
 def page(site: Site) -> Page:
-    """The page `/` of a console with several clusters."""
+    """Render the page `/` for a console with several clusters."""
     lines = sorted(of_all_clusters(partial(_line, site, dataset) for dataset in site.datasets.values()), key=_sort_key)
     names = Counter(line.dataset.cluster for line in lines if line.dataset.config)
     labels = {
@@ -49,12 +49,14 @@ def _title(lines: Sequence[Line]) -> str:
 
 
 def _sort_key(line: Line) -> tuple[object, ...]:
-    """The order of `backstay status`."""
+    """Return a sort key that orders clusters in the same way as `backstay status`."""
     return (not line.tasks, urgency(line.status) if line.status is not None else (), line.dataset.name)
 
 
 def _overview(site: Site, dataset: Dataset) -> tuple[Sequence[Backup], ClusterStatus | None]:
-    """The backups and the status. The status of a configured cluster lists its backups, so its repository is read only once."""
+    """Return a cluster's backups and status. For a configured cluster, the backup list is taken from the status so that
+    the repository is read only once.
+    """
     status = site.status_of(dataset) if dataset.config else None
     own = (
         next((copy.state for copy in status.copies if copy.name == dataset.source), None)

@@ -1,4 +1,4 @@
-"""Selects the two states that the Changes page compares. The first state is always older than the second."""
+"""Select the two states that the Changes page compares. The first state is always older than the second."""
 
 from typing import NoReturn
 
@@ -13,13 +13,13 @@ from backstay.kube.history.losses import Losses, Scope
 from backstay.text.values import Revision
 
 _MOST_COMPARED = 1500
-"""If nothing was deleted in its history, a file is compared with the revision before this number of writes."""
+"""How many writes back the default comparison starts for a file whose history contains no deletions."""
 
 
 def compared_states(visit: Visit) -> tuple[Moment, Moment] | None:
-    """Return the older and the newer state in the address, or None if the source has only one state.
+    """Return the older and newer state specified in the URL, or None if the source has only one state.
 
-    Raises `RedirectRequired` if the address does not specify two different states in that order.
+    Raise `RedirectRequired` if the URL does not specify two different states in chronological order.
     """
     if not (visit.given("from") or visit.given("to") == LIVE):
         _redirect_to_default(visit)
@@ -44,7 +44,9 @@ def compared_states(visit: Visit) -> tuple[Moment, Moment] | None:
 
 
 def is_older(one: Moment, other: Moment) -> bool:
-    """Check whether etcd was in the state `one` before `other`. Times take precedence, because a restore reuses revisions."""
+    """Check whether the state `one` is older than `other`. Timestamps take precedence over revisions, because revision
+    numbers are reused after a restore.
+    """
     if one.time is not None and other.time is not None and one.time != other.time:
         return one.time < other.time
     if one.backup is not None and other.backup is not None and one.backup.id != other.backup.id:
@@ -66,7 +68,9 @@ def _redirect(visit: Visit, first: Moment, last: Moment, **query: str) -> NoRetu
 
 
 def _redirect_to_default(visit: Visit) -> None:
-    """Choose the states for an address without `from`: the changes that led to the selected state, or the last incident."""
+    """Redirect a URL without `from` to the default comparison: either the changes that led to the selected state, or
+    the most recent deletion incident.
+    """
     if not visit.dataset.is_repository:
         _redirect_within_file(visit)
         return
@@ -83,21 +87,24 @@ def _redirect_to_default(visit: Visit) -> None:
             with visit.state(present) as state:
                 before = visit.named(last_incident(visit, state, is_running=is_running).before)
         except errors.KeyUnavailable:
-            before = None  # the readable backups can still be compared
+            before = None  # The readable backups can still be compared.
         if before is not None and (is_running or is_older(before, present)):
             _redirect(visit, before, present, search="1")
     _redirect_by_key_counts(visit, present)
 
 
 def _redirect_by_key_counts(visit: Visit, present: Moment) -> None:
-    """Start before the largest recent loss of keys, or at the previous backup. This is for data that `kube lost` cannot search."""
+    """Redirect to a comparison that starts before the largest recent drop in key count, or at the previous backup. This
+    is the fallback for data that `kube lost` cannot search.
+    """
     is_running = present.is_running
     backups = visit.site.backups(visit.dataset)
     readable = [backup for backup in backups if backup.keys is not None]
     candidates = [backup for backup in readable if not backup.is_extra][-2:] or readable[:1]
     if (drop := largest_drop(backups, visit.site.clock.now())) is not None:
         candidates.append(drop.before)
-        if not is_running and (lowest := drop.lowest_point(backups)) != backups[-1]:  # the keys may be back by now
+        # The keys may have been restored since the drop.
+        if not is_running and (lowest := drop.lowest_point(backups)) != backups[-1]:
             _redirect(visit, Moment.of(drop.before), Moment.of(lowest))
     before = Moment.of(min(candidates, key=lambda backup: backup.time))
     if is_running or is_older(before, present):
@@ -106,7 +113,9 @@ def _redirect_by_key_counts(visit: Visit, present: Moment) -> None:
 
 
 def _redirect_to_neighbour(visit: Visit, moment: Moment) -> None:
-    """Compare `moment` with the state before it, or with the next one if it is the oldest. Return if there is no other state."""
+    """Redirect to a comparison of `moment` with the previous state, or with the next state if `moment` is the oldest.
+    Return normally if there is no other state.
+    """
     if visit.dataset.is_repository:
         readable = [Moment.of(backup) for backup in visit.site.backups(visit.dataset) if backup.keys is not None]
         states = [*readable, visit.newest]

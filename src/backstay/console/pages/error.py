@@ -1,4 +1,4 @@
-"""The page for an error, with the navigation and the scale of other pages if they can be shown in spite of the error."""
+"""The error page. It includes the usual navigation and timeline if they can be rendered despite the error."""
 
 import re
 from collections.abc import Mapping, Sequence
@@ -33,14 +33,16 @@ _IN_BROWSER = {
 
 
 def is_about_request(problem: errors.BackstayError) -> bool:
-    """Check whether the address asks for something that is invalid or does not exist, in a source that can be read."""
+    """Check whether the error was caused by a request for something invalid or nonexistent, rather than by an
+    unreadable source.
+    """
     return isinstance(problem, (*_NOT_FOUND, errors.Usage))
 
 
 def page(
     site: Site, cache: StateCache, parts: Sequence[str], query: Mapping[str, str], problem: errors.BackstayError
 ) -> Page:
-    """The page for `problem`, an error that the page at this address raised."""
+    """Render the error page for `problem`, which was raised while rendering the requested page."""
     status = HTTPStatus.NOT_FOUND if isinstance(problem, _NOT_FOUND) else HTTPStatus.BAD_REQUEST
     dataset = site.datasets.get("".join(parts[:1]))
     if dataset is None:
@@ -49,7 +51,7 @@ def page(
     asked = Visit(site, cache, dataset, parts[1:], given)
     newest = Visit(site, cache, dataset, parts[1:], {name: given[name] for name in given if name not in ("at", "rev")})
     values = {"problem": problem, **_advice(problem, asked)}
-    if is_about_request(problem):  # otherwise the source itself may be unreadable
+    if is_about_request(problem):  # For other errors, the source itself may be unreadable.
         for visit in (asked, newest):
             if scale := _scale(visit):
                 return visit.page("problem.html", problem.what, **values, **scale)._replace(status=status)
@@ -57,10 +59,12 @@ def page(
 
 
 def _advice(problem: errors.BackstayError, visit: Visit | None) -> dict[str, Any]:
-    """Return the next step for a visitor. Errors are written for the command line, whose options do not exist in a browser."""
+    """Adapt an error's suggested next step for the browser, because error messages refer to command-line options that
+    are not available there.
+    """
     step, label, states = problem.next_step, "Next step", []
     if isinstance(problem, errors.KeyUnavailable):
-        step = ""  # the template has its own advice
+        step = ""  # The template provides its own advice for this error.
     elif step and _COMMAND_LINE.search(step):
         if visit is not None and visit.dataset.backups and isinstance(problem, errors.PointNotFound | errors.Usage):
             typed = [name for name in ("from", "to") if visit.given(name) and visit.given(name) in problem.what]
@@ -75,7 +79,7 @@ def _advice(problem: errors.BackstayError, visit: Visit | None) -> dict[str, Any
 
 
 def _scale(visit: Visit) -> dict[str, Any]:
-    """The time scale of a page; empty if its moment does not exist."""
+    """Return the template variables for the timeline, or an empty dict if the requested point in time cannot be read."""
     try:
         with visit.state() as state:
             return {"ruler": ruler_of(visit, state), "moment": visit.moment, "revision": int(state.objects.revision)}

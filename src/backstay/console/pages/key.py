@@ -1,4 +1,4 @@
-"""One key at a moment: its value beside its previous value, and all its versions."""
+"""The page for one key at a point in time, showing its value next to the previous value, and all of its versions."""
 
 import functools
 from collections.abc import Callable, Sequence
@@ -20,7 +20,9 @@ from backstay.text.values import LeaseId, hex_id
 
 
 class KeyVersion(NamedTuple):
-    """A version of a key. `number` is etcd's version; 0 for a deletion. `time` says between which backups it was written."""
+    """One version of a key. `number` is etcd's version counter, or 0 for a deletion. `time` estimates the write time
+    from the surrounding backups.
+    """
 
     number: int
     revision: int
@@ -31,7 +33,7 @@ class KeyVersion(NamedTuple):
 
 
 def page(visit: Visit) -> Answer:
-    """The page `/CLUSTER/key?k=KEY`."""
+    """Render the page `/CLUSTER/key?k=KEY`."""
     name = visit.given("k")
     key = key_bytes(name)
     if not key:
@@ -91,12 +93,14 @@ def page(visit: Visit) -> Answer:
 
 
 def _lease_time(state: State, record: Record) -> str:
-    """How long the lease of a key still lasts; empty if it has none, or if the source is not a running etcd."""
+    """Describe the remaining TTL of a key's lease. Return an empty string if the key has no lease or the source is not
+    a running etcd.
+    """
     if state.live is None or not record.item.lease:
         return ""
     try:
         found = state.live.lease(LeaseId(record.item.lease))
-    except errors.BackstayError:  # etcd may refuse a user who cannot read all keys of the lease
+    except errors.BackstayError:  # etcd may reject the request if the user cannot read all keys attached to the lease.
         return ""
     if found.ttl_seconds < 0:
         return "The lease has expired."
@@ -107,7 +111,7 @@ def _lease_time(state: State, record: Record) -> str:
 
 
 def _restore_command(visit: Visit, state: State, key: bytes, moment: Moment, *, overwrites: bool) -> str:
-    """The command that writes the value at an earlier moment into the running cluster."""
+    """Return the command that restores the key's value as of `moment` to the running cluster."""
     identity = state.objects.layout.identify(key)
     if identity is not None and identity.resource:
         return object_back(visit, identity, moment, overwrites=overwrites)
@@ -121,7 +125,9 @@ def _value(visit: Visit, state: State, found: Sequence[Record]) -> Value | None:
 
 
 def _written(visit: Visit, revision: int) -> str:
-    """The backups between which a revision was written; empty without backups, because etcd itself stores no times."""
+    """Estimate when a revision was written from the times of the surrounding backups. Without backups the result is
+    empty, because etcd does not store timestamps.
+    """
     backups = [backup for backup in visit.site.backups(visit.dataset) if backup.revision is not None]
     later = next((number for number, backup in enumerate(backups) if (backup.revision or 0) >= revision), len(backups))
     before, after = (

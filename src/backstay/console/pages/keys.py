@@ -1,4 +1,4 @@
-"""The keys of an etcd at a moment, with the beginning of each value; deleted keys too if the visitor asks for them."""
+"""The Keys page, which lists etcd's keys at a point in time with a preview of each value. Deleted keys are included on request."""
 
 from bisect import bisect_right
 from collections import Counter
@@ -30,11 +30,13 @@ from backstay.text.values import Revision
 
 _MOST_FOLDERS = 500
 _PLACES = ("", "names", "values")
-"""Where a text is searched: at the beginning of keys, anywhere in keys, or in values."""
+"""The search scopes, from narrowest to widest: key prefix, anywhere in the key, and values."""
 
 
 class Row(NamedTuple):
-    """A key. `versions` is 0 for a deleted key. `revision` is the revision of the last write, or of the deletion."""
+    """A table row for one key. `versions` is 0 for a deleted key, and `revision` is the revision of the last write or
+    of the deletion.
+    """
 
     key: str
     target: str
@@ -42,25 +44,27 @@ class Row(NamedTuple):
     versions: int
     revision: int
     size: int | None
-    """None for a deleted key."""
+    """The size of the value in bytes, or None for a deleted key."""
     written: str = ""
-    """The time of the last write, if the value has one."""
+    """The time of the last write, if the value contains a timestamp."""
 
 
 class _Found(NamedTuple):
-    """The keys of the page: the rows of existing keys, the deleted keys, and the command that lists both."""
+    """The result of a key search: index rows of the existing keys, the deleted keys, and the arguments of the command
+    that lists both.
+    """
 
     alive: Sequence[int]
     gone: Sequence[DeletedKey]
     where: str
-    """The end of the heading."""
+    """The suffix of the page heading, such as ` under /registry/`."""
     options: Words
     arguments: Words
     place: str
 
 
 def page(visit: Visit) -> Answer:
-    """The page `/CLUSTER/keys`."""
+    """Render the page `/CLUSTER/keys`."""
     wanted = visit.given("prefix") or visit.given("q")
     with visit.state() as state:
         visit.dataset.has_objects = state.has_objects
@@ -94,10 +98,11 @@ def page(visit: Visit) -> Answer:
 
 
 def _found(state: State, wanted: str, scope: str, *, with_deleted: bool) -> _Found:
-    """The keys that begin with `wanted` or match it; otherwise the keys that contain it, or else those whose values contain it.
+    """Search for `wanted` as a key prefix or pattern, then as a substring of the key, and finally as a substring of the
+    value.
 
-    With a `scope` of `_PLACES`, the search starts there. If no existing key has such a name, deleted keys are searched too, and
-    then names with other capital letters.
+    `scope` is one of `_PLACES` and selects the first step. If no existing key matches, deleted keys and other
+    capitalisations are tried before values are searched.
     """
     tries = [] if scope else [(wanted, f" under {wanted}" if wanted else "", "")]
     tries += [(f"**{wanted}**", f" with {wanted} in the name", "names")] if scope != "values" else []
@@ -118,7 +123,7 @@ def _found(state: State, wanted: str, scope: str, *, with_deleted: bool) -> _Fou
 
 
 def _literal(key: bytes) -> str:
-    """A key as the text of a selection, in which an asterisk is no pattern."""
+    """Format a key for use in a `Selection`, escaping asterisks so that they are not treated as wildcards."""
     return key_text(key).replace("*", r"\*")
 
 
@@ -128,7 +133,9 @@ def _matching(index: Index, selection: Selection) -> Sequence[int]:
 
 
 def _with_value(state: State, wanted: str) -> Iterator[bytes]:
-    """The keys whose values contain `wanted`. Hidden values are not searched, so that nobody can guess them."""
+    """Yield the keys whose values contain `wanted`. Redacted values are skipped so that they cannot be guessed through
+    repeated searches.
+    """
     text = wanted.encode("utf-8", "surrogateescape")
     for item in state.objects.source.items(Selection(), state.objects.settings.at):
         if text in item.value and (state.show_secrets or not is_secret(item, state.objects)):
@@ -146,7 +153,9 @@ def _titles(visit: Visit) -> list[Title]:
 
 
 def _rows(visit: Visit, state: State, alive: Sequence[int], gone: Sequence[DeletedKey]) -> tuple[list[Row], Part]:
-    """The rows of this page, and their position. If the address has a key `after`, the rows follow this key."""
+    """Return the rows of the current page and their position in the full list. If the URL has an `after` parameter, the
+    page starts after that key.
+    """
     index, after = state.index, key_bytes(visit.given("after"))
     column, is_descending = chosen_order(visit)
 
@@ -197,14 +206,15 @@ def _row(visit: Visit, state: State, entry: int | DeletedKey, value: str) -> Row
 
 
 def _folders(visit: Visit, state: State, wanted: str, all_gone: Sequence[DeletedKey] | None) -> tuple[list[Facet], int]:
-    """Links to the folders above and in the shown folder, and how many small folders were left out.
+    """Return links to the parents and subdirectories of the current directory, and the number of small subdirectories
+    that were omitted.
 
-    `all_gone` are the deleted keys of all folders, if the lists show deleted keys.
+    `all_gone` contains the deleted keys of all directories, or is None if deleted keys are not shown.
     """
     gone = all_gone or ()
     index, selection = state.index, Selection.parse(wanted)
     inside = selection.prefix if selection.pattern is None else b""
-    if inside and not inside.endswith(b"/"):  # people leave the last slash out, or stop in the middle of a name
+    if inside and not inside.endswith(b"/"):  # Users often omit the trailing slash or type only part of a name.
         inside = inside + b"/" if index.below(inside + b"/") else inside[: inside.rfind(b"/") + 1]
     counts: Counter[bytes] = Counter()
     for folder in index.folders:
@@ -233,6 +243,8 @@ def _folders(visit: Visit, state: State, wanted: str, all_gone: Sequence[Deleted
 
 
 def _folder(key: bytes, inside: bytes) -> bytes:
-    """The folder of `key` that is directly in the folder `inside`; empty if there is none. A first slash is not a folder."""
+    """Return the immediate subdirectory of `inside` that contains `key`, or an empty value if there is none. A leading
+    slash is not treated as a directory.
+    """
     end = key.find(b"/", max(1, len(inside))) if key.startswith(inside) else -1
     return key[: end + 1]

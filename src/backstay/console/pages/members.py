@@ -1,4 +1,4 @@
-"""The members of a running etcd: which one leads, which ones do not answer, and their alarms."""
+"""The Members page, which shows the leader, unreachable members and active alarms of a running etcd cluster."""
 
 from backstay.console.member_summary import member_row, members_heading
 from backstay.console.request_context import RedirectRequired, Visit
@@ -6,7 +6,7 @@ from backstay.console.responses import Answer, Output
 
 
 def page(visit: Visit) -> Answer:
-    """The page `/CLUSTER/members`."""
+    """Render the page `/CLUSTER/members`."""
     if not visit.dataset.is_live:
         raise RedirectRequired(visit.link())
     connection = (

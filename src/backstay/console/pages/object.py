@@ -1,4 +1,6 @@
-"""One Kubernetes object at a moment: its YAML with the writer of each line, its versions, and the difference of two versions."""
+"""The page for one Kubernetes object at a point in time: its YAML annotated with the field manager of each line, its
+version history, and diffs between versions.
+"""
 
 import functools
 import re
@@ -32,13 +34,15 @@ from backstay.text.values import Revision
 
 _YAML = re.compile(r"(\s*(?:- )*)([^\s\"'{\[][^:]*:)(?=\s|$)(.*)")
 _NUMBERS = frozenset(("managedFields", "resourceVersion", "generation"))
-"""Metadata that every write changes."""
+"""Metadata fields that change as a side effect of writes."""
 _HANDS = 4
-"""The number of colours for writers."""
+"""The number of colours used to distinguish field managers."""
 
 
 class Line(NamedTuple):
-    """A line of YAML. `writer` is empty if nobody owns the line, or if the line above has the same writer."""
+    """A line of YAML. `writer` is the line's field manager; it is empty if the line has no owner or has the same owner
+    as the previous line.
+    """
 
     number: int
     indent: str
@@ -46,11 +50,11 @@ class Line(NamedTuple):
     rest: str
     writer: str
     hand: int
-    """The colour of the writer, from 1; 0 for nobody."""
+    """The colour index of the field manager, starting at 1; 0 if the line has no owner."""
 
 
 def page(visit: Visit) -> Answer:
-    """The page `/CLUSTER/object/KIND/[NAMESPACE/]NAME`."""
+    """Render the page `/CLUSTER/object/KIND/[NAMESPACE/]NAME`."""
     if not 3 <= len(visit.parts) <= 4:
         raise errors.ObjectNotFound(
             "the URL does not identify a Kubernetes object",
@@ -78,11 +82,11 @@ def page(visit: Visit) -> Answer:
         earlier = [visit.moment_with(visit.revision("from"))] if visit.given("from") else []
         ruler = ruler_of(visit, state, *earlier, moment)
     at = moment
-    if obj is None:  # it was deleted before this moment
+    if obj is None:  # The object may have been deleted before the selected time.
         obj = next((one.object for one in reversed(past) if one.object is not None and one.revision <= here), None)
         at = moment if obj is None else holding(obj.mod_revision)
     if obj is None and last is not None and not visit.given("at") and visit.dataset.is_repository:
-        obj = last.object  # it was created after the newest backup
+        obj = last.object  # The object was created after the latest backup.
         at = holding(last.revision)
     if obj is None:
         raise errors.ObjectNotFound(
@@ -130,7 +134,7 @@ def page(visit: Visit) -> Answer:
 
 
 def _written(obj: KubernetesObject) -> tuple[str, JsonObject]:
-    """The YAML of the object without its managed fields, and the whole object as JSON."""
+    """Return the object's YAML without `managedFields`, and the complete object as JSON."""
     if obj.json is None:
         return f"# {obj.problem or obj.encoding.value}\n{obj.text}", {}
     return yaml_of(without_managed_fields(obj.json)), obj.json
@@ -150,14 +154,16 @@ def _lines(written: str, item: JsonObject) -> dict[str, Any]:
 
 
 def _version_link(visit: Visit, holding: Callable[[int], Moment], revision: int, before: int, with_status: bool) -> str:
-    """The address of a version. If `before` is not 0, the address of the difference to the version at revision `before`."""
+    """Return the URL of an object version. If `before` is not 0, the URL shows the diff against the version at that revision."""
     at, exact = holding(revision)[:2]
     query: dict[str, str | int | None] = {"at": at, "rev": exact, "from": before, "whole": None}
     return visit.here(**query, status=1 if with_status else None)
 
 
 def _deletion(past: Sequence[KeptVersion], deleted: dict[Revision, Moments]) -> str | None:
-    """When the object was deleted; empty if the time is not known, None if the object still exists."""
+    """Return the object's deletion time as text. The result is empty if the time is unknown, and None if the object
+    still exists.
+    """
     if not past or past[-1].object is not None:
         return None
     return estimate(*deleted.get(past[-1].revision, ("", "")))
@@ -167,7 +173,7 @@ def _difference(
     visit: Visit, past: Sequence[KeptVersion], obj: KubernetesObject, values: dict[str, Any], where: Words,
     holding: Callable[[int], Moment],
 ) -> Answer:  # fmt: skip
-    """The page for an address with `from`: the changes of the object since that revision."""
+    """Render the diff page, which shows how the object has changed since the revision in the `from` parameter."""
     first = visit.revision("from")
     older = next((one.object for one in reversed(past) if one.object is not None and one.revision <= first), None)
     if older is None:
@@ -204,7 +210,9 @@ def _difference(
 
 
 def _compared(item: JsonObject, *, with_status: bool) -> JsonObject:
-    """The parts of an object that people write; with `with_status`, also its status and the metadata that every write changes."""
+    """Return the parts of an object to include in a diff. `status`, `resourceVersion` and `generation` are included
+    only if `with_status` is true.
+    """
     if with_status:
         return without_managed_fields(item)
     metadata = {name: value for name, value in mapping(item, "metadata").items() if name not in _NUMBERS}
@@ -212,7 +220,7 @@ def _compared(item: JsonObject, *, with_status: bool) -> JsonObject:
 
 
 def _same(visit: Visit, name: str, where: Words, older: Moment, newer: Moment) -> Words:
-    """The command that prints the same difference."""
+    """Return the CLI command that prints the same diff as the page."""
     source = visit.dataset.source
     if not visit.dataset.is_repository:
         revisions = ("--from", str(older.revision), "--to", str(newer.revision))

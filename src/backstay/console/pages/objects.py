@@ -1,4 +1,6 @@
-"""The Kubernetes objects at a moment, by namespace and kind, 100 at a time; and the search for a name, a label or a text."""
+"""The Objects page, which lists Kubernetes objects at a point in time by namespace and kind, 100 per page. It also
+supports searching by name, label or text.
+"""
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -24,13 +26,13 @@ from backstay.kube.values import Identity
 from backstay.sources import key_bytes
 
 _BY_SIZE = 12
-"""If there are more namespaces than this, they are sorted by name instead of by their number of objects."""
+"""The maximum number of namespaces that are sorted by object count. Longer lists are sorted by name."""
 _MOST_FOLLOWED = 2000
-"""For a longer list, the page does not say how many of its objects were deleted later."""
+"""The maximum list length for which the page reports how many of the listed objects were deleted later."""
 
 
 class Facet(NamedTuple):
-    """A link that narrows the list."""
+    """A link that filters the list."""
 
     label: str
     objects: int
@@ -39,7 +41,7 @@ class Facet(NamedTuple):
 
 
 def page(visit: Visit) -> Answer:
-    """The page `/CLUSTER/objects`."""
+    """Render the page `/CLUSTER/objects`."""
     kind, namespace, wanted = visit.given("kind"), visit.given("ns"), visit.given("q").strip()
     if (form := visit.given("as")) == "manifests":
         export = visit.command("kube", "export", "SOURCE", "-n", namespace, "-o", "-")
@@ -62,7 +64,9 @@ def page(visit: Visit) -> Answer:
 
 
 def _contents(visit: Visit, state: State, question: Question) -> tuple[dict[str, Any], list[bytes]]:
-    """The values of the template, and the keys of all objects in a list that is not too long."""
+    """Return the template variables and the keys of the listed objects. No keys are returned if there are more than
+    `_MOST_FOLLOWED`.
+    """
     namespace, wanted, index = visit.given("ns"), visit.given("q").strip(), state.index
     resource = state.objects.find(visit.given("kind")) if visit.given("kind") else None
     now = visit.moment.time or _time(visit, state) or visit.site.clock.now()
@@ -104,26 +108,26 @@ def _found(visit: Visit, search: Search) -> Found:
 
 
 def _is_in_other_keys(state: State, wanted: str) -> bool:
-    """Whether a key that is not an object contains `wanted`."""
+    """Check whether `wanted` occurs in any key that does not belong to a Kubernetes object."""
     text = key_bytes(wanted).lower()
     others = state.index.rows([group.folder for group in state.groups if not group.identity.resource])
     return any(text in state.index.key(row).lower() for row in others)
 
 
 def _deleted_later(visit: Visit, keys: Sequence[bytes]) -> int:
-    """Count the `keys` that the newest saved state does not contain."""
+    """Count how many of `keys` are missing from the latest saved state."""
     newest = _newer_state(visit) if keys else None
     if newest is None:
         return 0
     try:
         with visit.cache.state(visit.dataset, newest.at, newest.revision) as state:
             return sum(state.index.row(key) is None for key in keys)
-    except errors.BackstayError:  # an older backup is needed most when the newest one is damaged
+    except errors.BackstayError:  # Older backups must remain viewable when the latest one is corrupt.
         return 0
 
 
 def _newer_state(visit: Visit) -> Moment | None:
-    """Return the newest saved state if it is readable and newer than the state on this page."""
+    """Return the latest saved state if it is readable and newer than the displayed state."""
     try:
         return visit.newest if visit.moment.backup is not None and is_older(visit.moment, visit.newest) else None
     except errors.BackstayError:
@@ -131,23 +135,25 @@ def _newer_state(visit: Visit) -> Moment | None:
 
 
 def _time(visit: Visit, state: State) -> datetime | None:
-    """About when the shown objects existed, if the moment has no time itself. None for the present state of a running etcd."""
+    """Estimate the time of the displayed state if it has no recorded time. Return None for the current state of a running etcd."""
     is_now = visit.dataset.is_live and not visit.moment.revision
     moment = visit.moment
     if is_now or moment.time is not None or state.time is None:
         return None
     is_stale = moment.backup is not None and moment.is_after_backup and state.time < moment.backup.time
-    return None if is_stale else state.time  # no Lease has been renewed since the backup
+    return None if is_stale else state.time  # The estimate is stale if no Lease has been renewed since the backup.
 
 
 def _drop_after(visit: Visit) -> Drop | None:
-    """The largest recent loss of keys, if it was before the moment of this visit. It may have deleted the wanted object."""
+    """Return the largest recent drop in key count if it occurred before the displayed point in time, because it may
+    explain a missing object.
+    """
     drop, moment = largest_drop(visit.site.backups(visit.dataset), visit.site.clock.now()), visit.moment.backup
     return drop if drop is not None and moment is not None and moment.time >= drop.after.time else None
 
 
 def _since(visit: Visit, namespace: str) -> str:
-    """The address of the changes since this moment; empty for the newest state."""
+    """Return the URL of the changes since the displayed point in time, or an empty string if the page shows the latest state."""
     if (newest := _newer_state(visit)) is None:
         return ""
     inside = None if namespace == WITHOUT_NAMESPACE else namespace
@@ -155,7 +161,9 @@ def _since(visit: Visit, namespace: str) -> str:
 
 
 def _listing_words(visit: Visit, kind: str) -> Words:
-    """No command counts only the objects without a namespace."""
+    """Return the CLI command that prints the same list. The result is empty for counts of cluster-scoped objects, which
+    have no equivalent command.
+    """
     if not kind and visit.given("ns") == WITHOUT_NAMESPACE:
         return ()
     return list_words(visit, kind, *(("-o", "wide") if kind and visit.given("wide") else ()))
@@ -168,14 +176,16 @@ def _heading(resource: Resource | None, namespace: str, wanted: str) -> str:
 
 
 def _plural(resource: Resource) -> str:
-    """The plural of a kind, such as `Deployments` or `NetworkPolicies`."""
+    """Return the plural of a kind, such as `Deployments` or `NetworkPolicies`."""
     kind = resource.kind or resource.resource.capitalize()
     same = len([1 for one, other in zip(kind.lower(), resource.resource, strict=False) if one == other])
     return kind[:same] + resource.resource[same:] if same >= len(kind) - 1 else kind
 
 
 def _namespaces(visit: Visit, found: Mapping[Identity, int], resource: Resource | None, chosen: str) -> list[Facet]:
-    """A link for each namespace with objects in `found`, after the link to all namespaces."""
+    """Return the namespace filter links: one for all namespaces, followed by one for each namespace that has objects in
+    `found`.
+    """
     counts: Counter[str] = Counter({chosen: 0} if chosen else {})
     for identity, count in found.items():
         if is_about(identity, resource, ""):
@@ -196,7 +206,9 @@ def _namespaces(visit: Visit, found: Mapping[Identity, int], resource: Resource 
 def _kinds(
     visit: Visit, state: State, found: Mapping[Identity, int], resource: Resource | None, namespace: str
 ) -> list[tuple[str, list[Facet]]]:
-    """A link for each kind with objects in `found`, by category. If two kinds have the same name, their groups are shown too."""
+    """Return a filter link for each kind that has objects in `found`, grouped by category. The API group is shown if
+    two kinds have the same name.
+    """
     chosen = resource.group_resource if resource is not None else ""
     categories = {group.identity.group_resource: group.category for group in state.object_groups}
     counts: Counter[str] = Counter({chosen: 0} if chosen in categories else {})

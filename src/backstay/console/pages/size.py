@@ -1,4 +1,6 @@
-"""Sizes in etcd: tiles by kind, split into existing objects and old versions, and the commands that shrink the database."""
+"""The Size page, which shows etcd's storage usage as a treemap by kind, split into current objects and old versions. It
+also lists the commands that shrink the database.
+"""
 
 from collections.abc import Sequence
 from datetime import timedelta
@@ -20,11 +22,13 @@ _ROWS = 12
 _TILES = 24
 _LARGEST = 8
 _HEIGHT = 0.34
-"""The height of the picture, as a share of its usual width."""
+"""The height of the treemap as a fraction of its typical width."""
 
 
 class Room(NamedTuple):
-    """The database file beside its quota. `share` is the used part of the quota, from 0 to 1; None without a quota."""
+    """The size of the database file relative to its quota. `share` is the fraction of the quota in use (0 to 1), or
+    None if there is no quota.
+    """
 
     share: float | None
     text: str
@@ -32,21 +36,21 @@ class Room(NamedTuple):
 
 
 class Part(NamedTuple):
-    """A kind with its tile. `is_large`: the tile has room for text."""
+    """A resource kind and its tile in the treemap. `is_large` is true if the tile is large enough for a label."""
 
     name: str
     share: Share
     tile: Tile
     part: float
-    """The part of all bytes in etcd that belongs to this kind, from 0 to 1."""
+    """The fraction of etcd's data that this kind occupies, from 0 to 1."""
     old: float
-    """The part of this kind's bytes that belongs to old versions, from 0 to 1."""
+    """The fraction of this kind's data that is occupied by old versions, from 0 to 1."""
     target: str
     is_large: bool
 
 
 def page(visit: Visit) -> Answer:
-    """The page `/CLUSTER/size`."""
+    """Render the page `/CLUSTER/size`."""
     words = visit.command("kube", "top", "SOURCE")
     if form := visit.given("as"):
         return Output(words, form, f"size.{form}")
@@ -73,7 +77,7 @@ def page(visit: Visit) -> Answer:
 
 
 def room_of(file_bytes: int, quota: int | None, backups: Sequence[Backup]) -> Room:
-    """What is left until the quota. `backups` show how fast the file grows."""
+    """Describe how much of the quota the database file uses. The growth rate is estimated from `backups`."""
     limit = DEFAULT_QUOTA_BYTES if quota is None else quota
     if not limit:
         return Room(
@@ -92,7 +96,9 @@ def room_of(file_bytes: int, quota: int | None, backups: Sequence[Backup]) -> Ro
 
 
 def _growth(backups: Sequence[Backup], limit: int | None) -> str:
-    """How fast the file grows, and when it reaches `limit`; empty if the backups have too few sizes."""
+    """Describe how fast the database file is growing and when it will reach `limit`. Return an empty string if the
+    backups do not provide enough data.
+    """
     known = [backup for backup in backups if backup.file_bytes]
     if len(known) < 2 or known[-1].time - known[0].time < timedelta(hours=1):
         return ""
@@ -139,13 +145,16 @@ def _parts(visit: Visit, usage: Usage) -> list[Part]:
 
 
 def _label(name: str) -> str:
-    """The kind without its group, or the folder of other keys."""
+    """Return the tile label: the kind without its API group, or the directory for non-Kubernetes keys."""
     return name if name.endswith("/") else name.partition(".")[0]
 
 
 def _target(visit: Visit, name: str, share: Share) -> str:
-    """The list of the objects or keys that a tile stands for; empty if no list has exactly these."""
+    """Return the URL that lists the objects or keys represented by a tile, or an empty string if no list matches the
+    tile exactly.
+    """
     if name.endswith("/"):
-        return visit.link("keys", prefix=name) if share.live else ""  # that list would show the deleted keys
+        # Without live keys, the linked list would fall back to showing deleted keys.
+        return visit.link("keys", prefix=name) if share.live else ""
     is_kind = visit.dataset.has_objects and name not in SPECIAL and " " not in name
     return visit.link("objects", kind=name, sort="-Bytes") if is_kind else ""

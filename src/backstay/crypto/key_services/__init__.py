@@ -1,11 +1,12 @@
-"""Recipients that are keys of a service: HashiCorp Vault (or OpenBao) Transit, and AWS KMS.
+"""Recipients backed by a key management service: HashiCorp Vault (or OpenBao) Transit, and AWS KMS.
 
-    vault:https://vault.example.org:8200/transit/backstay     address, mount of the engine, name of the key
-    aws-kms:arn:aws:kms:eu-central-1:111122223333:key/...     the ARN of a key, or of an alias
+    vault:https://vault.example.org:8200/transit/backstay     address, engine mount and key name
+    aws-kms:arn:aws:kms:eu-central-1:111122223333:key/...     the ARN of a key or alias
 
-The service wraps and unwraps one key of 65 bytes a day, and logs each request. It gets no backups and stores no epoch keys. Every
-call is bound to the id of the repository and the epoch, so that no slot can replace another slot. The address of the service comes
-from the signed trust document, never from a slot: anybody with write access to the storage could have written the slot.
+The service wraps and unwraps one 65-byte key per day and logs each request. It does not receive backups or store epoch
+keys. Every call is bound to the repository ID and the epoch, so that one key slot cannot be substituted for another.
+The service address is always taken from the signed trust document, because anyone with write access to the storage
+could have written a slot.
 """
 
 from collections.abc import Mapping
@@ -19,35 +20,35 @@ lazy from backstay.crypto.key_services.aws_kms import AwsKms
 lazy from backstay.crypto.key_services.vault import VaultTransit
 
 IDENTITY_WORD = "kms"
-"""The value of `--identity` that means: use the key services that are recipients."""
+"""The `--identity` value that selects decryption through the key management services that are recipients."""
 
 
 class KeyService(Protocol):
-    """One key of a service, which wraps and unwraps slots."""
+    """A key in a key management service, used to wrap and unwrap key slots."""
 
     @property
     def type(self) -> str:
-        """The type of the slots that this service wraps."""
+        """The type of the key slots that this service produces."""
         ...
 
     @property
     def public(self) -> str:
-        """The text that names this key in trust documents."""
+        """The string that identifies this key in trust documents."""
         ...
 
     def wrap(self, secret: bytes, context: SlotContext) -> bytes:
-        """A slot that holds `secret`. Raises `KeyServiceFailed`, `KeyServiceDenied`."""
+        """Encrypt `secret` and return the key slot. Raise `KeyServiceFailed` or `KeyServiceDenied` on failure."""
         ...
 
     def unwrap(self, slot: bytes, context: SlotContext) -> bytes | None:
-        """The content of the slot; None if the service answers that it belongs to another key or context."""
+        """Decrypt a key slot. Return None if the service reports that the slot belongs to a different key or context."""
         ...
 
 
 class KeyServices:
-    """The key services, used with the credentials in `environment`.
+    """Clients for key management services, authenticated with the credentials in `environment`.
 
-    A service that has failed once is not called again, because otherwise each epoch would have to wait for the timeout.
+    A service that has failed once is not called again, because otherwise every key epoch would incur the timeout.
     """
 
     def __init__(self, environment: Mapping[str, str], clock: Clock | None = None) -> None:
@@ -56,13 +57,15 @@ class KeyServices:
         self._known: dict[tuple[str, str], KeyService] = {}
 
     def service(self, kind: str, public: str) -> KeyService:
-        """The service of a recipient. Raises `RecipientInvalid`, and `RepositoryNewer` for an unknown type."""
+        """Return the service client for a recipient. Raise `RecipientInvalid` if the recipient is malformed, or
+        `RepositoryNewer` if its type is unknown.
+        """
         if (kind, public) not in self._known:
             self._known[kind, public] = self._make(kind, public)
         return self._known[kind, public]
 
     def recipient(self, kind: str, public: str) -> SlotRecipient:
-        """A recipient of any type. Raises the errors of `service`."""
+        """Return an age recipient or a key service client, depending on `kind`. Errors from `service` are propagated."""
         return AgeRecipient(public) if kind == AGE else self.service(kind, public)
 
     def _make(self, kind: str, public: str) -> KeyService:

@@ -1,4 +1,4 @@
-"""Parses the text of a recipient that is a key of a service."""
+"""Parse recipient strings that refer to a key in a key management service."""
 
 from backstay.crypto.key_slots import AGE
 
@@ -8,10 +8,10 @@ _PREFIXES = {"vault:": VAULT_TRANSIT, "aws-kms:": AWS_KMS}
 
 
 def recipient_type(public: str) -> str:
-    """The type of a recipient, from the prefix of its text; `age` without a known prefix."""
+    """Return a recipient's type based on its prefix, or `age` if it has no known prefix."""
     return next((kind for prefix, kind in _PREFIXES.items() if public.startswith(prefix)), AGE)
 
 
 def address_of(public: str) -> str:
-    """The text without the prefix of the service."""
+    """Return a recipient string without its service prefix."""
     return public.partition(":")[2]

@@ -1,8 +1,9 @@
-"""Wraps keys with AWS KMS: `Encrypt` and `Decrypt`, with the encryption context `backstay-repository`, `backstay-epoch`.
+"""Wrap keys with the AWS KMS `Encrypt` and `Decrypt` operations, using the encryption context keys
+`backstay-repository` and `backstay-epoch`.
 
-The slot is the ciphertext of KMS. A key policy can require the context, and CloudTrail logs it. `https.aws_credentials` finds
-the credentials. `AWS_ENDPOINT_URL_KMS` sets another address, and `AWS_CA_BUNDLE` names the certificates to trust. A backup needs
-the permission `kms:Encrypt`, and a restore needs `kms:Decrypt`.
+The key slot contains the KMS ciphertext. A key policy can require the encryption context, and CloudTrail logs it.
+Credentials are located by `https.aws_credentials`. `AWS_ENDPOINT_URL_KMS` overrides the endpoint, and `AWS_CA_BUNDLE`
+specifies the trusted CA certificates. Backups require the `kms:Encrypt` permission, and restores require `kms:Decrypt`.
 """
 
 import re
@@ -31,7 +32,7 @@ _DENIED = frozenset(
 
 
 class AwsKms:
-    """One key of AWS KMS."""
+    """A client for one AWS KMS key."""
 
     type = AWS_KMS
 
@@ -54,16 +55,18 @@ class AwsKms:
         return self._field(response, "CiphertextBlob")
 
     def unwrap(self, slot: bytes, context: SlotContext) -> bytes | None:
-        # An alias may point to another key by now. KMS reads from the ciphertext which key to use.
+        # An alias may have been repointed to another key, so let KMS determine the key from the ciphertext.
         key = {} if self._is_alias else {"KeyId": self._arn}
         response = self._call("decrypt", context, CiphertextBlob=slot, **key)
-        if response.code in _FOREIGN:  # the ciphertext belongs to another key or context
+        if response.code in _FOREIGN:  # The ciphertext belongs to a different key or encryption context.
             return None
         secret = self._field(response, "Plaintext")
         return secret if self._is_ours(str(response.fields.get("KeyId", ""))) else None
 
     def _is_ours(self, key: str) -> bool:
-        """Whether `key`, which opened a slot, belongs to the recipient. An alias may stand for any key of its account."""
+        """Check whether the KMS key that decrypted a slot matches this recipient. An alias matches any key in the same
+        account and region.
+        """
         return key == self._arn or (self._is_alias and key.startswith(f"{self._arn.partition(':alias/')[0]}:key/"))
 
     @cached_property
@@ -79,11 +82,11 @@ class AwsKms:
             retries={"mode": "standard", "total_max_attempts": _ATTEMPTS},
             use_fips_endpoint=not endpoint and credentials.is_on("AWS_USE_FIPS_ENDPOINT"),
             use_dualstack_endpoint=not endpoint and credentials.is_on("AWS_USE_DUALSTACK_ENDPOINT"),
-            parameter_validation=False,  # KMS itself rejects an empty slot
+            parameter_validation=False,  # KMS validates the parameters itself and rejects an empty slot.
         )
 
     def _call(self, operation: str, context: SlotContext, **parameters: object) -> AwsResponse:
-        """Call KMS. If it is unreachable or denies access, later calls fail at once with the same error."""
+        """Call a KMS operation. If KMS is unreachable or denies access, subsequent calls fail immediately with the same error."""
         if self._failure is not None:
             raise self._failure
         bound = {"backstay-repository": context.repository, "backstay-epoch": str(context.epoch)}

@@ -1,4 +1,4 @@
-"""Sends a POST to a key service. Plain http is allowed only to this host."""
+"""Send POST requests to a key management service. Plain HTTP is allowed only for loopback addresses."""
 
 import json
 import random
@@ -14,13 +14,13 @@ from backstay.runtime.clock import Clock
 
 _PAUSES_SECONDS = (0.5, 1.0, 2.0, 4.0)
 _BUSY = (412, 429, 500, 502, 503, 504)
-"""Vault responds with 412 if a server does not have the newest data yet."""
+"""The HTTP status codes that are retried. Vault returns 412 if a node has not yet replicated the latest data."""
 _ELSEWHERE = (307, 308)
 _NEXT_STEP = "specify the key service address as https://HOST:PORT"
 
 
 def require_address(address: str, what: str) -> str:
-    """`address`, if keys and tokens may be sent there. Raises `RecipientInvalid`."""
+    """Return `address` if it is safe to send keys and tokens to it. Otherwise raise `RecipientInvalid`."""
     try:
         parts = urlsplit(address)
         parts.port  # noqa: B018  # raises for an invalid port
@@ -49,10 +49,10 @@ def post(
     authority: str = "",
     environment: Mapping[str, str],
 ) -> HttpResponse:
-    """POST `body`, and repeat this while the service is busy. `authority` is a file with the certificates to trust.
+    """POST `body`, retrying while the service is busy. `authority` is the path of a file with trusted CA certificates.
 
-    A standby server of Vault redirects to the active server. This function follows one redirect, if keys may be sent to its target.
-    Raises `KeyServiceFailed` if there is no answer in time.
+    A Vault standby node redirects to the active node, so one redirect is followed if its target passes
+    `require_address`. Raise `KeyServiceFailed` if the service does not respond in time.
     """
     parts = urlsplit(address)
 
@@ -61,7 +61,7 @@ def post(
             response = exchange("POST", url, body, headers, authority=authority, environment=environment)
             if response.status not in _BUSY or not pause:
                 break
-            clock.sleep(pause * random.uniform(0.5, 1))  # so that hosts do not all retry at the same moment
+            clock.sleep(pause * random.uniform(0.5, 1))  # Add jitter so that hosts do not all retry at the same time.
         return response
 
     try:
@@ -75,12 +75,12 @@ def post(
 
 
 def unreachable(where: str, problem: NoAnswer) -> errors.BackstayError:
-    """Return the error for a key service that has not responded."""
+    """Return the error for a key management service that did not respond."""
     return errors.KeyServiceFailed("the key service is not responding", where=where, why=str(problem))
 
 
 def object_of(answer: HttpResponse) -> dict[str, Any] | None:
-    """The JSON object in an answer: empty if the body is empty, None if the body is not a JSON object."""
+    """Parse a response body as a JSON object. Return an empty dict if the body is empty, or None if it is not a JSON object."""
     try:
         parsed = json.loads(answer.body or b"{}")
     except ValueError, RecursionError:

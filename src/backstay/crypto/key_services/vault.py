@@ -1,12 +1,13 @@
-"""Wraps keys with the Transit engine of HashiCorp Vault, or of OpenBao, which has the same API.
+"""Wrap keys with the Transit secrets engine of HashiCorp Vault or OpenBao, which share the same API.
 
     POST ADDRESS/v1/MOUNT/encrypt/KEY  {"plaintext": base64, "associated_data": base64} -> {"data": {"ciphertext": "vault:v1:..."}}
     POST ADDRESS/v1/MOUNT/decrypt/KEY  {"ciphertext": ..., "associated_data": ...}      -> {"data": {"plaintext": base64}}
 
-The slot is the ciphertext of Vault. The associated data is `backstay REPOSITORY EPOCH`, so the type of the key must support it
-(aes256-gcm96, which is the default, aes128-gcm96 or chacha20-poly1305). The token comes from `VAULT_TOKEN`, or from the file in
-`VAULT_TOKEN_FILE`, which is read at every call because Vault's agent renews it. `VAULT_NAMESPACE` and `VAULT_CACERT` work as
-with Vault's own client. A backup needs the capability `update` on `MOUNT/encrypt/KEY`; a restore needs it on `MOUNT/decrypt/KEY`.
+The key slot contains the Vault ciphertext. The associated data is `backstay REPOSITORY EPOCH`, so the key type must
+support associated data: aes256-gcm96 (the default), aes128-gcm96 or chacha20-poly1305. The token is taken from
+`VAULT_TOKEN` or from the file in `VAULT_TOKEN_FILE`, which is reread on every call because Vault Agent renews it.
+`VAULT_NAMESPACE` and `VAULT_CACERT` have the same meaning as for the Vault CLI. Backups require the `update` capability
+on `MOUNT/encrypt/KEY`, and restores require it on `MOUNT/decrypt/KEY`.
 """
 
 import base64
@@ -23,14 +24,14 @@ from backstay.crypto.key_slots import SlotContext
 from backstay.runtime.clock import Clock
 from backstay.runtime.small_files import read_small
 
-_PART = r"[A-Za-z0-9_-][A-Za-z0-9_.-]*"  # no `..`, which would lead to another engine
+_PART = r"[A-Za-z0-9_-][A-Za-z0-9_.-]*"  # Reject `..`, which could redirect the request to another secrets engine.
 _ADDRESS = re.compile(rf"(https?://[^/\s?#]+)/({_PART}(?:/{_PART})*)/({_PART})")
 _CIPHERTEXT = re.compile(r"vault:v[0-9]{1,9}:[A-Za-z0-9+/=]+")
 _FOREIGN = ("message authentication failed", "invalid ciphertext", "could not decode", "no prefix", "too short")
 
 
 class VaultTransit:
-    """One key of a Transit engine."""
+    """A client for one key in a Vault Transit secrets engine."""
 
     type = VAULT_TRANSIT
 
@@ -67,7 +68,9 @@ class VaultTransit:
             raise self._failed("the Vault response is not valid Base64") from None
 
     def _call(self, operation: str, content: Mapping[str, str]) -> tuple[int, dict[str, Any]]:
-        """The status and data of an answer: 200, or 400 for a ciphertext of another key."""
+        """Call a Transit operation and return the HTTP status and response data. The status is 200, or 400 if the
+        ciphertext belongs to a different key.
+        """
         if self._failure is not None:
             raise self._failure
         headers = {"Content-Type": "application/json", "X-Vault-Request": "true", "X-Vault-Token": self._token()}

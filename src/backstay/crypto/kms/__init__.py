@@ -1,7 +1,7 @@
-"""Key-management plugins of Kubernetes. No other part of `crypto` uses gRPC."""
+"""A client for Kubernetes KMS plugins. This is the only part of `crypto` that uses gRPC."""
 
 import os
 
-# grpcio reads these variables when it is loaded (see `server.grpcio`).
+# grpcio reads these environment variables at import time (see `server.grpcio`).
 os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
 os.environ.setdefault("GRPC_VERBOSITY", "NONE")

@@ -1,4 +1,4 @@
-"""Asks the API server of this host whether it is ready: directly, and at the address that kubectl uses."""
+"""Check whether this host's API server is ready, both directly and at the address that kubectl uses."""
 
 from dataclasses import replace
 
@@ -27,7 +27,7 @@ from backstay.runtime.clock import Clock
 
 
 def ask(facts: Facts, clock: Clock, seconds: float) -> int | None:
-    """The HTTP status of /readyz, asked without credentials; None without an answer within `seconds`."""
+    """Request /readyz without credentials and return the HTTP status, or None if there is no response within `seconds`."""
     address = _address(facts)
     return settled_readiness(*address, clock, seconds) if address is not None else None
 
@@ -35,7 +35,9 @@ def ask(facts: Facts, clock: Clock, seconds: float) -> int | None:
 def with_answers(
     facts: Facts, ready: Probe[int | None], probes: Probes, host: Host, clock: Clock
 ) -> ApiServerFacts | None:
-    """The API server with the answer that `ready` gets, with that for kubectl, and with the reasons why it is not ready."""
+    """Return the API server facts with the result of the `ready` probe, the result of a kubectl request and, if it is
+    not ready, the reasons.
+    """
     if (server := facts.api_server) is None:
         return None
     status = ready.result()
@@ -57,7 +59,9 @@ def with_answers(
 
 
 def _try_kubectl(host: Host, clock: Clock, *, is_up: bool) -> KubectlResult | None:
-    """An API server that is still starting refuses everybody."""
+    """Try the request that kubectl would make. Authorisation errors are ignored unless the API server is up, because it
+    rejects all users while starting.
+    """
     result = try_kubectl(host, clock, seconds=BUSY_SECONDS if is_up else ANSWER_SECONDS)
     if result is None:
         return None
@@ -86,7 +90,7 @@ def _starter_of(server: ApiServerFacts, host: Host) -> Maybe[UnitState] | None:
 
 
 def _address(facts: Facts) -> tuple[int, str] | None:
-    """The port and the address of the API server; None if it does not run."""
+    """Return the API server's port and address, or None if it is not running."""
     if facts.api_server is None or not (processes := facts.processes_of(API_SERVER)):
         return None
     port = int(processes[0].flag("secure-port") or DEFAULT_PORT)

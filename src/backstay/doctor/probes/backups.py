@@ -1,7 +1,8 @@
-"""Reads inside the backups: the largest keys, and the proof that the running etcd has lost data.
+"""Probes that read backup contents to find the largest keys and evidence that the running etcd has lost data.
 
-The backups that this host has made are compared by their fingerprints. A file that merely lies on the host may be of any cluster,
-so it counts only if it has this host's certificate authority, or if it lists this member and etcd is empty.
+Backups taken by this host are compared by their fingerprints. Other snapshot files on the host could belong to any
+cluster, so they are considered only if they contain this host's CA certificate, or if they list this member and etcd is
+empty.
 """
 
 import contextlib
@@ -44,14 +45,16 @@ LARGE_BYTES = 512 << 10
 
 
 def verify_named(facts: Facts, unpacking: Unpacking | None) -> tuple[tuple[Path, Survey], ...]:
-    """Verify every file in the directories of --backups. Other directories get only the quick check of `backup_files`."""
+    """Verify every file in the `--backups` directories. Other directories receive only the quick check in `backup_files`."""
     folders = (path for path in facts.named_backups if not is_below(path, facts.silent_mounts) and has_snapshots(path))
     silent = replace(unpacking or Unpacking(), progress=SilentProgress())
     return tuple((folder, with_hashes_compared(survey([folder], silent, facts.now))) for folder in folders)
 
 
 def large_keys(stored: StoredFacts | None, backups: Iterable[BackupFacts]) -> tuple[LargeKey, ...]:
-    """The largest values in the store if it was read, else in the newest plain backup. Asking a running member would slow it."""
+    """Return the largest values in the member's database if it was read, or otherwise in the latest plain snapshot
+    file. A running member is not queried because that would slow it down.
+    """
     plain = [file for found in backups for file in found.files if not file.problem and file.path.suffix == ".db"]
     if stored is not None and stored.revision:
         path = stored.path
@@ -59,7 +62,8 @@ def large_keys(stored: StoredFacts | None, backups: Iterable[BackupFacts]) -> tu
         path = max(plain, key=lambda file: file.modified).path
     else:
         return ()
-    with contextlib.suppress(BackstayError), open_direct(str(path)) as source:  # other checks report a damaged file
+    # Corrupt files are reported by other checks.
+    with contextlib.suppress(BackstayError), open_direct(str(path)) as source:
         largest = heapq.nlargest(LISTED_KEYS, source.keys(Selection()), key=lambda entry: entry.size or 0)
         return tuple(LargeKey(key_text(e.key), e.size, path) for e in largest if e.size and e.size >= LARGE_BYTES)
     return ()
@@ -71,24 +75,27 @@ def earlier_history(
     read_released: Callable[[], Collection[str]] = tuple,
     counts_since: Callable[[datetime], Iterable[KeyCount]] = lambda _: (),
 ) -> EarlierHistory | None:
-    """The backup of this cluster after which the running etcd has a break; None if there is none, or if etcd does not serve.
+    """Return the backup of this cluster after which the running etcd has a history break. Return None if there is no
+    break or etcd is not serving requests.
 
-    `read_released` returns the names of the backups after which a person has accepted a break, on any host. `counts_since`
-    yields the counts of keys that other hosts have recorded.
+    `read_released` returns the names of the backups whose break an operator has acknowledged on any host.
+    `counts_since` yields the key counts recorded by other hosts.
     """
     own = facts.own_answer
     files = [file for file in facts.own_backups if not file.problem and (file.revision or 0) > FIRST_REVISION]
     if own is None or not own.serves or not (facts.last_backups or files):
         return None
     running = _running_state(facts, own)
-    if facts.last_backups:  # once a backup follows the break, its hold reports it
+    # Once a backup has been taken after the history break, the resulting retention hold reports the break instead.
+    if facts.last_backups:
         latest = _not_continued(facts.last_backups)
         newest = max(latest, key=lambda backup: backup.time)
         breaks = {
             last: find_break(running, saved, last.id, max_key_loss, counts_since(last.time))
             for last, saved in latest.items()
         }
-        # A backup of backstay 0.3.0 has no id here, so a deliberate restore after it cannot be told from a loss.
+        # Backups from backstay 0.3.0 have no ID here, so an intentional restore after one cannot be distinguished from
+        # data loss.
         if not all(breaks.values()) or (own.is_restored and not newest.id) or newest.name in read_released():
             return None
         broken = breaks[newest]
@@ -99,7 +106,7 @@ def earlier_history(
         )
     is_empty = running.is_empty or running.revision <= FIRST_REVISION
     if own.is_restored and not is_empty:
-        return None  # a person has chosen this data
+        return None  # An operator restored this data intentionally.
     authorities = _authorities(facts)
     for file in heapq.nlargest(COMPARED_FILES, files, key=lambda file: file.revision or 0):
         saved = _state_in(file) if is_empty else Fingerprint(revision=file.revision or 0)
@@ -113,12 +120,14 @@ def earlier_history(
 
 
 def is_etcd_empty(facts: Facts) -> bool:
-    """Whether the running etcd is known to have only what a control plane writes by itself."""
+    """Check whether the running etcd is known to contain only the keys that a control plane creates by itself."""
     return facts.own_answer is not None and _running_state(facts, facts.own_answer).is_empty
 
 
 def _not_continued(backups: Iterable[LastBackup]) -> dict[LastBackup, Fingerprint]:
-    """The `backups` that no other one continues. A storage that is out of reach keeps an older one, which shows fewer losses."""
+    """Return the `backups` that no newer backup continues, with their fingerprints. An unreachable repository is left
+    with an older backup, which would reveal less data loss.
+    """
     states = {backup: backup.fingerprint() for backup in backups}
 
     def is_continued(backup: LastBackup) -> bool:
@@ -129,10 +138,12 @@ def _not_continued(backups: Iterable[LastBackup]) -> dict[LastBackup, Fingerprin
 
 
 def _running_state(facts: Facts, own: Answer) -> Fingerprint:
-    """The keys stay unknown without etcd's password. Values are not read, because that would slow the member."""
+    """Build a fingerprint of the running etcd. Keys are omitted if etcd's password is unavailable, and values are not
+    read because that would slow down the member.
+    """
     state = Fingerprint(revision=own.revision, raft_index=own.raft_index)
     if facts.data_dir is not None:
-        for _ in range(store.SAMPLE_COUNT):  # etcd may reuse a page while it is read
+        for _ in range(store.SAMPLE_COUNT):  # Retry, because etcd may reuse a page while it is being read.
             with contextlib.suppress(BackstayError, OSError), open_file(facts.data_dir / "member/snap/db") as database:
                 state = replace(state, recoveries=recoveries_of(database))
                 break
@@ -145,11 +156,12 @@ def _running_state(facts: Facts, own: Answer) -> Fingerprint:
 def _state_in(file: BackupFile) -> Fingerprint:
     with contextlib.suppress(BackstayError), open_file(file.path) as snapshot:
         return fingerprint_of(snapshot)
-    return Fingerprint(revision=file.revision or 0)  # it is packed
+    # The file is compressed or encrypted, so only its revision is known.
+    return Fingerprint(revision=file.revision or 0)
 
 
 def _names_one_of(path: Path, authorities: list[x509.Certificate]) -> bool:
-    """Whether the cluster in the snapshot at `path` has published one of `authorities`."""
+    """Check whether the snapshot at `path` contains one of `authorities` as its cluster's published CA certificate."""
     try:
         with open_direct(str(path)) as source:
             published = source.get(PUBLISHED)
@@ -161,7 +173,7 @@ def _names_one_of(path: Path, authorities: list[x509.Certificate]) -> bool:
 
 
 def _lists_one_of(path: Path, cluster: Answer) -> bool:
-    """Whether the snapshot at `path` has a member with the name and the address of a member of `cluster`."""
+    """Check whether the snapshot at `path` lists a member with the same name and peer URLs as a member of `cluster`."""
     present = {(member.name, member.peer_urls) for member in cluster.members}
     with contextlib.suppress(BackstayError), open_file(path) as snapshot:
         return any((member.name, member.peer_urls) in present for member in store.contents_of(snapshot).members)

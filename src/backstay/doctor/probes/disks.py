@@ -1,4 +1,4 @@
-"""Reads the disks under etcd's data: their space and mounts, modes and owners of the files, read errors, and the time of a sync."""
+"""Probes for the disks that hold etcd's data: free space, mounts, file modes and owners, read errors and fsync latency."""
 
 import contextlib
 import errno
@@ -33,14 +33,14 @@ _FORBIDS_WRITING = re.compile(
 
 
 def with_disks(facts: Facts, host: Host) -> Facts:
-    """Add the facts about the disks and the files. Why etcd could not use them is examined only if it does not serve."""
+    """Add the facts about disks and files. Access problems are investigated only if etcd is not serving requests."""
     etcd, data_dir = facts.installation, facts.data_dir
     if data_dir is None:
         return replace(facts, private_paths=tuple(private_paths(etcd, None, host.root)))
     facts = replace(facts, data_disk=host.disk(data_dir))
     if etcd is None or facts.unreadable:
         return facts
-    is_system = has_operating_system(data_dir)  # its owners must never change
+    is_system = has_operating_system(data_dir)  # The ownership of an operating system disk must never be changed.
     facts = replace(
         facts,
         wal_disk=host.disk(etcd.wal_dir) if etcd.wal_dir is not None else None,
@@ -61,7 +61,7 @@ def with_disks(facts: Facts, host: Host) -> Facts:
 
 
 def private_paths(etcd: Installation | None, data_dir: Path | None, root: Path) -> Iterator[PrivatePath]:
-    """The data and the private keys with their modes. They give access to every Secret of the cluster."""
+    """Yield the modes of etcd's data files and private keys, which give access to all of the cluster's Secrets."""
     wanted: dict[Path, str] = {}
     if data_dir is not None:
         wanted = {data_dir / name: "directory" for name in (".", "member", "member/snap", "member/wal")}
@@ -73,27 +73,29 @@ def private_paths(etcd: Installation | None, data_dir: Path | None, root: Path) 
         with contextlib.suppress(OSError):
             status = path.stat()
             mode = stat.S_IMODE(status.st_mode)
-            # k0s writes its keys anew at each start, with this mode and the group root.
+            # k0s rewrites its keys on every start with this mode and the root group.
             if not (etcd is not None and is_of_k0s(etcd) and (what, mode, status.st_gid) == ("private key", 0o640, 0)):
                 yield PrivatePath(path, what, mode, is_shielded=_is_shielded(path, root))
 
 
 def _is_shielded(path: Path, root: Path) -> bool:
-    """Whether other users can at most list `path`, or cannot pass a directory between `root` and it."""
+    """Check whether other users can at most list `path`, or cannot traverse one of the directories between `root` and `path`."""
     harmful = stat.S_IWOTH if file_status.is_dir(path) else stat.S_IROTH | stat.S_IWOTH
     parents = (parent for parent in path.resolve().parents if root.resolve() in parent.parents)
     return not _rights_of_others(path) & harmful or any(not _rights_of_others(one) & stat.S_IXOTH for one in parents)
 
 
 def _rights_of_others(path: Path) -> int:
-    """The three bits of the mode that apply to somebody besides the owner and the group root."""
+    """Return the rwx permission bits that apply to users other than the owner and the root group."""
     status = path.stat()
     has_other_users = status.st_gid != 0 or _ACCESS_LIST in os.listxattr(path)
     return (status.st_mode | (status.st_mode >> 3 if has_other_users else 0)) & stat.S_IRWXO
 
 
 def closed_paths(host: Host, etcd: Installation, data_dir: Path) -> Iterator[ClosedPath]:
-    """The data, logs and certificates that etcd's user cannot open. doctor runs as another user, so owners and modes decide."""
+    """Yield the data, WAL and certificate paths that the etcd user cannot access. This is inferred from owners and
+    modes because `doctor` runs as a different user.
+    """
     ids = ids_of(host.root, etcd.user, etcd.group) if etcd.user else None
     if ids is None or ids[0] == 0:
         return
@@ -116,14 +118,17 @@ def closed_paths(host: Host, etcd: Installation, data_dir: Path) -> Iterator[Clo
     keys = list(dict.fromkeys(etcd.paths[name] for name in etcd_flags.PATHS if name in etcd.paths and "file" in name))
     yield from closed(dict.fromkeys(path for top in tops for path in _tree(top)), stat.S_IRUSR | stat.S_IWUSR)
     yield from closed(keys, stat.S_IRUSR)
-    if etcd.manifest is None and not etcd.image:  # a container mounts the parent directories itself
+    # Parent directories on the host do not matter for a container, which has its own mounts.
+    if etcd.manifest is None and not etcd.image:
         below = [*tops, *keys, *([etcd.working_directory / "file"] if etcd.working_directory else [])]
         parents = {parent for path in below for parent in path.parents if parent.is_relative_to(host.root)}
         yield from (found._replace(is_parent=True) for found in closed(sorted(parents - {*tops}), 0))
 
 
 def sync_seconds(directory: Path) -> tuple[float, ...]:
-    """The sorted times of a hundred small writes with their syncs, to a file without a name. Raises `OSError`."""
+    """Time 100 small writes with fsync to an anonymous temporary file, and return the sorted durations. Raise `OSError`
+    on failure.
+    """
     seconds: list[float] = []
     deadline = time.monotonic() + SYNC_SECONDS
     with tempfile.TemporaryFile(prefix=".backstay-probe-", dir=directory) as file:
@@ -135,14 +140,18 @@ def sync_seconds(directory: Path) -> tuple[float, ...]:
 
 
 def _tree(top: Path) -> Iterator[Path]:
-    """A directory of data or of the log, and etcd's files in it. etcd ignores others, such as `lost+found`."""
+    """Yield a data or WAL directory and etcd's files in it. Other entries, such as `lost+found`, are skipped because
+    etcd ignores them.
+    """
     yield from (top, top / "member", *sorted(file_status.glob(top, "*.wal")))
     for folder, folders, files in os.walk(top / "member"):
         yield from (Path(folder) / name for name in sorted([*folders, *files]))
 
 
 def _read_errors(*directories: Path | None) -> Iterator[str]:
-    """The files that the kernel cannot read. Without this probe, a directory that cannot be listed looks like an empty one."""
+    """Return the I/O errors that occur when reading the files in `directories`. Without this probe, a directory that
+    cannot be listed would appear to be empty.
+    """
     problems: list[OSError] = []
     for directory in filter(None, directories):
         for folder, _, names in os.walk(directory, onerror=problems.append):

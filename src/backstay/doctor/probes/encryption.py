@@ -1,4 +1,6 @@
-"""Checks whether the API server's EncryptionConfiguration decrypts etcd's values, and finds the missing keys in the backups."""
+"""Check whether the API server's EncryptionConfiguration can decrypt the values in etcd, and search the backups for
+missing keys.
+"""
 
 import contextlib
 import hashlib
@@ -29,13 +31,17 @@ from backstay.sources import key_text
 from backstay.sources.live import LiveSource
 
 _LOCAL_KEYS = ("k8s:enc:aescbc:", "k8s:enc:aesgcm:", "k8s:enc:secretbox:")
-"""The labels of the values whose keys are in the file. The keys of a KMS provider are in no backup."""
+"""The value prefixes of the providers whose keys are stored in the EncryptionConfiguration. KMS provider keys are not
+included in backups.
+"""
 
 
 def lost_keys(
     facts: Facts, report: AssessmentReport | None, given_up: Collection[str], read_backups: ReadBackups
 ) -> LostKeys | None:
-    """Return what the API server's configuration is missing, or None if nothing suggests or confirms a missing key."""
+    """Return the keys that are missing from the API server's EncryptionConfiguration, or None if no missing key is
+    suspected or confirmed.
+    """
     if not facts.serves or facts.api_server is None or facts.discovery is None or facts.options is None:
         return None
     host = read_host_keys(HostFiles(facts.root), facts.discovery)
@@ -43,7 +49,9 @@ def lost_keys(
         return None
     present = host.text if host.text.strip() else ""
     if present and not _is_valid(present):
-        return None  # the API server's log shows the mistake, and the file may contain a key that is in no backup
+        # The API server's log already shows the error, and the invalid file may contain a key that has not been backed
+        # up.
+        return None
 
     with LiveSource(Client(facts.options)) as cluster:
 
@@ -64,10 +72,10 @@ def lost_keys(
 def _compare(
     host: HostKeys, present: str, stored: Sequence[EncryptedValue], read_backups: ReadBackups
 ) -> LostKeys | None:
-    """Return what the configuration `present` is missing for the `stored` values, or None if no key is missing."""
+    """Return the keys that the configuration `present` is missing to decrypt the `stored` values, or None if no key is missing."""
     values = [value for value in stored if label_of(value.item.value).startswith(_LOCAL_KEYS)]
     plain = [value for value in stored if not label_of(value.item.value)]
-    # A plain value does not indicate a lost key, but the repaired file needs the provider `identity` for it.
+    # An unencrypted value does not indicate a lost key, but the repaired file needs the `identity` provider to read it.
     find_unreadable = cache(partial(_without_key, [*values, *plain]))
     lost = LostKeys(
         path=host.path,
@@ -90,7 +98,9 @@ def _compare(
 
 
 def _is_suspect(host: HostKeys, facts: Facts, report: AssessmentReport | None) -> bool:
-    """Reading every Secret is expensive, so it needs a reason: a failing API server, or a difference from the last backup."""
+    """Check whether a key may be missing, because the API server is failing or the configuration differs from the last
+    backup. This avoids the cost of reading every Secret unnecessarily.
+    """
     assert facts.api_server is not None
     waits_for_etcd = "etcd" in facts.api_server.failed_checks
     if host.path and (not host.text.strip() or (facts.is_api_server_down and not waits_for_etcd)):
@@ -104,9 +114,10 @@ def _is_suspect(host: HostKeys, facts: Facts, report: AssessmentReport | None) -
 
 
 def _with_saved_keys(lost: LostKeys, find_unreadable: FindUnreadable, read_backups: ReadBackups) -> LostKeys:
-    """Add keys from the newest backups until every value is readable.
+    """Add keys from the backups, newest first, until every value can be decrypted.
 
-    If that needs an identity, `backup` is the newest backup that could decrypt its own values when it was taken.
+    If a backup cannot be read without a private key, `backup` is set to the latest such backup whose values could be
+    decrypted when it was taken.
     """
     locked: SavedBackup | None = None
     try:
@@ -128,13 +139,13 @@ def _with_saved_keys(lost: LostKeys, find_unreadable: FindUnreadable, read_backu
 
 
 def _configurations_in(backup: SavedBackup, path: str) -> Iterator[str]:
-    """The file at `path` comes before any copies of it."""
+    """Return the valid EncryptionConfigurations in a backup, with the file at `path` first."""
     files = sorted(backup.files or (), key=lambda file: file.listed.path != path)
     return filter(_is_valid, encryption_configurations(files))
 
 
 def _without_key(values: Sequence[EncryptedValue], text: str) -> tuple[ValueGroup, ...]:
-    """Return the values for which the configuration `text` contains no key."""
+    """Return the values that cannot be decrypted because the configuration `text` does not contain their key."""
     decryption = _decryption(text)
     keys = defaultdict[tuple[str, str, ReadResult], list[bytes]](list)
     for resource, item in values:
@@ -157,9 +168,10 @@ def _count_shadowed(text: str, values: Sequence[EncryptedValue]) -> int:
 
 
 def _with_used_key_first(text: str, values: Sequence[EncryptedValue]) -> str:
-    """If the first key has not encrypted any value, let the key of the newest value encrypt new values.
+    """If the first key has not encrypted any value, move the key of the newest value to the front so that it encrypts
+    new values.
 
-    The other hosts may not have the unused key, and one value that they cannot decrypt makes them fail too.
+    The other hosts may not have the unused key, and a single value that they cannot decrypt would make them fail too.
     """
     newest = {resource: item for resource, item in sorted(values, key=lambda value: value.item.mod_revision)}
     decryption = _decryption(text)
@@ -173,9 +185,11 @@ def _with_used_key_first(text: str, values: Sequence[EncryptedValue]) -> str:
 
 
 def _with_oldest_key_first(text: str, values: Sequence[EncryptedValue]) -> str:
-    """Of two aescbc keys with the same name, let the key of the oldest value encrypt new values.
+    """If two aescbc keys have the same name, move the key of the oldest value to the front so that it encrypts new
+    values.
 
-    All hosts must choose the same key, including those whose file was not overwritten. Otherwise they keep writing shadowed values.
+    All hosts must select the same key, including hosts whose file was not overwritten. Otherwise they keep writing
+    values that the others decrypt with the wrong key.
     """
     oldest = {resource: item for resource, item in sorted(values, key=lambda value: -value.item.mod_revision)}
     for resource, item in oldest.items():

@@ -1,4 +1,4 @@
-"""Runs all probes for a host, a data directory or a snapshot, and assembles the facts."""
+"""Run all probes for a host, data directory or snapshot, and assemble the facts."""
 
 import math
 from collections.abc import Callable, Iterable, Sequence
@@ -58,20 +58,24 @@ _STATUS = suggest(OWN, "sudo backstay status")
 _FAILED_UNITS = suggest(READ_ONLY, "systemctl list-units --failed")
 _FIREWALL_SECONDS = 3.0
 _ENCRYPTION_SECONDS = 60.0
-"""Reading every Secret of a large cluster takes longer than the other probes, but it happens only if a key may be missing."""
+"""The timeout for the encryption probe. Reading every Secret in a large cluster takes longer than the other probes, but
+is done only if a key may be missing.
+"""
 _WAITING_TYPES = ("notify", "notify-reload", "forking", "oneshot", "dbus")
-"""With these values of Type=, systemd waits for a sign before it counts a unit as started."""
+"""The values of `Type=` for which systemd waits for a signal from the service before it considers the unit started."""
 
 type _Running = dict[str, Probe[Any]]
-"""Probes that have started, by the name of the fact that each one finds."""
+"""Running probes, keyed by the name of the fact that each one determines."""
 
 
 @dataclass(frozen=True, slots=True)
 class Search:
-    """What to examine. If `data_dir` or `snapshot` is set, only these files are examined, and not this host's etcd.
+    """The target and settings of a diagnosis. If `data_dir` or `snapshot` is set, only those files are examined instead
+    of this host's etcd.
 
-    `options` connect to the members. `backup_directories` and `repositories` come from backstay.toml, `named_backups` from
-    --backups. `read_breaks` and `read_troubles` ask the repositories. `probe` allows writing a small file.
+    `options` are used to connect to the members. `backup_directories` and `repositories` come from backstay.toml, and
+    `named_backups` from `--backups`. `read_breaks` and `read_problems` query the repositories. `probe` allows a small
+    test file to be written.
     """
 
     discovery: EtcdHost | None = None
@@ -92,7 +96,7 @@ class Search:
     counts_since: Callable[[datetime], Iterable[KeyCount]] = lambda _: ()
     read_problems: Callable[[], tuple[Finding, ...]] = tuple
     last_report: AssessmentReport | None = None
-    """This host's record of the control-plane files in its last backup."""
+    """This host's report on the control-plane files in its last backup."""
     read_backups: ReadBackups = no_backups
     given_up: tuple[str, ...] = ()
     probe: bool = False
@@ -100,13 +104,13 @@ class Search:
     seen: tuple[Survivor, ...] = ()
     takes_vitals: bool = False
     backup_times: tuple[float, ...] | None = None
-    """When the recent backups began; None if the cluster has no change archive."""
+    """The start times of recent backups, or None if the cluster has no change archive."""
     samples: tuple[Sample, ...] = ()
     accepted_codes: tuple[str, ...] = ()
 
 
 def gather(find: Callable[[], Search], host: Host, clock: Clock, progress: Progress) -> Facts:
-    """The facts for the search that `find` returns. It is a function, because it reads the host too, and may hang."""
+    """Collect the facts for the target that `find` returns. `find` is a callback because it also reads the host and may hang."""
     probes = Probes()
     facts = Facts(clock.now(), host.root, silent_mounts=host.silent_mounts())
     search = probes.start("the etcd configuration", find).result_or_error()
@@ -157,7 +161,9 @@ def _of_files(facts: Facts, search: Search, host: Host, progress: Progress) -> F
 def _of_host(
     asked: Facts, search: Search, probes: Probes, host: Host, clock: Clock, progress: Progress
 ) -> Facts | Unknown:
-    """Three rounds, of which each needs the facts of the one before: the members, the host, and what the backups add."""
+    """Collect the facts about a host in three dependent phases: the members, the host itself, and additional
+    information from the backups.
+    """
     progress.begin("querying the members", None)
     installed = probes.start("the processes", partial(_with_installation, asked, search, host, clock)).result_or_error()
     if isinstance(installed, Unknown):
@@ -188,12 +194,12 @@ def _of_host(
         ),
     }
     facts = replace(installed, live=_live(installed, probes, clock))
-    # An API server without etcd may hang, and that must not delay the diagnosis of etcd.
+    # Use the short timeout if etcd is down, because the API server may then hang and must not delay the diagnosis.
     ready = late_answer if facts.serves else quick_answer
     server = Probes(math.inf).start(
         "the API server", lambda: api_server.with_answers(facts, ready, probes, host, clock)
     )
-    signs = Probes(math.inf).start(  # it has deadlines of its own
+    signs = Probes(math.inf).start(  # This probe enforces its own deadlines.
         "the etcd health metrics", lambda: vitals.take_vitals(facts, host, clock) if search.takes_vitals else ()
     )
 
@@ -238,7 +244,7 @@ def _of_host(
         last = replace(last, dropping_rule=rule)
     if isinstance(refused := refusal.result(), Refusal):
         last = replace(last, refusal=refused)
-    # Read the processes again at the end: an etcd that starts and fails in a loop has changed them in the meantime.
+    # Read the processes again at the end, because they will have changed if etcd is in a crash loop.
     return Probes(PROGRAM_SECONDS).start("the processes", lambda: machine.with_processes(last, host)).result_or_error()
 
 
@@ -250,7 +256,9 @@ def _with_installation(facts: Facts, search: Search, host: Host, clock: Clock) -
 
 
 def _refusal(facts: Facts, host: Host, clock: Clock) -> Refusal | None:
-    """A healthy cluster gets no advice to recover, so it need not wait for this answer."""
+    """Return the reason why `recover` would refuse to run. The check is skipped for a healthy cluster, for which
+    recovery is never advised.
+    """
     is_healthy = facts.serves and isinstance(decide(state_of(facts)), Healthy)
     return None if is_healthy else preflight.refusal_of_recover(facts, host, clock)
 
@@ -273,7 +281,9 @@ def _live(facts: Facts, probes: Probes, clock: Clock) -> LiveFacts | None:
 
 
 def _of_services(facts: Facts, probes: Probes, host: Host) -> _Running:
-    """Two things count also while etcd serves: the images, which its next start needs, and its unit, which may end it."""
+    """Start the probes for container images and systemd units. They can matter even while etcd is healthy, because its
+    next start needs the images and its unit may time out.
+    """
     running: _Running = {}
     if facts.is_pod and facts.discovery is not None:
         manifests = [pod.path for pod in facts.discovery.static_pods if pod.programs & machine.CONTROL_PLANE]
@@ -288,7 +298,9 @@ def _of_services(facts: Facts, probes: Probes, host: Host) -> _Running:
 
 
 def _of_own_member(facts: Facts, search: Search, probes: Probes, host: Host, progress: Progress) -> _Running:
-    """While etcd serves, its data and its old errors justify no recovery, so only the names of its files are read."""
+    """Start the probes for this host's member. While etcd is serving requests, its data and past errors cannot justify
+    a recovery, so its files are not examined in depth.
+    """
     etcd, data_dir, is_down = facts.installation, facts.data_dir, not facts.serves
     if etcd is None or etcd.data_dir is None or data_dir is None or facts.unreadable:
         return {}
@@ -311,12 +323,14 @@ def _of_own_member(facts: Facts, search: Search, probes: Probes, host: Host, pro
 
 
 def _survivors(facts: Facts, seen: tuple[Survivor, ...], progress: Progress) -> tuple[Survivor, ...]:
-    """This member, and the others of --seen. A person has asked for this comparison, so it has no deadline."""
+    """Return this host's member and the other members from `--seen`. There is no deadline because the operator
+    explicitly requested this comparison.
+    """
     etcd = facts.installation
     if not seen or etcd is None or etcd.data_dir is None or facts.data_dir is None or facts.unreadable:
         return ()
     own = survivors.inspect_member(_Member(etcd.name, facts.data_dir, etcd.wal_dir), stands_by=False, progress=progress)
-    if facts.open_recovery == STANDING_BY:  # only the line of --stand-by has this host's vote
+    if facts.open_recovery == STANDING_BY:  # Only the line printed by --stand-by contains this host's vote.
         own = next((line for line in seen if line.name == own.name and line.stands_by), own)
     return (own, *(line for line in seen if line.name != own.name))
 

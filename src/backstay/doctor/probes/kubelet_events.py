@@ -1,7 +1,7 @@
-"""Reads from etcd why the kubelet has ended etcd's static pod.
+"""Read Kubernetes Events directly from etcd to find out why the kubelet killed etcd's static pod.
 
-At its default verbosity, the kubelet logs no failed probe. It only reports an Event, and the API server may not be ready yet to
-show that.
+At its default verbosity, the kubelet does not log failed probes. It only emits an Event, and the API server may not be
+ready to serve it yet.
 """
 
 import re
@@ -23,7 +23,7 @@ _MOST_EVENTS = 200
 
 
 def read_probe_failure(facts: Facts) -> str:
-    """As `probe_failure`, for the pod that kubeadm names after its member. Raises the errors of the call."""
+    """Read the Events of the kubeadm etcd pod from etcd and return the result of `probe_failure`. Client errors are propagated."""
     if facts.options is None or facts.installation is None:
         return ""
     prefix = f"/registry/events/kube-system/etcd-{facts.installation.name}.".encode()
@@ -37,9 +37,10 @@ def read_probe_failure(facts: Facts) -> str:
 
 
 def probe_failure(events: Iterable[JsonObject], now: float) -> str:
-    """The message of the probe for which the kubelet has just ended the container; else empty. Pure.
+    """Return the message of the failed probe that has just caused the kubelet to kill the container, or an empty
+    string.
 
-    Probes fail during each start too, so a failure counts only beside the kubelet's report of the end.
+    Probes also fail during a normal start, so a failure is reported only if there is a matching Event about the kill.
     """
     dated = sorted((time_of(last_observed(event)) or 0, text(event, "message")) for event in events)
     messages = [message for time, message in reversed(dated) if now - time < SHORT_LIFE_SECONDS]

@@ -1,8 +1,9 @@
-"""Reads the end of a log where the host keeps it. The files can be read while the container runtime is down.
+"""Read the tail of a log from wherever the host stores it. Log files can be read even while the container runtime is
+down.
 
-kubeadm, RKE2, OpenShift    /var/log/pods/NAMESPACE_etcd-*/etcd/N.log, one file for each start of etcd
-systemd, k0s, k3s           the journal of the unit
-all                         the file that --log-outputs or StandardOutput= names
+* kubeadm, RKE2 and OpenShift: `/var/log/pods/NAMESPACE_etcd-*/etcd/N.log`, with one file per etcd start
+* systemd, k0s and k3s: the unit's journal
+* any installation: the file specified by `--log-outputs` or `StandardOutput=`
 """
 
 from dataclasses import replace
@@ -27,7 +28,7 @@ _LAST_END_SECONDS = 5.0
 
 
 def journal(unit: str, facts: Facts, probes: Probes, host: Host) -> Probe[Log]:
-    """Begin to read the journal of another unit."""
+    """Start a probe that reads the journal of a systemd unit other than etcd's."""
     place = f"the {unit} journal"
     return probes.start(
         place, lambda: parse_log(place, host.journal(unit)), show_log(facts.services, unit), calls_program=True
@@ -35,7 +36,9 @@ def journal(unit: str, facts: Facts, probes: Probes, host: Host) -> Probe[Log]:
 
 
 def with_last_end(facts: Facts, host: Host) -> Facts:
-    """Add what the runtime and the kubelet say about an etcd that is down, or has restarted. No rule needs it."""
+    """Add what the container runtime and kubelet report about an etcd that is down or has restarted. This is
+    informational and is not used by any rule.
+    """
     etcd = facts.installation
     has_restarted = any(member.events(EventKind.CRASH, EventKind.STOP) for member in facts.vitals if member.is_local)
     if etcd is None or not facts.has_own_etcd or (facts.serves and not has_restarted):
@@ -53,7 +56,7 @@ def with_last_end(facts: Facts, host: Host) -> Facts:
 
 
 def api_server_log(host: Host, unit: str) -> Log | None:
-    """The end of the log of the API server's `unit`, or else of its static pod; None if there is none."""
+    """Return the tail of the API server's log from its systemd `unit` or its static pod, or None if there is no log."""
     if unit:
         restarts = host.units.restarts(unit) if host.units is not None else 0
         return parse_log(f"the {unit} journal", host.journal(unit), restarts=restarts)
@@ -62,7 +65,7 @@ def api_server_log(host: Host, unit: str) -> Log | None:
 
 
 def lacks_container(host: Host, etcd: Installation) -> bool:
-    """Whether other pods have logs on this host, but etcd's pod has none."""
+    """Check whether this host has logs for other pods but none for etcd's pod."""
     pattern, directory = ETCD_LOGS.get(etcd.kind), host.path(POD_LOGS)
     try:
         return pattern is not None and any(directory.iterdir()) and not any(file_status.glob(directory, pattern))

@@ -1,4 +1,4 @@
-"""Reads the machine: which etcd it has, its processes and units, etcd's program, the API server and the certificates."""
+"""Probes for the host: its etcd installation, processes, systemd units, etcd binary, API server and certificates."""
 
 import contextlib
 import os
@@ -42,7 +42,7 @@ lazy from backstay.doctor.repairs import journal as repair_journal
 lazy from backstay.host.discovery.client_address import is_unresolvable
 
 PROGRAMS = ("crictl", "kubeadm", "ssh")
-"""Programs that suggested commands use, and that a host may lack."""
+"""Tools that are used in suggested commands but may not be installed on the host."""
 CONTROL_PLANE = frozenset(STOP_ORDER)
 
 _PROGRAM_DIRECTORIES = ("/usr/local/bin", "/usr/bin", "/bin", "/usr/local/sbin", "/usr/sbin", "/sbin", "/opt/bin")
@@ -51,23 +51,28 @@ _SYSTEMD_CGROUP = re.compile(r"^\s*SystemdCgroup\s*=\s*true\b", re.MULTILINE)
 _KUBEADM_KUBECONFIG = "/etc/kubernetes/controller-manager.conf"
 _CLOCK_STEP = timedelta(seconds=5)
 _START_SECONDS = 2
-"""The start of a process is not known more exactly."""
+"""The precision with which the start time of a process is known."""
 _ELF = b"\x7fELF"
 _PROCESSORS = {3: "i686", 21: "ppc64le", 22: "s390x", 40: "armv7l", 62: "x86_64", 183: "aarch64", 243: "riscv64"}
-"""Processors by their number in the header of an ELF file."""
+"""CPU architectures, keyed by the machine number in the ELF header."""
 _ALSO_RUN_BY = {"i686": "x86_64", "armv7l": "aarch64"}
-"""Processors that also run the programs of an older one, such as a Raspberry Pi with a 64-bit kernel and 32-bit programs."""
+"""Maps a 32-bit architecture to the 64-bit one that can also run its binaries, as on a Raspberry Pi with a 64-bit
+kernel and a 32-bit userland.
+"""
 _DOWNLOADS = (b"<", b"Not ", b"\x1f\x8b", b"PK")
-"""The first bytes of web pages and archives, which somebody has saved in place of the program."""
+"""The leading bytes of web pages and archives, used to detect a download that was mistakenly saved as the etcd binary."""
 
 
 def with_installation(facts: Facts, found: EtcdHost | None, host: Host, clock: Clock, *, stands_by: bool) -> Facts:
-    """Add what all other probes need: this host's etcd, its processes, and the settings of its API server."""
+    """Add the facts that all other probes depend on: this host's etcd installation, its processes and the API server's
+    settings.
+    """
     assert found is not None
     options = facts.options
     selected = found.chosen.data_dir if found.chosen is not None and found.is_selected else None
     if stands_by and (recovery := last_recovery(host, clock, selected)) is not None and recovery.state in ON_STANDBY:
-        found = discover(host.root, files=files_of(host, recovery.plan), data_dir=selected)  # with its manifests
+        # Repeat the discovery with the manifests that the recovery saved.
+        found = discover(host.root, files=files_of(host, recovery.plan), data_dir=selected)
     if etcd := unmanaged_etcd(found, options, host):
         reason = f"found a manually started etcd (process {etcd.process}) at {etcd.endpoint}"
         found = replace(found, found=(etcd,), chosen=etcd, reasons=(reason,))
@@ -92,7 +97,7 @@ def with_installation(facts: Facts, found: EtcdHost | None, host: Host, clock: C
 
 
 def with_processes(facts: Facts, host: Host) -> Facts:
-    """Add the processes, their sockets, and their hold on the database."""
+    """Add the running processes, their sockets and the holder of the database lock to the facts."""
     etcd, listeners, processes = facts.installation, host.listeners(), host.processes()
     lock, strangers, removed = None, set(), None
     if etcd is not None and etcd.data_dir is not None:
@@ -116,7 +121,9 @@ def with_processes(facts: Facts, host: Host) -> Facts:
 
 
 def _unused_peer_port(facts: Facts, host: Host) -> int | None:
-    """None unless doctor sees etcd's own socket, which it does not if etcd has another network."""
+    """Return etcd's peer port if no member is connected to it. Return None if etcd's socket is not visible, as when
+    etcd runs in another network namespace.
+    """
     if not facts.serves or not facts.serving_peers:
         return None
     own = {process.pid for process in facts.etcd_processes}
@@ -128,7 +135,7 @@ def _unused_peer_port(facts: Facts, host: Host) -> int | None:
 
 
 def with_files(facts: Facts, host: Host, clock: Clock) -> Facts:
-    """Add what the files of the installation show."""
+    """Add the facts that can be read from the installation's files."""
     recovery = ""
     pki = None
     with contextlib.suppress(BackstayError, OSError):
@@ -180,17 +187,17 @@ def _with_etcd_files(facts: Facts, host: Host) -> Facts:
 
 
 def _has_static_pods(facts: Facts) -> bool:
-    """Whether the kubelet of this host runs static pods that concern the examined etcd."""
+    """Check whether this host's kubelet runs static pods that are relevant to the examined etcd."""
     if facts.server is not None or facts.discovery is None or not facts.discovery.static_pods:
         return False
     return facts.is_pod or not facts.selected_dir or facts.api_server is not None
 
 
 def needed_names(facts: Facts) -> tuple[CertificateFile, ...]:
-    """The certificates, of which the peer certificate has its `wanted_names` only if they matter.
+    """Return the certificates, keeping the peer certificate's `wanted_names` only where they matter.
 
-    They do if other members are known, and after a change of this host's address. Members that serve together use the URLs in
-    their list, and not those in the flags.
+    The names matter if other members are known or this host's address has changed. Members of a working cluster connect
+    to the URLs in the member list rather than those in the flags.
     """
     peer = facts.installation.paths.get("peer-cert-file") if facts.installation is not None else None
     members = facts.live.members if facts.live is not None and facts.serves else ()
@@ -205,7 +212,7 @@ def needed_names(facts: Facts) -> tuple[CertificateFile, ...]:
 
 
 def units(facts: Facts, host: Host) -> Maybe[Mapping[str, UnitState]]:
-    """The states of the services that run etcd on this host; empty without a service manager."""
+    """Return the states of the services that run etcd on this host, or an empty mapping if there is no service manager."""
     if host.units is None or facts.discovery is None:
         return {}
     names = {KUBELET if etcd.manifest is not None else etcd.unit for etcd in facts.discovery.found}
@@ -220,16 +227,16 @@ def units(facts: Facts, host: Host) -> Maybe[Mapping[str, UnitState]]:
 
 
 def last_recovery(host: Host, clock: Clock, data_dir: Path | None = None) -> journal.RecoveryJournal | None:
-    """The journal of this host's newest recovery; None if there is none, or if it cannot be read."""
+    """Return the journal of this host's latest recovery, or None if it does not exist or cannot be read."""
     with contextlib.suppress(BackstayError, OSError):
         return journal.newest(host.path(journal.DIRECTORY), LocalDisk(), clock, data_dir)
     return None
 
 
 def stranger_answers(facts: Facts, options: ConnectionOptions) -> bool:
-    """Whether a second etcd listens at the address of this host's etcd, and would answer in its place."""
+    """Check whether a different etcd is listening on the address of this host's etcd and would respond instead of it."""
     if facts.kind is InstallationKind.STATEFULSET:
-        return False  # the pod has its own address, so no local process can answer in its place
+        return False  # The pod has its own IP address, so a local process cannot respond instead of it.
     own = (
         {Endpoint.parse(url) for url in facts.installation.client_urls}
         if facts.strangers and facts.installation and not facts.installation.lasting_url
@@ -240,18 +247,20 @@ def stranger_answers(facts: Facts, options: ConnectionOptions) -> bool:
 
 
 def unmanaged_etcd(found: EtcdHost, options: ConnectionOptions | None, host: Host) -> Installation | None:
-    """The process that `doctor` examines if there is neither an installation nor an address."""
+    """Return a manually started etcd for `doctor` to examine if no installation was found and no endpoint was specified."""
     is_last_resort = found.chosen is None and found.server is None and options is None
     return next(iter(started_by_hand(host)), None) if is_last_resort else None
 
 
 def started_by_hand(host: Host) -> list[Installation]:
-    """The etcds of a host without a unit or a manifest. The settings of one in a container, as of kind, name other files."""
+    """Return the etcd processes on this host that have no unit or manifest. For an etcd in a container, such as under
+    kind, the paths in its settings do not refer to host files.
+    """
     return [found.etcd for found in running_etcds(host)]
 
 
 def is_closed(path: Path) -> bool:
-    """Whether `path` exists, but this user may not open it."""
+    """Check whether the current user is denied permission to open `path`."""
     try:
         os.close(os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK))
     except (OSError, ValueError) as problem:
@@ -264,7 +273,7 @@ def _is_missing(path: str) -> bool:
 
 
 def masked_unit(host: Host) -> Path | None:
-    """The link that masks etcd's unit, if the unit itself still exists."""
+    """Return the symlink that masks etcd's systemd unit, or None if the unit is not masked or its unit file no longer exists."""
     mask, *originals = (host.path(f"{directory}/{systemd.UNIT}") for directory in systemd_unit.DIRECTORIES)
     return (
         mask
@@ -274,7 +283,7 @@ def masked_unit(host: Host) -> Path | None:
 
 
 def why_not_run(program: Path) -> str:
-    """The reason why the system cannot execute `program`, "" if it can."""
+    """Return the reason why the binary `program` cannot be executed, or an empty string if it can."""
     try:
         with program.open("rb") as file:
             head = file.read(20)
@@ -293,7 +302,7 @@ def why_not_run(program: Path) -> str:
 
 
 def _why_not_started(host: Host, installation: Installation) -> str:
-    """Why systemd cannot run the unit's command, "" if it can."""
+    """Return the reason why systemd cannot run the unit's command, or an empty string if it can."""
     directory = installation.working_directory
     if directory is not None and not file_status.is_dir(directory):
         return f"WorkingDirectory={directory} does not exist"
@@ -305,8 +314,11 @@ def _why_not_started(host: Host, installation: Installation) -> str:
 
 
 def change_times(etcd: Installation) -> dict[Path, float]:
-    """When each file with etcd's settings, its certificates or its program was last changed, in seconds since 1970."""
-    settings = () if etcd.container else etcd.sources  # docker writes to them whenever the container ends
+    """Return the last change time, as a Unix timestamp, of each of etcd's configuration files and certificates and of
+    its binary.
+    """
+    # Ignore a container's configuration files, because Docker rewrites them whenever the container exits.
+    settings = () if etcd.container else etcd.sources
     times = {}
     for path in filter(None, (*settings, *etcd.paths.values(), etcd.program)):
         with contextlib.suppress(OSError):
@@ -330,18 +342,18 @@ def _unresolved_names(etcd: Installation) -> tuple[str, ...]:
 
 def _last_changed_file(etcd: Installation, data_dir: Path) -> Path | None:
     if etcd.container:
-        return None  # docker writes to the settings of a container whenever it ends
+        return None  # Docker rewrites a container's configuration files whenever the container exits.
     if etcd.kind is InstallationKind.STATEFULSET:
-        return None  # its files were mounted or written when the Job started
+        return None  # The files were mounted or written when the Job started, so their change times are meaningless.
     drop_ins = (file.parent for file in etcd.sources if file.parent.suffix == ".d")
     paths = (*etcd.sources, *drop_ins, *etcd.paths.values(), etcd.program or data_dir, data_dir)
     return max(filter(os.path.exists, paths), key=lambda path: path.stat().st_ctime, default=None)
 
 
 def _moved_manifests(host: Host, found: EtcdHost, program: str) -> tuple[Path, ...]:
-    """The manifests that somebody has moved away, one for each content.
+    """Return the manifests for `program` that were moved out of the manifest directory, one per distinct content.
 
-    A file of another user does not count: the kubelet would run it as root.
+    Files owned by other users are ignored because the kubelet would run them as root.
     """
     by_content: dict[str, Path] = {}
     for directory in dict.fromkeys([found.manifests.parent, *map(host.path, _USUAL_PLACES_OF_MANIFESTS)]):
@@ -359,12 +371,14 @@ def _moved_manifests(host: Host, found: EtcdHost, program: str) -> tuple[Path, .
 
 
 def _has_other_cgroup_driver(host: Host) -> bool:
-    """kubeadm configures the kubelet for systemd's driver, but containerd uses `cgroupfs` by default."""
+    """Check whether the kubelet and containerd use different cgroup drivers. kubeadm configures the kubelet for
+    `systemd`, but containerd defaults to `cgroupfs`.
+    """
     files, settings = HostFiles(host.root), "/etc/containerd/config.toml"
     kubelet = read_kubelet_settings(host.root, flags_in_unit(files))
     driver = kubelet.get("cgroupDriver", "cgroup-driver")
     if "/k3s/" in kubelet.get("containerRuntimeEndpoint", "container-runtime-endpoint"):
-        return False  # RKE2 brings its own containerd
+        return False  # RKE2 bundles its own containerd.
     with contextlib.suppress(OSError, ValueError):
         containerd = files.read(settings) if files.is_file(settings) else ""
         is_installed = any(map(files.is_file, ("/usr/bin/containerd", "/usr/local/bin/containerd")))
@@ -373,7 +387,7 @@ def _has_other_cgroup_driver(host: Host) -> bool:
 
 
 def _api_server(facts: Facts, found: EtcdHost, files: HostFiles) -> ApiServerFacts | None:
-    """The API server of this host, unless it uses another etcd."""
+    """Return the facts about this host's API server, or None if there is no API server or it uses a different etcd."""
     is_running, etcd = bool(facts.processes_of(API_SERVER)), found.chosen
     if (
         etcd is not None
@@ -398,7 +412,7 @@ def _api_server(facts: Facts, found: EtcdHost, files: HostFiles) -> ApiServerFac
 
 
 def certificates_of(facts: Facts) -> tuple[CertificateFile, ...]:
-    """The certificates of etcd and its clients, and that of the API server. A file with several uses counts once."""
+    """Read the certificates of etcd, its clients and the API server. A file that serves several purposes is included only once."""
     first: dict[Path, CertificatePaths] = {}
     for paths in _certificate_paths(facts):
         earlier = first.setdefault(paths.certificate, paths)
@@ -431,7 +445,9 @@ def _certificate_paths(facts: Facts) -> Iterator[CertificatePaths]:
 
 
 def _outdated_pods(facts: Facts, host: Host) -> tuple[str, ...]:
-    """kubeadm also renews the kubeconfigs of the controllers, which read these only at their start."""
+    """Return the static pods that started before the certificates were renewed. Renewal is detected from the
+    controllers' kubeconfigs, which kubeadm also renews and which are read only at startup.
+    """
 
     def started(program: str) -> list[datetime]:
         ages = [process.started_seconds_ago for process in facts.processes_of(program)]
@@ -453,6 +469,7 @@ def _outdated_pods(facts: Facts, host: Host) -> tuple[str, ...]:
             if kubeconfig and program in (outdated := started_before(kubeconfig)):
                 return outdated
     if facts.expired_kubelet_certificate is not None:
-        # The controllers exit when they lose their lease, and such a kubelet does not start them again.
+        # The controllers exit when they lose their lease, and a kubelet with an expired certificate does not restart
+        # them.
         return started_before(_KUBEADM_KUBECONFIG)
     return ()

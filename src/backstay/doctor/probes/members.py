@@ -1,7 +1,7 @@
-"""Asks the members, with short deadlines: those of the endpoints, and those on other hosts.
+"""Query the etcd members with short timeouts, both at the configured endpoints and on other hosts.
 
-The running members do not list a member that a recovery has left behind. So the other hosts also come from this host's settings,
-its database, its API server, its last recovery and its last backups.
+The current member list does not include members that a recovery left behind, so other hosts are also discovered from
+this host's settings, database, API server, last recovery and latest backups.
 """
 
 import contextlib
@@ -53,23 +53,23 @@ LATE_SECONDS = 1.5
 type HealthCheck = Callable[[ConnectionOptions, Clock], tuple[EndpointHealth, ...]]
 
 _STARTED = (InstallationKind.STATIC_POD, InstallationKind.SYSTEMD, InstallationKind.CONTAINER)
-"""Something starts these installations. Of the other kinds, only files may be left."""
+"""The installation kinds in which a supervisor starts etcd. For other kinds, there may be only leftover files."""
 
 
 def ask(options: ConnectionOptions, clock: Clock, check: HealthCheck | None = None) -> LiveFacts:
-    """Ask the endpoints, and then the other members that they list, with the same credentials."""
+    """Query the endpoints and then the other members in their member list, using the same credentials."""
     options = hurried(options)
     check = check or _healths
     begun = clock.monotonic()
     try:
         healths = check(options, clock)
-    except BackstayError as problem:  # our own credentials are wrong
+    except BackstayError as problem:  # The client's own credentials are invalid.
         return LiveFacts(tuple(_if_listening(EndpointHealth(one, problem=problem)) for one in options.endpoints))
     healths = tuple(_if_listening(health) for health in healths)
     answers = [answer for health in healths if (answer := _answer(str(health.endpoint), health, options, clock))]
     asked = {health.status.header.member_id for health in healths if health.status is not None}
     listed = [member for answer in answers[:1] for member in answer.members]
-    # With k0s, every member advertises 127.0.0.1:2379. At such an address, only this host's member answers.
+    # With k0s, every member advertises 127.0.0.1:2379, which reaches only this host's member.
     own = {url for member in listed if member.member_id in asked for url in member.client_urls}
     firsts = (url for member in listed for url in own_urls_first(member.client_urls, member.peer_urls)[:1])
     urls = [url for url in firsts if url not in own]
@@ -80,7 +80,9 @@ def ask(options: ConnectionOptions, clock: Clock, check: HealthCheck | None = No
 
 
 def _if_listening(health: EndpointHealth) -> EndpointHealth:
-    """Unusable credentials fail before any connection. They matter only if a program listens at the endpoint."""
+    """Replace a credentials error with a connection error if nothing is listening on the endpoint. Invalid credentials
+    fail before a connection is attempted, which would hide the real problem.
+    """
     is_own_fault = isinstance(health.problem, errors.CredentialsUnreadable | errors.CredentialsInvalid)
     if not is_own_fault or health.endpoint.is_unix:
         return health
@@ -92,13 +94,13 @@ def _if_listening(health: EndpointHealth) -> EndpointHealth:
 
 
 def without_answer(options: ConnectionOptions, why: str) -> LiveFacts:
-    """The facts about endpoints whose probe has failed."""
+    """Return facts that mark every endpoint as timed out, for use when the probe has failed."""
     problem = errors.DeadlineExceeded("the member did not respond", why=why)
     return LiveFacts(tuple(EndpointHealth(endpoint, problem=problem) for endpoint in options.endpoints))
 
 
 def hashes(facts: Facts, clock: Clock) -> Mapping[str, DataHash]:
-    """The hash of each member that serves, at the highest of their revisions. Raises the errors of the calls."""
+    """Return the HashKV of each healthy member at the highest of their revisions. Client errors are propagated."""
     serving = [(health, status) for health, status in facts.live.statuses if not health.problem] if facts.live else []
     if not serving or facts.options is None:
         return {}
@@ -115,9 +117,11 @@ def hashes(facts: Facts, clock: Clock) -> Mapping[str, DataHash]:
 
 
 def compare_data(facts: Facts, clock: Clock) -> ClusterState | None:
-    """The data of this host's member beside that of the members that serve without it, and the links to those that serve with it.
+    """Compare this host's data with the members that are serving without it, and check connectivity to the members that
+    are serving with it.
 
-    None if there are no such members, and no link is blocked. etcd goes on serving behind a firewall that filters one direction.
+    Return None if there is nothing to compare and no connection is blocked. Connectivity is checked because etcd keeps
+    working behind a firewall that filters only one direction.
     """
     etcd = facts.installation
     if etcd is None or etcd.data_dir is None or facts.unreadable:
@@ -132,7 +136,9 @@ def compare_data(facts: Facts, clock: Clock) -> ClusterState | None:
 
 
 def decide_on_other_etcds(facts: Facts, clock: Clock) -> tuple[OtherEtcd, ...]:
-    """The verdict on each further etcd that this host starts; none if the user has selected one."""
+    """Assess the health of each other etcd instance that this host starts. Return an empty tuple if the user selected a
+    specific instance.
+    """
     found, etcd = facts.discovery, facts.installation
     if found is None or etcd is None or found.is_selected or facts.unreadable:
         return ()
@@ -142,7 +148,9 @@ def decide_on_other_etcds(facts: Facts, clock: Clock) -> tuple[OtherEtcd, ...]:
 
 
 def own_sources(facts: Facts) -> ClusterState | None:
-    """None unless there are two sources, and plain `recover` would not compare them."""
+    """Return the state of this member's files and of its latest backup for comparison. Return None if either is
+    unavailable or if `recover` would compare them by default.
+    """
     etcd, backup = facts.installation, facts.newest_backup
     has_own = isinstance(facts.stored, StoredFacts) and facts.stored.source is not None
     if (
@@ -155,14 +163,15 @@ def own_sources(facts: Facts) -> ClusterState | None:
         return None
     member, own = read_member(members_of(facts)[0], files_of_member(etcd))
     saved = Fingerprint(revision=backup.revision or 0)
-    with contextlib.suppress(BackstayError), open_file(backup.path) as snapshot:  # it may be packed
+    # The file may be compressed or encrypted.
+    with contextlib.suppress(BackstayError), open_file(backup.path) as snapshot:
         saved = fingerprint_of(snapshot)
     sources = [Source(host=HERE, name=str(backup.path), state=KnownState(fingerprint=saved))]
     return ClusterState(members=(member,), sources=(*([Source.of_member(HERE, own)] if own else []), *sources))
 
 
 def ask_peers(facts: Facts, probes: Probes, host: Host, clock: Clock) -> tuple[Peer, ...]:
-    """Ask the members on other hosts; they are sorted by name. Every wait has the deadline of `probes`."""
+    """Query the members on other hosts and return them sorted by name. All requests share the deadline of `probes`."""
     etcd = facts.installation
     if etcd is None or etcd.data_dir is None or facts.unreadable:
         return ()
@@ -178,14 +187,15 @@ def ask_peers(facts: Facts, probes: Probes, host: Host, clock: Clock) -> tuple[P
     in_data = known_members(etcd, ()) if isinstance(in_data, Unknown) else in_data
     listed = _elsewhere([*in_data, *_of_api_server(facts, etcd), *known(recovered.result())], etcd, ())
     peers = asked(listed)
-    # The data may be older than the present addresses, or each host may have restored a backup on its own.
+    # Also try the configured members, because the data may predate the current addresses, or each host may have
+    # restored a backup independently.
     configured = _elsewhere(known_members(etcd, ()), etcd, listed)
     unlisted = [peer for peer in asked(configured) if peer.listens]
     if unlisted and not any(peer.listens for peer in peers):
         peers = unlisted
     else:
         peers += [peer for peer in unlisted if any(_share_cluster_id(peer.answer, other.answer) for other in peers)]
-    # After an emptied disk, only the backups may name the others.
+    # If the disk was wiped, the backups may be the only record of the other members.
     remembered = _elsewhere(facts.remembered_members, etcd, [*listed, *configured])
     runs_alone = bool(remembered) and len(in_data) <= 1 and accepts(etcd.endpoint)
     present_names = set(map(name_of, facts.remembered_members)) - facts.former_members
@@ -197,7 +207,7 @@ def ask_peers(facts: Facts, probes: Probes, host: Host, clock: Clock) -> tuple[P
     ]
     peers += waiting
     configured += [member for member in remembered if any(peer.name == name_of(member) for peer in waiting)]
-    # A host that is new, or whose disk was emptied, knows only some members. Those that serve know the rest.
+    # A new or wiped host knows only some of the members, so get the rest from a healthy member's list.
     serving = [peer.answer for peer in peers if isinstance(peer.answer, Answer) and peer.answer.serves]
     reported = [Member(m.member_id, m.peer_urls, m.name, m.client_urls) for one in serving[:1] for m in one.members]
     peers += asked(_elsewhere(reported, etcd, [*listed, *configured]))
@@ -205,7 +215,9 @@ def ask_peers(facts: Facts, probes: Probes, host: Host, clock: Clock) -> tuple[P
 
 
 def _in_data(etcd: Installation, data_dir: Path, clock: Clock) -> tuple[Member, ...]:
-    """The members in the data, else in the settings. If the data has one, and the settings list it too, it may be another host."""
+    """Return the members recorded in the data, falling back to the configured members. If the data lists a single
+    member that is also in the configuration, that member may be on another host.
+    """
     present = present_store(etcd, data_dir, clock).members or members_on_disk(etcd)
     urls = {url for member in present for url in member.peer_urls}
     return known_members(etcd, present) or tuple(m for m in known_members(etcd, ()) if urls & {*m.peer_urls})
@@ -219,7 +231,9 @@ def _of_api_server(facts: Facts, etcd: Installation) -> Iterator[Member]:
 
 
 def _of_last_recovery(host: Host, clock: Clock) -> tuple[Member, ...]:
-    """A guarded manifest does not name the other members, and an emptied disk has no data about them."""
+    """Return the members recorded by the last recovery. They may not be known otherwise, because neither the manifest
+    that the recovery modified nor a wiped disk lists the other members.
+    """
     recovery = machine.last_recovery(host, clock)
     plan = recovery.plan if recovery is not None and recovery.state is not State.ROLLED_BACK else None
     urls = [(host_of(url), url) for url in plan.endpoints] if isinstance(plan, JoinPlan) else []
@@ -228,9 +242,10 @@ def _of_last_recovery(host: Host, clock: Clock) -> tuple[Member, ...]:
 
 
 def _elsewhere(members: Iterable[Member], etcd: Installation, without: Iterable[Member]) -> list[Member]:
-    """The `members` on other hosts, once each. Entries with the same name or the same address are the same member.
+    """Return the `members` that are on other hosts, without duplicates. Entries with the same name or address are
+    treated as the same member.
 
-    A learner that has never started is left out: it has neither data nor a vote.
+    Learners that have never started are omitted because they have neither data nor a vote.
     """
     own_peers = urls_of(etcd.flags, ADVERTISED) or [DEFAULT_PEER_URL]
     seen = {etcd.name, *own_peers, *(mark for member in without for mark in _marks(member, etcd))}
@@ -285,7 +300,9 @@ def _peer(member: Member, etcd: Installation, why: str) -> Peer:
 
 
 def _share_cluster_id(one: Maybe[Answer], other: Maybe[Answer]) -> bool:
-    """Whether two clusters have the same id. A host with another id was rather removed, and is now used for something else."""
+    """Check whether two responses come from separate clusters with the same cluster ID. A host with a different ID was
+    probably removed and repurposed.
+    """
     if isinstance(one, Unknown) or isinstance(other, Unknown):
         return False
     are_apart = one.ids.isdisjoint(other.ids) or set(one.names).isdisjoint(other.names)
@@ -293,7 +310,7 @@ def _share_cluster_id(one: Maybe[Answer], other: Maybe[Answer]) -> bool:
 
 
 def hurried(options: ConnectionOptions) -> ConnectionOptions:
-    """`options` with the short deadlines of a probe."""
+    """Return `options` with the short timeouts used for probes."""
     return replace(
         options,
         dial_timeout_seconds=min(options.dial_timeout_seconds, DIAL_SECONDS),
@@ -303,13 +320,13 @@ def hurried(options: ConnectionOptions) -> ConnectionOptions:
 
 
 def _healths(options: ConnectionOptions, clock: Clock) -> tuple[EndpointHealth, ...]:
-    """The health of the endpoints, with a second try if a stall or an election may have spoilt the first."""
+    """Check the health of the endpoints, retrying once if a stall or an election may have affected the first attempt."""
     healths = check_health(options, clock=clock)
     return check_health(options, clock=clock) if any(map(_may_be_stalled, healths)) else healths
 
 
 def _may_be_stalled(health: EndpointHealth) -> bool:
-    if health.status is None:  # the kernel accepts connections for a process that is paused
+    if health.status is None:  # The kernel accepts connections even while the process is paused.
         return not isinstance(health.problem, REFUSALS) and accepts(str(health.endpoint))
     if health.problem is None:
         return not health.status.leader
@@ -332,6 +349,7 @@ def _answer(name: str, health: EndpointHealth, options: ConnectionOptions, clock
     )
     with contextlib.suppress(BackstayError), Client(options.only(health.endpoint), clock=clock) as client:
         listed = client.cluster.members(linearizable=False).members
-        is_proxy = any(not member.member_id for member in listed)  # `etcd grpc-proxy` lists itself, without an id
+        # `etcd grpc-proxy` lists itself as a member without an ID.
+        is_proxy = any(not member.member_id for member in listed)
         return replace(answer, is_proxy=True) if is_proxy else replace(answer, members=listed)
-    return answer  # a learner lists no members
+    return answer  # A learner does not return the member list.

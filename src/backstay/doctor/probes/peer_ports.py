@@ -1,4 +1,6 @@
-"""Connects to the other members as etcd does. Only that shows whose certificate is wrong: a log has lines about both sides."""
+"""Connect to the other members' peer ports in the same way as etcd. This is the only way to determine whose certificate
+is wrong, because the log contains errors about both sides.
+"""
 
 import socket
 from concurrent.futures import ThreadPoolExecutor
@@ -15,7 +17,9 @@ from backstay.recover.bootstrap.old_cluster import known_members, members_on_dis
 
 
 def wrong_certificates(facts: Facts) -> tuple[FailedHandshake, ...]:
-    """The members whose peer certificate this host's etcd would refuse. Nobody is asked while all members serve."""
+    """Return the failed handshakes with members whose peer certificate this host's etcd would reject. The check is
+    skipped if all members are healthy.
+    """
     etcd, healths = facts.installation, facts.live.healths if facts.live is not None else ()
     if etcd is None or etcd.data_dir is None or "peer-trusted-ca-file" not in etcd.paths or facts.unreadable:
         return ()
@@ -30,7 +34,9 @@ def wrong_certificates(facts: Facts) -> tuple[FailedHandshake, ...]:
 
 
 def dropping_rule(facts: Facts, host: Host) -> str:
-    """The rule against new connections to this member's peer port. The members that are connected do not notice it yet."""
+    """Return the firewall rule that blocks new connections to this member's peer port, or an empty string. Members that
+    are already connected are not affected until they reconnect.
+    """
     etcd = facts.installation
     if etcd is None or not facts.has_own_etcd or not etcd.uses_host_network or facts.live is None:
         return ""
@@ -43,7 +49,9 @@ def dropping_rule(facts: Facts, host: Host) -> str:
 
 
 def losses(facts: Facts) -> dict[str, int]:
-    """The lost attempts to connect to each member on another machine. etcd logs each attempt, so a sound cluster is spared."""
+    """Count the failed connection attempts to each remote member. The test is skipped for a healthy cluster because
+    etcd logs every attempt.
+    """
     live = facts.live
     has_answered = live is not None and not live.was_late and not any(health.problem for health in live.healths)
     is_connected = facts.compared is None and all(peer.listens for peer in facts.peers)

@@ -1,4 +1,6 @@
-"""Asks `recover` whether it accepts this host, with the function that `recover` calls before each plan. Changes nothing."""
+"""Check whether `recover` would accept this host, using the same read-only preflight function that `recover` calls
+before planning.
+"""
 
 from backstay import errors
 from backstay.doctor.facts import Facts, Refusal
@@ -13,7 +15,7 @@ from backstay.runtime.clock import Clock
 
 
 def refusal_of_recover(facts: Facts, host: Host, clock: Clock) -> Refusal | None:
-    """Why `sudo backstay recover` would refuse this host; None if it accepts the host."""
+    """Return the reason why `sudo backstay recover` would refuse to run on this host, or None if it would not."""
     if not _is_stopped_by_recover(facts, host):
         return None
     last = last_recovery(host, clock, facts.selected_dir)
@@ -21,14 +23,16 @@ def refusal_of_recover(facts: Facts, host: Host, clock: Clock) -> Refusal | None
     try:
         gather_host(facts.data_dir if facts.has_several_etcds else None, host, clock, stopped)
     except errors.HostRefused:
-        return None  # this user lacks permissions, but the advice runs as root
+        return None  # The current user does not have the required permissions, but the suggested command runs as root.
     except BackstayError as problem:
         return Refusal(why=problem.why or problem.what, next_step=problem.next_step)
     return None
 
 
 def _is_stopped_by_recover(facts: Facts, host: Host) -> bool:
-    """For a distribution, `recover` only prints steps. A new host has nothing to stop, and pods are judged together."""
+    """Check whether `recover` would stop etcd on this host itself. It does not for a Kubernetes distribution (it only
+    prints instructions), for a new host, or for StatefulSet pods, which are assessed together.
+    """
     if facts.discovery is None or facts.data_dir is None or distribution_of(facts.discovery) is not None:
         return False
     if facts.kind is InstallationKind.MANUAL:

@@ -1,4 +1,4 @@
-"""Finds the control-plane files that this host has lost since its last backup, and the backup that contains them."""
+"""Find the control-plane files that have gone missing from this host since its last backup, and a backup that contains them."""
 
 import contextlib
 from collections.abc import Collection, Mapping
@@ -16,10 +16,11 @@ _SELF_MANAGED = (InstallationKind.OPENSHIFT, InstallationKind.STATEFULSET)
 
 
 def missing_files(facts: Facts, expected: Mapping[str, UsableFile]) -> tuple[MissingFile, ...]:
-    """Return the `expected` manifests, certificates and keys that the control plane needs and that are missing or empty.
+    """Return the `expected` manifests, certificates and keys that the control plane needs but that are missing or
+    empty.
 
-    A file that no program refers to is omitted, because an operator may have removed it on purpose, such as a CA's private key.
-    k3s, RKE2 and OpenShift generate these files themselves.
+    Files that no component references are omitted, because an operator may have removed them intentionally (a CA
+    private key, for example). k3s, RKE2 and OpenShift are skipped because they generate these files themselves.
     """
     if facts.discovery is None or facts.server is not None or facts.kind in _SELF_MANAGED or facts.unreadable:
         return ()
@@ -41,9 +42,10 @@ def missing_files(facts: Facts, expected: Mapping[str, UsableFile]) -> tuple[Mis
 
 
 def backup_with(missing: Collection[MissingFile], read_backups: ReadBackups) -> SavedBackup | None:
-    """Return this host's newest backup that contains all `missing` files, or None if there is no such backup.
+    """Return this host's latest backup that contains all of the `missing` files, or None.
 
-    Without an identity the files cannot be listed, so the result is the newest backup that was complete when it was taken.
+    Without a private key, a backup's files cannot be listed, so the result is the latest backup that was complete when
+    it was taken.
     """
     if not missing:
         return None
@@ -60,7 +62,9 @@ def backup_with(missing: Collection[MissingFile], read_backups: ReadBackups) -> 
 
 
 def _is_lost(path: str, file: UsableFile, files: HostFiles) -> bool:
-    """A manifest with a mistake is not lost: restoring it would discard the change that an operator is making."""
+    """Check whether a control-plane file is missing or unusable. An invalid manifest is not treated as lost, because
+    restoring it would discard an operator's edits.
+    """
     try:
         content = files.read_bytes(path)
     except FileNotFoundError:
@@ -73,7 +77,9 @@ def _is_lost(path: str, file: UsableFile, files: HostFiles) -> bool:
 
 
 def _settings_by_program(facts: Facts, files: HostFiles) -> dict[str, str]:
-    """Return the text in which each installed program of the control plane refers to its files."""
+    """Return the configuration text of each installed control-plane component, which contains the paths of the files
+    that it uses.
+    """
     assert facts.discovery is not None
     sources = {program: pod.path for program in CONTROL_PLANE for pod in facts.discovery.pods_running(program)}
     if facts.api_server is not None:

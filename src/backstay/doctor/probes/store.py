@@ -1,7 +1,7 @@
-"""Reads a snapshot, the files of a member, and the other data directories of this host.
+"""Probes that read a snapshot, a member's files and the other data directories on this host.
 
-Database, log and raft snapshots are read separately, so that damage in one does not hide problems of the others. Then they are
-compared, as etcd does at its start.
+The database, WAL and Raft snapshots are read separately so that corruption in one does not hide problems in the others.
+They are then checked for consistency, as etcd does at startup.
 """
 
 import contextlib
@@ -41,27 +41,27 @@ from backstay.telemetry import Progress
 from backstay.text.values import hex_id
 
 RAFT_SNAPSHOT_LIMIT = 64 << 20
-"""The greatest size of a raft snapshot in bytes. etcd 3 stores only the membership in these files, so they are small."""
+"""The maximum size of a Raft snapshot in bytes. These files are small because etcd 3 stores only the membership in them."""
 NEW_DATABASE_BYTES = 17 << 20
-"""The greatest size of a database that etcd has created and never used. etcd reserves 16 MiB, and writes almost nothing."""
+"""The maximum size of a database that etcd created but never used. etcd preallocates 16 MiB and writes very little data."""
 SAMPLE_COUNT = 3
-"""How many times to read files that look damaged while something writes to them."""
+"""The number of attempts to read files that appear corrupt while another process is writing to them."""
 MOST_STORES = 20
 
 _DATABASE = "member/snap/db"
 _OLD_FIELDS = (b"\x08", b"\x12")
-"""The first byte of a request in the format of the v2 API. Only such entries are decoded."""
+"""The possible first bytes of a v2 API request. Only WAL entries that start with one of them are decoded."""
 _OF_CLUSTER = re.compile(r"/0/(version|members/[0-9a-f]+/attributes)")
-"""The only paths to which etcd 3.6 still applies a v2 request."""
+"""The only paths for which etcd 3.6 still applies v2 requests."""
 _USUAL_PARENTS = ("/var/lib", "/data", "/srv", "/mnt")
 _OF_RECOVERIES = (".before-recover-", ".recovered-", ".recover-")
-"""`recover` keeps old and incomplete data in directories whose names contain one of these parts. etcd must not use them."""
+"""Name fragments of the directories in which `recover` keeps old or incomplete data. etcd must not use these directories."""
 
 
 def of_snapshot(path: Path, unpacking: Unpacking | None = None) -> StoredFacts:
-    """Read a snapshot file, packed or not, and compare its SHA-256.
+    """Inspect a snapshot file, which may be compressed or encrypted, and verify its SHA-256.
 
-    For a file that is not a snapshot, or cannot be opened, this function raises an error and returns no findings.
+    If the file cannot be opened or is not a snapshot, an error is raised instead of returning findings.
     """
     try:
         with open_store(path, refuse_in_use=False, unpacking=unpacking) as store:
@@ -73,7 +73,7 @@ def of_snapshot(path: Path, unpacking: Unpacking | None = None) -> StoredFacts:
 def of_member(
     data_dir: Path, log_dir: Path | None, progress: Progress, silent_mounts: Sequence[Mount] = ()
 ) -> StoredFacts:
-    """Read a data directory, and find out what can be restored from it. Set `log_dir` if the log is not in `data_dir`."""
+    """Inspect a data directory and determine what can be restored from it. Pass `log_dir` if the WAL is outside `data_dir`."""
     stored = of_directory(data_dir, log_dir)
     log = end_of_log(log_dir or data_dir / "member" / "wal")
     source = _restorable(data_dir, log_dir, stored, progress) if stored.is_damaged else None
@@ -83,10 +83,10 @@ def of_member(
 
 
 def of_directory(data_dir: Path, log_dir: Path | None = None) -> StoredFacts:
-    """Read a data directory: its file names, its database, its whole log and its raft snapshots.
+    """Inspect a data directory: its file names, database, complete WAL and Raft snapshots.
 
-    Set `log_dir` if the log is not in `data_dir`. If an etcd runs but does not answer, its writes can look like damage.
-    So files that look damaged are read again, and are not reported while etcd writes to them.
+    Pass `log_dir` if the WAL is outside `data_dir`. Writes by a running but unresponsive etcd can look like corruption,
+    so files that appear corrupt are reread, and corruption is not reported while etcd is writing to them.
     """
     database = data_dir / "member" / "snap" / "db"
     for _ in range(SAMPLE_COUNT):
@@ -94,7 +94,7 @@ def of_directory(data_dir: Path, log_dir: Path | None = None) -> StoredFacts:
         stored = _of_files(data_dir, log_dir or data_dir / "member" / "wal")
         if not stored.is_damaged or _last_write(database) == before:
             return stored
-    if not is_locked(database):  # no etcd runs at this moment, so the writes are from an etcd that fails at each start
+    if not is_locked(database):  # etcd is not running right now, so the writes came from an etcd in a crash loop.
         return stored
     in_use = errors.DirectoryInUse(
         f"doctor cannot check the files because etcd is running and writing to `{data_dir}`", where=str(database)
@@ -103,9 +103,11 @@ def of_directory(data_dir: Path, log_dir: Path | None = None) -> StoredFacts:
 
 
 def uncovered_entries(data_dir: Path, log_dir: Path | None) -> range:
-    """The raft entries that are neither in the newest raft snapshot nor in the log, as far as the names of the files show.
+    """Return the range of Raft entries that are in neither the latest Raft snapshot nor the WAL, based on the file
+    names.
 
-    The log is listed first, because a running etcd writes a raft snapshot before it deletes the segments that this replaces.
+    The WAL is listed first because a running etcd writes a Raft snapshot before it deletes the segments that the
+    snapshot replaces.
     """
     log = _names(log_dir or data_dir / "member" / "wal")
     snap = _names(data_dir / "member" / "snap")
@@ -117,7 +119,9 @@ def uncovered_entries(data_dir: Path, log_dir: Path | None) -> range:
 
 
 def history(data_dir: Path, log_dir: Path | None, *, whole: bool) -> History:
-    """The content that other releases refuse. Without `whole`, only the raft snapshots are read, which never change."""
+    """Find stored data that other etcd versions would reject. If `whole` is false, only the Raft snapshots are read,
+    which are immutable.
+    """
     snap = data_dir / "member" / "snap"
     found = _in_raft_snapshot(snap)
     if not whole:
@@ -141,7 +145,9 @@ def history(data_dir: Path, log_dir: Path | None, *, whole: bool) -> History:
 
 
 def other_stores(facts: Facts, host: Host) -> tuple[OtherStore, ...]:
-    """The data directories that no etcd uses, beside etcd's own and in the usual places; the longest history comes first."""
+    """Find unused etcd data directories next to the current one and in common locations, with the longest revision
+    history first.
+    """
     found: list[OtherStore] = []
     taken = facts.discovery.directories_of_others(facts.installation) if facts.discovery is not None else ()
     for directory in (directory for directory in _candidates(facts, host) if directory not in taken):
@@ -157,7 +163,7 @@ def other_stores(facts: Facts, host: Host) -> tuple[OtherStore, ...]:
 
 
 def _candidates(facts: Facts, host: Host) -> Iterator[Path]:
-    """k3s and RKE2 always have their etcd at the same place below their data directory, so other places do not count."""
+    """Yield possible etcd data directories. For k3s and RKE2, only their fixed etcd subdirectory is considered."""
     server = facts.server
     beside = [facts.data_dir.parent] if facts.data_dir is not None and server is None else []
     inside = ["."] if server is None else ["server/db/etcd", f"{server.program}/server/db/etcd"]
@@ -169,7 +175,7 @@ def _candidates(facts: Facts, host: Host) -> Iterator[Path]:
 
 
 def contents_of(store: OpenedStore) -> Contents:
-    """The members, the versions and the applied index of a store, without its keys."""
+    """Read the members, versions and applied index from a database, without reading its keys."""
     contents = Contents()
     for bucket in (schema.META, schema.CLUSTER, schema.MEMBERS):
         for key, value in store.bucket_items(bucket):
@@ -178,7 +184,9 @@ def contents_of(store: OpenedStore) -> Contents:
 
 
 def _restorable(data_dir: Path, log_dir: Path | None, stored: StoredFacts, progress: Progress) -> RestoreSource | None:
-    """The whole directory if a restore can read it; else its database or its log, whichever reaches the higher revision."""
+    """Return the best restore source in a corrupt data directory: the whole directory if it is readable, otherwise the
+    database or the WAL, whichever reaches the higher revision.
+    """
 
     def revision_of(directory: Path) -> int:
         log = log_dir or data_dir / "member" / "wal"
@@ -208,7 +216,7 @@ def _last_write(path: Path) -> int | None:
 
 def _of_files(data_dir: Path, log_dir: Path) -> StoredFacts:
     contents = check_directory(_listings(data_dir, log_dir))
-    # Omit findings about wrong modes, because the check `permissions` reports them.
+    # Omit findings about file modes, because the `permissions` check reports them.
     around = [finding for finding in contents.findings if finding.code != DIRECTORY_MODE_WRONG.code]
     stored = _inspected(data_dir / "member" / "snap" / "db", with_trailer=False)
     if not contents.segments and _was_never_used(stored):
@@ -224,7 +232,7 @@ def _of_files(data_dir: Path, log_dir: Path) -> StoredFacts:
 
 
 def _was_never_used(stored: StoredFacts) -> bool:
-    """Whether etcd has only begun to create the database. It does so before it looks for the other members."""
+    """Check whether etcd created the database but never used it. etcd creates the file before it contacts the other members."""
     is_small = file_status.is_file(stored.path) and stored.path.stat().st_size <= NEW_DATABASE_BYTES
     return is_small and any(finding.code == NOT_ETCD.code for finding in stored.findings)
 
@@ -235,7 +243,7 @@ def _listings(data_dir: Path, log_dir: Path) -> Listings:
 
 
 def _names(directory: Path) -> list[ListedName] | None:
-    """The entries of a directory; None if it does not exist or cannot be read."""
+    """Return the entries of a directory, or None if it does not exist or cannot be read."""
     try:
         with os.scandir(directory) as entries:
             return [ListedName(entry.name, entry.stat(follow_symlinks=False).st_size) for entry in entries]
@@ -254,7 +262,7 @@ def _inspected(path: Path, *, with_trailer: bool) -> StoredFacts:
 def _judged(path: Path, store: OpenedStore, *, with_trailer: bool) -> StoredFacts:
     inspection = inspect(store, with_trailer=with_trailer)
     checks = judge(inspection, Level.COHERENT)
-    # The database of a member has no SHA-256 at its end.
+    # Skip the checksum verification for a member's database, which has no SHA-256 trailer.
     judged = [check for check in checks if with_trailer or check.level is not Level.AUTHENTIC]
     return StoredFacts(path, inspection, tuple(finding for check in judged for finding in check.findings))
 
@@ -262,14 +270,14 @@ def _judged(path: Path, store: OpenedStore, *, with_trailer: bool) -> StoredFact
 def _log_findings(
     snap: Path, log_dir: Path, inspection: Inspection | None, contents: DirectoryContents
 ) -> list[Finding]:
-    """Findings about the log and the raft snapshots, and whether the database matches them. Empty without a log."""
+    """Check the WAL and Raft snapshots and their consistency with the database. Return an empty list if there is no WAL."""
     if not contents.segments:
         return []
     index = (inspection.contents.consistent_index or 0) if inspection is not None else 0
-    # etcd reads only the log entries after its newest raft snapshot, and removes older log files.
+    # etcd reads only the WAL entries after its latest Raft snapshot, and deletes older segments.
     taken = max((name.index for name, _ in contents.raft_snapshots), default=0)
     try:
-        # An etcd may start now, and write to the newest segment while this function reads it.
+        # Read a private copy of the newest segment, because etcd may start and write to it concurrently.
         log = read_segments(log_dir, min(taken, index) if index else taken, newest=copied)
     except OSError as problem:
         raise source_error(problem, log_dir) from problem
@@ -287,7 +295,7 @@ def _content(path: Path) -> bytes:
 
 
 def _in_raft_snapshot(snap: Path) -> History:
-    """The keys of the v2 API in the newest raft snapshot that is not damaged, which is the one that etcd takes."""
+    """Return the v2 API keys in the latest valid Raft snapshot, which is the one that etcd would load."""
     for path in sorted(file_status.glob(snap, "*.snap"), reverse=True):
         try:
             return History(v2_keys=raft_snapshot.custom_content(raft_snapshot.decode_file(path.read_bytes()).data))
@@ -299,7 +307,9 @@ def _in_raft_snapshot(snap: Path) -> History:
 
 
 def _with_old_entries(found: History, snap: Path, log_dir: Path) -> History:
-    """Add the v2 requests that etcd replays at its start: those after the newest raft snapshot. Raises the errors of the log."""
+    """Add the v2 requests after the latest Raft snapshot, which etcd replays at startup. Errors from reading the WAL
+    are propagated.
+    """
     names = (raft_snapshot.parse_name(path.name) for path in file_status.glob(snap, "*.snap"))
     taken = max((name.index for name in names if name is not None), default=0)
     log = read_segments(log_dir, taken, newest=copied)

@@ -1,4 +1,6 @@
-"""Takes the vital signs of the members that answer: their metrics, the times of a few reads, and this host's log."""
+"""Collect performance data from the responding members: their metrics, the latency of a few test reads, and this host's
+etcd log.
+"""
 
 import contextlib
 import logging
@@ -50,36 +52,36 @@ _log = logging.getLogger(__name__)
 
 GLANCE_SECONDS = 1.0
 WATCH_SECONDS = 6.0
-"""doctor watches for so long only if there is a sign of trouble."""
+"""The duration of the extended observation, which `doctor` performs only if there are signs of a problem."""
 MOST_LOG_LINES = 20_000
 
 _ANSWER_SECONDS = 3.0
 _CLOCK_SECONDS = 60.0
-"""Lines that are dated further ahead were written under a wrong clock."""
+"""Log lines dated more than this far in the future are assumed to have been written with an incorrect clock."""
 _SLOW_SECONDS = 0.15
 _KILLED_ETCD = re.compile(r"Killed process \d+ \((?:etcd|k3s)")
 
 
 class _Target(NamedTuple):
-    """A member, the endpoints that may lead to it, and the address of its `metrics` if that is another one."""
+    """A member to observe, its candidate endpoints, and its `metrics` endpoint if that is separate."""
 
     vitals: Vitals
     options: ConnectionOptions
     metrics: Endpoint | None
     answered: Endpoint
     was_late: bool = False
-    """Whether a reading of its metrics has taken as long as a stall. A whole pause can pass in one reading."""
+    """Whether a metrics request took long enough to indicate a stall. An entire stall can occur within a single request."""
 
 
 class _Request(NamedTuple):
-    """One request of doctor. `failure` is why it has got no answer."""
+    """The duration of one test request. `failure` is the reason why it received no response, if any."""
 
     seconds: float
     failure: str = ""
 
 
 def take_vitals(facts: Facts, host: Host, clock: Clock) -> tuple[Vitals, ...]:
-    """The signs of each voter that has answered, and has a leader. Every wait has a deadline."""
+    """Collect performance data from each voting member that has responded and has a leader. All requests have a timeout."""
     targets = list({target.vitals.id: target for target in _targets(facts)}.values())
     if not targets:
         return ()
@@ -115,7 +117,9 @@ def _joined(target: _Target, of_host: Vitals) -> _Target:
 
 
 def _is_suspect(targets: Sequence[_Target], facts: Facts) -> bool:
-    """A glance can fall between two pauses, so any recent trace counts too."""
+    """Check whether the members need an extended observation. Recent symptoms are also considered, because the brief
+    initial sample can fall between two stalls.
+    """
     members = [target.vitals for target in targets]
     recent = [replace(member, periods=tuple(member.last_hour)) for member in members]
     was_late = (facts.live is not None and facts.live.was_late) or any(target.was_late for target in targets)
@@ -131,7 +135,9 @@ def _targets(facts: Facts) -> Iterator[_Target]:
     if facts.live is None or facts.options is None:
         return
     etcd, listed = facts.installation, {member.member_id: member for member in facts.live.members}
-    options = replace(  # etcd asks the leader before it refuses a read, so no login is needed, which takes long
+    # Skip the slow login: etcd contacts the leader before it rejects a read, so an unauthenticated read can be timed
+    # as well.
+    options = replace(
         facts.options,
         credentials=facts.options.credentials.without_login(),
         dial_timeout_seconds=_ANSWER_SECONDS,
@@ -160,17 +166,22 @@ def _targets(facts: Facts) -> Iterator[_Target]:
 
 
 def _http_endpoint(facts: Facts) -> Endpoint | None:
-    """With --listen-client-http-urls, as under k3s, the client address serves only gRPC."""
+    """Return etcd's HTTP endpoint if `--listen-client-http-urls` is set, as it is with k3s. The client address then
+    serves only gRPC.
+    """
     urls = urls_of(facts.flags, "listen-client-http-urls")
     return Endpoint.parse(urls[0].replace("//0.0.0.0", "//127.0.0.1")) if urls else None
 
 
 def _with_reading(target: _Target, facts: Facts, clock: Clock) -> _Target:
-    """Choose the endpoint that leads to this member. The one that was given may be a proxy in front of all members."""
+    """Select the endpoint that reaches this member and read its metrics. The endpoint that the user specified may be a
+    proxy for all members.
+    """
     for endpoint in target.options.endpoints:
         chosen = target._replace(options=target.options.only(endpoint))
         metrics, was_late = _read_metrics(chosen, clock)
-        if metrics is None and endpoint == target.answered:  # another address may be unreachable from here
+        # A slow response on other addresses is ignored, because they may be unreachable from this host.
+        if metrics is None and endpoint == target.answered:
             target = target._replace(was_late=was_late)
         if metrics is not None:
             reading, load = metrics
@@ -181,7 +192,7 @@ def _with_reading(target: _Target, facts: Facts, clock: Clock) -> _Target:
 
 
 def _read_metrics(target: _Target, clock: Clock) -> tuple[tuple[Reading, Load] | None, bool]:
-    """The metrics, if they can be read, and whether the attempt has taken as long as a stall."""
+    """Return the member's metrics (None if they cannot be read) and whether the request took long enough to indicate a stall."""
     begun = time.monotonic()
     found = None
     with contextlib.suppress(BackstayError, ValueError):
@@ -193,17 +204,18 @@ def _read_metrics(target: _Target, clock: Clock) -> tuple[tuple[Reading, Load] |
 
 
 def _observed(target: _Target, seconds: float, facts: Facts, host: Host, clock: Clock) -> _Target:
-    """Time two kinds of request, side by side: a pause must not hide behind a slow read."""
+    """Measure the latency of member list requests and reads. They run concurrently so that a slow read cannot hide a stall."""
     member = target.vitals
     pids = [process.pid for process in facts.etcd_processes if member.is_local]
     waited, begun = kernel_load.processor_wait_seconds(host, pids), time.monotonic()
     with Client(target.options) as client, ThreadPoolExecutor(1, thread_name_prefix="backstay-reads") as pool:
         ask = partial(client.cluster.members, linearizable=False)
-        first = _time_once(ask)  # it also connects, so only a long wait counts
+        # The first request includes connection setup, so it is counted only if it is very slow.
+        first = _time_once(ask)
         reads = pool.submit(_timed, lambda: client.kv.range(b"health", keys_only=True), seconds)
         answers = (*([first] if first.seconds >= STALL_SECONDS else []), *_timed(ask, seconds))
     waited = kernel_load.processor_wait_seconds(host, pids) - waited
-    # A missed deadline shows a pause of at least that length, but not how long a read takes.
+    # A timeout indicates a stall of at least that length, but does not measure read latency.
     waits = tuple(one.seconds for one in answers if not one.failure or one.seconds >= STALL_SECONDS)
     observation = Observation(
         answers=member.observation.answers + waits,
@@ -223,14 +235,14 @@ def _observed(target: _Target, seconds: float, facts: Facts, host: Host, clock: 
 
 
 def _timed(request: Callable[[], object], seconds: float) -> tuple[_Request, ...]:
-    """The times of a request that is repeated for so many `seconds`, and made at least once."""
+    """Repeat a request for the given number of `seconds`, at least once, and return the timings."""
     return tuple(_time_once(request) for _ in poll(SystemClock(), timeout=seconds))
 
 
 def _time_once(request: Callable[[], object]) -> _Request:
     begun = time.monotonic()
     try:
-        with contextlib.suppress(*REFUSALS):  # a refusal is an answer too
+        with contextlib.suppress(*REFUSALS):  # A rejected request still counts as a response.
             request()
     except BackstayError as problem:
         return _Request(time.monotonic() - begun, problem.why or problem.what)
@@ -246,9 +258,12 @@ def _has_had_delays(member: Vitals) -> bool:
 
 
 def is_delayed(member: Vitals) -> bool:
-    """Whether a read has stalled during the glance, or much was slow. On a busy host, single requests and syncs always are."""
+    """Check whether a read stalled during the observation, or a significant share of operations was slow. Isolated slow
+    requests and fsyncs are normal on a busy host.
+    """
     seen = member.observation
-    if max(seen.reads, default=0) >= STALL_SECONDS:  # a pause that begins at the end may meet only the last read
+    # A stall that starts near the end of the observation may affect only the last read.
+    if max(seen.reads, default=0) >= STALL_SECONDS:
         return True
     if seen.period is not None and member.reading is not None:
         gain = seen.period.gain
@@ -271,7 +286,7 @@ def _is_defragmented(member: Vitals) -> bool:
 
 
 def _with_host(member: Vitals, facts: Facts, host: Host) -> Vitals:
-    """Add what only the member's own host knows."""
+    """Add the information that is available only on the member's own host, such as its log and resource pressure."""
     if not member.is_local or (etcd := facts.installation) is None:
         return member
     member = replace(
@@ -290,7 +305,9 @@ def _main_client(facts: Facts) -> str:
 
 
 def _with_log(member: Vitals, etcd: Installation, facts: Facts, host: Host) -> Vitals:
-    """The end of a quiet log covers the hour."""
+    """Add the events from the last hour of etcd's log. More lines are read only if the default tail does not cover the
+    whole hour.
+    """
     since = max(member.now - HOUR, member.repaired)
     ages = (process.started_seconds_ago for process in facts.processes if process.pid == 1)
     booted = next((member.now - age for age in ages if age is not None), 0)
@@ -317,7 +334,7 @@ def _last_intervention(host: Host, now: float) -> float:
 
 
 def _with_kernel_reasons(log: RecentLog, host: Host) -> RecentLog:
-    """A process that the kernel kills cannot log that."""
+    """Attribute crashes to OOM kills found in the kernel log, because a killed process cannot log the reason itself."""
     if all(event.kind is not EventKind.CRASH for event in log.events):
         return log
     kills = [time_of(line) or 0 for line in host.kernel_log() if _KILLED_ETCD.search(line)]

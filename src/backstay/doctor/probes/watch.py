@@ -1,4 +1,6 @@
-"""The few facts that the watch of `run` needs. Unlike `gather`, it reads no data, and makes no member compute a hash."""
+"""Collect the facts needed for the periodic health check in `backstay run`. Unlike `gather`, this module does not read
+etcd's data or ask members to compute a hash.
+"""
 
 import contextlib
 import os
@@ -40,14 +42,15 @@ def gather_for_watch(
     clock: Clock,
     backup_times: tuple[float, ...] | None = None,
 ) -> Facts:
-    """The facts about the cluster at `options`, and about this host if it runs one of the members."""
+    """Collect facts about the cluster that `options` connects to, and about this host if it runs one of the members."""
     urls = [str(endpoint) for endpoint in options.endpoints]
     live, found = members.ask(options, clock, _statuses), discover(host.root, endpoints=urls)
     facts = Facts(clock.now(), host.root, options=options, live=live, samples=samples, backup_times=backup_times)
     installations = found.found or machine.started_by_hand(host)
     if etcd := next((etcd for etcd in installations if _is_member(etcd, urls, live)), None):
         facts = machine.with_installation(facts, replace(found, chosen=etcd), host, clock, stands_by=False)
-        # A pod may see etcd's manifest, but not its data. The disk of the nearest parent would be the pod's own.
+        # A pod may see etcd's manifest but not its data directory. Falling back to a parent directory would report the
+        # pod's own disk.
         data, log = (
             host.disk(path) if path and os.path.exists(path) else None for path in (etcd.data_dir, etcd.wal_dir)
         )
@@ -59,15 +62,19 @@ def gather_for_watch(
 
 
 def marked_facts(facts: Facts, host: Host) -> list[Cell]:
-    """The unusual facts of doctor's sheet, for an alert. The log and the runtime are asked only now."""
+    """Return the unusual values from the `doctor` fact sheet for inclusion in an alert. The log and container runtime
+    are queried only at this point.
+    """
     if facts.installation is not None and not facts.etcd_processes:
         facts = replace(facts, log=read_log_in_time(host, facts.installation))
-    # The watch asks neither kubectl nor the API server.
+    # The periodic health check does not query kubectl or the API server.
     return [cell for cell in sheet_of(with_last_end(facts, host)).marked if cell.row is not Row.API_SERVER]
 
 
 def compare_members(facts: Facts, state: Path, clock: Clock) -> HashHistory:
-    """Compare the hashes that the voters have stored at the compaction before the last. Returns all that this host knows then."""
+    """Compare the hashes that the voting members stored at the second most recent compaction, and return this host's
+    updated hash history.
+    """
     if facts.options is None or facts.live is None or not facts.live.statuses:
         return HashHistory()
     cluster = facts.live.statuses[0][1].header.cluster_id
@@ -96,14 +103,18 @@ def compare_members(facts: Facts, state: Path, clock: Clock) -> HashHistory:
 
 
 def _is_member(etcd: Installation, urls: list[str], live: LiveFacts) -> bool:
-    """This host may back up a remote cluster, and run an etcd of another one."""
+    """Check whether a local etcd is a member of the monitored cluster. This host may back up a remote cluster while
+    running an unrelated etcd.
+    """
     listed = {url for member in live.members for url in member.peer_urls if not is_loopback(host_of(url))}
     is_listed = not listed.isdisjoint(urls_of(etcd.flags, ADVERTISED))
     return etcd.data_dir is not None and (is_listed or share_an_endpoint(urls, etcd.client_urls))
 
 
 def _statuses(options: ConnectionOptions, clock: Clock) -> tuple[EndpointHealth, ...]:
-    """The alarms come from the status, because etcd writes a request for their list into its log."""
+    """Request the status of each endpoint. Alarms are parsed from the status, because an alarm list request would be
+    written to etcd's WAL.
+    """
 
     def status_of(endpoint: Endpoint) -> EndpointHealth:
         try:

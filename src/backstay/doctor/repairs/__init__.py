@@ -1,11 +1,11 @@
-"""Repairs: changes that doctor shows first, and can undo later. Nothing is deleted.
+"""Repairs that `doctor` previews before applying and can undo later. Repairs do not delete files.
 
-steps         a repair is a list of typed steps; each can be repeated, and most can be undone
-settings      turns "set this flag" into steps that write files, and checks them by reading the result as etcd would
-certificates  steps that sign a certificate again
-journal       records a repair on disk, so that another process can finish or undo it
-etcd_start    decides when the wait for etcd is over
-executor      saves, runs, proves, and undoes if etcd is worse off
+* `steps` defines a repair as a list of typed steps, which are idempotent and mostly reversible.
+* `settings` turns flag changes into file edits and validates them by parsing the result as etcd would.
+* `certificates` provides steps that reissue certificates.
+* `journal` records a repair on disk so that another process can finish or undo it.
+* `etcd_start` decides when to stop waiting for etcd.
+* `executor` saves the state, runs and verifies the repair, and undoes it if it made things worse.
 """
 
 __all__: list[str] = []

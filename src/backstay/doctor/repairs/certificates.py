@@ -1,6 +1,7 @@
-"""Steps that sign a certificate again with the key of its CA.
+"""Repair steps that reissue a certificate using the private key of its CA.
 
-kubeadm, cfssl, easy-rsa, etcdadm and kubespray leave that key beside the certificates. Without it, there is no repair.
+kubeadm, cfssl, easy-rsa, etcdadm and kubespray leave the CA key next to the certificates. If it is not there, no repair
+is offered.
 """
 
 import contextlib
@@ -26,9 +27,10 @@ _REPLACED = (x509.SubjectAlternativeName, x509.AuthorityKeyIdentifier, x509.Subj
 
 
 def sign_again(paths: CertificatePaths, member: str, now: datetime) -> tuple[WriteFile, ...]:
-    """A certificate for another year, with its old subject and names, and the wanted names. Empty without the key of the CA.
+    """Return the steps that reissue a certificate for one year with its existing subject and names, plus the required
+    names. The result is empty if the CA key is unavailable.
 
-    The private key stays if it fits. If the certificate is missing, the new one is for `member`.
+    The existing private key is reused if it matches. If the certificate is missing, a new one is issued for `member`.
     """
     if paths.authority is None or paths.key is None or (issuer := _read_issuer(paths.authority)) is None:
         return ()
@@ -53,7 +55,9 @@ def sign_again(paths: CertificatePaths, member: str, now: datetime) -> tuple[Wri
 
 
 def sign_authority_again(path: Path, now: datetime) -> tuple[WriteFile, ...]:
-    """The certificate of a root CA for ten more years. Its key stays, so all certificates that it has signed stay valid."""
+    """Return the step that renews a root CA certificate for ten years. The key is unchanged, so all certificates signed
+    by the CA remain valid.
+    """
     issuer = _read_issuer(path)
     if issuer is None or issuer.certificate.issuer != issuer.certificate.subject or path.read_text().count("BEGIN") > 1:
         return ()
@@ -79,7 +83,9 @@ def _builder(
 
 
 def _copy_extensions(old: x509.Certificate, builder: x509.CertificateBuilder) -> x509.CertificateBuilder:
-    """A certificate for a server also becomes valid for a client, because each member of etcd is both."""
+    """Copy a certificate's extensions, adding client authentication to server certificates because each etcd member
+    acts as both.
+    """
     for extension in old.extensions:
         value = extension.value
         if isinstance(value, x509.ExtendedKeyUsage) and ExtendedKeyUsageOID.SERVER_AUTH in value:
@@ -109,7 +115,7 @@ def _read_issuer(authority: Path) -> Issuer | None:
 
 
 def _keys_near(authority: Path) -> Iterator[Path]:
-    """Where the key of a CA usually is."""
+    """Yield the usual locations of a CA's private key."""
     name = authority.stem
     for file_name in (f"{name}.key", f"{name}-key{authority.suffix}", f"private/{name}.key", f"private/{name}.key.pem"):
         yield authority.parent / file_name

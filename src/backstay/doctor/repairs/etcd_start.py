@@ -1,7 +1,9 @@
-"""Decides when the wait for etcd and the API server after a repair is over, and whether the repair may stay. Pure.
+"""Pure functions that decide when to stop waiting for etcd and the API server after a repair, and whether to keep the
+repair.
 
-A slow host takes minutes to start etcd, and giving up too early would undo a right repair. So an etcd that does not run, does not
-answer, or cannot be examined is a reason to wait, and a message from before the repair is no evidence.
+A slow host can take minutes to start etcd, and giving up too early would undo a correct repair. The wait therefore
+continues while etcd is not running, is not responding or cannot be examined, and log messages from before the repair
+are ignored.
 """
 
 import re
@@ -22,15 +24,16 @@ _CAUSES_DURING_START = (
     *(NONE, "etcd-not-running", "server-not-running", "kubelet-fails", "ended-from-outside", "database-locked"),
     *("quorum-lost", "member-unreachable", "deadline-exceeded", "api-server-not-ready", "mount-silent"),
 )
-"""The causes that doctor may name while everything is starting as it should."""
+"""The causes that `doctor` may report during a normal startup."""
 _WORD = re.compile(r"[\w./-]{4,}")
-"""The name of a flag, a path, an address or a value."""
+"""Matches a flag name, path, address or value."""
 
 
 def is_up(facts: Facts, diagnosis: Diagnosis, *, awaits_api_server: bool = False) -> bool:
-    """Whether etcd serves, and no API server is about to start. One that needs another repair is not awaited.
+    """Check whether etcd is serving requests and no API server is still starting. An API server that needs another
+    repair is not waited for.
 
-    One that this repair has restarted is awaited even if it does not run.
+    If this repair restarted the API server (`awaits_api_server`), it is waited for even if it is not running yet.
     """
     server = facts.api_server
     is_coming = facts.kubelet_runs or (
@@ -43,9 +46,10 @@ def is_up(facts: Facts, diagnosis: Diagnosis, *, awaits_api_server: bool = False
 
 
 def has_start_failed(facts: Facts, diagnosis: Diagnosis, since: datetime, *, has_served: bool) -> bool:
-    """Whether there is evidence that etcd or the API server will not serve.
+    """Check whether there is evidence that etcd or the API server has failed to start.
 
-    The repair has ended at `since`; etcd `has_served` before it.
+    `since` is the time at which the repair finished, and `has_served` indicates whether etcd was serving requests
+    before the repair.
     """
     if facts.blocked is not None:
         return False
@@ -55,23 +59,25 @@ def has_start_failed(facts: Facts, diagnosis: Diagnosis, since: datetime, *, has
     new_lines = [line for line, time in zip(log.lines, log.times, strict=True) if time is not None and time >= since]
     if not facts.etcd_processes and (any(map(is_error, new_lines)) or not _may_be_started(facts)):
         return True
-    if diagnosis.cause == "quorum-lost" and not has_served:  # the other hosts need their repair too
+    # Quorum cannot be reached until the other hosts have also been repaired.
+    if diagnosis.cause == "quorum-lost" and not has_served:
         return bool(facts.etcd_processes) and not all(peer.listens for peer in facts.peers)
     is_proof_outdated = diagnosis.proof is not None and diagnosis.proof.subject == log.place and not new_lines
     return diagnosis.cause not in _CAUSES_DURING_START and not is_proof_outdated
 
 
 def why_api_server_fails(facts: Facts) -> str:
-    """Empty if the API server of this host works, or if there is none."""
+    """Return the reason why this host's API server is unhealthy, or an empty string if it is healthy or does not exist."""
     server = facts.api_server
     return "" if server is None or is_working(server.ready) else describe(server)
 
 
 def has_other_reason(facts: Facts, diagnosis: Diagnosis, repair: Repair, since: datetime) -> bool:
-    """Whether something else is known to keep the repaired program from working. An undo would then only add a second fault.
+    """Check whether something unrelated to the repair is preventing the repaired component from working, in which case
+    undoing the repair would only add a second fault.
 
-    That is a proven cause, a program that nothing has started, an etcd that is still starting, or an error `since` the repair
-    that is about something else.
+    This covers a confirmed cause, a component that has not been started, an etcd that is still starting, and an
+    unrelated error logged after `since`.
     """
     if _fails_for_something_else(facts, diagnosis, repair, since):
         return True
@@ -82,7 +88,9 @@ def has_other_reason(facts: Facts, diagnosis: Diagnosis, repair: Repair, since: 
 
 
 def _fails_for_something_else(facts: Facts, diagnosis: Diagnosis, repair: Repair, since: datetime) -> bool:
-    """Whether the program has ended with an error that names nothing of the repair. A timeout may be due to anything."""
+    """Check whether the component exited with an error that does not mention anything the repair changed. Timeouts are
+    excluded because they can have any cause.
+    """
     log = facts.api_server.log if facts.serves and facts.api_server is not None else facts.log
     if not isinstance(log, Log) or diagnosis.fault is None or diagnosis.fault.role is not Role.SYMPTOM:
         return False
@@ -95,7 +103,9 @@ def _fails_for_something_else(facts: Facts, diagnosis: Diagnosis, repair: Repair
 
 
 def waits_for_other_host(facts: Facts, diagnosis: Diagnosis) -> bool:
-    """Whether etcd runs, and only the certificates of other hosts keep it from serving. No undo helps against that."""
+    """Check whether etcd is running but cannot serve requests only because of the other hosts' certificates. Undoing
+    the repair would not help in that case.
+    """
     is_cause = diagnosis.proof is not None and diagnosis.proof.code == PEER_CERTIFICATE_WRONG.code
     is_waiting = bool(facts.etcd_processes) and not facts.serves
     return is_cause and is_waiting and 2 * len(facts.wrong_certificates) > len(facts.peers)

@@ -1,13 +1,14 @@
-"""Carries out a repair, and proves it.
+"""Apply a repair and verify the result.
 
-1. Refuse if a program that must restart might not start again.
-2. Record the steps with all that they overwrite, and the keys that etcd has. If etcd serves, save a snapshot too.
-3. Run the steps.
-4. Wait for etcd, and compare its keys with the recorded ones.
-5. Undo the steps if one of them has failed, if etcd is worse off than before, or if the repaired program does not
-   work and nothing else explains that.
+* Refuse to proceed if a component that has to be restarted might not start again.
+* Record the steps, everything they overwrite, and etcd's current keys. If etcd is serving requests, also save a
+  snapshot.
+* Run the steps.
+* Wait for etcd and compare its keys with the recorded ones.
+* Undo the steps if one of them failed, if etcd is in a worse state than before, or if the repaired component does not
+  work and there is no other explanation.
 
-Each step is in the journal before it begins, so a process that is killed leaves a repair that the next one can finish.
+Each step is written to the journal before it starts, so if the process is killed, the next one can finish the repair.
 """
 
 import contextlib
@@ -59,24 +60,26 @@ from backstay.text.values import Revision
 _log = logging.getLogger(__name__)
 
 START_SECONDS = 240.0
-"""For etcd and the API server to start. The kubelet's startup probes allow them as long."""
+"""The time allowed for etcd and the API server to start, which matches the kubelet's startup probes."""
 FIRST_PAUSE_SECONDS = 5.0
 LONGEST_PAUSE_SECONDS = 30.0
-"""Between two examinations. In between, etcd is only asked whether it serves. A failure counts if two in a row show it."""
+"""The maximum interval between full diagnoses while waiting for etcd. In between, etcd is only polled for readiness. A
+failure must appear in two consecutive diagnoses.
+"""
 
 _POLL_SECONDS = 0.5
 _SNAPSHOT = "snapshot"
 
 
 class RepairResult(StrEnum):
-    """How a repair or its undo has ended."""
+    """The final state of a repair or its undo."""
 
     REPAIRED = "repaired"
     APPLIED = "applied"
-    """The steps are kept, although the repaired program does not work yet: something else is in its way."""
+    """The changes were kept, but the repaired component does not work yet because of an unrelated problem."""
     UNDONE = "undone"
     NOT_UNDONE = "not-undone"
-    """An undo has done what it can, but a step stays in effect, or etcd served before the repair and does not now."""
+    """The undo was incomplete: a step could not be reverted, or etcd was serving requests before the repair and no longer is."""
 
     @property
     def is_undo(self) -> bool:
@@ -84,7 +87,7 @@ class RepairResult(StrEnum):
 
 
 class RepairReport(NamedTuple):
-    """`proof` says what was seen afterwards."""
+    """The outcome of a repair or undo. `proof` describes what was observed afterwards."""
 
     state: RepairResult
     proof: str
@@ -92,7 +95,7 @@ class RepairReport(NamedTuple):
 
 
 class Plan(NamedTuple):
-    """A repair, and the method of the executor that makes, finishes or undoes it."""
+    """A repair and the `Executor` method that applies, resumes or undoes it."""
 
     repair: Repair
     carry_out: Callable[[Executor], RepairReport]
@@ -100,9 +103,10 @@ class Plan(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Executor:
-    """Repairs one host. `examine` runs doctor again. With `has_driver`, a command for all hosts has locked this host.
+    """The executor of repairs on one host. `examine` reruns the diagnosis, and `has_driver` indicates that a
+    cluster-wide command has already locked this host.
 
-    On a host with several etcds, only the repairs of the one with `data_dir` are finished or undone.
+    On a host with several etcd instances, only repairs for the instance with `data_dir` are resumed or undone.
     """
 
     machine: Machine
@@ -112,14 +116,16 @@ class Executor:
     data_dir: Path | None = None
 
     def plan(self, facts: Facts, diagnosis: Diagnosis, *, cause: str, is_unattended: bool) -> Plan | None:
-        """What `--fix` does. An interrupted repair was confirmed before, and must end first."""
+        """Return the plan for `--fix`. An interrupted repair takes priority, because it has already been confirmed and
+        must be finished first.
+        """
         if facts.open_repair:
             return Plan(self.last().repair, Executor.resume)
         repair = repair_for(diagnosis, facts, cause=cause, is_unattended=is_unattended)
         return Plan(repair, partial(Executor.fix, repair=repair, facts=facts)) if repair is not None else None
 
     def fix(self, repair: Repair, facts: Facts) -> RepairReport:
-        """Carry out a repair. Raises `RepairRefused`, `StartPrevented` and the errors of the snapshot, before any change."""
+        """Apply a repair. `RepairRefused`, `StartPrevented` and snapshot errors are raised before anything is changed."""
         with self._lock_journals(repair) as directory:
             for step in repair.steps:
                 step.require_unchanged()
@@ -138,7 +144,7 @@ class Executor:
             return self._run(journal)
 
     def resume(self) -> RepairReport:
-        """Finish an interrupted repair, or its interrupted undo."""
+        """Finish an interrupted repair or undo."""
         with exclusive(self.machine.host, self.machine.disk, has_driver=self.has_driver):
             journal = self.last()
             if journal.state in IN_ROLLBACK:
@@ -146,7 +152,9 @@ class Executor:
             return self._run(journal)
 
     def undo(self) -> RepairReport:
-        """Take the last repair back. Raises `StartPrevented`, and `RepairRefused` if somebody has changed one of its files."""
+        """Undo the last repair. Raise `StartPrevented` if a component might not restart, or `RepairRefused` if one of
+        the repaired files has been modified since.
+        """
         with exclusive(self.machine.host, self.machine.disk, has_driver=self.has_driver):
             journal = self.last()
             if not journal.is_open:
@@ -154,7 +162,9 @@ class Executor:
             return self._undo(journal, "all files changed by the repair have been restored")
 
     def undo_warning(self, facts: Facts) -> str:
-        """What an undo of the last repair means for the writes since that repair; "" if they are not affected."""
+        """Describe how undoing the last repair would affect the writes made since then. Return an empty string if they
+        would not be affected.
+        """
         journal = self.last()
         if journal.switches_data is False or not any(isinstance(step, Restart) for step in journal.repair.steps):
             return ""
@@ -174,7 +184,7 @@ class Executor:
         )
 
     def last(self) -> RepairJournal:
-        """The newest repair that was not undone. Raises `RepairRefused` if there is none."""
+        """Return the journal of the latest repair that has not been undone. Raise `RepairRefused` if there is none."""
         if (
             journal := journals.newest(self.machine.host, self.machine.disk, self.machine.clock, self.data_dir)
         ) is None:
@@ -190,7 +200,9 @@ class Executor:
 
     @contextlib.contextmanager
     def _lock_journals(self, repair: Repair) -> Iterator[Path]:
-        """A safe repair also works for a user who reaches etcd from another machine, and may not write to /var/lib."""
+        """Lock the host and yield the journal directory. A safe repair uses a temporary directory if the user cannot
+        write to /var/lib, for example when connecting to etcd from another machine.
+        """
         directory = self.machine.host.path(journals.DIRECTORY)
         existing = next(path for path in (directory, *directory.parents) if os.path.exists(path))
         if repair.is_safe and not os.access(existing, os.W_OK):
@@ -201,10 +213,12 @@ class Executor:
                 yield directory
 
     def _require_restartable(self, steps: Sequence[Step]) -> None:
-        """Check before the first change, because the kubelet stops a pod as soon as its manifest changes."""
+        """Verify that all affected components can be restarted. This is checked before the first change, because the
+        kubelet stops a pod as soon as its manifest changes.
+        """
         for step in steps:
             if isinstance(step, RenewKubeletCertificate):
-                return  # it removes an obstacle; each later restart checks for itself
+                return  # This step removes an obstacle to restarting, so later restarts perform their own checks.
             if isinstance(step, Restart):
                 step.require_restartable(self.machine)
 
@@ -250,7 +264,9 @@ class Executor:
         return RepairReport(state=verdict, proof=proof, journal=journal.path)
 
     def _save_snapshot(self, journal: RepairJournal) -> None:
-        """A safe repair goes on without the snapshot, because it keeps every key, and the disk may have no space for one."""
+        """Save a snapshot before the repair. A safe repair proceeds even if this fails, because it preserves all keys
+        and the disk may be too full for a snapshot.
+        """
         path = journal.path.with_name("before.db")
         machine = self.machine
         if not (journal.served and journal.repair.affects_etcd) or journal.has_step("done", _SNAPSHOT):
@@ -266,7 +282,7 @@ class Executor:
         journal.add("done", step=_SNAPSHOT)
 
     def _undo(self, journal: RepairJournal, why: str) -> RepairReport:
-        """Put back what the steps have changed, last step first. Programs restart at the end, with the old files."""
+        """Revert the steps in reverse order. Components are restarted last, so that they use the restored files."""
         begun = {
             number: step
             for number, step in enumerate(journal.repair.steps, start=1)
@@ -301,7 +317,7 @@ class Executor:
         return RepairReport(state=RepairResult.UNDONE, proof=why, journal=journal.path)
 
     def _judge(self, journal: RepairJournal, facts: Facts) -> tuple[RepairResult, str]:
-        """Compare etcd after the steps with etcd before them. `UNDONE` means that the steps must be undone."""
+        """Compare etcd's state before and after the repair. A result of `UNDONE` means that the repair must be undone."""
         before = journal.known_keys
         if not facts.serves and journal.served:
             return RepairResult.UNDONE, "etcd was accepting requests before the repair, but is no longer accepting them"
@@ -319,7 +335,8 @@ class Executor:
         try:
             with self._open_live(facts) as source:
                 after = _keys_of(source, before.revision)
-        except BackstayError as problem:  # compacted in the meantime, or this user may not read keys
+        except BackstayError as problem:
+            # The revision has since been compacted, or this user is not allowed to read keys.
             proof = (
                 f"etcd is accepting requests at revision {facts.revision}; its keys were not compared: {problem.what}"
             )
@@ -331,7 +348,9 @@ class Executor:
         return RepairResult.REPAIRED, proof
 
     def _wait_for_etcd(self, journal: RepairJournal) -> tuple[Facts, Diagnosis]:
-        """The facts as soon as etcd is up, or will not come up. A full examination slows the start, so they become rarer."""
+        """Wait until etcd is up or has clearly failed to start, and return the facts and diagnosis. Full diagnoses slow
+        down the startup, so the interval between them increases.
+        """
         clock = self.machine.clock
         since = clock.now()
         options = self.machine.options
@@ -362,7 +381,9 @@ class Executor:
         return self.examine()
 
     def _keys_before(self, repair: Repair, facts: Facts) -> KnownKeys | None:
-        """The keys of the best copy. A database may lack the newest entries of its log, which etcd applies at its start."""
+        """Summarise the keys before the repair, using the best available source. A database file may be missing the
+        latest WAL entries, which etcd applies at startup.
+        """
         self.progress.begin("reading the keys", None)
         with contextlib.suppress(BackstayError, OSError):
             if repair.keys_from is not None:
@@ -381,7 +402,9 @@ class Executor:
 
 
 def _keys_in(database: Path, clock: Clock) -> KnownKeys:
-    """An etcd that serves nobody may still run on this file. If it has written meanwhile, what was read proves nothing."""
+    """Summarise the keys in a database file. An unresponsive etcd may still be running on the file, so the result is
+    discarded if the file changes during the read.
+    """
 
     def read() -> KnownKeys:
         written = database.stat().st_mtime_ns

@@ -1,7 +1,8 @@
-"""Records a repair on disk, so that another process can finish or undo it. docs/formats/repair-journal.md has the format.
+"""Record a repair on disk so that another process can finish or undo it. The format is described in
+docs/formats/repair-journal.md.
 
-The lines have the form of a recovery's journal, and both share one lock. The directory is another one, because released versions
-of `recover` refuse a journal whose task they do not know.
+Repair journals use the same line format and lock as recovery journals. They are stored in a separate directory because
+released versions of `recover` reject journals with an unknown task.
 """
 
 import contextlib
@@ -24,7 +25,7 @@ FORMAT = 1
 
 
 class KnownKeys(NamedTuple):
-    """The keys before a repair: their number, and a digest of their names and revisions, at `revision`."""
+    """A summary of etcd's keys before a repair: the key count and a digest of the key names and revisions, as of `revision`."""
 
     revision: int
     keys: int
@@ -32,7 +33,7 @@ class KnownKeys(NamedTuple):
 
 
 class RepairJournal(Journal):
-    """The journal of one repair. `served` is whether etcd served before it."""
+    """The journal of one repair. `served` indicates whether etcd was serving requests before the repair."""
 
     def __init__(self, path: Path, lines: list[dict[str, Any]], disk: Disk, clock: Clock) -> None:
         super().__init__(path, lines, disk, clock)
@@ -45,25 +46,27 @@ class RepairJournal(Journal):
         self.served: bool = plan["served"]
         self.known_keys = from_json(KnownKeys, plan["known_keys"]) if plan["known_keys"] else None
         self.switches_data: bool | None = plan.get("switches_data")
-        """Whether the repair gives etcd other data. Version 0.3.0 did not record this."""
+        """Whether the repair switches etcd to different data. None for journals written by version 0.3.0, which did not
+        record this.
+        """
         self.data_dir: str | None = plan.get("data_dir")
-        """The etcd that was repaired, if the host has several."""
+        """The data directory of the repaired etcd, if the host has several instances."""
 
     @property
     def is_open(self) -> bool:
-        """Whether the repair, or its undo, was interrupted."""
+        """Whether the repair or its undo was interrupted."""
         return self.state in UNFINISHED
 
     @property
     def revision(self) -> int | None:
-        """etcd's revision at the end of the repair, or else before it; None if neither is known."""
+        """etcd's revision at the end of the repair, falling back to the revision before it. None if neither is known."""
         revisions: list[int] = [line["revision"] for line in self._lines if line.get("revision")]
         if revisions:
             return revisions[-1]
         return self.known_keys.revision if self.known_keys is not None else None
 
     def has_step(self, kind: str, step: int | str) -> bool:
-        """Whether there is a line of this kind about the step with this number or name."""
+        """Check whether the journal has an entry of the given `kind` for a step, identified by number or name."""
         return any(line["kind"] == kind and line.get("step") == str(step) for line in self._lines)
 
 
@@ -77,7 +80,7 @@ def create(
     clock: Clock,
     data_dir: Path | None = None,
 ) -> RepairJournal:
-    """Begin the journal of a repair in a new folder of `directory`."""
+    """Create the journal for a repair in a new subdirectory of `directory`."""
     number = max((int(path.parent.name.partition("-")[0]) for path in journal_lines.paths(directory)), default=0) + 1
     plan = {
         "format": FORMAT,
@@ -93,7 +96,9 @@ def create(
 
 
 def newest(host: Host, disk: Disk, clock: Clock, data_dir: Path | None = None) -> RepairJournal | None:
-    """The newest repair that was not undone, and is not of another etcd than `data_dir`. Raises `FormatInvalid`, `OSError`."""
+    """Return the journal of the latest repair that has not been undone, ignoring repairs of etcd instances other than
+    `data_dir`. Raise `FormatInvalid` or `OSError` if a journal cannot be read.
+    """
     for path in journal_lines.paths(host.path(DIRECTORY), newest_first=True):
         journal = RepairJournal.open(path, disk, clock)
         if journal.state is not State.ROLLED_BACK and (data_dir is None or journal.data_dir in (None, str(data_dir))):
@@ -102,7 +107,7 @@ def newest(host: Host, disk: Disk, clock: Clock, data_dir: Path | None = None) -
 
 
 def open_title(host: Host, clock: Clock, data_dir: Path | None = None) -> str:
-    """The title of an interrupted repair; "" if there is none, or if the journals cannot be read."""
+    """Return the title of an interrupted repair, or an empty string if there is none or the journals cannot be read."""
     with contextlib.suppress(BackstayError, OSError):
         if (journal := newest(host, LocalDisk(), clock, data_dir)) is not None and journal.is_open:
             return journal.repair.title

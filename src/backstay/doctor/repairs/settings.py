@@ -1,8 +1,9 @@
-"""Turns a change of etcd's settings into steps that write files: a manifest, a unit, a file of variables, or YAML.
+"""Turn changes to etcd's settings into steps that edit a manifest, systemd unit, environment file or YAML configuration
+file.
 
-There are too many ways to write a setting to know the right edit in advance. So this module tries small edits on a copy in memory,
-reads the result as discovery reads the host, and keeps an edit only if exactly the wanted setting has changed. Comments and layout
-stay. If no edit passes, there is no repair.
+Settings can be written in too many ways to know the right edit in advance. This module therefore tries small edits in
+memory, parses the result with the normal discovery code, and keeps an edit only if exactly the intended setting
+changed. Comments and formatting are preserved. If no edit passes, no repair is offered.
 """
 
 import contextlib
@@ -16,17 +17,19 @@ from backstay.host.discovery import HostFiles, Installation, InstallationKind, d
 from backstay.server.settings.flag_types import variable_of
 
 type Changes = Mapping[str, str | None]
-"""New values by the name of the flag; None deletes the flag."""
+"""New values keyed by flag name. A value of None removes the flag."""
 type Edit = tuple[Path, str]
 type Reader = Callable[[HostFiles], Installation | None]
 
 _GENERATED = (InstallationKind.K3S, InstallationKind.RKE2, InstallationKind.OPENSHIFT, InstallationKind.KUBEADM_FILES)
-"""These write etcd's settings themselves, or have none."""
+"""Installation kinds whose etcd settings cannot be edited because they are generated or do not exist."""
 _LINE_START = r"^[ \t]*(?:- *|Environment=|export )?[\"']?"
 
 
 class Draft(HostFiles):
-    """The files of a host with edits that are not written yet. `read` returns the settings that `etcd` would have with them."""
+    """A view of a host's files with pending, unwritten edits. `read` returns the settings that `etcd` would have with
+    the edits applied.
+    """
 
     def __init__(self, root: Path, etcd: Installation, read: Reader | None = None) -> None:
         super().__init__(root)
@@ -34,24 +37,27 @@ class Draft(HostFiles):
         self._read = read or self._discover
         self._texts: dict[Path, str] = {}
         self._titles: dict[Path, list[str]] = {}
-        # docker compose and Podman's Quadlet make the real settings from the file, so an edit of it cannot be read back.
+        # Docker Compose and Podman's Quadlet generate the effective settings from the file, so edits cannot be verified
+        # by reading them back.
         self._is_template = bool(etcd.container) or "/systemd/generator/" in str(etcd.found_in)
 
     @property
     def steps(self) -> tuple[WriteFile, ...]:
-        """The steps that write all edits."""
+        """The repair steps that write the pending edits to disk."""
         return tuple(WriteFile.of(", ".join(self._titles[path]), path, text) for path, text in self._texts.items())
 
     def change(self, changes: Changes) -> bool:
-        """Set or delete flags. Returns False if one of the changes is not possible."""
+        """Set or remove flags. Return False if any of the changes is not possible."""
         return self.etcd.kind not in _GENERATED and all(self._change(*change) for change in changes.items())
 
     def substitute(self, title: str, pattern: str, new: str, is_right: Callable[[Installation], bool]) -> bool:
-        """Replace a regular expression in one file with settings, if the result `is_right`."""
+        """Apply a regular expression substitution to one configuration file, provided that `is_right` accepts the
+        resulting settings.
+        """
         return self._keep_first_right_edit(title, self._substitutions(pattern, new), is_right)
 
     def add_drop_in(self, name: str, *lines: str) -> bool:
-        """Add settings to etcd's unit. Returns False if etcd has no unit."""
+        """Add settings to etcd's systemd unit through a drop-in file. Return False if etcd is not run by systemd."""
         if self.etcd.kind is not InstallationKind.SYSTEMD:
             return False
         path, text = self._drop_in(name, lines)
@@ -97,7 +103,9 @@ class Draft(HostFiles):
         yield from self._substitutions(f" ?{setting}[\"']", "")
 
     def _additions(self, name: str, new: str) -> Iterator[Edit]:
-        """Below a line with another setting and in its form, else before another flag, else as a variable of the unit."""
+        """Yield candidate edits that add a flag: first as a new line modelled on an existing setting, then inline
+        before another flag, and finally as an environment variable in the unit.
+        """
         for other, value in sorted(self.etcd.flags.items(), key=lambda flag: (flag[0] != "name", flag[0])):
             for was, added in ((f"--{other}", f"--{name}"), (variable_of(other), variable_of(name)), (other, name)):
                 line = rf"({_LINE_START}){re.escape(was)}((?:=|: *)[\"']?){re.escape(value)}([\"']?,?[ \t]*\\?\r?\n)"
@@ -107,11 +115,13 @@ class Draft(HostFiles):
             yield self._drop_in(name, [f"Environment={in_unit(f'{variable_of(name)}={new}')}"])
 
     def _substitutions(self, pattern: str, new: str) -> Iterator[Edit]:
-        """One edit for each match, and then one for all matches of a file. In a template, the only match."""
+        """Yield one candidate edit per match, followed by one that replaces all matches in the file. A template is
+        edited only if it has exactly one match.
+        """
         compiled = re.compile(pattern, re.IGNORECASE | re.MULTILINE)
         for path in self.etcd.sources:
             if path.name == "config.v2.json" or "/systemd/generator/" in str(path):
-                continue  # docker and systemd write these files
+                continue  # These files are generated by Docker or systemd.
             text = self._texts.get(path) or text_of(path) or ""
             matches = list(compiled.finditer(text))
             if len(matches) == 1 or not self._is_template:
@@ -147,12 +157,12 @@ class Draft(HostFiles):
 
 
 def in_unit(word: str) -> str:
-    """`word` as one word of a unit file, in which % begins a specifier."""
+    """Quote `word` for use in a systemd unit file, escaping `%`, which would otherwise start a specifier."""
     return (word if re.fullmatch(r"[\w=./:,@%$-]+", word) else json.dumps(word, ensure_ascii=False)).replace("%", "%%")
 
 
 def whole_path(path: str) -> str:
-    """A regular expression for a path, which does not match the beginning of /var/lib/etcd-restored for /var/lib/etcd."""
+    """Return a regular expression that matches `path` as a whole, so that /var/lib/etcd does not match /var/lib/etcd-restored."""
     return rf"{re.escape(path)}(?![\w.-])"
 
 

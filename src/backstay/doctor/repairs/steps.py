@@ -1,7 +1,7 @@
-"""A repair is data: a list of typed steps, which hold the state before and after.
+"""Repairs represented as data: lists of typed steps, each of which records the state before and after.
 
-So a step can be shown, written to the journal, and undone by another process. A step may have been interrupted at any moment, so
-`apply` and `undo` can be repeated, and `undo` also works if `apply` has not run.
+This allows a step to be previewed, written to the journal and undone by another process. Because a step can be
+interrupted at any point, `apply` and `undo` are idempotent, and `undo` works even if `apply` has not run.
 """
 
 import contextlib
@@ -53,7 +53,7 @@ _SECRET = re.compile(r"((?:password|passwd|secret)\w*[\"']?[=:] *)\S+", re.IGNOR
 
 @dataclass(frozen=True, slots=True)
 class Machine:
-    """What the steps work on. `options` connect to the members."""
+    """The environment in which repair steps run. `options` are used to connect to the etcd members."""
 
     host: Host
     disk: Disk
@@ -63,23 +63,23 @@ class Machine:
 
     @property
     def members(self) -> Members:
-        """The programs of this host."""
+        """The controller for the etcd and control-plane processes on this host."""
         return Members(self.host, disk=self.disk, clock=self.clock)
 
     def unit(self, name: str) -> UnitMember:
-        """The program of the unit `name`."""
+        """Return the controller for the process run by the systemd unit `name`."""
         return self.members.unit(name.removesuffix(".service"), name)
 
     @property
     def cluster(self) -> ConnectionOptions:
-        """The options. Raises `NoEtcdFound` if there are none."""
+        """The options for connecting to etcd. Raises `NoEtcdFound` if there are none."""
         if self.options is None:
             raise errors.NoEtcdFound("the repair requires a connection to etcd")
         return self.options
 
     @contextlib.contextmanager
     def membership(self, url: str = "") -> Iterator[Membership]:
-        """The cluster's list of members, reached through `url` or else through the usual endpoints."""
+        """Open the cluster's membership API through `url`, or through the default endpoints if `url` is empty."""
         options = ConnectionOptions.of([url], self.cluster.credentials) if url else self.cluster
         with Client(options, clock=self.clock) as client:
             yield Membership(
@@ -89,7 +89,7 @@ class Machine:
 
 @dataclass(frozen=True)
 class Step(ABC):
-    """One change. Its class and its fields are stored in journals, so their names must stay."""
+    """A single change in a repair. Class and field names are stored in journals and must not be renamed."""
 
     can_be_undone: ClassVar[bool] = True
 
@@ -98,29 +98,31 @@ class Step(ABC):
 
     @abstractmethod
     def apply(self, machine: Machine) -> None:
-        """Make the change."""
+        """Apply the change."""
 
     def undo(self, machine: Machine) -> None:  # noqa: B027 (a step such as a compaction has no way back)
-        """Take the change back."""
+        """Revert the change."""
 
     def require_unchanged(self) -> None:  # noqa: B027 (only steps that change files can be outdated)
-        """Raise `RepairRefused` if somebody else has changed what this step changes."""
+        """Raise `RepairRefused` if the target of this step has been modified by something else."""
 
     def require_possible(self, machine: Machine) -> None:  # noqa: B027 (a failure of most steps can be undone)
-        """Raise an error if this step would fail. All steps are asked before the first one begins."""
+        """Raise an error if this step would fail. This is called for all steps before the first one is applied."""
 
     def diff(self, *, is_undo: bool = False) -> Iterator[str]:
-        """The lines that this step changes in a text file, without secrets."""
+        """Yield the diff of the text file that this step changes, with secrets masked."""
         return iter(())
 
 
 @dataclass(frozen=True, slots=True)
 class Repair:
-    """The steps against one cause. `--fix --yes` makes a repair that `is_safe` even if its cause is not named.
+    """The steps that fix one cause. If `is_safe` is true, `--fix --yes` applies the repair without the cause being
+    specified.
 
-    `keys_from` is the data directory whose keys etcd must serve afterwards, if that is not etcd's present one. `moves_data` says
-    that a step moves a file of etcd's data. `is_requested` says that the repair only completes the administrator's own change,
-    and hides no key: the printed command then does not ask again. `prevention` says what keeps the cause from returning.
+    `keys_from` is the data directory whose keys etcd must serve afterwards, if it is not the current one. `moves_data`
+    indicates that a step moves one of etcd's data files. `is_requested` indicates that the repair only completes a
+    change that the administrator started and does not hide any keys, so the suggested command skips the confirmation
+    prompt. `prevention` explains how to keep the problem from recurring.
     """
 
     title: str
@@ -133,17 +135,17 @@ class Repair:
 
     @property
     def diff(self) -> str:
-        """The changes of text files as a unified diff."""
+        """The changes to text files, as a unified diff."""
         return "\n".join(line for step in self.steps for line in step.diff())
 
     @property
     def is_for_cluster(self) -> bool:
-        """Whether one host makes it for all."""
+        """Whether the repair is cluster-wide, so that it needs to run on only one host."""
         return all(isinstance(step, Compact | Defragment | RemoveLearner) for step in self.steps)
 
     @property
     def restarts_api_server(self) -> bool:
-        """Whether the API server is among the repaired programs."""
+        """Whether the repair restarts the API server."""
         return any(
             (isinstance(step, RestartPod) and step.program == API_SERVER)
             or (isinstance(step, RestartUnit) and step.unit == api_server.UNIT)
@@ -152,12 +154,12 @@ class Repair:
 
     @property
     def has_way_back(self) -> bool:
-        """Whether an undo would change anything."""
+        """Whether undoing the repair would change anything."""
         return any(step.can_be_undone and not isinstance(step, Restart) for step in self.steps)
 
     @property
     def affects_etcd(self) -> bool:
-        """Whether etcd runs differently afterwards, so that there is something to prove."""
+        """Whether the repair affects the running etcd, so that the result has to be verified."""
         return any(
             not isinstance(step, WriteFile | Move | MakeDirectory | SetAccess | CopyFromContainer)
             for step in self.steps
@@ -166,7 +168,9 @@ class Repair:
 
 @dataclass(frozen=True)
 class WriteFile(Step):
-    """Replace or create a small file. `before` is None if it does not exist; then `new_parents` of its parents do not either."""
+    """A step that replaces or creates a small file. `before` is None if the file does not exist, and `new_parents` is
+    the number of parent directories that must be created.
+    """
 
     what: str
     path: Path
@@ -177,7 +181,7 @@ class WriteFile(Step):
 
     @classmethod
     def of(cls, what: str, path: Path, after: str, mode: int = 0o644) -> Self:
-        """The step that gives `path` this content."""
+        """Create a step that writes the content `after` to `path`."""
         missing = [parent for parent in path.parents if not file_status.exists(parent)]
         return cls(what=what, path=path, before=text_of(path), after=after, mode=mode, new_parents=len(missing))
 
@@ -222,7 +226,9 @@ class WriteFile(Step):
 
 @dataclass(frozen=True)
 class RestoreFile(WriteFile):
-    """Write a file with content from a backup. A new file gets the owner `uid` and `gid`; -1 keeps the current user or group."""
+    """A step that restores a file from a backup. A newly created file is owned by `uid` and `gid`, where -1 means the
+    current user or group.
+    """
 
     uid: int = -1
     gid: int = -1
@@ -250,14 +256,14 @@ class RestoreFile(WriteFile):
 
 @dataclass(frozen=True)
 class Move(Step):
-    """Rename a file or directory within its file system."""
+    """A step that renames a file or directory within its file system."""
 
     source: Path
     target: Path
 
     @classmethod
     def aside(cls, source: Path, target: Path) -> Move:
-        """Move `source` to `target`, or to the first free name after it."""
+        """Create a step that moves `source` to `target`, adding a numeric suffix if `target` already exists."""
         return cls(source, free_name(target))
 
     def __str__(self) -> str:
@@ -269,14 +275,14 @@ class Move(Step):
 
     def undo(self, machine: Machine) -> None:
         if os.path.lexists(self.target):
-            if os.path.lexists(self.source):  # what was created in its place since then is kept too
+            if os.path.lexists(self.source):  # Preserve anything that has since been created at the original path.
                 move(self.source, free_name(Path(f"{self.target}.undone")), machine.disk)
             move(self.target, self.source, machine.disk)
 
 
 @dataclass(frozen=True)
 class MakeDirectory(Step):
-    """Create a directory for etcd's user. An undo leaves it if it is no longer empty."""
+    """A step that creates a directory owned by the etcd user. Undoing the step keeps the directory if it is no longer empty."""
 
     path: Path
     uid: int
@@ -296,7 +302,9 @@ class MakeDirectory(Step):
 
 @dataclass(frozen=True)
 class SetAccess(Step):
-    """Change the owner or the mode of one file. `before` and `after` are user, group and mode; -1 keeps a user or group."""
+    """A step that changes the owner or mode of a file. `before` and `after` are (uid, gid, mode) tuples, in which -1
+    leaves the user or group unchanged.
+    """
 
     path: Path
     before: tuple[int, int, int]
@@ -304,7 +312,7 @@ class SetAccess(Step):
 
     @classmethod
     def mode(cls, path: Path, before: int, after: int) -> SetAccess:
-        """The step that changes only the mode. If `path` is a link, this is the mode of its target."""
+        """Create a step that changes only the mode. If `path` is a symlink, the mode of its target is changed."""
         return cls(path=path.resolve(), before=(-1, -1, before), after=(-1, -1, after))
 
     def __str__(self) -> str:
@@ -324,7 +332,7 @@ class SetAccess(Step):
         self._set(*self.before)
 
     def _set(self, uid: int, gid: int, mode: int) -> None:
-        with contextlib.suppress(FileNotFoundError):  # etcd deletes old parts of its log
+        with contextlib.suppress(FileNotFoundError):  # etcd may have deleted an old WAL segment in the meantime.
             descriptor = os.open(self.path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC)
             try:
                 os.fchown(descriptor, uid, gid)
@@ -335,7 +343,7 @@ class SetAccess(Step):
 
 @dataclass(frozen=True)
 class Resume(Step):
-    """Let a process continue that a signal has suspended."""
+    """A step that sends SIGCONT to a suspended process."""
 
     pid: int
     can_be_undone = False
@@ -349,7 +357,7 @@ class Resume(Step):
 
 @dataclass(frozen=True)
 class StopUnit(Step):
-    """Stop a unit other than etcd's."""
+    """A step that stops a systemd unit other than etcd's."""
 
     unit: str
 
@@ -365,10 +373,12 @@ class StopUnit(Step):
 
 @dataclass(frozen=True)
 class Restart(Step):
-    """Let a program start again with the files as they are now. An undo does that too, after it has put the files back."""
+    """A step that restarts a component so that it loads the current files. Undoing the step restarts the component
+    again after the files have been reverted.
+    """
 
     def require_restartable(self, machine: Machine) -> None:
-        """Raise `StartPrevented` if the program runs, and might not start again."""
+        """Raise `StartPrevented` if the component is running but might not start again."""
 
     def undo(self, machine: Machine) -> None:
         self.apply(machine)
@@ -376,7 +386,7 @@ class Restart(Step):
 
 @dataclass(frozen=True)
 class RestartUnit(Restart):
-    """Restart a systemd unit."""
+    """A step that restarts a systemd unit."""
 
     unit: str
 
@@ -392,9 +402,9 @@ class RestartUnit(Restart):
 
 @dataclass(frozen=True)
 class RestartPod(Restart):
-    """Restart the static pod of `program`; `is_changed` if its manifest has changed.
+    """A step that restarts the static pod of `program`. `is_changed` indicates that its manifest has changed.
 
-    For etcd, `data_dirs` are the ways to write its --data-dir, so that no other etcd is ended.
+    For etcd, `data_dirs` lists the possible spellings of its `--data-dir`, so that no other etcd is stopped by mistake.
     """
 
     program: str
@@ -417,7 +427,9 @@ class RestartPod(Restart):
 
 @dataclass(frozen=True)
 class RenewKubeletCertificate(Step):
-    """Replace the kubelet's expired certificate. The old file stays, but no undo returns to it: the kubelet would exit."""
+    """A step that replaces the kubelet's expired certificate. The old file is kept, but the step cannot be undone
+    because the kubelet would exit with an expired certificate.
+    """
 
     can_be_undone = False
 
@@ -431,7 +443,9 @@ class RenewKubeletCertificate(Step):
 
 @dataclass(frozen=True)
 class RestartContainer(Restart):
-    """Restart a container of docker. With a compose file, docker creates it again, so its data must be on the host."""
+    """A step that restarts a Docker container. If a Compose file is given, Docker recreates the container, so its data
+    must be stored on the host.
+    """
 
     name: str
     compose_file: str = ""
@@ -440,7 +454,8 @@ class RestartContainer(Restart):
         return f"restart container {self.name}"
 
     def require_restartable(self, machine: Machine) -> None:
-        if not self.compose_file:  # otherwise the new settings decide
+        # With a Compose file, the container is recreated from the new settings, so the current ones are irrelevant.
+        if not self.compose_file:
             machine.members.container(self.name).require_restartable()
 
     def require_possible(self, machine: Machine) -> None:
@@ -448,7 +463,7 @@ class RestartContainer(Restart):
             run_compose(machine.host, "-f", self.compose_file, "ps")
 
     def apply(self, machine: Machine) -> None:
-        with contextlib.suppress(errors.HostRefused):  # the next diagnosis has docker's error
+        with contextlib.suppress(errors.HostRefused):  # The next diagnosis will report Docker's error.
             if self.compose_file:
                 run_compose(machine.host, "-f", self.compose_file, "up", "-d")
             else:
@@ -457,7 +472,7 @@ class RestartContainer(Restart):
 
 @dataclass(frozen=True)
 class CopyFromContainer(Step):
-    """Copy a directory out of a container that does not run. An undo keeps the copy."""
+    """A step that copies a directory out of a stopped container. Undoing the step keeps the copied directory."""
 
     name: str
     inside: str
@@ -475,7 +490,7 @@ class CopyFromContainer(Step):
 
 @dataclass(frozen=True)
 class SetPeerUrls(Step):
-    """Change the address of a member in the cluster's list of members."""
+    """A step that changes a member's peer URLs in the cluster's member list."""
 
     member: int
     before: tuple[str, ...]
@@ -495,7 +510,7 @@ class SetPeerUrls(Step):
 
 @dataclass(frozen=True)
 class RemoveLearner(Step):
-    """Remove a learner that has never started, and so has no data. An undo adds it again."""
+    """A step that removes a learner that has never started and therefore has no data. Undoing the step adds the learner again."""
 
     member: int
     peer_urls: tuple[str, ...]
@@ -515,7 +530,7 @@ class RemoveLearner(Step):
 
 @dataclass(frozen=True)
 class Promote(Step):
-    """Let the voter at `url` make a learner a voter too, unless the learner's data differs from the cluster's."""
+    """A step that promotes a learner through the voting member at `url`, unless the learner's data differs from the cluster's."""
 
     member: int
     url: str
@@ -539,9 +554,10 @@ class Promote(Step):
 
 @dataclass(frozen=True)
 class EncryptAgain(Step):
-    """Encrypt the values again that the API server would decrypt with the wrong one of two aescbc keys with the same name.
+    """A step that re-encrypts the values that the API server would decrypt with the wrong one of two identically named
+    aescbc keys.
 
-    `path` is the EncryptionConfiguration. Each value keeps its content and its key, so there is nothing to undo.
+    `path` is the EncryptionConfiguration. Each value keeps its content and encryption key, so there is nothing to undo.
     """
 
     path: Path
@@ -565,7 +581,7 @@ class EncryptAgain(Step):
 
 @dataclass(frozen=True)
 class Compact(Step):
-    """Remove the history before a revision. Every key keeps its present value."""
+    """A step that compacts the revision history before `revision`. The current values of keys are not affected."""
 
     revision: int
     can_be_undone = False
@@ -579,7 +595,7 @@ class Compact(Step):
 
 @dataclass(frozen=True)
 class Defragment(Step):
-    """Defragment all members, as `backstay defragment` does, and disarm the alarm NOSPACE."""
+    """A step that defragments all members, as `backstay defragment` does, and disarms the NOSPACE alarm."""
 
     members: int
     can_be_undone = False
@@ -603,19 +619,19 @@ _KINDS: Mapping[str, type[Step]] = {
 
 
 def step_to_json(step: Step) -> dict[str, Any]:
-    """A step as it is stored in the journal."""
+    """Serialise a step for the repair journal."""
     return {"step": type(step).__name__, **to_json(step)}
 
 
 def step_from_json(stored: Mapping[str, Any]) -> Step:
-    """The reverse of `step_to_json`. Raises `KeyError` or `ValueError` for a step of a later release."""
+    """Deserialise a step written by `step_to_json`. Raise `KeyError` or `ValueError` for a step from a newer backstay version."""
     values = dict(stored)
     kind = _KINDS[values.pop("step")]
     return from_json(kind, values)
 
 
 def text_of(path: Path) -> str | None:
-    """The exact content of a file; None if it does not exist."""
+    """Return the exact contents of a file as text, or None if it does not exist."""
     try:
         return path.read_bytes().decode(errors="surrogateescape")
     except FileNotFoundError:
@@ -623,6 +639,6 @@ def text_of(path: Path) -> str | None:
 
 
 def free_name(path: Path) -> Path:
-    """`path`, or the first of `path.2`, `path.3` and so on that does not exist."""
+    """Return the first of `path`, `path.2`, `path.3` and so on that does not exist."""
     names = itertools.chain([path], (Path(f"{path}.{number}") for number in itertools.count(2)))
     return next(name for name in names if not os.path.lexists(name))

@@ -1,13 +1,14 @@
-"""The fact sheet: what doctor has seen, in the same rows for every case. No rule filters it, and it names no cause. Pure.
+"""The fact sheet: a table of everything that `doctor` observed, with the same rows in every case. It is built by pure
+functions, is not filtered by the rules, and does not identify a cause.
 
-cells        the rows, and the sheet as a value that can travel between hosts
-collector    the sheet for the facts of one host
-relevance    when a screen shows it
-api_server   the rows of kubectl and the API server
-members      the answers, addresses and connections of the members
-process      how etcd runs or has ended, what starts it, and its log
-load         syncs, requests, processor and clients
-data         where the data lies, what is left of it, and the certificates
+* `cells` defines the rows and a serialisable sheet that can be sent between hosts.
+* `collector` builds the sheet from one host's facts.
+* `relevance` decides when the sheet is displayed.
+* `api_server` builds the rows for kubectl and the API server.
+* `members` builds the rows for member responses, addresses and connections.
+* `process` builds the rows for the etcd process, its last exit, its supervisor and its log.
+* `load` builds the rows for fsync latency, requests, CPU and clients.
+* `data` builds the rows for the data location, the remaining data and certificates.
 """
 
 __all__: list[str] = []

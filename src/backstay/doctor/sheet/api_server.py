@@ -1,4 +1,4 @@
-"""The rows of kubectl and of the API server."""
+"""The fact sheet rows for kubectl and the API server."""
 
 from http import HTTPStatus
 
@@ -14,7 +14,7 @@ from backstay.text.plural import counted
 
 
 def api_server_cells(facts: Facts, own: str) -> list[Cell]:
-    """None if doctor has not looked at a host."""
+    """Return the fact sheet cells for kubectl and the API server. The list is empty if `doctor` did not examine a host."""
     server = facts.api_server
     if server is not None:
         return _kubectl(server.kubectl).cells(Row.KUBECTL, own) + _state(server, facts).cells(Row.API_SERVER, own)

@@ -1,4 +1,4 @@
-"""The fact sheet as a value: a cell for each row and each member."""
+"""The data model of the fact sheet, which has one cell for each row and member."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -8,7 +8,7 @@ from backstay.telemetry.redaction import redact_quote
 
 
 class Row(StrEnum):
-    """The rows, in their order on the screen."""
+    """The rows of the fact sheet, in display order."""
 
     KUBECTL = "kubectl"
     API_SERVER = "API server"
@@ -29,7 +29,9 @@ class Row(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Cell:
-    """One fact about one `member`. It `is_marked` if it is unusual, and `is_local` if it was read on that member's own host."""
+    """One fact about one `member`. `is_marked` is true if the value is unusual, and `is_local` is true if it was read
+    on the member's own host.
+    """
 
     row: Row
     member: str
@@ -40,13 +42,15 @@ class Cell:
 
 @dataclass(frozen=True, slots=True)
 class FactSheet:
-    """At most one cell for each row and member. A missing cell could not be read."""
+    """A table of facts with at most one cell per row and member. A cell is absent if its value could not be read."""
 
     cells: tuple[Cell, ...] = ()
 
     @classmethod
     def of(cls, cells: Iterable[Cell]) -> FactSheet:
-        """Of several cells for the same place, the first one from the member's own host counts, or else the first one."""
+        """Build a sheet from `cells`. If there are several cells for the same row and member, prefer the first one from
+        the member's own host, or otherwise the first one.
+        """
         chosen: dict[tuple[Row, str], Cell] = {}
         for one in cells:
             earlier = chosen.get((one.row, one.member))
@@ -57,47 +61,49 @@ class FactSheet:
 
     @property
     def members(self) -> list[str]:
-        """The names of the columns."""
+        """The member names, which are the columns of the sheet."""
         return sorted({one.member for one in self.cells})
 
     @property
     def marked(self) -> list[Cell]:
-        """The unusual facts."""
+        """The cells that are marked as unusual."""
         return [one for one in self.cells if one.is_marked]
 
     def cells_in(self, row: Row) -> list[Cell]:
-        """The cells of one row that could be read."""
+        """Return the available cells in one row."""
         return [one for one in self.cells if one.row is row]
 
 
 class CellDraft:
-    """Collects the phrases of one cell. The unusual ones come first, so that a short screen cuts only the others."""
+    """A builder for the text of one cell. Unusual phrases come first so that they are not cut off on a small screen."""
 
     def __init__(self) -> None:
         self._unusual: list[str] = []
         self._usual: list[str] = []
 
     def add(self, phrase: str, *, is_unusual: bool = False) -> None:
-        """Add a phrase, unless it is empty."""
+        """Add a phrase to the cell, ignoring empty strings."""
         if phrase:
             (self._unusual if is_unusual else self._usual).append(phrase)
 
     def mark(self, phrase: str) -> None:
-        """Add an unusual phrase, unless it is empty."""
+        """Add a phrase that is marked as unusual, ignoring empty strings."""
         self.add(phrase, is_unusual=True)
 
     def cells(self, row: Row, member: str, *, is_local: bool = True) -> list[Cell]:
-        """The cell, or none if nothing was read. People paste the sheet into bug reports, so secrets are masked."""
+        """Return the cell in a list, or an empty list if it has no text. Secrets are masked because users paste the
+        sheet into bug reports.
+        """
         text = redact_quote("; ".join(dict.fromkeys((*self._unusual, *self._usual))))
         cell = Cell(row=row, member=member, text=text, is_marked=bool(self._unusual), is_local=is_local)
         return [cell] if text else []
 
 
 def quoted(words: str) -> str:
-    """The words of another program in quotation marks; empty for none."""
+    """Put a message from another process in quotation marks, or return an empty string if there is no message."""
     return f'"{" ".join(words.split())}"' if words else ""
 
 
 def seconds_text(seconds: float) -> str:
-    """A short time: `4 ms`, `2.1 s`."""
+    """Format a short duration, such as `4 ms` or `2.1 s`."""
     return f"{seconds:.1f} s" if seconds >= 1 else f"{max(1, round(1000 * seconds))} ms"

@@ -1,4 +1,6 @@
-"""Makes the fact sheet of one host. Units, static pods, containers, the Jobs of a StatefulSet and --endpoints all come here."""
+"""Build the fact sheet for one host. The same code handles systemd units, static pods, containers, StatefulSet Jobs and
+`--endpoints`.
+"""
 
 from backstay.doctor.facts import Facts
 from backstay.doctor.sheet import api_server, data, load, members, process
@@ -6,7 +8,7 @@ from backstay.doctor.sheet.cells import FactSheet
 
 
 def sheet_of(facts: Facts, host: str = "") -> FactSheet:
-    """`host` names the column of this host if it has no member."""
+    """Build the fact sheet from one host's facts. `host` is used as the column name if the host has no etcd member."""
     own = members.own_name(facts) or host or "this host"
     cells = [*members.member_cells(facts, own), *api_server.api_server_cells(facts, own)]
     if facts.has_own_etcd or members.is_own_host(facts):

@@ -1,4 +1,4 @@
-"""The rows of a member's files: where its data lies, what is in it or left of it, and its certificates and settings."""
+"""The fact sheet rows for a member's files: data location, database contents, certificates and settings."""
 
 from collections.abc import Iterator
 from datetime import datetime
@@ -17,17 +17,17 @@ from backstay.text.values import size_text
 from backstay.verdict.state import FIRST_REVISION
 
 _LOG_FILE_BYTES = 64_000_000
-"""etcd ends if it has no room for the next file of its write-ahead log."""
+"""The size of a WAL segment. etcd exits if there is not enough disk space for the next segment."""
 
 
 def data_cells(facts: Facts, own: str) -> list[Cell]:
-    """The cells of this host's files."""
+    """Return the fact sheet cells for this host's files."""
     cells = _place(facts).cells(Row.DATA, own) + _settings(facts).cells(Row.SETTINGS, own)
     return cells if facts.serves else cells + _what_is_left(facts).cells(Row.DATABASE, own)
 
 
 def quota_cells(facts: Facts, own: str) -> Iterator[Cell]:
-    """The database of each member that has answered."""
+    """Yield a cell with the database size, quota and revision of each member that responded."""
     if facts.live is None:
         return
     saved = max(facts.last_backups, key=lambda last: last.time).state.revision if facts.last_backups else 0
@@ -66,7 +66,9 @@ def _place(facts: Facts) -> CellDraft:
 
 
 def _add_disk(draft: CellDraft, disk: DiskSpace, *, serves: bool) -> None:
-    """The sandbox of a unit makes every disk look read-only, so that counts only for an etcd that does not serve."""
+    """Add a disk's free space and problems. A read-only disk is flagged only if etcd is down, because a systemd sandbox
+    makes every disk appear read-only.
+    """
     draft.add(f"{size_text(disk.available)} free on {disk.file_system}", is_unusual=disk.available < _LOG_FILE_BYTES)
     if disk.inodes_total and not disk.inodes_available:
         draft.mark("no free inodes")
@@ -75,7 +77,7 @@ def _add_disk(draft: CellDraft, disk: DiskSpace, *, serves: bool) -> None:
 
 
 def _what_is_left(facts: Facts) -> CellDraft:
-    """The files of a member that does not serve, and the other places with its data."""
+    """Describe the files of a member that is down, and the other places where its data can be found."""
     draft = CellDraft()
     stored = facts.stored
     if isinstance(stored, Unknown):
@@ -109,7 +111,9 @@ def _add_files(draft: CellDraft, stored: StoredFacts) -> None:
 
 
 def _without_keys(stored: StoredFacts) -> str:
-    """The file can lag behind the write-ahead log, so an empty file alone does not show an empty store."""
+    """Describe a database that contains no keys. The database can lag behind the WAL, so an empty file alone does not
+    mean that there is no data.
+    """
     applied = stored.inspection.contents.consistent_index if stored.inspection is not None else None
     later = stored.log.last.index - (applied or 0)
     return (

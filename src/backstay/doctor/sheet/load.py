@@ -1,4 +1,4 @@
-"""The rows of a member's load: its syncs, its requests with the processor, and its clients."""
+"""The fact sheet rows for a member's load: fsync latency, requests, CPU usage and clients."""
 
 import math
 from collections import Counter
@@ -18,11 +18,13 @@ from backstay.errors.unknown import known
 
 _SIGNS_OF_STALLS = (Sign.REQUESTS, Sign.ELECTIONS)
 _ADVISED_SYNC_SECONDS = 0.01
-"""etcd's documentation asks for syncs below this time."""
+"""The maximum fsync latency recommended by the etcd documentation."""
 
 
 def load_cells(member: Vitals, members: Sequence[Vitals]) -> list[Cell]:
-    """Return the cells of one member. Each number states its period; `now` means the seconds in which doctor has watched."""
+    """Return the load cells for one member. Each value is labelled with its time period, where `now` means the few
+    seconds that `doctor` observed.
+    """
     if member.reading is None:
         return []
     symptoms = [one for one in find_symptoms(members) if one.course is not Course.OVER]
@@ -41,7 +43,7 @@ def load_cells(member: Vitals, members: Sequence[Vitals]) -> list[Cell]:
 
 
 def probe_cells(facts: Facts, own: str) -> list[Cell]:
-    """The syncs of --probe, for a member whose own are unknown."""
+    """Return the cell with the fsync latency measured by `--probe`, for use when the member's own metrics are unavailable."""
     draft = CellDraft()
     if times := known(facts.sync_seconds):
         draft.add(f"{seconds_text(mean(times))}, up to {seconds_text(max(times))} (measured by doctor)")
@@ -64,7 +66,9 @@ def _syncs(member: Vitals, period: Period, *, is_slow: bool) -> CellDraft:
 
 
 def _add_earlier_stalls(draft: CellDraft, member: Vitals, members: Sequence[Vitals], *, is_unusual: bool) -> None:
-    """Symptoms cover the last hour, so the syncs of a few watched seconds would contradict them."""
+    """Add the slow fsyncs of the last hour. Symptoms cover that whole hour, so showing only the few observed seconds
+    would appear to contradict them.
+    """
     if not (count := stalled_syncs(member, members)):
         return
     if logged := delays_of(member, members, EventKind.SLOW_SYNC):

@@ -1,4 +1,4 @@
-"""The rows of the members: their answers, their addresses, and the connections between them."""
+"""The fact sheet rows for the members: their responses, addresses and peer connections."""
 
 from collections.abc import Iterator
 from statistics import median
@@ -23,7 +23,7 @@ _SHORT_ID = 6
 
 
 def own_name(facts: Facts) -> str:
-    """The name of this host's member; empty if it has none."""
+    """Return the name of this host's etcd member, or an empty string if there is none."""
     local = (member.name for member in facts.vitals if member.is_local)
     name = facts.installation.name if facts.installation is not None and facts.has_own_etcd else ""
     return next(local, name)
@@ -38,13 +38,13 @@ def _listed(facts: Facts) -> tuple[Member, ...]:
 
 
 def is_own_host(facts: Facts) -> bool:
-    """Whether doctor has looked for an etcd on this host, and none has answered."""
+    """Check whether `doctor` searched for an etcd on this host and received no response."""
     is_asked_here = all(is_loopback(health.endpoint.host) for health in _asked(facts))
     return facts.discovery is not None and facts.own_answer is None and is_asked_here
 
 
 def name_of(health: EndpointHealth, facts: Facts, own: str) -> str:
-    """The column of an endpoint."""
+    """Return the name of the fact sheet column for an endpoint."""
     url = [str(health.endpoint)]
     if facts.has_own_etcd and facts.installation is not None and share_an_endpoint(url, facts.installation.client_urls):
         return own
@@ -60,7 +60,7 @@ def name_of(health: EndpointHealth, facts: Facts, own: str) -> str:
 
 
 def member_cells(facts: Facts, own: str) -> Iterator[Cell]:
-    """The members that were asked, and those that only this host's files name."""
+    """Yield the cells for the members that were queried and for members known only from this host's files."""
     clusters = {answer.cluster_id for answer in facts.peer_answers}
     if facts.live is not None:
         clusters |= {status.header.cluster_id for _, status in facts.live.statuses}
@@ -74,7 +74,7 @@ def member_cells(facts: Facts, own: str) -> Iterator[Cell]:
     listed = _listed(facts) if facts.serves else ()
     for peer in facts.peers:
         if listed and not peer.listens and all(member.name != peer.name for member in listed):
-            continue  # it has left the cluster
+            continue  # The peer is no longer a member of the cluster.
         yield from _answer_of_peer(peer).cells(Row.ETCD, peer.name, is_local=False)
         ids = (peer.answer.member_id, peer.answer.cluster_id) if isinstance(peer.answer, Answer) else (0, 0)
         yield from _address(peer.host, *ids, are_apart=len(clusters) > 1).cells(Row.ADDRESS, peer.name, is_local=False)
@@ -87,14 +87,14 @@ def member_cells(facts: Facts, own: str) -> Iterator[Cell]:
 
 
 def link_cells(name: str, member: MemberState) -> list[Cell]:
-    """The connections from a member's host that fail; none if all succeed."""
+    """Return a cell that lists the failed connections from a member's host, or an empty list if all succeeded."""
     draft = CellDraft()
     _add_blocked_links(draft, member)
     return draft.cells(Row.PEERS, name)
 
 
 def silence_cells(host: str, why: str) -> list[Cell]:
-    """The cell of a host that could not be examined."""
+    """Return the cell for a host that could not be examined."""
     draft = CellDraft()
     draft.mark(why)
     return draft.cells(Row.SUPERVISOR, host, is_local=False)
@@ -147,7 +147,7 @@ def _answer_of_peer(peer: Peer) -> CellDraft:
 
 
 def _address(address: str, member_id: int, cluster_id: int, *, are_apart: bool) -> CellDraft:
-    """`are_apart`: the members have answered with different ids of their cluster."""
+    """Describe a member's address and ID. The cluster ID is added if the members reported different cluster IDs (`are_apart`)."""
     draft = CellDraft()
     draft.add(address)
     if member_id:
@@ -158,7 +158,7 @@ def _address(address: str, member_id: int, cluster_id: int, *, are_apart: bool) 
 
 
 def _failed_links(facts: Facts) -> CellDraft:
-    """The connections that doctor has tried from this host."""
+    """Describe the peer connection problems that `doctor` found from this host."""
     draft = CellDraft()
     if isinstance(facts.compared, ClusterState):
         for own in facts.compared.members[:1]:
@@ -179,7 +179,7 @@ def _failed_links(facts: Facts) -> CellDraft:
 
 
 def _add_connections(draft: CellDraft, member: Vitals, facts: Facts) -> None:
-    """Add what the member itself reports."""
+    """Add the peer connection metrics that the member itself reports."""
     if member.reading is None:
         return
     listed = _listed(facts)
@@ -199,7 +199,9 @@ def _add_connections(draft: CellDraft, member: Vitals, facts: Facts) -> None:
 
 
 def _add_lost_connections(draft: CellDraft, member: Vitals, facts: Facts) -> None:
-    """Every restart breaks connections, so only later failures count, and they are unusual only beside a symptom."""
+    """Add the lost peer connections. Failures caused by restarts are ignored, and the rest are flagged as unusual only
+    if there is also a symptom.
+    """
     is_unusual = any(one.course is not Course.OVER for one in find_symptoms(facts.vitals))
     is_unusual = is_unusual or any(health.problem is not None for health in _asked(facts))
     lost = [event for event in member.events(EventKind.PEER_LOST) if event.time > settled_at(facts.vitals)]

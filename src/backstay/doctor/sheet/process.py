@@ -1,4 +1,4 @@
-"""The rows of etcd's process: how it runs, what supervises it, how it has last ended, and what it logs."""
+"""The fact sheet rows for the etcd process: its state, supervisor, last exit and log."""
 
 import re
 from datetime import timedelta
@@ -22,19 +22,19 @@ from backstay.text.times import age_text
 _PROBE_FAILED = "Probe failed"
 _ABOUT_ETCD = re.compile(r"\betcd\b")
 _ABOUT_API_SERVER = re.compile(r"status|mirror pod|\bevent\b", re.IGNORECASE)
-"""The kubelet names etcd's pod also if it only cannot report on it."""
+"""Matches kubelet messages that mention etcd's pod only because the kubelet cannot report on it to the API server."""
 _KLOG_ORIGIN = re.compile(r"^.*?\S+\.go:\d+\] ")
 _ERROR_FIELD = re.compile(r'\b(?:err|output)="((?:[^"\\]|\\.)*)"')
 _POD_FIELDS = re.compile(r" (?:container|pod)=\S+")
 
 
 def start_text(seconds_ago: float | None) -> str:
-    """When a process has started; empty if that is unknown."""
+    """Describe how long ago a process started, or return an empty string if that is unknown."""
     return f"started {age_text(timedelta(seconds=max(0, seconds_ago)))} ago" if seconds_ago is not None else ""
 
 
 def process_cells(facts: Facts, own: str) -> list[Cell]:
-    """The cells of this host's etcd."""
+    """Return the fact sheet cells for this host's etcd process."""
     member = next((member for member in facts.vitals if member.is_local), None)
     is_restarting = member is not None and quick_restarts(member) > 0 and _is_unplanned(member, facts)
     return [
@@ -46,7 +46,7 @@ def process_cells(facts: Facts, own: str) -> list[Cell]:
 
 
 def start_cells(member: Vitals) -> list[Cell]:
-    """The start of a member's process, from its metrics."""
+    """Return a cell with the start time of a member's process, taken from its metrics."""
     draft = CellDraft()
     if member.reading is not None and member.reading.started:
         draft.add(start_text(member.now - member.reading.started))
@@ -54,7 +54,7 @@ def start_cells(member: Vitals) -> list[Cell]:
 
 
 def _is_unplanned(member: Vitals, facts: Facts) -> bool:
-    """Whether anything shows that the restarts were not those of a person's upkeep."""
+    """Check whether there is evidence that the restarts were not part of planned maintenance."""
     is_probe_wrong = facts.installation is not None and _misses_etcd(facts.installation)
     has_probe_failed = bool(facts.probe_failure) or _PROBE_FAILED in _kubelet_words(facts)
     return bool(member.events(EventKind.CRASH)) or is_probe_wrong or has_probe_failed
@@ -62,7 +62,7 @@ def _is_unplanned(member: Vitals, facts: Facts) -> bool:
 
 def _process(facts: Facts, member: Vitals | None, *, is_restarting: bool) -> CellDraft:
     draft = CellDraft()
-    if facts.kind is InstallationKind.STATEFULSET:  # a Job cannot see the processes of another pod
+    if facts.kind is InstallationKind.STATEFULSET:  # A Job cannot see the processes of another pod.
         return draft
     if not facts.etcd_processes and facts.own_answer is None:
         draft.mark("not running")
@@ -78,7 +78,7 @@ def _process(facts: Facts, member: Vitals | None, *, is_restarting: bool) -> Cel
 
 
 def _holder_of_port(facts: Facts) -> str:
-    """The other process that listens where etcd would."""
+    """Describe the process that is listening on one of etcd's ports, or return an empty string."""
     if facts.installation is None or facts.installation.has_own_network:
         return ""
     names = {process.pid: process.name for process in facts.processes}
@@ -113,7 +113,8 @@ def _supervisor(facts: Facts, *, is_failing: bool) -> CellDraft:
     units = {} if isinstance(facts.units, Unknown) else facts.units
     for unit, state in units.items():
         draft.add(f"{unit} is {state.value}", is_unusual=is_failing and state is not UnitState.ACTIVE)
-    if is_failing and facts.probe_failure:  # a short screen cuts the end of the cell
+    # Add the probe failure first, because the end of the cell is cut off on a small screen.
+    if is_failing and facts.probe_failure:
         draft.mark(_kubelet_words(facts))
     _add_probe(draft, etcd, is_failing=is_failing)
     if is_failing:
@@ -124,7 +125,7 @@ def _supervisor(facts: Facts, *, is_failing: bool) -> CellDraft:
 
 
 def _add_probe(draft: CellDraft, etcd: Installation, *, is_failing: bool) -> None:
-    """Add the address of the liveness probe, and those of etcd if it is none of them."""
+    """Add the address of the liveness probe, and also etcd's listen addresses if the probe does not match any of them."""
     host, port = _probe_address(etcd)
     if not _misses_etcd(etcd):
         draft.add(f"liveness probe at {host}:{port}" if etcd.liveness_url else "")
@@ -139,14 +140,16 @@ def _probe_address(etcd: Installation) -> tuple[str, int]:
 
 
 def _misses_etcd(etcd: Installation) -> bool:
-    """Whether the liveness probe asks an address at which etcd does not listen. Without a host, only the port is known."""
+    """Check whether the liveness probe targets an address on which etcd does not listen. If the probe has no host, only
+    the port is compared.
+    """
     host, port = _probe_address(etcd)
     addresses = [address for _, address, own_port in listening(etcd.flags) if own_port == port]
     return bool(etcd.liveness_url) and not any(not host or address in (host, *EVERYWHERE) for address in addresses)
 
 
 def _kubelet_words(facts: Facts) -> str:
-    """The kubelet's last recent complaint about etcd; its last error of any kind if it does not run."""
+    """Return the kubelet's most recent error about etcd, or its last error of any kind if the kubelet is not running."""
     if facts.probe_failure:
         return f"kubelet: {quoted(facts.probe_failure)}"
     log = facts.kubelet_log
@@ -168,7 +171,7 @@ def _complaint_about_etcd(recent: Log) -> str:
 
 
 def _klog_message(line: str) -> str:
-    """The error of a structured line of Kubernetes, without its other fields."""
+    """Extract the error message from a structured klog line, dropping the other fields."""
     found = _ERROR_FIELD.search(line)
     words = found[1].replace('\\"', "") if found is not None else _KLOG_ORIGIN.sub("", line)
     return message_of((f"{_PROBE_FAILED}: " if _PROBE_FAILED in line else "") + _POD_FIELDS.sub("", words))
@@ -193,7 +196,9 @@ def _last_end(facts: Facts, member: Vitals | None, *, is_restarting: bool) -> Ce
 
 
 def log_draft(log: Log | None, member: Vitals | None) -> CellDraft:
-    """The cell of etcd's log. `log` has the lines since it last served, and `member` the last hour of one that serves."""
+    """Build the cell for etcd's log. `log` contains the lines since etcd last served requests, and `member` provides
+    the last hour of a running member's log.
+    """
     draft = CellDraft()
     if member is not None and member.log is not None:
         recent = [one for one in (member.log.fatal, member.log.complaint) if one and member.now - one.last < HOUR]

@@ -1,4 +1,4 @@
-"""Decides when a screen shows the fact sheet, and what the sheet makes needless."""
+"""Decide when to display the fact sheet, and which suggested commands it makes redundant."""
 
 import re
 
@@ -7,11 +7,13 @@ from backstay.doctor.sheet.cells import FactSheet, Row
 
 _READS_A_LOG = re.compile(r"[^#]*\b(?:journalctl|tail -n|(?:crictl|docker|kubectl -n \S+) logs) ")
 _ONLY_EFFECTS = ("quorum-lost", "member-unreachable", "etcd-not-running", "host-unreachable", "not-healthy")
-"""These causes say what is broken, but not why."""
+"""Causes that identify what is broken but not why."""
 
 
 def is_needed(sheet: FactSheet, fault: Fault | None, *, cause: str, decision: str, next_command: str) -> bool:
-    """Whether a person needs the facts: always, unless all is sound, or doctor has a proven cause and its remedy."""
+    """Check whether the fact sheet should be displayed. It is omitted if everything is healthy, or if `doctor` has a
+    confirmed cause and a remedy.
+    """
     if not sheet.cells:
         return False
     if cause == "none":
@@ -24,16 +26,16 @@ def is_needed(sheet: FactSheet, fault: Fault | None, *, cause: str, decision: st
 
 
 def step_beside(sheet: FactSheet, command: str) -> str:
-    """`command`, or nothing if it would only print the log that the sheet quotes."""
+    """Return `command`, or an empty string if it would only print a log that the fact sheet already quotes."""
     return "" if reads_log(command) and quotes_logs(sheet) else command
 
 
 def reads_log(command: str) -> bool:
-    """Whether `command` only prints the end of a log. A log that its comment names does not count."""
+    """Check whether `command` only prints the tail of a log. Text in a trailing shell comment is ignored."""
     return _READS_A_LOG.match(command) is not None
 
 
 def quotes_logs(sheet: FactSheet) -> bool:
-    """Whether doctor could read the logs. Then it prints their lines, and sends nobody to read them."""
+    """Check whether the fact sheet quotes the logs, in which case `doctor` does not need to suggest reading them."""
     has_quote = any('"' in cell.text for cell in sheet.cells_in(Row.API_SERVER))
     return has_quote or bool(sheet.cells_in(Row.LOG))

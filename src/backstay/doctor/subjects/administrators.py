@@ -1,4 +1,6 @@
-"""Whether the API server lets its administrators in. It reports itself as ready also while it refuses every kubectl."""
+"""Check whether the API server grants access to its administrators. It reports itself as ready even when it rejects
+every kubectl request.
+"""
 
 from collections.abc import Iterator
 
@@ -14,7 +16,7 @@ _BINDING = (ADMIN_BINDING, SUPER_ADMIN_CONF)
 
 
 def refusals(facts: Facts) -> Iterator[Finding]:
-    """The finding about a kubectl that gets an answer, but no access."""
+    """Yield a finding if kubectl reaches the API server but is denied access."""
     if (result := _kubectl(facts)) is not None and result.denial:
         yield LOCKED_OUT.at(ADMIN_CONF, result.denial)
 
@@ -25,7 +27,9 @@ def _kubectl(facts: Facts) -> KubectlResult | None:
 
 @rule(Link.KUBECTL, "locked-out", LOCKED_OUT)
 def locked_out(facts: Facts, proof: Finding) -> Advice:
-    """kubeadm's super-admin.conf needs no binding. A restore of one object creates only what is missing."""
+    """Return the advice for administrators who are locked out. kubeadm's super-admin.conf works without a role binding,
+    and restoring a single object creates only what is missing.
+    """
     result = _kubectl(facts)
     assert result is not None
     if not result.is_authenticated:

@@ -1,4 +1,4 @@
-"""The API server of this host: whether it is ready, looks for etcd at the right address, and trusts etcd's certificate."""
+"""Checks of this host's API server: whether it is ready, connects to the correct etcd address and trusts etcd's certificate."""
 
 import re
 from collections.abc import Iterator
@@ -51,7 +51,7 @@ _FIND_THE_SERVER = (
 
 @check("api-server", "whether the API server is ready")
 def readiness(facts: Facts) -> Iterator[Finding]:
-    """Check whether the API server runs and answers."""
+    """Check whether the API server is running and responding."""
     if (server := facts.api_server) is None:
         yield from _missing_manifest(facts)
     elif isinstance(server.settings, Unknown):
@@ -75,7 +75,11 @@ def readiness(facts: Facts) -> Iterator[Finding]:
 
 
 def _missing_manifest(facts: Facts) -> Iterator[Finding]:
-    """A host may run only etcd. So there must be a sign of a control plane: the moved manifest, or those of the controllers."""
+    """Report a missing API server manifest if this host appears to be a control-plane node.
+
+    A host may run only etcd, so evidence is required: an API server manifest that was moved elsewhere, or the
+    controller manifests.
+    """
     if facts.discovery is None or not facts.lacks_api_server:
         return
     if facts.moved_api_manifest is not None:
@@ -88,7 +92,7 @@ def _missing_manifest(facts: Facts) -> Iterator[Finding]:
 
 
 def describe(server: ApiServerFacts) -> str:
-    """What is wrong with an API server that does not work."""
+    """Describe why the API server is not working."""
     if not server.is_running:
         absent = f"the {'unit' if server.unit else 'manifest'} exists, but the API server is not running"
         last_words = server.log.last_words if server.log is not None else ""
@@ -101,14 +105,20 @@ def describe(server: ApiServerFacts) -> str:
 
 
 def is_started_in_vain(facts: Facts) -> bool:
-    """Whether etcd serves, and its unit or the kubelet starts the API server, which does not work."""
+    """Check whether the API server is failing even though etcd is healthy and the API server's unit or the kubelet has
+    not been stopped.
+    """
     server = facts.api_server
     return facts.serves and server is not None and not is_working(server.ready) and not _is_stopped(facts)
 
 
 @check("api-server-address", "the etcd endpoints that the API server uses")
 def address(facts: Facts) -> Iterator[Finding]:
-    """Check only addresses of this host, because the ports of other hosts are unknown. A server that is ready has found etcd."""
+    """Check that the API server uses the correct etcd address and trusts etcd's certificate.
+
+    Only addresses on this host are checked, because the ports of other hosts are unknown. An API server that is ready
+    is skipped because it has already reached etcd.
+    """
     etcd, server = facts.installation, facts.api_server
     if etcd is None or etcd.data_dir is None or not etcd.flags or server is None or server.ready == HTTPStatus.OK:
         return
@@ -126,7 +136,10 @@ def address(facts: Facts) -> Iterator[Finding]:
 
 
 def _corrected(url: str, etcd: Installation) -> str:
-    """`url` if etcd serves clients with its scheme and port, or if it is on another host; else etcd's address."""
+    """Return the address that the API server should use in place of `url`.
+
+    `url` is returned unchanged if it points to another host, or if etcd serves clients on its scheme and port.
+    """
     serves = {(own.partition(":")[0], port_of(own)) for own in etcd.client_urls}
     if not is_at_host_of(url, etcd) or not port_of(url) or (url.partition(":")[0], port_of(url)) in serves:
         return url
@@ -135,7 +148,9 @@ def _corrected(url: str, etcd: Installation) -> str:
 
 @rule(Link.API_SERVER, "api-server-not-ready", API_SERVER_MANIFEST_MISSING)
 def manifest_missing(facts: Facts, proof: Finding) -> Advice:
-    """Put a copy of the moved manifest back. It never replaces a file, which somebody may have edited since."""
+    """Restore the API server manifest by copying it from where it was moved. An existing file is not overwritten,
+    because the operator may have edited it.
+    """
     target = Path(proof.subject)
     if facts.moved_api_manifest is None or file_status.exists(target):
         return Decision(proof.remedy, suggest(READ_ONLY, "sudo ls -l {}", target.parent))
@@ -165,7 +180,7 @@ def _is_stopped(facts: Facts) -> bool:
     summary=lambda facts: f"The API server is not running because {_starter(facts)} is stopped",
 )
 def stopped(facts: Facts, proof: Finding) -> Advice:
-    """Start its unit, or the kubelet."""
+    """Suggest starting the API server's systemd unit or the kubelet."""
     return control(facts.services, "start", _starter(facts))
 
 
@@ -175,7 +190,9 @@ def _starter(facts: Facts) -> str:
 
 
 def _correct_flags(facts: Facts, proof: Finding) -> Advice:
-    """Write the address of this host's etcd, and the CA that has signed its certificate. The server needs both to get ready."""
+    """Fix `--etcd-servers` and `--etcd-cafile` in a single repair, because the API server needs both the correct
+    address and the correct CA to become ready.
+    """
     server = facts.api_server
     etcd = facts.installation
     assert etcd is not None and server is not None and isinstance(server.settings, Installation)
@@ -211,9 +228,11 @@ def _draft(server: ApiServerFacts, root: Path) -> Draft:
 
 
 def _visible_authority(facts: Facts, etcd: Installation, server: ApiServerFacts) -> tuple[str, tuple[WriteFile, ...]]:
-    """The path of etcd's CA as the API server sees it, and the step that puts a copy there; "" if there is no such path.
+    """Return the path at which the API server can read etcd's CA certificate, and any step needed to copy it there. The
+    path is empty if there is no usable location.
 
-    A pod sees only its mounts. If the CA is outside them, the copy goes beside the file that the server reads now.
+    A pod can only read its mounted volumes. If the CA certificate is outside them, it is copied next to the CA file
+    that the API server currently uses.
     """
     shown = (found for found in facts.certificates if found.path == etcd.paths["cert-file"])
     authority = next((found.authority for found in shown if found.is_issued_by_authority), None)
@@ -227,7 +246,7 @@ def _visible_authority(facts: Facts, etcd: Installation, server: ApiServerFacts)
         return inside, ()
     assert isinstance(server.settings, Installation)
     copy = free_name(server.settings.paths["etcd-cafile"].with_name("etcd-ca.crt"))
-    certificates = "".join(_CERTIFICATE.findall(authority.read_text()))  # the file may have a key too
+    certificates = "".join(_CERTIFICATE.findall(authority.read_text()))  # The file may also contain a private key.
     step = WriteFile.of(f"write a copy of {authority}", copy, certificates)
     return container.inside(files.host_path(copy)) or "", (step,)
 
@@ -249,7 +268,10 @@ def _summary_of_unreached(facts: Facts) -> str:
 
 
 def _role_of_unreached(facts: Facts, proof: Finding) -> Role:
-    """While etcd stalls, /readyz comes and goes, so doctor's two requests may get different answers."""
+    """Treat the finding as a timeout unless kubectl was refused.
+
+    While etcd is stalling, `/readyz` fails intermittently, so doctor's two requests may get different responses.
+    """
     result = facts.api_server.kubectl if facts.api_server is not None else None
     return Role.SYMPTOM if result is not None and result.is_refused else Role.TIMEOUT
 
@@ -263,12 +285,14 @@ def _role_of_unreached(facts: Facts, proof: Finding) -> Role:
     summary=_summary_of_unreached,
 )
 def not_reached(facts: Facts, proof: Finding) -> Advice:
-    """Repeat the request with kubectl."""
+    """Suggest repeating the readiness request with kubectl."""
     return Decision(proof.remedy, suggest(READ_ONLY, "sudo kubectl get --raw /readyz --kubeconfig {}", ADMIN_CONF))
 
 
 def _role_of_unready(facts: Facts, proof: Finding) -> Role:
-    """A timeout, unless the server shows that it does not wait for etcd."""
+    """Treat the finding as a timeout, unless the API server's readiness checks or log do not suggest that it is waiting
+    for etcd.
+    """
     server = facts.api_server
     assert server is not None
     if server.is_running:
@@ -291,7 +315,7 @@ def _summary(facts: Facts) -> str:
     summary=_summary,
 )
 def not_ready(facts: Facts, proof: Finding) -> Advice:
-    """Show the API server's log."""
+    """Suggest reading the API server's log."""
     server = facts.api_server
     assert server is not None
     if server.unit:

@@ -1,4 +1,4 @@
-"""The backups on this host: the age and the state of the newest one, and where they are kept."""
+"""Checks of the backups on this host: the age and integrity of the latest backup, and where backups are stored."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -31,7 +31,7 @@ from backstay.text.plural import enumerated
 
 _MOST_NAMED = 5
 OLD = timedelta(hours=26)
-"""The newest backup is old after this time: a daily backup is then two hours late."""
+"""The age at which the latest backup is reported as old. A daily backup is two hours overdue at this point."""
 
 
 def _named_files(facts: Facts) -> Iterator[Finding]:
@@ -56,7 +56,11 @@ def _named_files(facts: Facts) -> Iterator[Finding]:
 
 @check("backups", "age and integrity of the latest backup")
 def backups(facts: Facts) -> Iterator[Finding]:
-    """Repositories are judged by the verdict of `backstay status`. Its errors are warnings here, because etcd is not broken."""
+    """Check the age, integrity and location of the backups.
+
+    Repositories are assessed in the same way as by `backstay status`, but errors are downgraded to warnings because
+    etcd itself is not affected.
+    """
     problems = [
         replace(problem, code=KEYS_GONE.code) if isinstance(problem, Suspicion) else problem
         for problem in (*known(facts.backup_problems), *_unheld_suspicion(facts))
@@ -102,7 +106,10 @@ def backups(facts: Facts) -> Iterator[Finding]:
 
 
 def _without_backup(facts: Facts) -> Finding:
-    """Backups belong to the cluster. So a host that has none says what it knows about the other hosts."""
+    """Return the finding for a host that has no backups.
+
+    Any host can back up the cluster, so the finding includes what is known about the other hosts.
+    """
     if facts.hosts_with_setup:
         deploy = suggest(OWN, "backstay deploy systemd --hosts {} --start", ",".join(facts.host_names))
         evidence = (
@@ -131,7 +138,7 @@ def _without_backup(facts: Facts) -> Finding:
 
 
 def _unheld_suspicion(facts: Facts) -> Iterator[Finding]:
-    """Many keys are gone since the last backup, and no backup has held it yet."""
+    """Yield a finding if many keys have disappeared since the last backup and that backup has not been placed on hold yet."""
     if isinstance(earlier := facts.earlier, EarlierHistory) and earlier.suspected:
         if_intended = (
             "wait for the next backup, which will place the earlier backup on hold so that it cannot expire. Then "
@@ -141,12 +148,17 @@ def _unheld_suspicion(facts: Facts) -> Iterator[Finding]:
 
 
 def _age(facts: Facts) -> Iterator[Finding]:
-    """The age of the backups that no promise covers. A copy of a file has a new time, so the time in its .json comes first."""
+    """Check the age of backups that are not covered by an RPO.
+
+    The timestamp in a backup's `.json` file takes precedence over the modification time, which changes when the file is
+    copied.
+    """
     times = {last.address: last.time for last in facts.last_backups}
     times |= {str(file.path): file.saved or file.modified for file in facts.own_backups if not file.problem}
     dated = {name: time for name, time in times.items() if not is_in_future(time, facts.now)}
     newest = max(dated, key=dated.__getitem__, default=None)
-    found = (str(file.path) for file in facts.own_backups if not file.saved)  # the troubles have the files with a .json
+    # Files that have a `.json` file are already covered by `facts.backup_problems`.
+    found = (str(file.path) for file in facts.own_backups if not file.saved)
     yield from (
         future_finding(name, "the file", times[name], facts.now)
         for name in found

@@ -1,4 +1,6 @@
-"""The member's own data: whether its database and log are intact, and whether etcd's settings name their directories."""
+"""Checks of the local member's data: whether its database and WAL are intact, and whether etcd is configured with the
+correct directories.
+"""
 
 import json
 import re
@@ -75,7 +77,7 @@ _STOP_FIRST = "to check the files, stop etcd and run `sudo backstay doctor` agai
 
 @check("database", "the integrity of the database and WAL (only if the member is not accepting requests)")
 def database(facts: Facts) -> Iterator[Finding]:
-    """One finding for all damage of the database, and the findings about the log."""
+    """Report database corruption as a single finding, followed by any findings about the WAL."""
     stored = facts.stored
     if not isinstance(stored, StoredFacts):
         return
@@ -87,13 +89,15 @@ def database(facts: Facts) -> Iterator[Finding]:
     elif problem is not None and not isinstance(problem, errors.SourceNotFound):
         evidence = (
             problem.what if problem.where == str(stored.path) else str(problem)
-        )  # `snapshot verify` has the details
+        )  # `snapshot verify` reports the details.
         yield DATABASE_DAMAGED.at(where, evidence, remedy=remedy)
     if damage := [finding for finding in stored.findings if finding.severity is Severity.ERROR]:
         more = f"; {len(damage)} problems in total" if len(damage) > 1 else ""
         evidence = f"{damage[0].code}: {damage[0].sentence}{more}"
         yield DATABASE_DAMAGED.at(where, evidence, offset=damage[0].offset, remedy=remedy)
-    else:  # warnings about a damaged database only follow from the damage; `snapshot verify` lists them
+    else:
+        # Warnings are omitted for a corrupt database because they result from the corruption. `snapshot verify` lists
+        # them.
         relevant = (
             found for found in stored.findings if found.severity is Severity.WARNING or found.code == VALUES_SEALED.code
         )
@@ -106,7 +110,10 @@ def database(facts: Facts) -> Iterator[Finding]:
 
 
 def _usual_codes(stored: StoredFacts, facts: Facts) -> set[str]:
-    """The findings about files that are no fault here. etcd 3.7 reads no .snap file, and 3.8 writes none."""
+    """Return the codes of file-related findings that are expected on this host and should not be reported.
+
+    For example, etcd 3.7 does not read `.snap` files and etcd 3.8 does not write them.
+    """
     codes = {DIRECTORY_NO_MEMBER.code} if facts.is_new else set()
     written_by = minor_of(stored.inspection.contents.storage_version) if stored.inspection is not None else None
     if written_by is not None and written_by >= (3, 7):
@@ -116,9 +123,9 @@ def _usual_codes(stored: StoredFacts, facts: Facts) -> set[str]:
 
 @check("directories", "the directories that etcd uses")
 def directories(facts: Facts) -> Iterator[Finding]:
-    """Compare the directories in etcd's flags with those on the disk."""
+    """Compare the directories in etcd's flags with the directories on disk."""
     etcd = facts.installation
-    # A container that does not run has a reason of its own, which comes first.
+    # Stopped containers are skipped because the reason that they stopped takes precedence.
     if etcd is not None and (facts.etcd_processes or etcd.kind is not InstallationKind.CONTAINER):
         for name in {"data-dir", "wal-dir"}.intersection(etcd.unmounted):
             origin = f"--{name}={etcd.flags[name]}" if name in etcd.flags else f"the default --{name}"
@@ -136,7 +143,7 @@ def directories(facts: Facts) -> Iterator[Finding]:
         found = DATA_ELSEWHERE.at(str(facts.data_dir or (facts.server and facts.server.directory)), evidence)
         yield (
             replace(found, severity=Severity.WARNING) if facts.serves else found
-        )  # a cluster that serves is not broken
+        )  # This is only a warning while the cluster is accepting requests.
     if isinstance(facts.stored, StoredFacts) and facts.stored.other_log is not None:
         yield LOG_ELSEWHERE.at(
             str(facts.stored.other_log), "this WAL contains newer entries than the WAL that etcd is currently using"
@@ -144,16 +151,17 @@ def directories(facts: Facts) -> Iterator[Finding]:
 
 
 def _needs_raft_snapshot(facts: Facts) -> bool:
-    """Whether this etcd reads a .snap file at its start. etcd 3.7 does not."""
+    """Check whether this etcd version reads a `.snap` file at startup. etcd 3.7 does not."""
     running = (status.version for _, status in facts.live.statuses) if facts.live is not None else ()
     minor = minor_of(facts.release) or max(filter(None, map(minor_of, running)), default=None)
     return minor is not None and minor < (3, 7)
 
 
 def _advice_to_keep_container(facts: Facts) -> str:
-    """A new container is empty, and can only join a majority. So this is the remedy until the others are seen to be one.
+    """Return advice not to replace the container until the other members are known to have quorum without it.
 
-    Empty if this member has nothing to lose, or is the only one.
+    A replacement container starts without data and can only join a cluster that has quorum. The advice is empty if this
+    member has no data to lose or is the only voting member.
     """
     own, *others = state_of(facts).members
     voters = [other for other in others if not other.is_learner]
@@ -172,9 +180,10 @@ def _advice_to_keep_container(facts: Facts) -> str:
 
 
 def _store_with_the_data(facts: Facts) -> OtherStore | None:
-    """Another directory that etcd's own data cannot have continued. A restore's raised revision does not count as history.
+    """Return another data directory that is ahead of the one that etcd uses, if any.
 
-    A restored directory counts only if etcd has no data at all, and nothing else has any. Members that serve have the newest data.
+    A revision that was bumped by a restore does not make a directory newer. A restored directory is considered only if
+    etcd is empty and there are no backups. Members that are accepting requests are assumed to have the latest data.
     """
     if _unmounted_store(facts) is not None:
         return None
@@ -202,12 +211,18 @@ def _store_with_the_data(facts: Facts) -> OtherStore | None:
 
 
 def _unmounted_store(facts: Facts) -> OtherStore | None:
-    """The data at the path of --data-dir on the host, if the container does not see it. Somebody has restored or moved it there."""
+    """Return the data directory found at the `--data-dir` path on the host if it is not mounted in the container. This
+    happens when the operator has restored or moved the data there.
+    """
     return next((other for other in known(facts.other_stores) if other.directory == facts.data_dir), None)
 
 
 def _role_of_other_directory(facts: Facts, proof: Finding) -> Role:
-    """A cluster that serves is not broken because of a directory beside it. But no API server may start on an empty etcd."""
+    """Treat another data directory as only a risk while the cluster is accepting requests.
+
+    The exception is an empty etcd whose API server is down, because the API server must not start against an empty
+    etcd.
+    """
     is_empty = facts.revision == FIRST_REVISION
     return Role.RISK if facts.serves and not (is_empty and facts.is_api_server_down) else Role.CAUSE
 
@@ -219,7 +234,7 @@ def _is_own(other: OtherStore, facts: Facts) -> bool:
 
 
 def _is_restored(facts: Facts) -> bool:
-    """Whether a person has restored etcd's data. Only then has it more revisions than raft entries."""
+    """Check whether etcd's data was restored from a backup. Only restored data can have more revisions than Raft entries."""
     if facts.own_answer is not None:
         return facts.own_answer.is_restored
     return isinstance(facts.stored, StoredFacts) and facts.stored.log.last.index < (facts.revision or 0)
@@ -234,7 +249,7 @@ def _is_restored(facts: Facts) -> bool:
     summary=lambda facts: "The etcd data disk is full and the database is corrupt",
 )
 def full_and_damaged(facts: Facts, proof: Finding) -> Advice:
-    """Free space comes first, because a recovery needs it."""
+    """Advise freeing disk space first, because the recovery needs it."""
     task = (
         "free up space on this disk without touching the etcd data directory, then run doctor again for the next step"
     )
@@ -250,7 +265,7 @@ def full_and_damaged(facts: Facts, proof: Finding) -> Advice:
     ),
 )
 def damaged(facts: Facts, proof: Finding) -> Advice:
-    """Get the data back."""
+    """Recommend restoring the member's data."""
     return recovery.restore(facts)
 
 
@@ -264,13 +279,15 @@ def damaged(facts: Facts, proof: Finding) -> Advice:
     ),
 )
 def behind(facts: Facts, proof: Finding) -> Advice:
-    """The log may still have all that the database lacks."""
+    """Recommend a recovery. The WAL may still contain all the changes that are missing from the database."""
     return recovery.restore(facts)
 
 
 @rule(Link.MEMBER, "database-damaged", DIRECTORY_PROXY)
 def proxy_beside_member(facts: Facts, proof: Finding) -> Advice:
-    """Move the leftovers of etcd 2 to a name that etcd ignores. The data directory may be a file system of its own."""
+    """Rename the leftover etcd v2 `proxy` directory so that etcd ignores it. It stays inside the data directory, which
+    may be a separate file system.
+    """
     assert facts.data_dir is not None
     move = Move.aside(facts.data_dir / "proxy", facts.data_dir / "proxy.before-repair")
     return service.repair(facts, proof, "move the leftover etcd v2 files aside", move)
@@ -278,7 +295,9 @@ def proxy_beside_member(facts: Facts, proof: Finding) -> Advice:
 
 @rule(Link.MEMBER, "database-damaged", LOG_EMPTY)
 def log_empty(facts: Facts, proof: Finding) -> Advice:
-    """Let etcd begin again. If any data is known, that comes back instead."""
+    """Move the files of an interrupted first start aside so that etcd can initialise again. If backups exist, recommend
+    a restore instead.
+    """
     if facts.own_backups or facts.repositories or facts.installation is None or facts.data_dir is None:
         return recovery.restore(facts)
     left = filter(None, (facts.data_dir / "member", facts.installation.wal_dir))
@@ -290,7 +309,7 @@ def log_empty(facts: Facts, proof: Finding) -> Advice:
 
 @rule(Link.PROCESS, "wrong-directory", LOG_ELSEWHERE, explains=DAMAGE)
 def log_elsewhere(facts: Facts, proof: Finding) -> Advice:
-    """Let etcd use the newest log of this member, if its container can see that directory."""
+    """Point `--wal-dir` at this member's newest WAL, provided that the directory is accessible from etcd's container."""
     assert isinstance(facts.stored, StoredFacts) and facts.stored.other_log is not None
     log = facts.stored.other_log
 
@@ -312,11 +331,13 @@ def log_elsewhere(facts: Facts, proof: Finding) -> Advice:
     explains=(*DAMAGE, DATA_UNMOUNTED, DIRECTORY_NO_MEMBER),
 )
 def elsewhere(facts: Facts, proof: Finding) -> Advice:
-    """Let etcd use the other directory, but only if that hides no key, and if no newer copy is known."""
+    """Switch etcd to the other data directory, provided that the current directory has no keys and no newer data is
+    known to exist.
+    """
     other = _store_with_the_data(facts)
     assert other is not None
     is_own = _is_own(other, facts)
-    # `recover` compares this directory with the backups.
+    # If the directory may be out of date, defer to `recover`, which compares it with the backups.
     saved = [last.state.revision for last in facts.last_backups]
     is_unproven = (
         bool(known(facts.breaks)) or max(saved, default=0) > other.revision or (facts.repositories and not saved)
@@ -337,7 +358,11 @@ def elsewhere(facts: Facts, proof: Finding) -> Advice:
 
 @rule(Link.PROCESS, "wrong-directory", DATA_UNMOUNTED)
 def data_unmounted(facts: Facts, proof: Finding) -> Advice:
-    """Save the data while it exists. Any change of the settings would replace the container."""
+    """Handle a data directory that is not mounted from the host.
+
+    Changing any setting replaces the container and discards its data, so a member that has no backup is advised to save
+    a snapshot first.
+    """
     meant = _unmounted_store(facts)
     if meant is not None and not facts.peers and (facts.is_empty is True or not facts.etcd_processes):
         title = f"mount {meant.directory}, the directory specified by --data-dir"
@@ -361,7 +386,9 @@ def data_unmounted(facts: Facts, proof: Finding) -> Advice:
     explains=(*DAMAGE, DATA_ELSEWHERE, DIRECTORY_NO_MEMBER),
 )
 def data_removed(facts: Facts, proof: Finding) -> Advice:
-    """The process may have the only copy, so nothing may restart it before a person has saved that."""
+    """Refer the problem to the operator. The running process may hold the only copy of the data, so it must not be
+    restarted until that data has been saved.
+    """
     assert facts.data_dir is not None
     if facts.kind is InstallationKind.MANUAL and facts.is_recoverable:
         stop = stop_advice([process.pid for process in facts.etcd_processes], has_lost_files=True)
@@ -371,7 +398,9 @@ def data_removed(facts: Facts, proof: Finding) -> Advice:
 
 
 def rescue(facts: Facts) -> Repair | None:
-    """Copy the data out of a container that has run and no longer starts; None if the data is on the host, or was copied."""
+    """Return a repair that copies the data out of a container that no longer starts, or `None` if the data is on the
+    host or has already been copied.
+    """
     etcd = facts.installation
     if etcd is None or not etcd.container or "data-dir" not in etcd.unmounted or facts.etcd_processes:
         return None
@@ -386,7 +415,7 @@ def rescue(facts: Facts) -> Repair | None:
 
 
 def _mount(directory: Path, draft: Draft) -> bool:
-    """Let the volume that had etcd's data have `directory` instead. No other setting may change."""
+    """Change the volume that held etcd's data so that it mounts `directory`, without changing any other setting."""
     before, right = draft.etcd, draft.host_path(directory)
 
     def is_right(etcd: Installation) -> bool:
@@ -402,7 +431,7 @@ def _mount(directory: Path, draft: Draft) -> bool:
 
 
 def _point_to(directory: Path, draft: Draft) -> bool:
-    """Change the flag or the volume of the host, whichever has the wrong path."""
+    """Point etcd at `directory` by correcting either the `--data-dir` flag or the host path of the volume."""
 
     def is_right(etcd: Installation) -> bool:
         return etcd.data_dir == directory and "data-dir" not in etcd.unmounted
@@ -419,7 +448,10 @@ def _point_to(directory: Path, draft: Draft) -> bool:
 
 
 def _point_server_to(directory: Path, facts: Facts, title: str) -> Repair | None:
-    """The --data-dir of k3s and RKE2 is three directories above etcd's."""
+    """Return a repair that makes k3s or RKE2 use the etcd data in `directory`.
+
+    The `--data-dir` of k3s and RKE2 is three levels above etcd's data directory.
+    """
     server, files = facts.server, HostFiles(facts.root)
     assert server is not None
     wrong, right = files.host_path(server.directory.parent), files.host_path(directory.parents[2])

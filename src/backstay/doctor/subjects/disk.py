@@ -1,4 +1,4 @@
-"""The disks under etcd's data: mounts, space, errors and speed, and the modes and owners of the files."""
+"""Checks of the disks that hold etcd's data: mounts, free space, I/O errors, fsync latency, and file permissions and ownership."""
 
 import re
 from collections.abc import Iterator
@@ -46,26 +46,28 @@ from backstay.text.plural import counted
 from backstay.text.values import size_text
 
 FULL_BYTES = 64 << 20
-"""etcd preallocates log segments of 64,000,000 bytes. If there is no space for the next segment, etcd stops."""
+"""The free space below which a disk is considered full. etcd preallocates WAL segments of 64,000,000 bytes and exits if
+there is no space for the next one.
+"""
 LOW_SHARE = 0.10
 EVICTION_MARGIN_SHARE = 0.03
-"""The warning comes this much before the kubelet evicts pods."""
+"""The margin above the kubelet's eviction threshold at which low disk space is reported, as a fraction of the disk size."""
 INODES_LOW_SHARE = 0.05
 FEWEST_INODES = 16
-"""etcd creates few files. But if it cannot create a file, it stops."""
+"""The number of free inodes below which a disk is considered full. etcd creates few files, but exits if it cannot create one."""
 SLOW_SYNC_SECONDS = 0.010
 CRITICAL_SYNC_SECONDS = 0.100
 
 
 _SERVER = re.compile(r"(?://)?(?:\[([\da-f:]+)\]|(\w[\w.-]*)):?/", re.ASCII)
-"""The host in the source of an NFS or SMB mount."""
+"""Matches the server name in the source of an NFS or SMB mount."""
 _DENIED = re.compile(r"(/[^\s:\"]+): permission denied")
 _KERNEL_ERRORS = suggest(READ_ONLY, "sudo dmesg -T | grep -i -e error -e corrupt -e read-only | tail -20")
 
 
 @check("mounts", "unresponsive or unmounted file systems")
 def mounts(facts: Facts) -> Iterator[Finding]:
-    """One finding for each mount."""
+    """Report each mount that is unresponsive, missing or unsuitable for etcd."""
     for mount in facts.silent_mounts:
         kind = MOUNT_BLOCKS if facts.blocked is not None else MOUNT_SILENT
         yield kind.at(str(mount.place), f"{mount.source} ({mount.kind}) did not respond within {ANSWER_SECONDS:.0f} s")
@@ -83,7 +85,7 @@ def mounts(facts: Facts) -> Iterator[Finding]:
 
 @check("space", "free space and inodes on the data and backup disks")
 def space(facts: Facts) -> Iterator[Finding]:
-    """Check every disk that etcd or its backups use."""
+    """Check the free space and inodes on each disk that etcd or its backups use."""
     if facts.disk_error:
         yield DISK_FAILING.at(f"data directory {facts.data_dir}", facts.disk_error)
     for disk in facts.disks:
@@ -113,7 +115,7 @@ def space(facts: Facts) -> Iterator[Finding]:
 
 @check("sync-latency", "fsync latency of the data disk (only with --probe)")
 def sync_latency(facts: Facts) -> Iterator[Finding]:
-    """Judge the 99th percentile of the measurements."""
+    """Report a slow disk based on the 99th percentile of the measured fsync latency."""
     seconds = known(facts.sync_seconds)
     if seconds and (slow := seconds[int(len(seconds) * 0.99)]) >= SLOW_SYNC_SECONDS:
         evidence = f"99th-percentile fsync latency was {slow * 1000:.1f} ms over {len(seconds)} test writes"
@@ -122,7 +124,9 @@ def sync_latency(facts: Facts) -> Iterator[Finding]:
 
 @check("permissions", "permissions of the data and private keys")
 def permissions(facts: Facts) -> Iterator[Finding]:
-    """Report every path whose mode lets other users in. If something else keeps them out, that is a note."""
+    """Report each private path whose mode grants access to other users. The finding is downgraded to a note if those
+    users cannot actually reach the contents.
+    """
     for private in facts.private_paths:
         if private.mode & 0o077:
             evidence = f"mode is {private.mode:04o}, should be {private.mode & 0o700:04o}"
@@ -138,7 +142,7 @@ def permissions(facts: Facts) -> Iterator[Finding]:
 
 @check("owners", "files that the etcd user cannot open")
 def owners(facts: Facts) -> Iterator[Finding]:
-    """One finding for all such files."""
+    """Report the files that the etcd user cannot open, combined into one finding."""
     if facts.closed and facts.installation is not None:
         first, more = facts.closed[0], len(facts.closed) - 1
         evidence = f"owned by {first.uid or 'root'}, but etcd runs as {facts.installation.user}"
@@ -148,7 +152,7 @@ def owners(facts: Facts) -> Iterator[Finding]:
 
 
 def is_full(facts: Facts) -> bool:
-    """Whether a disk of etcd has no space or no inodes, or its disks are unknown."""
+    """Check whether any of etcd's disks is out of space or inodes. Also return true if the disks are unknown."""
     return not facts.disks or any(
         disk.available < FULL_BYTES or (disk.inodes_total and disk.inodes_available < FEWEST_INODES)
         for disk in facts.disks
@@ -156,7 +160,7 @@ def is_full(facts: Facts) -> bool:
 
 
 def close_modes(facts: Facts) -> Repair:
-    """Give only the owner access to the data and the keys."""
+    """Return a repair that restricts access to the etcd data and private keys to their owner."""
     too_open = (private for private in facts.private_paths if private.mode & 0o077)
     steps = tuple(SetAccess.mode(private.path, private.mode, private.mode & 0o700) for private in too_open)
     return Repair(
@@ -167,13 +171,17 @@ def close_modes(facts: Facts) -> Repair:
 
 
 def largest_directories(facts: Facts) -> Command:
-    """Show what fills the disk under the data or the log."""
+    """Return a command that lists the largest directories on the etcd disk with the least free space."""
     full = min(facts.disks, key=lambda disk: disk.available, default=None)
     return suggest(READ_ONLY, "sudo du -xh -d 3 {} | sort -h | tail -20", _mount_point(full))
 
 
 def _low_bytes(disk: DiskSpace, facts: Facts) -> float:
-    """A backup does not yield to the kubelet's limit, so people must hear of it before one can cross it."""
+    """Return the free space in bytes below which a disk is reported as low.
+
+    Backups do not respect the kubelet's eviction threshold, so the operator must be warned before a backup could cross
+    it.
+    """
     margin = max(EVICTION_MARGIN_SHARE * disk.total, _backup_bytes(facts) if disk.eviction_limit else 0)
     return max(FULL_BYTES, LOW_SHARE * disk.total, disk.eviction_limit + margin)
 
@@ -200,7 +208,9 @@ def _file_system(facts: Facts) -> Command:
 
 
 def _server_of_mount(facts: Facts) -> Command:
-    """Tools that show mounts would wait for the server too."""
+    """Return a command that pings the server of an unresponsive mount. Tools that inspect mounts are avoided because
+    they would also hang.
+    """
     server = _SERVER.match(facts.silent_mounts[0].source) if facts.silent_mounts else None
     return (
         suggest(READ_ONLY, "ping -c 3 {}", server[1] or server[2]) if server else suggest(READ_ONLY, "cat /proc/mounts")
@@ -208,7 +218,7 @@ def _server_of_mount(facts: Facts) -> Command:
 
 
 def _role_of_slow_disk(facts: Facts, proof: Finding) -> Role:
-    """No disk is so slow that it keeps etcd from starting."""
+    """Treat a slow disk as the cause only if etcd is running, because disk latency does not prevent etcd from starting."""
     return Role.CAUSE if facts.etcd_processes else Role.RISK
 
 
@@ -233,8 +243,8 @@ too_slow = manual(Link.HOST, "sync-critical", SYNC_CRITICAL, role=_role_of_slow_
 
 @rule(Link.HOST, "wrong-directory", LOG_DIRECTORY_MOUNTED)
 def log_directory_mounted(facts: Facts, proof: Finding) -> Advice:
-    """Let etcd create its log in a directory inside the present one."""
-    if not facts.has_no_data or "wal-dir" not in facts.flags:  # an existing log would be left behind
+    """Move `--wal-dir` to a subdirectory of the mount point so that etcd can create its WAL."""
+    if not facts.has_no_data or "wal-dir" not in facts.flags:  # Changing the flag would abandon an existing WAL.
         return service.by_hand(facts, proof)
     inside = f"{facts.flags['wal-dir'].rstrip('/')}/wal"
     return service.repair(facts, proof, f"store the WAL in {inside}", settings={"wal-dir": inside})
@@ -242,7 +252,7 @@ def log_directory_mounted(facts: Facts, proof: Finding) -> Advice:
 
 @rule(Link.PROCESS, "settings-wrong", WRITE_FORBIDDEN)
 def write_forbidden(facts: Facts, proof: Finding) -> Advice:
-    """Let the unit write to the data directory."""
+    """Add a systemd drop-in that allows the etcd unit to write to the data directory."""
     if facts.installation is None or facts.installation.image or facts.data_dir is None:
         return service.by_hand(facts, proof)
     inside = HostFiles(facts.root).host_path(facts.data_dir)
@@ -255,12 +265,13 @@ def write_forbidden(facts: Facts, proof: Finding) -> Advice:
 
 @rule(Link.PROCESS, "owner-wrong", CLOSED_TO_ETCD)
 def closed_to_etcd(facts: Facts, proof: Finding) -> Advice:
-    """Give etcd's user the files that it needs. The directories above them keep their owners."""
+    """Make the etcd user the owner of the files that it needs. The ownership of parent directories is not changed."""
     etcd = facts.installation
     ids = ids_of(facts.root, etcd.user, etcd.group) if etcd is not None and facts.closed else None
     if ids is None:
         denied = _DENIED.search(proof.evidence)
-        # etcd tests a directory by creating `.touch` in it. After a refusal, that file does not exist.
+        # etcd checks that a directory is writable by creating `.touch` in it. If permission was denied, that file does
+        # not exist.
         path = denied[1].removesuffix(".touch") if denied else facts.data_dir or "/"
         return Decision(proof.remedy, suggest(READ_ONLY, "sudo ls -ldZ {}", path))
     return service.repair(
@@ -273,7 +284,7 @@ def closed_to_etcd(facts: Facts, proof: Finding) -> Advice:
 
 @rule(Link.PROCESS, "owner-wrong", MODE_REFUSED, explains=(MODE_TOO_OPEN,))
 def mode_refused(facts: Facts, proof: Finding) -> Advice:
-    """Close the data directory, and start etcd."""
+    """Restrict the permissions of the data directory and start etcd."""
     modes = close_modes(facts)
     return service.repair(facts, proof, modes.title, *modes.steps)
 

@@ -1,4 +1,4 @@
-"""The API server's encryption keys: whether a key for etcd's values is missing, and how to restore it from a backup."""
+"""Detect a missing API server encryption key that is needed to decrypt values in etcd, and restore it from a backup."""
 
 from collections.abc import Iterator, Sequence
 
@@ -78,7 +78,9 @@ def _summary(facts: Facts) -> str:
     explains=(BACKUP_UNREADABLE, KEYS_CHANGED),
 )
 def key_missing(facts: Facts, proof: Finding) -> Advice:
-    """Add the saved key to the current keys. Restoring the saved file instead would make the newer objects unreadable."""
+    """Add the backed-up encryption key to the current keys. Restoring the whole backed-up file instead would make newer
+    objects unreadable.
+    """
     lost = facts.lost_keys
     assert isinstance(lost, LostKeys) and facts.api_server is not None
     file = HostFiles(facts.root).path(lost.path)
@@ -108,7 +110,11 @@ def key_missing(facts: Facts, proof: Finding) -> Advice:
 
 
 def _restore_flag(backup: SavedBackup) -> Decision:
-    """The flag may need a volume too, and the saved manifest may belong to an older release, so an operator merges them."""
+    """Ask the operator to copy `--encryption-provider-config` from the backed-up manifest.
+
+    This is not automated because the flag may also need a volume, and the backed-up manifest may be from an older
+    release.
+    """
     task = (
         "run the command below to extract the backed-up files to a new directory. In the extracted API server "
         "manifest or systemd unit, find the --encryption-provider-config flag and any volume that it needs. Copy "
@@ -118,7 +124,10 @@ def _restore_flag(backup: SavedBackup) -> Decision:
 
 
 def _find_other_key(backup: SavedBackup, groups: Sequence[ValueGroup]) -> Decision:
-    """The repair would restart the API server, whose memory may hold the only copy of a key that is in no backup."""
+    """Ask the operator to find an encryption key that is not in any backup.
+
+    The automatic repair is unsafe because it restarts the API server, whose memory may hold the only copy of the key.
+    """
     etcd_keys = [key_text(key) for group in groups for key in group.etcd_keys]
     if len(etcd_keys) > _MOST_NAMED:
         etcd_keys[_MOST_NAMED - 1 :] = [counted(len(etcd_keys) - _MOST_NAMED + 1, "other object")]

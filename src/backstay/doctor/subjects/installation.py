@@ -1,4 +1,6 @@
-"""Which etcd this host has, what doctor could not find out about it, and whether a recovery or a repair is unfinished."""
+"""Checks of the etcd installation on this host, including unfinished recoveries or repairs and anything that doctor
+could not determine.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -32,7 +34,7 @@ from backstay.text.values import hex_id
 
 @check("installation", "the installation and any unfinished recovery or repair")
 def installation(facts: Facts) -> Iterator[Finding]:
-    """Report what the search for an etcd has found."""
+    """Report the results of etcd discovery and any unfinished repair or recovery."""
     found, server = facts.discovery, facts.server
     if found is None:
         return
@@ -65,7 +67,7 @@ def installation(facts: Facts) -> Iterator[Finding]:
 
 @check("masks", "whether the etcd unit is masked")
 def masks(facts: Facts) -> Iterator[Finding]:
-    """A finding only if this host has data of etcd, and nothing else that starts etcd."""
+    """Report a masked etcd unit, but only if this host has etcd data and nothing else starts etcd."""
     has_starter = facts.kind not in (None, InstallationKind.SETTINGS_FILE) or facts.etcd_processes or facts.server_runs
     if facts.masked_unit is not None and (known(facts.other_stores) or facts.revision) and not has_starter:
         yield UNIT_MASKED.at(facts.masked_unit.name, "the unit is a symlink to /dev/null")
@@ -73,7 +75,9 @@ def masks(facts: Facts) -> Iterator[Finding]:
 
 @check("probes", "anything that doctor could not determine")
 def probes(facts: Facts) -> Iterator[Finding]:
-    """These are warnings, because the exit status 0 means that doctor has looked at everything."""
+    """Report everything that doctor could not determine. These findings are warnings because exit status 0 must mean
+    that all checks ran.
+    """
     for unknown in facts.unknowns:
         remedy = (
             f"run `{unknown.inspect_command}`"
@@ -116,18 +120,20 @@ def _uses_other_hosts(facts: Facts) -> bool:
 
 @rule(Link.HOST, "repair-open", REPAIR_OPEN, role=Role.URGENT)
 def repair_open(facts: Facts, proof: Finding) -> Advice:
-    """Finish the repair."""
+    """Suggest the command that finishes the interrupted repair."""
     return suggest(OWN, "sudo backstay doctor --fix --cause repair-open", note="use --undo to undo it instead")
 
 
 def _role_of_pki(facts: Facts, proof: Finding) -> Role:
-    """Half changed files look like wrong certificates, whose repair would do harm."""
+    """Treat a partly replaced PKI as urgent. It can be mistaken for invalid certificates, and the repair for those
+    would do harm.
+    """
     return Role.URGENT if facts.is_pki_half_changed else Role.RISK
 
 
 @rule(Link.KUBECTL, PKI_NOT_RESTORED.code, PKI_NOT_RESTORED, role=_role_of_pki)
 def pki_not_restored(facts: Facts, proof: Finding) -> Advice:
-    """Put the saved keys back, on all hosts at once."""
+    """Suggest restoring the backed-up PKI keys on all hosts at once."""
     if hosts := recovery.all_hosts(facts):
         return suggest(OWN, "backstay recover --hosts {} --pki restore", hosts)
     return suggest(OWN, "sudo backstay recover --pki restore")
@@ -135,7 +141,9 @@ def pki_not_restored(facts: Facts, proof: Finding) -> Advice:
 
 @rule(Link.HOST, "recovery-open", RECOVERY_OPEN, role=Role.URGENT)
 def recovery_open(facts: Facts, proof: Finding) -> Advice:
-    """Finish the recovery. A host that stands by waits for a decision about the whole cluster."""
+    """Suggest how to finish the interrupted recovery. If this host is stopped and waiting to join, the next step
+    depends on the state of the whole cluster.
+    """
     if facts.open_recovery == "--stand-by":
         return suggest(
             OWN, "sudo backstay recover --stand-by", note="the join has failed permanently; this command aborts it"
@@ -146,7 +154,7 @@ def recovery_open(facts: Facts, proof: Finding) -> Advice:
         peer = facts.serving_peers[0]
         if (
             peer.ids and facts.identity.node_id and facts.identity.node_id not in peer.ids
-        ):  # so it is not the old cluster
+        ):  # The peer does not list this member, so it cannot be part of the old cluster.
             return suggest(OWN, "sudo backstay recover --join {} --founder {}", peer.url, hex_id(min(peer.ids)))
         return recovery.restore(facts)
     alone = suggest(OWN, "sudo backstay recover{}", options("--gone", [peer.name for peer in facts.peers]))
@@ -161,7 +169,9 @@ def recovery_open(facts: Facts, proof: Finding) -> Advice:
 
 @rule(Link.PROCESS, "etcd-not-running", UNIT_MASKED, explains=(NOTHING_STARTS_ETCD, NO_INSTALLATION))
 def masked(facts: Facts, proof: Finding) -> Advice:
-    """systemd ignores a link whose name is not that of a unit."""
+    """Unmask the etcd unit by renaming its symlink, and restart the unit. systemd ignores a symlink whose name is not a
+    valid unit name.
+    """
     assert facts.masked_unit is not None
     move = Move.aside(facts.masked_unit, facts.masked_unit.with_name(f".{facts.masked_unit.name}.mask"))
     return Repair("unmask the etcd unit", (move, RestartUnit(facts.masked_unit.name)))
@@ -169,31 +179,33 @@ def masked(facts: Facts, proof: Finding) -> Advice:
 
 @rule(Link.PROCESS, "no-installation", NO_INSTALLATION)
 def no_installation(facts: Facts, proof: Finding) -> Advice:
-    """Only a person knows where etcd runs."""
+    """Refer the problem to the operator, because doctor cannot determine where etcd runs."""
     return Decision(proof.remedy)
 
 
 @rule(Link.PROCESS, "nothing-starts-etcd", NOTHING_STARTS_ETCD)
 def nothing_starts_etcd(facts: Facts, proof: Finding) -> Advice:
-    """Only a person knows how etcd was installed."""
+    """Refer the problem to the operator, because doctor cannot determine how etcd was installed."""
     return Decision(proof.remedy, suggest(OWN, "sudo backstay doctor --data-dir {}", proof.subject))
 
 
 @rule(Link.PROCESS, "settings-wrong", UNIT_UNREADABLE)
 def unit_unreadable(facts: Facts, proof: Finding) -> Advice:
-    """Show the unit."""
+    """Suggest inspecting the systemd unit file that could not be read."""
     return Decision(proof.remedy, suggest(READ_ONLY, "sudo cat -n {}", proof.subject))
 
 
 @rule(Link.PROCESS, "no-access", PERMISSION_MISSING)
 def permission_missing(facts: Facts, proof: Finding) -> Advice:
-    """Root can read everything."""
+    """Suggest running doctor again as root."""
     return service.DOCTOR
 
 
 @rule(Link.PROCESS, "server-not-running", SERVER_NOT_RUNNING, role=Role.SYMPTOM)
 def server_not_running(facts: Facts, proof: Finding) -> Advice:
-    """Start k3s or RKE2, unless its data may be somewhere else: it would create a new cluster."""
+    """Suggest starting k3s or RKE2, unless its data might be in another directory, in which case starting it would
+    create a new cluster.
+    """
     return facts.other_stores if isinstance(facts.other_stores, Unknown) else service.start_etcd(facts)
 
 

@@ -1,4 +1,4 @@
-"""What the kubelet needs to run etcd as a static pod: one valid manifest, a container runtime, and the images."""
+"""Checks of what the kubelet needs to run etcd as a static pod: a single valid manifest, a container runtime and the images."""
 
 import os
 from collections.abc import Iterator
@@ -38,12 +38,12 @@ _RUNTIMES = {
     "cri-dockerd.sock": "cri-docker",
     "Docker daemon": "docker",
 }
-"""The service to restart, by a word in the error about a runtime that does not answer."""
+"""Maps a keyword in a container runtime connection error to the service that should be restarted."""
 
 
 @check("manifests", "manifests that the kubelet runs")
 def manifests(facts: Facts) -> Iterator[Finding]:
-    """Report copies of manifests, and a missing one."""
+    """Report duplicate static pod manifests and a missing etcd manifest."""
     if (found := facts.discovery) is None:
         return
     for copy in found.copies():
@@ -61,7 +61,10 @@ def manifests(facts: Facts) -> Iterator[Finding]:
 
 
 def runtime_findings(facts: Facts) -> Iterator[Finding]:
-    """What the container runtime says now. It is asked even if etcd serves, because a running container needs no image."""
+    """Report missing images and an unresponsive container runtime.
+
+    Images are checked even if etcd is healthy, because a container keeps running after its image has been deleted.
+    """
     if isinstance(state := facts.images, ImageState):
         for image in state.missing:
             yield IMAGE_MISSING.at(
@@ -73,7 +76,10 @@ def runtime_findings(facts: Facts) -> Iterator[Finding]:
 
 @rule(Link.PROCESS, "manifest-missing", MANIFEST_MISSING, needs=(ETCD_NOT_RUNNING,))
 def manifest_missing(facts: Facts, proof: Finding) -> Advice:
-    """Put a copy of the moved manifest back, or let kubeadm write one. The kubelet starts etcd at once, with or without data."""
+    """Restore the etcd manifest from where it was moved, or suggest regenerating it with kubeadm.
+
+    The data directory is checked first, because the kubelet starts etcd immediately, whether or not it has data.
+    """
     assert facts.discovery is not None
     unread, target = facts.discovery.unread_manifest, facts.discovery.manifests / "etcd.yaml"
     if unread is not None and unread.evidence != EMPTY:
@@ -114,7 +120,11 @@ def manifest_missing(facts: Facts, proof: Finding) -> Advice:
 
 
 def _without_manifest_and_data(facts: Facts) -> Decision:
-    """`kubeadm join` may have stopped before its phase for etcd. A manifest from `kubeadm init` would create a second cluster."""
+    """Return the advice for a host that has neither an etcd manifest nor etcd data.
+
+    `kubeadm join` may have stopped before its etcd phase, in which case a manifest from `kubeadm init` would create a
+    second cluster.
+    """
     join = advice(
         "finish joining this host with `{}` (or, if your kubeadm does not have that phase, `{}`)",
         suggest(ROUTINE, "sudo kubeadm join phase etcd-join --control-plane"),
@@ -132,7 +142,10 @@ def _without_manifest_and_data(facts: Facts) -> Decision:
 
 
 def _guard_of_lost_data(facts: Facts) -> Advice | None:
-    """Without a trace of earlier data, `kubeadm init` may be waiting for etcd's first start."""
+    """Return advice that prevents etcd from creating a new cluster, if there is evidence that this host had data.
+
+    Without such evidence, `kubeadm init` may be waiting for etcd to start for the first time.
+    """
     return service.forbid_new_cluster(facts) if facts.has_trace_of_data or facts.revision else None
 
 
@@ -150,7 +163,9 @@ manifest_copy = rule(Link.PROCESS, "manifest-copy", MANIFEST_COPY, role=Role.RIS
 
 @rule(Link.PROCESS, "kubelet-fails", KUBELET_FAILS, explains=(POD_NOT_STARTED,))
 def fails(facts: Facts, proof: Finding) -> Advice:
-    """Restart a runtime that does not answer. The kubelet's own settings are not backstay's to change."""
+    """Suggest restarting an unresponsive container runtime. Other failures are left to the operator, because backstay
+    does not modify the kubelet's configuration.
+    """
     if (guard := _guard_of_lost_data(facts)) is not None:
         return guard
     is_down = "connect" in proof.evidence.lower()
@@ -165,7 +180,7 @@ def fails(facts: Facts, proof: Finding) -> Advice:
 
 @rule(Link.PROCESS, "image-missing", IMAGE_MISSING, explains=(POD_NOT_STARTED,))
 def image_missing(facts: Facts, proof: Finding) -> Advice:
-    """Download the image. If that fails, the error shows why the kubelet cannot."""
+    """Suggest pulling the missing image. If the pull fails, its error explains why the kubelet cannot pull the image either."""
     if (guard := _guard_of_lost_data(facts)) is not None:
         return guard
     if isinstance(state := facts.images, ImageState) and state.missing:
@@ -180,7 +195,7 @@ def image_missing(facts: Facts, proof: Finding) -> Advice:
 
 @rule(Link.PROCESS, "ended-from-outside", ENDED_FROM_OUTSIDE, role=Role.SYMPTOM)
 def ended_from_outside(facts: Facts, proof: Finding) -> Advice:
-    """Show the journal of the program that ends etcd."""
+    """Suggest how to find what is terminating etcd: check the cgroup driver if it is mismatched, and otherwise read the logs."""
     if facts.has_other_cgroup_driver:
         task = (
             "containerd and the kubelet use different cgroup drivers; set `SystemdCgroup = true` and restart containerd"

@@ -1,6 +1,8 @@
-"""What the logs of etcd, the kubelet, k3s and RKE2 say about a failure. `signatures` has the messages.
+"""Find the cause of a failure in the logs of etcd, the kubelet, k3s and RKE2. The known messages are defined in
+`signatures`.
 
-A line is only a trace. It counts while the present state of the host agrees with it, and not after a later start has gone further.
+A log line describes the past, so it is used only if it is consistent with the current state of the host and no later
+start has progressed further.
 """
 
 import re
@@ -33,18 +35,21 @@ from backstay.host.logs import BEGINS, LONGEST, Log, fatal_text, is_error, messa
 from backstay.text.phrases import contains_phrase
 
 RECENT = timedelta(minutes=10)
-"""The kubelet repeats an error at least every five minutes while it lasts."""
+"""The maximum age of a relevant kubelet error. The kubelet repeats a persistent error at least every five minutes."""
 SETTLED = timedelta(minutes=2)
-"""k3s and RKE2 write `is up and running` before they join etcd, so only an older line of this kind proves that they work."""
+"""The time after which a start is considered successful. k3s and RKE2 log `is up and running` before they join etcd, so
+a more recent message does not show that they work.
+"""
 FEWEST_REPEATS = 3
-"""One or two elections or slow writes are normal after a start."""
+"""The number of elections or slow writes that indicates a problem. One or two are normal after startup."""
 FEWEST_KILLS = 2
-"""If a signal has ended etcd only once, somebody may have stopped it. With a wrong cgroup driver, or a start that systemd still
-waits for, even once is a problem."""
+"""The number of terminations by a signal that indicates a problem, since a single one may have been a deliberate stop.
+One is enough if the cgroup driver is mismatched or systemd is still waiting for etcd to start.
+"""
 
 
 _ONLY_EFFECTS = (NOBODY_TO_JOIN, CERTIFICATE_REFUSED)
-"""Their reason may be in an earlier line about the network."""
+"""Findings that may be symptoms of a network error that was logged earlier."""
 _CLOCK_STEP = timedelta(seconds=1)
 _DIFFERENT = re.compile(r"critical configuration mismatched: ([\w -]+)", re.IGNORECASE)
 _NEWEST = 200
@@ -52,14 +57,16 @@ _NEWEST = 200
 
 @check("last-words", "the etcd log")
 def etcd_log(facts: Facts) -> Iterator[Finding]:
-    """Report the newest line that gives a known reason; if there is none, a pattern of many lines, or the newest error."""
+    """Report the latest etcd log line that matches a known cause. If there is none, report repeated symptoms or the
+    latest error.
+    """
     if not isinstance(log := facts.log, Log):
         return
     ended = f"etcd was terminated by a signal {'once' if log.killed == 1 else f'{log.killed} times'} within minutes of starting"
     is_ended = log.killed >= (1 if facts.has_other_cgroup_driver or facts.is_start_pending else FEWEST_KILLS)
-    is_ended &= facts.kind is not InstallationKind.MANUAL  # a signal is the usual way to stop that one
+    is_ended &= facts.kind is not InstallationKind.MANUAL  # A manually started etcd is normally stopped with a signal.
     is_cut_off = facts.live is not None and facts.live.cut_off
-    if facts.serves and not is_cut_off:  # it may serve for some minutes before the next signal
+    if facts.serves and not is_cut_off:  # etcd may be healthy for a few minutes before it is terminated again.
         yield from [ENDED_FROM_OUTSIDE.at(log.place, ended)] if is_ended else []
         return
     if (reason := _newest_reason(log, facts)) is not None:
@@ -85,7 +92,7 @@ def etcd_log(facts: Facts) -> Iterator[Finding]:
 
 @check("kubelet", "the kubelet that runs etcd, and its images")
 def kubelet_log(facts: Facts) -> Iterator[Finding]:
-    """Ask the runtime. If etcd's pod does not run, also search the kubelet's recent errors."""
+    """Check the container runtime and, if the etcd pod is not running, search the kubelet's recent errors."""
     yield from kubelet.runtime_findings(facts)
     if facts.serves or facts.etcd_processes or not facts.is_pod:
         return
@@ -110,7 +117,7 @@ def kubelet_log(facts: Facts) -> Iterator[Finding]:
 
 @check("servers", "recent k3s and RKE2 log messages")
 def server_log(facts: Facts) -> Iterator[Finding]:
-    """Report the message with which the server has ended, unless it has worked since."""
+    """Report the latest fatal error from k3s or RKE2, unless the server has started successfully since then."""
     log, server = facts.server_log, facts.server
     if not isinstance(log, Log) or server is None or facts.serves or (facts.server_runs and not server.has_etcd):
         return
@@ -134,7 +141,7 @@ def _newest_reason(log: Log, facts: Facts) -> Finding | None:
             has_error |= is_error(line)
             if BEGINS.search(line):
                 if has_error or effect is not None or _runs_steadily(facts):
-                    break  # this start has gone further than those before it
+                    break  # This start got further than earlier ones, so their errors no longer apply.
                 has_restarted = True
         elif not _still_holds(signature, log, number, facts):
             if effect is None and not has_restarted and not facts.etcd_processes:
@@ -157,7 +164,7 @@ def _runs_steadily(facts: Facts) -> bool:
 
 @rule(Link.PROCESS, "server-not-running", SERVER_REFUSES)
 def server_refuses(facts: Facts, proof: Finding) -> Advice:
-    """The signature has the remedy. `recover --join` gives a server the token that it lacks."""
+    """Return the remedy for the matched log message, or suggest `recover --join` if the server is missing its join token."""
     if "is required to join" in proof.evidence:
         return recovery.join_server(facts)
     return Decision(proof.remedy, service.kubelet_log(facts))

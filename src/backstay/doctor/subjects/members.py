@@ -1,4 +1,6 @@
-"""Membership: whether all hosts form one cluster, whether this member belongs to it, and whether its list of members is right."""
+"""Cluster membership checks: whether all hosts form one cluster, whether the local member belongs to it, and whether
+its member list is correct.
+"""
 
 import re
 from collections.abc import Iterator
@@ -52,7 +54,9 @@ from backstay.verdict.writes import lacks_writes
 
 _OTHER_CLUSTER = re.compile(r"cluster[- ]ID[- ]mismatch", re.IGNORECASE)
 _LISTED = re.compile(r"PeerURLs:\[([^\]]*)\][^}]*\} Attributes:\{Name:(\S*) ClientURLs:")
-"""A member in etcd's message `error validating peerURLs`: its addresses, and its name, which is empty until it has started."""
+"""Matches a member in etcd's `error validating peerURLs` message. Captures the peer URLs and the name, which is empty
+until the member has started.
+"""
 
 
 @check(
@@ -60,7 +64,9 @@ _LISTED = re.compile(r"PeerURLs:\[([^\]]*)\][^}]*\} Attributes:\{Name:(\S*) Clie
     "whether all hosts belong to the same cluster, and whether a host with a wiped disk could start a separate cluster",
 )
 def clusters(facts: Facts) -> Iterator[Finding]:
-    """Compare the answers of all hosts, and judge what etcd's flags do on an empty disk."""
+    """Check that all hosts belong to the same cluster, and that etcd's flags would not bootstrap a new cluster on an
+    empty disk.
+    """
     own, etcd = facts.own_answer, facts.installation
     if len(serving := serving_clusters(state_of(facts).members)) > 1:
         yield TWO_CLUSTERS.at("the members", "; ".join(_described(cluster[0]) for cluster in serving[:2]))
@@ -93,7 +99,9 @@ def clusters(facts: Facts) -> Iterator[Finding]:
 
 @check("standing", "this member's state compared with the others")
 def own_member(facts: Facts) -> Iterator[Finding]:
-    """Compare this member with those that serve. A learner on another host is that host's concern."""
+    """Compare the local member with the healthy members. A learner on another host is reported, but its repair is left
+    to that host.
+    """
     statuses = facts.live.statuses if facts.live is not None else []
     for health, status in (pair for pair in statuses if pair[1].is_learner):
         is_asked = facts.options is None or health.endpoint in facts.options.endpoints
@@ -138,7 +146,7 @@ def own_member(facts: Facts) -> Iterator[Finding]:
 
 @check("peers", "member peer URLs")
 def peers(facts: Facts) -> Iterator[Finding]:
-    """Compare the address of this member in the cluster with its settings."""
+    """Compare the local member's peer URL in the member list with its configuration."""
     if (found := _outdated_address(facts)) is not None:
         old, new = ",".join(found.before), ",".join(found.after)
         kind = SERVER_ADDRESS_OLD if facts.server is not None else PEER_URL_DEFAULT
@@ -158,7 +166,9 @@ def peers(facts: Facts) -> Iterator[Finding]:
 
 @check("member-list", "the cluster's member list")
 def member_list(facts: Facts) -> Iterator[Finding]:
-    """Compare the members with each other, and with --initial-cluster."""
+    """Check the member list for duplicates, unstarted learners, an even number of voters and differences from
+    `--initial-cluster`.
+    """
     members = facts.live.members if facts.live is not None else ()
     answering = {status.header.member_id for _, status in facts.live.statuses} if facts.live is not None else set()
     for one, other in combinations(members, 2):
@@ -174,7 +184,8 @@ def member_list(facts: Facts) -> Iterator[Finding]:
         )
     if members and (voters := sum(not member.is_learner for member in members)) % 2 == 0:
         yield EVEN_MEMBERS.at("the cluster", f"{voters} voting members")
-    # kubeadm lists only the members that existed when this one joined.
+    # A member may be missing from `--initial-cluster`, because kubeadm lists only the members that existed when this
+    # member joined.
     present = {url for member in members for url in member.peer_urls}
     if members and (gone := sorted({url for _, url in initial_cluster(facts.flags)} - present)):
         evidence = (
@@ -203,7 +214,11 @@ def _unstarted_learners(facts: Facts) -> list[Member]:
 
 
 def _outdated_address(facts: Facts) -> SetPeerUrls | None:
-    """The correction for a k3s or RKE2 server with a new address, or for a member that was restored without its flags."""
+    """Return a step that updates the local member's peer URL, or `None` if it is current.
+
+    The URL is outdated if a k3s or RKE2 server has changed its address, or if the member was restored with the default
+    peer URL.
+    """
     if facts.live is None or not facts.serves or facts.installation is None or facts.installation.data_dir is None:
         return None
     own_id = facts.live.statuses[0][1].header.member_id
@@ -222,7 +237,11 @@ def _outdated_address(facts: Facts) -> SetPeerUrls | None:
 
 
 def _role_of_break(facts: Facts, proof: Finding) -> Role:
-    """An API server that starts on lost data tells the nodes to end their Pods, so the data comes first."""
+    """Treat a history break as the cause if etcd is healthy and the API server is down.
+
+    The data must be restored first, because starting the API server after data loss makes the nodes terminate their
+    pods.
+    """
     return Role.CAUSE if facts.serves and facts.is_api_server_down else Role.RISK
 
 
@@ -241,13 +260,17 @@ list_damaged = rule(Link.MEMBER, "database-damaged", MEMBER_LIST_DAMAGED)(_by_ve
 
 @rule(Link.MEMBER, "member-removed", MEMBER_REMOVED)
 def removed(facts: Facts, proof: Finding) -> Advice:
-    """Join again."""
+    """Advise how to rejoin the cluster."""
     return _join_or_ask(facts, proof)
 
 
 @rule(Link.MEMBER, "data-apart", CLUSTER_MISMATCH, MEMBER_WENT_BACK, MEMBER_DIFFERS, explains=(MEMBER_BEHIND,))
 def other_history(facts: Facts, proof: Finding) -> Advice:
-    """Copy the data of the majority. If somebody has restored a backup here on purpose, that is not what they want."""
+    """Advise rejoining the cluster, which replaces the local data with the majority's data.
+
+    The operator may have restored a backup on this host deliberately, so the advice can also explain how to roll the
+    whole cluster back to it.
+    """
     joining = _join_or_ask(facts, proof)
     if isinstance(joining, Command) and proof.code == CLUSTER_MISMATCH.code and (facts.revision or 0) > FIRST_REVISION:
         whole = suggest(OWN, "sudo backstay recover --from {}", facts.data_dir or "DIR")
@@ -260,7 +283,10 @@ def other_history(facts: Facts, proof: Finding) -> Advice:
 
 
 def _join_or_ask(facts: Facts, proof: Finding) -> Advice:
-    """The log says that other members exist, so this host never restores a backup on its own."""
+    """Advise rejoining the cluster, or ask the operator if the other members cannot be located.
+
+    The log shows that other members exist, so this host must not restore a backup by itself.
+    """
     if facts.serving_peers or facts.peers or (facts.server is not None and facts.server.joins):
         return recovery.restore(facts)
     listed = facts.stored.members if isinstance(facts.stored, StoredFacts) else ()
@@ -283,7 +309,9 @@ def _describe_no_data(facts: Facts) -> str:
 
 
 def _get_data(facts: Facts, proof: Finding) -> Advice:
-    """Correct --initial-cluster if the cluster waits for this host's first start. Otherwise copy or restore the data."""
+    """Fix `--initial-cluster` if this member has been added to the cluster but has not started yet. Otherwise, advise
+    rejoining or restoring the data.
+    """
     if right := _list_of_the_cluster(facts):
         return service.repair(
             facts, proof, "set --initial-cluster to the cluster's member list", settings={MEMBERS: right}
@@ -298,7 +326,9 @@ def _get_data(facts: Facts, proof: Finding) -> Advice:
 
 
 def _awaits_first_start(facts: Facts) -> bool:
-    """Check whether the cluster has added this member, and only its stopped kubelet or unit keeps it from joining."""
+    """Check whether this member has been added to the cluster and has not joined only because its kubelet or systemd
+    unit is stopped.
+    """
     if not facts.has_no_data or not is_guarded(facts.flags) or facts.etcd_processes or facts.lines:
         return False
     own = set(urls_of(facts.flags, ADVERTISED))
@@ -317,7 +347,9 @@ def _awaits_first_start(facts: Facts) -> bool:
     ),
 )
 def never_started(facts: Facts, proof: Finding) -> Advice:
-    """A member that joins has no data yet, and --initial-cluster-state=existing keeps it from creating a cluster."""
+    """Suggest starting etcd. A joining member is expected to have no data, and `--initial-cluster-state=existing`
+    prevents it from creating a new cluster.
+    """
     return service.start_etcd(facts)
 
 
@@ -333,9 +365,11 @@ begun_apart = rule(Link.MEMBER, "data-apart", BEGUN_APART, explains=(CLUSTER_MIS
 
 
 def _list_of_the_cluster(facts: Facts) -> str:
-    """The right --initial-cluster for a host that was added and has never started; "" for other hosts.
+    """Return the correct `--initial-cluster` for a member that was added but has never started, or an empty string for
+    other members.
 
-    etcd compares only the addresses. The names are labels, but each must be there once, and this member's must be its --name.
+    etcd compares only the peer URLs. The names are arbitrary, but they must be unique and the local member's name must
+    match `--name`.
     """
     reason = next((line for line in reversed(facts.lines) if "error validating peerURLs" in line), "")
     listed, own = _LISTED.findall(reason), {*urls_of(facts.flags, ADVERTISED)} or {DEFAULT_PEER_URL}
@@ -355,7 +389,7 @@ def _list_of_the_cluster(facts: Facts) -> str:
 
 @rule(Link.MEMBER, "learner-waits", LEARNER_WAITS)
 def learner_waits(facts: Facts, proof: Finding) -> Advice:
-    """Let a voter promote this learner."""
+    """Promote the learner through a healthy voting member."""
     assert facts.live is not None
     learner = next(status.header.member_id for _, status in facts.live.statuses if status.is_learner)
     if not facts.serving_peers:
@@ -367,13 +401,13 @@ def learner_waits(facts: Facts, proof: Finding) -> Advice:
 
 @rule(Link.MEMBER, "learner-waits", LEARNER_NOT_STARTED, role=Role.RISK)
 def learner_not_started(facts: Facts, proof: Finding) -> Advice:
-    """Remove the learner, which has no data and no vote."""
+    """Remove learners that have never started. This is safe because they have no data and do not vote."""
     steps = tuple(RemoveLearner(learner.member_id, learner.peer_urls) for learner in _unstarted_learners(facts))
     return Repair("remove the learner (skip this repair if its host is still joining the cluster)", steps)
 
 
 def address_repair(facts: Facts) -> Repair | None:
-    """None if the cluster lists this member at the address in its settings."""
+    """Return a repair that updates the local member's peer URL, or `None` if the member list already matches its configuration."""
     step = _outdated_address(facts)
     return Repair("update this member's peer URL in the member list", (step,)) if step is not None else None
 

@@ -1,4 +1,4 @@
-"""Addresses and ports: whether etcd can listen, whether the members reach each other, and who else can reach etcd."""
+"""Network checks: whether etcd can bind its ports, whether the members can reach each other, and who else can connect to etcd."""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -67,12 +67,14 @@ _BLOCKED = re.compile(
 _NAME = re.compile(r"lookup ([\w.-]+)|resolv(?:e|ing) host ([\w.-]+)|https?://([\d.-]*[a-z][\w.-]*)")
 _NEWEST = 200
 _TIME_TO_BIND = timedelta(minutes=1)
-"""etcd opens its ports first. So a failure to open one, this long after the start of a process, comes from another process."""
+"""The maximum time that etcd needs to bind its ports, which it does first at startup. A bind error logged later than
+this must come from another process.
+"""
 
 
 @check("addresses", "the addresses and ports that etcd listens on")
 def addresses(facts: Facts) -> Iterator[Finding]:
-    """Check every address on which etcd would listen, for clients, for other members and for metrics."""
+    """Check etcd's client, peer and metrics listen addresses."""
     etcd = facts.installation
     if etcd is not None and (names := _unresolved_client_names(facts)):
         found = NAME_UNRESOLVED.at(str(etcd), f"cannot resolve host {names[0]}", remedy=_CORRECT_CLIENT_NAME)
@@ -96,7 +98,10 @@ def addresses(facts: Facts) -> Iterator[Finding]:
 
 
 def _unresolved_client_names(facts: Facts) -> tuple[str, ...]:
-    """If doctor has reached an etcd that is unhealthy, that etcd has a more important problem."""
+    """Return the advertised client hostnames that do not resolve.
+
+    They are omitted if doctor reached etcd and found it unhealthy, because that problem is more important.
+    """
     etcd = facts.installation
     is_unreached = etcd is not None and host_of(etcd.endpoint) in facts.unresolved_names
     return facts.unresolved_names if facts.serves or is_unreached else ()
@@ -104,7 +109,9 @@ def _unresolved_client_names(facts: Facts) -> tuple[str, ...]:
 
 @check("connections", "connections between the members")
 def connections(facts: Facts) -> Iterator[Finding]:
-    """Examine the settings and the log of an etcd that does not serve, or that has lost the others."""
+    """Look for peer connectivity problems in the configuration and log of a member that is unhealthy or cut off from
+    the others.
+    """
     etcd = facts.installation
     if etcd is None or etcd.data_dir is None:
         return
@@ -134,7 +141,11 @@ def connections(facts: Facts) -> Iterator[Finding]:
 
 
 def _unreached(facts: Facts, etcd: Installation) -> Iterator[Finding]:
-    """Each member keeps connections to all others. One that they cannot reach still serves, through those that it has opened."""
+    """Report a healthy member that has no incoming peer connections.
+
+    Every member normally connects to every other member. A member that the others cannot reach still works through its
+    own outgoing connections.
+    """
     own = facts.own_answer
     if facts.unused_peer_port is None or own is None:
         return
@@ -146,7 +157,9 @@ def _unreached(facts: Facts, etcd: Installation) -> Iterator[Finding]:
 
 @check("exposure", "who can reach etcd and who is connected")
 def exposure(facts: Facts) -> Iterator[Finding]:
-    """If etcd requires no certificate, anybody who reaches it controls the cluster."""
+    """Report missing client certificate authentication and unexpected clients. Without that authentication, anyone who
+    can reach etcd controls the cluster.
+    """
     etcd = facts.installation
     if etcd is None or not etcd.flags or etcd.kind is InstallationKind.EXTERNAL:
         return
@@ -159,7 +172,8 @@ def exposure(facts: Facts) -> Iterator[Finding]:
             )
         else:
             found = NO_CLIENT_CERTIFICATE.at(str(etcd), "--client-cert-auth is not set")
-            # That is the default of a store on somebody's own machine.
+            # Client certificates are off by default on a manually started etcd, typically on the user's own machine, so
+            # this is only a note.
             yield replace(found, severity=Severity.NOTE) if etcd.kind is InstallationKind.MANUAL else found
     connected = {connection.pid for connection in facts.connections}
     if others := {process.name for process in facts.processes if process.pid in connected} - _EXPECTED_CLIENTS:
@@ -167,7 +181,7 @@ def exposure(facts: Facts) -> Iterator[Finding]:
 
 
 def lossy_links(facts: Facts) -> Iterator[Finding]:
-    """The links from this host on which more than one attempt to connect was lost."""
+    """Report the links from this host on which more than one connection attempt lost packets."""
     if facts.installation is None or isinstance(facts.lost_connections, Unknown):
         return
     for name, lost in facts.lost_connections.items():
@@ -177,7 +191,7 @@ def lossy_links(facts: Facts) -> Iterator[Finding]:
 
 
 def is_port_taken(facts: Facts) -> bool:
-    """Whether a program other than etcd listens on one of etcd's ports, or uses it for an outgoing connection."""
+    """Check whether another process is listening on one of etcd's ports or using it for an outgoing connection."""
     own, ports = {process.pid for process in facts.etcd_processes}, {port for _, _, port in listening(facts.flags)}
     others = {None, *(process.pid for process in facts.processes)} - own
     is_connected = not own and any(connection.local_port in ports for connection in facts.connections)
@@ -185,9 +199,10 @@ def is_port_taken(facts: Facts) -> bool:
 
 
 def _listener_of_old_process(facts: Facts) -> Listener | None:
-    """The socket of a silent process of this etcd, if a later start has failed to open the same port.
+    """Return the listening socket of an unresponsive etcd process, if a later start failed to bind the same port.
 
-    A process that has refused our credentials, or was not asked for want of them, may serve all its other clients.
+    A process is not considered unresponsive if doctor's credentials were rejected or unavailable, because it may still
+    be serving other clients.
     """
     healths = facts.live.healths if facts.live is not None else ()
     may_answer = facts.own_answer is not None or any(isinstance(health.problem, REFUSALS) for health in healths)
@@ -209,7 +224,9 @@ def _listener_of_old_process(facts: Facts) -> Listener | None:
 
 
 def is_address_absent(facts: Facts) -> bool:
-    """Whether this host may still lack the address that etcd's log names. The network of a container is unknown."""
+    """Check whether the address that etcd failed to bind may still be missing from this host. This is assumed for
+    containers, whose network is unknown.
+    """
     etcd = facts.installation
     if not facts.addresses or (etcd is not None and etcd.image and etcd.manifest is None):
         return True
@@ -229,7 +246,7 @@ def _uses_names(facts: Facts) -> bool:
 
 
 def _listed_with_other_scheme(facts: Facts) -> str:
-    """The peer URL of this member in its data, if that differs from the advertised one only in its scheme."""
+    """Return the local member's stored peer URL if it differs from the advertised URL only in its scheme."""
     members = facts.stored.members if isinstance(facts.stored, StoredFacts) else ()
     listed = [url for member in members if member.id == facts.identity.node_id for url in member.peer_urls]
     places = {url.partition("://")[2] for url in urls_of(facts.flags, ADVERTISED)}
@@ -247,7 +264,10 @@ def _has_proxy(url: str, variables: Mapping[str, str]) -> bool:
 
 @rule(Link.PROCESS, "port-taken", PORT_TAKEN)
 def port_taken(facts: Facts, proof: Finding) -> Advice:
-    """Stop the unit of a second etcd, and keep it from starting at boot. Only a person knows whether another program is needed."""
+    """Stop and disable the systemd unit of a second etcd that is using the port.
+
+    Any other process is left to the operator, who must decide whether it is needed.
+    """
     holders = {listener.pid for listener in facts.listeners} & facts.strangers
     directories = {data_directory_of(process) for process in facts.processes if process.pid in holders}
     for second in facts.discovery.found if facts.discovery is not None else ():
@@ -263,7 +283,8 @@ def port_taken(facts: Facts, proof: Finding) -> Advice:
             )
     port = re.search(r":(\d{2,5})\b", proof.sentence)
     selector = f"sport = :{port[1] if port else 2379}"
-    if _listener_of_old_process(facts) is not None:  # without its PID, because --hosts shows one task for several hosts
+    # The PID is omitted because `--hosts` shows the same task for several hosts.
+    if _listener_of_old_process(facts) is not None:
         task = (
             "find the old etcd process with the command below and stop it. If the process ignores SIGTERM, use "
             "SIGKILL, which will not affect the etcd data"
@@ -275,7 +296,11 @@ def port_taken(facts: Facts, proof: Finding) -> Advice:
 
 @rule(Link.PROCESS, "settings-wrong", ADDRESS_NOT_HERE)
 def address_not_here(facts: Facts, proof: Finding) -> Advice:
-    """Listen where etcd is advertised. If the host has moved, certificates and other members have the old address too."""
+    """Configure etcd to listen on its advertised address.
+
+    If the host's address has changed, the operator must intervene, because the certificates and the other members also
+    use the old address.
+    """
     absent = absent_addresses(facts.flags, facts.addresses)
     if facts.server is not None and facts.serving_peers:
         return recovery.restore(facts)
@@ -293,12 +318,15 @@ def address_not_here(facts: Facts, proof: Finding) -> Advice:
 
 
 def _of_copied_settings(facts: Facts, wrong: str) -> dict[str, str]:
-    """The right settings if they were copied from another member, which has the address `wrong` in --initial-cluster."""
+    """Return corrected flags if the configuration was copied from another member, whose address in `--initial-cluster`
+    is `wrong`.
+    """
     listed = {host_of(url): name for name, url in initial_cluster(facts.flags)}
     here = next((host for host in listed if host in facts.addresses and not is_loopback(host)), "")
     members = facts.stored.members if isinstance(facts.stored, StoredFacts) else ()
     is_own = any(m.id == facts.identity.node_id and wrong in map(host_of, m.peer_urls) for m in members)
-    if not here or wrong not in listed or is_own:  # if it is this member's own address, the hosts have swapped theirs
+    # If `wrong` is the local member's own address, the hosts have swapped addresses.
+    if not here or wrong not in listed or is_own:
         return {}
     names = (name for name in (*LISTEN_FLAGS, "advertise-client-urls", ADVERTISED) if name in facts.flags)
     return {"name": listed[here], **{name: with_host(facts.flags[name], wrong, here) for name in names}}
@@ -310,7 +338,7 @@ def _is_public(address: str) -> bool:
 
 @rule(Link.MEMBER, "settings-wrong", PEER_PORT_LOCAL)
 def peer_port_local(facts: Facts, proof: Finding) -> Advice:
-    """Listen at the address that the other members connect to."""
+    """Configure etcd to listen on the address that the other members connect to."""
     configured, here = (
         facts.flags.get(_LISTEN, DEFAULT_PEER_URL),
         flag_values.advertised_here(facts.flags, _LISTEN, facts.addresses),
@@ -327,7 +355,7 @@ def peer_port_local(facts: Facts, proof: Finding) -> Advice:
 
 @rule(Link.MEMBER, "settings-wrong", PEER_SCHEME)
 def peer_scheme(facts: Facts, proof: Finding) -> Advice:
-    """Follow the cluster's list of members if it has https. Whether to give up TLS is a person's decision."""
+    """Switch the peer URLs to HTTPS if the member list uses HTTPS. The decision to disable TLS is left to the operator."""
     if not _listed_with_other_scheme(facts).startswith("https:") or "peer-cert-file" not in facts.flags:
         return service.by_hand(facts, proof)
     changes = {name: facts.flags[name].replace("http://", "https://") for name in (_LISTEN, ADVERTISED)}
@@ -336,7 +364,9 @@ def peer_scheme(facts: Facts, proof: Finding) -> Advice:
 
 @rule(Link.MEMBER, "settings-wrong", PROXY_BETWEEN_MEMBERS)
 def proxy(facts: Facts, proof: Finding) -> Advice:
-    """Let a plain etcd connect directly. k3s and RKE2 need the proxy for images."""
+    """Remove the proxy environment variables from a standalone etcd unit. This does not apply to k3s and RKE2, which
+    need the proxy to pull images.
+    """
     if facts.installation is None or facts.installation.image:
         return service.by_hand(facts, proof)
     unset = f"UnsetEnvironment={_PROXIES}"
@@ -360,7 +390,7 @@ def _summary_of_unresolved(facts: Facts) -> str:
     summary=_summary_of_unresolved,
 )
 def name_unresolved(facts: Facts, proof: Finding) -> Advice:
-    """Show the address that this host has for the name."""
+    """Suggest looking up the unresolved hostname on this host."""
     found = _NAME.search(proof.evidence)
     name = str(found[found.lastindex or 0]) if found is not None else Command("NAME")
     return Decision(proof.remedy, suggest(READ_ONLY, "getent hosts {}", name))
@@ -368,12 +398,12 @@ def name_unresolved(facts: Facts, proof: Finding) -> Advice:
 
 @rule(Link.MEMBER, "slow-network", PACKET_LOSS, explains=(PEERS_BLOCKED,))
 def lossy(facts: Facts, proof: Finding) -> Advice:
-    """Show the counters of this host's interfaces."""
+    """Suggest inspecting the counters of this host's network interfaces."""
     return Decision(proof.remedy, suggest(READ_ONLY, "ip -s link"))
 
 
 def show_firewall() -> Command:
-    """The command that shows the rules which may block etcd."""
+    """Return a command that lists the firewall rules that may be blocking etcd."""
     return suggest(READ_ONLY, "sudo iptables -S | grep -e DROP -e REJECT -e 23")
 
 

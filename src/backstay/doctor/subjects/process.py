@@ -1,4 +1,6 @@
-"""etcd's process: whether it runs and answers, and what the machine or its unit denies it."""
+"""Checks of the etcd process: whether it is running and responding, and whether the host or its systemd unit prevents
+it from working.
+"""
 
 import stat
 from collections.abc import Callable, Iterator
@@ -41,7 +43,7 @@ from backstay.host.discovery.urls import port_of
 from backstay.host.logs import BEGINS, Log
 
 FEWEST_FILES = 150
-"""etcd reserves this number of files for itself."""
+"""The number of file descriptors that etcd reserves for internal use."""
 SUPPORTED = ("x86_64", "amd64", "aarch64", "arm64", "ppc64le", "s390x")
 REFUSALS = (
     errors.EndpointTls,
@@ -60,13 +62,13 @@ _SHARE_THE_NETWORK = (
 
 @check("processes", "processes, ports and responses")
 def processes(facts: Facts) -> Iterator[Finding]:
-    """Check whether etcd runs on this host, listens on its client port, and answers."""
+    """Check whether etcd is running on this host, listening on its client port and responding."""
     healths = facts.live.healths if facts.live is not None else ()
     refusals = [(health, health.problem) for health in healths if isinstance(health.problem, REFUSALS)]
     for health, problem in refusals:
         if (
             isinstance(problem, errors.EndpointTls) and facts.own_answer is not None
-        ):  # one member accepts our certificates
+        ):  # The local member accepts our certificates, so the fault is with the other member.
             yield PEER_CERTIFICATE_WRONG.at(health.endpoint.host, f"{health.endpoint}: {problem.why or problem.what}")
         else:
             yield CREDENTIALS_REFUSED.at(f"member {health.endpoint}", problem.why or problem.what)
@@ -77,7 +79,7 @@ def processes(facts: Facts) -> Iterator[Finding]:
         yield PROCESS_STOPPED.at(str(etcd), f"process {process.pid} is suspended (state T)")
     port, pids = port_of(etcd.endpoint), {None, *(process.pid for process in facts.processes)} - facts.strangers
     listens = any(listener.port == port and listener.pid in pids for listener in facts.listeners)
-    if etcd.has_own_network:  # its sockets are not among those of the host
+    if etcd.has_own_network:  # etcd has its own network namespace, so its sockets are not visible on the host.
         listens = facts.own_answer is not None or bool(refusals)
     is_silent = bool(healths) and facts.own_answer is None and not refusals
     if not own and not listens and not (facts.serves and not port):
@@ -88,17 +90,17 @@ def processes(facts: Facts) -> Iterator[Finding]:
         if own[0].has_other_network and etcd.uses_host_network:
             evidence = f"process {own[0].pid} is not running in the host network namespace"
             found = ETCD_NOT_LISTENING.at(str(etcd), evidence, remedy=_SHARE_THE_NETWORK)
-        # Unless the log shows a start that has not finished, a firewall may only keep doctor from a healthy etcd.
+        # Unless the log shows an unfinished startup, etcd may be healthy and a firewall may be blocking only doctor.
         is_proven = not listens or any(map(BEGINS.search, facts.lines))
         yield found if is_proven else replace(found, severity=Severity.WARNING)
 
 
 @check("machine", "binary, CPU architecture, file descriptors and locks")
 def machine(facts: Facts) -> Iterator[Finding]:
-    """Findings about an etcd that does not serve, or that serves only until systemd ends it."""
+    """Report host and unit problems that prevent etcd from starting or will cause systemd to terminate it."""
     if (etcd := facts.installation) is None:
         return
-    # Type=oneshot has no start timeout unless the unit sets one, so it need not end an etcd that serves.
+    # `Type=oneshot` has no start timeout by default, so systemd does not necessarily terminate a healthy etcd.
     is_endangered = not facts.serves or (facts.is_start_pending and etcd.service_type != "oneshot")
     if is_endangered and etcd.service_type in ("forking", "oneshot", "dbus"):
         yield SERVICE_TYPE_WRONG.at(str(etcd.found_in), f"Type={etcd.service_type}")
@@ -119,7 +121,9 @@ def machine(facts: Facts) -> Iterator[Finding]:
 
 
 def _why_down(facts: Facts) -> str:
-    """No rule knows the reason. etcd's last error may help a person."""
+    """Return the summary for an etcd that is not running when no rule has identified the cause. The summary includes
+    etcd's last error, if any.
+    """
     if facts.is_pod and not facts.kubelet_runs:
         return "etcd is not running because the kubelet is not running"
     if service.has_no_service(facts):
@@ -138,13 +142,13 @@ def _why_down(facts: Facts) -> str:
 
 @rule(Link.PROCESS, "etcd-not-running", ETCD_NOT_RUNNING, role=Role.SYMPTOM, summary=_why_down)
 def not_running(facts: Facts, proof: Finding) -> Advice:
-    """Start etcd, but not on data that doctor could not check."""
+    """Suggest starting etcd, unless doctor could not check its data."""
     return facts.stored if isinstance(facts.stored, Unknown) else service.start_etcd(facts)
 
 
 @rule(Link.PROCESS, "etcd-not-running", SOLVED, role=Role.SYMPTOM, needs=(ETCD_NOT_RUNNING,))
 def solved(facts: Facts, proof: Finding) -> Advice:
-    """Start etcd again."""
+    """Advise restarting etcd, unless doctor could not check its data."""
     return facts.stored if isinstance(facts.stored, Unknown) else service.restart(facts)
 
 
@@ -156,7 +160,7 @@ def solved(facts: Facts, proof: Finding) -> Advice:
     summary=lambda facts: "etcd is running but is not responding to doctor",
 )
 def not_listening(facts: Facts, proof: Finding) -> Advice:
-    """It may be starting, or wait for the other members."""
+    """Suggest reading etcd's log. etcd may still be starting or waiting for the other members."""
     problems = [health.problem for health in facts.live.healths if health.problem] if facts.live is not None else []
     why = (problems[0].why or problems[0].what) if problems else "doctor did not connect to it"
     unknown = Unknown("whether it is serving other clients", f"doctor's request failed: {why}" if problems else why)
@@ -165,13 +169,13 @@ def not_listening(facts: Facts, proof: Finding) -> Advice:
 
 @rule(Link.PROCESS, "process-stopped", PROCESS_STOPPED)
 def suspended(facts: Facts, proof: Finding) -> Advice:
-    """Resume the process."""
+    """Resume the suspended etcd processes."""
     return Repair("resume etcd", tuple(Resume(process.pid) for process in facts.etcd_processes if process.is_stopped))
 
 
 @rule(Link.PROCESS, "settings-wrong", PROGRAM_UNUSABLE)
 def program_unusable(facts: Facts, proof: Finding) -> Advice:
-    """Make the program executable. A missing user, directory or program needs a person."""
+    """Make the etcd binary executable. A missing user, directory or binary must be fixed manually."""
     program = facts.installation.program if facts.installation is not None else None
     if program is None or facts.program_problem != "it is not executable":
         return service.by_hand(facts, proof)
@@ -181,12 +185,14 @@ def program_unusable(facts: Facts, proof: Finding) -> Advice:
 
 @rule(Link.PROCESS, "settings-wrong", CONTAINER_UNUSABLE)
 def container_unusable(facts: Facts, proof: Finding) -> Advice:
-    """A person will have to replace the container, so its data comes out first."""
+    """Copy the data out of the container first, because the operator will have to replace the container."""
     return data.rescue(facts) or service.by_hand(facts, proof)
 
 
 def _unit_setting(kind: FindingKind, lines: Callable[[Facts], tuple[str, ...]]) -> Rule:
-    """A rule whose repair is a drop-in for etcd's unit. It does not reach a program in a container."""
+    """Return a rule whose repair adds a systemd drop-in to etcd's unit. Process settings in a drop-in do not affect an
+    etcd that runs in a container.
+    """
 
     def advise(facts: Facts, proof: Finding) -> Advice:
         if facts.installation is None or (facts.installation.image and kind is not NOTICE_IGNORED):
@@ -198,12 +204,15 @@ def _unit_setting(kind: FindingKind, lines: Callable[[Facts], tuple[str, ...]]) 
 
 
 def _accept_notice(facts: Facts) -> tuple[str, ...]:
-    """docker does not pass etcd's message on, so a unit with docker must not wait for it."""
+    """Return the unit settings that fix etcd's readiness notification to systemd.
+
+    Docker does not forward the notification, so a unit that runs etcd in Docker must not wait for it.
+    """
     return ("Type=simple",) if facts.installation is not None and facts.installation.image else ("NotifyAccess=all",)
 
 
 def _architecture(facts: Facts) -> tuple[str, ...]:
-    """etcd compares the variable with Go's name for the processor."""
+    """Return the unit setting for `ETCD_UNSUPPORTED_ARCH`, whose value must be Go's name for the CPU architecture."""
     name = "arm" if facts.machine.startswith("arm") else "386" if facts.machine.endswith("86") else facts.machine
     return (f"Environment=ETCD_UNSUPPORTED_ARCH={name}",)
 
@@ -248,10 +257,11 @@ command_failed = manual(
 
 @rule(Link.QUORUM, "no-access", CREDENTIALS_REFUSED, role=Role.SYMPTOM)
 def credentials_refused(facts: Facts, proof: Finding) -> Advice:
-    """Ask for the password, or for other certificates. The files of etcd can be read without either."""
+    """Ask the operator for a password or different certificates. etcd's data files can still be read without either."""
     healths = facts.live.healths if facts.live is not None else ()
     unreadable = [health.problem for health in healths if isinstance(health.problem, errors.CredentialsUnreadable)]
-    if any(isinstance(problem.__cause__, FileNotFoundError) for problem in unreadable):  # sudo would not help
+    # The file is missing, so sudo would not help.
+    if any(isinstance(problem.__cause__, FileNotFoundError) for problem in unreadable):
         return Decision("restore the missing file, or specify other credentials with --cacert, --cert and --key")
     if unreadable or facts.unreadable:
         return Decision(proof.remedy, service.DOCTOR)

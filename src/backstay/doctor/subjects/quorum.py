@@ -1,4 +1,4 @@
-"""The quorum: whether the members answer, have a leader, keep up, and hold the same data."""
+"""Quorum checks: whether the members respond, have a leader, keep up with replication and hold the same data."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -38,12 +38,12 @@ from backstay.verdict.membership import have_equal_hashes, serve_together, servi
 LAG_LIMIT = 5000
 
 TIMEOUT = "timed out"
-"""The beginning of the evidence of `MEMBER_UNREACHABLE` if the member may only be slow."""
+"""The prefix of the evidence in a `MEMBER_UNREACHABLE` finding when the member may just be slow."""
 
 
 @check("members", "member reachability, leader and replication lag")
 def members(facts: Facts) -> Iterator[Finding]:
-    """Check what the members have answered."""
+    """Report members that are unreachable, slow, lagging or without a leader."""
     live, silent = facts.live, [peer for peer in facts.peers if not peer.listens]
     statuses = live.statuses if live is not None else []
     for health in live.healths if live is not None else ():
@@ -59,13 +59,14 @@ def members(facts: Facts) -> Iterator[Finding]:
         evidence = problem.why or problem.what
         found = kind.at(subject, f"{TIMEOUT}: {evidence}" if status is None and is_timeout(problem) else evidence)
         yield replace(found, severity=Severity.WARNING) if status is None and _runs(health.endpoint, facts) else found
-    for peer in silent:  # the members of k0s serve only their own hosts
+    for peer in silent:  # Check the peer port, because k0s members accept clients only from their own host.
         if facts.serves and not peer.url and peer.name not in _unstarted(facts):
             yield MEMBER_UNREACHABLE.at(
                 f"member {peer.name}", f"its peer port on {peer.host} is not accepting connections"
             )
     if facts.etcd_processes and not statuses and 2 * len(silent) > len(facts.peers):
-        # No member has said that it lacks a leader. A firewall or a high load looks the same.
+        # This is only a warning because no member has reported losing its leader. A firewall or high load causes the
+        # same symptoms.
         names = listed(("this member", *(peer.name for peer in silent)))
         yield replace(
             NO_QUORUM.at(str(facts.installation), f"{names} are not responding to doctor"), severity=Severity.WARNING
@@ -85,7 +86,7 @@ def members(facts: Facts) -> Iterator[Finding]:
 
 @check("hashes", "HashKV consistency between members")
 def hashes(facts: Facts) -> Iterator[Finding]:
-    """Compare the members of each cluster that serves."""
+    """Compare HashKV values among the members of each cluster that is accepting requests."""
     state = state_of(facts)
     for cluster in serving_clusters(state.members):
         groups = with_equal_data(state, cluster)
@@ -103,16 +104,19 @@ def hashes(facts: Facts) -> Iterator[Finding]:
 
 
 def _runs(endpoint: Endpoint, facts: Facts) -> bool:
-    """Whether the member at `endpoint` is known to run. Then its silence proves only that doctor cannot reach it."""
+    """Check whether the member at `endpoint` is known to be running. If so, a missing response only shows that doctor
+    cannot reach it.
+    """
     is_own = facts.installation is not None and endpoint in map(Endpoint.parse, facts.installation.client_urls)
     peers = (peer for peer in facts.peers if peer.url and Endpoint.parse(peer.url) == endpoint)
     return bool(facts.etcd_processes) if is_own else any(peer.listens for peer in peers)
 
 
 def _unstarted(facts: Facts) -> dict[str, str]:
-    """The host of each voter that has never served, by its name or id. Such a member has not published its client URLs.
+    """Map the name or ID of each voting member that has never started to its host.
 
-    After a restart without a quorum, etcd lists no members.
+    These members have not published their client URLs. After a restart without quorum, etcd does not return a member
+    list, so the discovered peers are used instead.
     """
     if facts.live is not None and facts.live.members:
         new = (one for one in facts.live.members if not (one.name and one.client_urls) and not one.is_learner)
@@ -136,7 +140,9 @@ def _moved(facts: Facts) -> Iterator[Finding]:
 
 
 def _describe(facts: Facts) -> str:
-    """Which members run, which do not answer, and since when there is no leader."""
+    """Describe the loss of quorum: which members are running, which are not responding, and since when there has been
+    no leader.
+    """
     healths = facts.live.healths if facts.live is not None else ()
     running = [str(health.endpoint) for health in healths if health.status is not None]
     silent = [str(health.endpoint) for health in healths if health.status is None]
@@ -154,7 +160,7 @@ def _describe(facts: Facts) -> str:
     answers = f"{listed(running)} {plural(len(running), 'is', 'are')} running, " if running else ""
     needs = f"The cluster needs {total // 2 + 1} of its {total} members"
     has = "has" if (facts.live is not None and facts.live.statuses) or _holds_elections(facts) else "may have"
-    # The silent members may have a quorum among themselves, behind a firewall.
+    # The unresponsive members may have quorum among themselves behind a firewall.
     return (
         f"This member {has} lost quorum{since}. {needs}: {answers}{listed(silent)} {plural(len(silent), 'is', 'are')} "
         "not responding"
@@ -181,11 +187,12 @@ def _leaderless_since(facts: Facts) -> str:
 
 @rule(Link.QUORUM, "quorum-lost", NO_QUORUM, NO_LEADER, summary=_describe)
 def lost(facts: Facts, proof: Finding) -> Advice:
-    """Start the members that do not answer, which loses no data."""
+    """Advise starting the unresponsive members, which restores quorum without data loss."""
     if any(not peer.listens for peer in facts.peers) and 2 * sum(peer.listens for peer in facts.peers) < len(
         facts.peers
     ):
-        return recovery.ask_the_others(facts)._replace(unknown=None)  # the summary names them
+        # The summary already lists the unresponsive members.
+        return recovery.ask_the_others(facts)._replace(unknown=None)
     return _inspect_silent_member(facts) or Decision(
         advice(
             "{}wait a minute in case a leader election is in progress; if that does not help, check the firewall. "
@@ -204,7 +211,11 @@ def lost(facts: Facts, proof: Finding) -> Advice:
     summary=lambda facts: f"{_describe(facts)}. A member was added, but its etcd has never started",
 )
 def added_member_is_missing(facts: Facts, proof: Finding) -> Advice:
-    """Starting the new member brings the quorum back. That cannot work if the cluster lists this member at localhost."""
+    """Advise starting the newly added member to restore quorum.
+
+    This cannot work if the local member's peer URL is localhost. In that case, advise continuing without the new
+    member.
+    """
     new = _unstarted(facts)
     host, is_alone = next(iter(new.values())), all(peer.name in new for peer in facts.peers)
     task = f"start etcd on {host} for the first time, with --initial-cluster-state=existing and an empty data directory"
@@ -226,7 +237,9 @@ def added_member_is_missing(facts: Facts, proof: Finding) -> Advice:
 
 @rule(Link.MEMBER, "member-unreachable", MEMBER_NOT_STARTED, role=Role.RISK)
 def not_started(facts: Facts, proof: Finding) -> Advice:
-    """The cluster serves, but tolerates one failure fewer than its list suggests."""
+    """Advise starting or removing the unstarted member. The cluster is working, but tolerates one failure fewer than
+    its member count suggests.
+    """
     name, host = next(iter(_unstarted(facts).items()))
     task = advice(
         "{}run doctor on {} and follow its advice to start etcd. If that host is not going to join the cluster, "
@@ -239,7 +252,11 @@ def not_started(facts: Facts, proof: Finding) -> Advice:
 
 
 def _role_of_silence(facts: Facts, proof: Finding) -> Role:
-    """A member that runs, but is out of files, accepts no connection. Beside a leader, a silent member is only a risk."""
+    """Classify an unreachable member.
+
+    It is treated as a timeout if it is running but out of file descriptors, and as only a risk if the cluster has a
+    leader and the API server does not use the member.
+    """
     is_running = proof.severity is Severity.WARNING
     if is_running and any(one.sign is Sign.OPEN_FILES for one in find_symptoms(facts.vitals)):
         return Role.TIMEOUT
@@ -248,7 +265,9 @@ def _role_of_silence(facts: Facts, proof: Finding) -> Role:
 
 
 def _is_dialled_by_api_server(facts: Facts) -> bool:
-    """Whether a silent member is in --etcd-servers. Not every API server gets past such a member."""
+    """Check whether an unresponsive member is listed in `--etcd-servers`. Not every API server can fail over from an
+    unresponsive member.
+    """
     settings = facts.api_server.settings if facts.api_server is not None else None
     dialled = set(map(Endpoint.parse, settings.client_urls)) if isinstance(settings, Installation) else set()
     healths = facts.live.healths if facts.live is not None else ()
@@ -257,7 +276,7 @@ def _is_dialled_by_api_server(facts: Facts) -> bool:
 
 @rule(Link.MEMBER, "member-unreachable", MEMBER_UNREACHABLE, role=_role_of_silence)
 def unreachable(facts: Facts, proof: Finding) -> Advice:
-    """Whether the member runs can only be seen on its own host."""
+    """Return the advice for an unreachable member. Whether the member is running can only be determined on its own host."""
     is_local = facts.options is not None and all(is_loopback(endpoint.host) for endpoint in facts.options.endpoints)
     if is_local and facts.repositories and facts.installation is None and facts.own_answer is None:
         if _has_lost_its_files(facts):
@@ -274,7 +293,7 @@ def unreachable(facts: Facts, proof: Finding) -> Advice:
 
 
 def _has_lost_its_files(facts: Facts) -> bool:
-    """Whether the kubelet has no manifest, and backstay.toml names certificates that no longer exist."""
+    """Check whether the kubelet has no manifests and `backstay.toml` refers to certificates that no longer exist."""
     return facts.discovery is not None and is_new(facts.discovery) and facts.lacks_credentials
 
 
@@ -285,7 +304,7 @@ def _inspect_silent_member(facts: Facts) -> Decision | None:
     hosts = [health.endpoint.host for health in healths if health.status is None]
     hosts = [host for host in hosts if host not in ("127.0.0.1", "localhost", "::1", *facts.addresses)]
     if hosts and all(any(peer.host == host and peer.listens for peer in facts.peers) for host in hosts):
-        if facts.examined_hosts > len(facts.peers):  # doctor runs there already
+        if facts.examined_hosts > len(facts.peers):  # doctor is already running on those hosts.
             task = (
                 f"etcd is running on {listed(hosts)} but is unreachable from other hosts; check the firewall and "
                 "connections there"
@@ -312,13 +331,17 @@ def _inspect_silent_member(facts: Facts) -> Decision | None:
 
 
 def _inspect(host: str, facts: Facts) -> Command:
-    """A member behind a firewall still reaches a cluster that serves, so doctor on its own host would find nothing."""
+    """Return the command that diagnoses the member on `host`, preferring to run doctor on all hosts.
+
+    A member behind a firewall can still reach a healthy cluster, so running doctor only on its own host would not find
+    the problem.
+    """
     can_compare = facts.serves and "ssh" not in facts.missing_programs
     return (recovery.doctor_on_all_hosts(facts) if can_compare else NO_COMMAND) or service.doctor_on(host, facts)
 
 
 def _have_same_data(facts: Facts) -> bool:
-    """Whether every member of a cluster of several serves, and has given the same hash."""
+    """Check whether every member of a multi-member cluster is healthy and reports the same hash."""
     own, *others = state_of(facts).members
     are_equal = all(other.serves and serve_together(own, other) and have_equal_hashes(own, other) for other in others)
     return own.serves and len(own.lists) == len(others) + 1 > 1 and are_equal
@@ -332,7 +355,7 @@ def _summary_of_divergence(facts: Facts) -> str:
 
 @rule(Link.MEMBER, "members-diverged", HASHES_DIFFER, ALARM_CORRUPT, summary=_summary_of_divergence)
 def diverged(facts: Facts, proof: Finding) -> Advice:
-    """Only a person can decide which data is right."""
+    """Return the advice for members with inconsistent data. The operator must decide which data is correct."""
     if proof.code == HASHES_DIFFER.code:
         return recovery.restore(facts)
     if _have_same_data(facts):
@@ -348,7 +371,7 @@ def diverged(facts: Facts, proof: Finding) -> Advice:
     summary=lambda facts: "etcd has a leader and quorum, but reads are timing out. The cause is unknown",
 )
 def slow(facts: Facts, proof: Finding) -> Advice:
-    """The vital signs have not shown why."""
+    """Suggest checking the host's load, because the collected metrics do not explain why etcd is slow."""
     return Decision(proof.remedy, suggest(READ_ONLY, "top -b -n 1 | head -15"))
 
 

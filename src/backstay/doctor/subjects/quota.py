@@ -1,4 +1,4 @@
-"""The size of the database: its quota and alarms, empty space, compaction, and values that are too large."""
+"""Checks of the database size: quota, alarms, fragmentation, compaction and oversized values."""
 
 from collections.abc import Iterator
 from datetime import timedelta
@@ -40,7 +40,7 @@ CRITICAL_VALUE_BYTES = 1_400_000
 
 @check("quota", "quota, fragmentation and compaction")
 def quota(facts: Facts) -> Iterator[Finding]:
-    """Check the sizes of the running members, or of the database on disk."""
+    """Check the database size of each running member, or of the database file on disk."""
     for subject, size, in_use, limit in _sizes(facts):
         if limit and size >= LOW_SHARE * limit:
             nearly = "; etcd will soon reject writes" if limit > size >= CRITICAL_SHARE * limit else ""
@@ -61,7 +61,7 @@ def quota(facts: Facts) -> Iterator[Finding]:
 
 @check("alarms", "active alarms")
 def alarms(facts: Facts) -> Iterator[Finding]:
-    """One finding for each alarm, even if several members report it."""
+    """Report each active alarm once, even if several members return it."""
     raised: dict[tuple[int, int], str] = {}
     if isinstance(stored := facts.stored, StoredFacts) and stored.inspection is not None:
         raised = {
@@ -77,19 +77,19 @@ def alarms(facts: Facts) -> Iterator[Finding]:
 
 @check("large-keys", "values that are too large")
 def large_keys(facts: Facts) -> Iterator[Finding]:
-    """One finding for each of the largest values."""
+    """Report each oversized value."""
     for large in known(facts.large_keys):
         nearly = ", close to etcd's 1.5 MiB limit" if large.size >= CRITICAL_VALUE_BYTES else ""
         yield KEY_LARGE.at(large.key, f"{size_text(large.size)} in {large.found_in}{nearly}")
 
 
 def is_known(facts: Facts) -> bool:
-    """Whether the size and the quota of a database were read."""
+    """Check whether the size and quota of at least one database are known."""
     return any(limit for _, _, _, limit in _sizes(facts))
 
 
 def free_space(facts: Facts) -> Repair | None:
-    """The steps of `backstay defragment --compact`; None unless all members answer."""
+    """Return a repair equivalent to `backstay defragment --compact`, or `None` unless all members are responding."""
     live = facts.live
     if live is None or not live.serves or len(live.statuses) < len(live.healths):
         return None
@@ -110,7 +110,7 @@ def free_space(facts: Facts) -> Repair | None:
     summary=lambda facts: "The database has reached its quota, so etcd is rejecting new data",
 )
 def exceeded(facts: Facts, proof: Finding) -> Advice:
-    """Compact and defragment. If that was just done, the keys themselves fill the database."""
+    """Compact and defragment the database. If it is still full after compaction, advise raising the quota or deleting objects."""
     hashes = {} if isinstance(facts.hashes, Unknown) else facts.hashes
     is_compacted = bool(hashes) and all(hashed.compact_revision >= hashed.revision for hashed in hashes.values())
     if is_compacted and any(limit and in_use >= CRITICAL_SHARE * limit for _, _, in_use, limit in _sizes(facts)):
@@ -126,7 +126,9 @@ def exceeded(facts: Facts, proof: Finding) -> Advice:
 
 
 def _who_should_compact(facts: Facts) -> str:
-    """The setting that keeps the database from filling up again; "" if the API server of this host compacts etcd."""
+    """Return advice on the setting that prevents the database from filling up again, or an empty string if this host's
+    API server compacts etcd.
+    """
     if (
         facts.is_pod
         or facts.api_server is not None
@@ -143,7 +145,7 @@ def _who_should_compact(facts: Facts) -> str:
 
 
 def _sizes(facts: Facts) -> Iterator[tuple[str, int, int, int | None]]:
-    """The subject, the size of the database, the bytes in use, and the quota of every member that is known."""
+    """Yield the subject, database size, bytes in use and quota for each known member."""
     limit = quota_in(facts.flags) if facts.installation is not None else None
     measured = {member.id: member.reading.quota_bytes for member in facts.vitals if member.reading is not None}
     for health, status in facts.live.statuses if facts.live is not None else ():
@@ -158,7 +160,7 @@ def _sizes(facts: Facts) -> Iterator[tuple[str, int, int, int | None]]:
 
 
 def _forecast_by_samples(facts: Facts) -> Iterator[Finding]:
-    """For the member with the least room."""
+    """Forecast when the member with the least remaining quota will run out, based on recorded samples."""
     if free := facts.sample.free_quota:
         member = min(free, key=free.__getitem__)
         samples = (sample for sample in (*facts.samples, facts.sample) if member in sample.free_quota)
@@ -171,7 +173,7 @@ def _forecast_by_samples(facts: Facts) -> Iterator[Finding]:
 
 
 def _forecast_by_backups(facts: Facts) -> Iterator[Finding]:
-    """Assume that the database grows as fast as between the oldest and the newest backup."""
+    """Forecast when the quota will be reached, using the growth rate between the oldest and the newest backup."""
     files = [backup for backup in facts.own_backups if not backup.problem]
     if facts.installation is None or not (limit := quota_in(facts.flags)) or not files:
         return

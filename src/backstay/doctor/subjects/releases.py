@@ -1,4 +1,4 @@
-"""Releases of etcd: their known defects, and the data and flags that a release refuses, now or after an upgrade."""
+"""Checks of the etcd version: known bugs, and data or flags that the current version or an upgrade target rejects."""
 
 import re
 from collections.abc import Iterator
@@ -35,11 +35,11 @@ Version = tuple[int, int, int]
 
 OLDEST_SUPPORTED = (3, 5)
 MOST_LEARNERS = 1
-"""etcd allows one learner unless --max-learners sets a higher limit."""
+"""The number of learners that etcd allows unless `--max-learners` sets a higher limit."""
 
 
 class Defect(NamedTuple):
-    """A defect in all releases from `first` up to but not including `fixed`."""
+    """A known bug in etcd versions from `first` up to, but not including, `fixed`."""
 
     first: Version
     fixed: Version
@@ -76,7 +76,7 @@ DEFECTS = (
     Defect((3, 5, 0), (3, 5, 32), RELEASE_DEFECT, _TOO_OLD_FOR_3_6),
     Defect((3, 6, 0), (3, 6, 11), RELEASE_DEFECT, _TOO_OLD_FOR_3_7),
 )
-"""From the changelogs and upgrade guides of etcd's makers."""
+"""Known etcd bugs, taken from the upstream changelogs and upgrade guides."""
 
 _FIND_RELEASE = "check which etcd version is running, and upgrade only to the next minor version"
 _CHANGE_FLAG = "when you upgrade, remove this flag from the etcd manifest or unit, or use its new name"
@@ -91,15 +91,15 @@ _WHILE_ETCD_RUNS = {
         "before upgrading, start every member once on etcd 3.5.24 or a later 3.5 release, which repairs the member list"
     ),
 }
-"""The next steps for data that the wanted release refuses, by the code of the finding.
+"""Remedies for data that the upgrade target would reject, keyed by finding code.
 
-They replace the usual next steps of these findings, which are for an etcd that already fails to start.
+They replace the default remedies, which assume that etcd already fails to start.
 """
 
 
 @check("releases", "etcd releases with known bugs")
 def releases(facts: Facts) -> Iterator[Finding]:
-    """One finding for each release that a member runs; if none answers, for the release in the name of the image."""
+    """Report known bugs in each etcd version that the members run. If no member responds, use the version in the image name."""
     running = (
         {f"member {health.endpoint}": status.version for health, status in facts.live.statuses} if facts.live else {}
     )
@@ -121,7 +121,7 @@ def releases(facts: Facts) -> Iterator[Finding]:
 
 @check("data-releases", "data written by a different etcd version")
 def data_releases(facts: Facts) -> Iterator[Finding]:
-    """Report data that the release on this host refuses. If etcd runs, report data that the next release will refuse."""
+    """Report data that this host's etcd version rejects or, if etcd is running, that the next version will reject."""
     if (minor := minor_of(facts.release)) is None or isinstance(history := facts.history, Unknown):
         return
     if not facts.serves and facts.own_answer is None:
@@ -132,7 +132,9 @@ def data_releases(facts: Facts) -> Iterator[Finding]:
 
 @check("upgrade", "anything that blocks the next upgrade (only with --before-upgrade)")
 def upgrade(facts: Facts) -> Iterator[Finding]:
-    """Report nothing unless the user has named a release. Whatever could not be checked is a warning."""
+    """Report anything that blocks an upgrade, if the user specified a target version. Items that could not be checked
+    are reported as warnings.
+    """
     etcd, present, history = facts.installation, minor_of(facts.release), facts.history
     if (wanted := minor_of(facts.upgrade_to)) is None:
         return
@@ -164,7 +166,7 @@ def upgrade(facts: Facts) -> Iterator[Finding]:
 
 
 def _unsafe_origin(release: str) -> Iterator[Finding]:
-    """A defect that is only a note on other days is a warning before the upgrade that it endangers."""
+    """Warn if upgrading from `release` is unsafe. Outside the upgrade check, these bugs are reported only as notes."""
     version = version_numbers(release)
     for defect in DEFECTS:
         if defect.story in (_TOO_OLD_FOR_3_6, _TOO_OLD_FOR_3_7) and defect.first <= version < defect.fixed:
@@ -173,7 +175,11 @@ def _unsafe_origin(release: str) -> Iterator[Finding]:
 
 
 def _outdated_members(history: History, facts: Facts) -> Iterator[Finding]:
-    """Compare the list in the database with that of the running etcd. If none runs, only a doubled address shows the fault."""
+    """Report former members that are still recorded in the database.
+
+    The stored member list is compared with the live one. If etcd is not running, the problem can only be detected from
+    a duplicate peer URL.
+    """
     stored = {member.id for member in history.members}
     running = {member.member_id for member in facts.live.members} if facts.live is not None else set()
     urls = [url for member in history.members for url in set(member.peer_urls)]
@@ -194,7 +200,7 @@ def _not_checked(subject: str, why: str, remedy: str = "") -> Finding:
 
 def _refused_by(minor: Minor, history: History, where: str) -> Iterator[Finding]:
     name = f"etcd {minor[0]}.{minor[1]}"
-    if history.v2_keys and minor == (3, 6):  # etcd 3.7 does not read v2 keys, so it starts
+    if history.v2_keys and minor == (3, 6):  # etcd 3.7 ignores v2 keys, so they do not prevent it from starting.
         yield V2_CONTENT.at(
             where, f"the data contains v2 keys under {', '.join(history.v2_keys)}, which {name} rejects"
         )
@@ -219,7 +225,11 @@ def _refused_by(minor: Minor, history: History, where: str) -> Iterator[Finding]
 
 @rule(Link.MEMBER, "wrong-release", V2_CONTENT, V2_REQUESTS, DATA_NEWER, LOG_TOO_OLD, LEARNERS_KEPT)
 def other_release(facts: Facts, proof: Finding) -> Advice:
-    """A recovery rewrites the data of a single member for its release. In a cluster of several, the release must change."""
+    """Return the advice for data that the installed etcd version rejects.
+
+    For a single member, a recovery rewrites the data for that version. In a multi-member cluster, the version must be
+    changed instead.
+    """
     if proof.code == V2_REQUESTS.code:
         return service.by_hand(facts, proof)
     if not facts.peers:

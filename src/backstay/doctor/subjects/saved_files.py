@@ -1,4 +1,4 @@
-"""Manifests, certificates and keys that this host has lost, and that one of its backups contains."""
+"""Detect manifests, certificates and keys that are missing from this host, and restore them from a backup."""
 
 import contextlib
 import os
@@ -38,7 +38,9 @@ _WHERE_IS_THE_KEY = "replace operator.key with the path of your private key or r
 
 @check("saved-files", "control-plane files that have gone missing since the last backup")
 def saved_files(facts: Facts) -> Iterator[Finding]:
-    """Report the missing files, unless no backup contains them: then the findings of the other checks apply."""
+    """Report missing control-plane files that a backup contains. If no backup contains them, the other checks report
+    the problem instead.
+    """
     if missing := _missing(facts):
         names = [file.path if len(missing) == 1 else Path(file.path).name for file in missing]
         if len(names) > _MOST_NAMED:
@@ -49,13 +51,18 @@ def saved_files(facts: Facts) -> Iterator[Finding]:
 
 
 def _missing(facts: Facts) -> list[MissingFile]:
-    """A manifest that was only moved, by an operator or by an unfinished recovery, has its own advice."""
+    """Return the missing files that should be restored from a backup.
+
+    The list is empty if a manifest was only moved, by the operator or by an unfinished recovery, because other rules
+    handle that case.
+    """
     if facts.backup_with_files is None or facts.open_recovery:
         return []
     if facts.moved_manifest is not None and _lacks_manifest_of(ETCD, facts):
         return []
     if _lacks_manifest_of(API_SERVER, facts):
-        is_etcd_empty = facts.serves and facts.revision == FIRST_REVISION  # the nodes would stop their pods
+        # Starting the API server against an empty etcd would make the nodes stop their pods.
+        is_etcd_empty = facts.serves and facts.revision == FIRST_REVISION
         if facts.moved_api_manifest is not None or is_etcd_empty:
             return []
     return list(facts.missing_files)
@@ -66,7 +73,11 @@ def _lacks_manifest_of(program: str, facts: Facts) -> bool:
 
 
 def _role(facts: Facts, proof: Finding) -> Role:
-    """A running program keeps its files in memory, and no request depends on the controllers."""
+    """Treat missing files as the cause only if etcd or the API server is down, or a certificate is unusable.
+
+    Otherwise they are only a risk, because running processes keep the files in memory and API requests do not depend on
+    the controllers.
+    """
     programs = {program for file in facts.missing_files for program in file.programs}
     stops_api_server = API_SERVER in programs and (facts.api_server is None or facts.is_api_server_down)
     has_broken_certificate = any(found.problem or found.key_problem for found in facts.certificates)
@@ -96,7 +107,9 @@ def _cause(facts: Facts) -> str:
 
 
 def _advise(facts: Facts, proof: Finding) -> Advice:
-    """`recover` reinstalls a whole control plane. Otherwise only the files are restored, and etcd keeps its data and its peers."""
+    """Restore the missing files, leaving etcd's data and membership unchanged. If the whole control plane must be
+    reinstalled, suggest `recover` instead.
+    """
     backup = facts.backup_with_files
     assert backup is not None
     if isinstance(backup, Unknown):
@@ -116,13 +129,15 @@ def _advise(facts: Facts, proof: Finding) -> Advice:
         )
     try:
         restored = list(_restore_steps(backup, facts))
-    except ValueError:  # the manifest has a form in which etcd's flags cannot be changed
+    except ValueError:  # The manifest is in a format in which etcd's flags cannot be edited.
         return suggest(OWN, "sudo backstay recover")
     return Repair(f"restore the missing files from backup {backup}", (*restored, *_restart_steps(facts)))
 
 
 def _mismatched_pairs(backup: SavedBackup, facts: Facts) -> Iterator[tuple[str, str]]:
-    """Yield each missing certificate or key with its partner on the host, if the saved file does not match that partner."""
+    """Yield the path of each missing certificate or private key, paired with its counterpart on the host, if the
+    backed-up file does not match that counterpart.
+    """
     saved = {file.listed.path: file.content for file in backup.files or ()}
     missing = {file.path for file in facts.missing_files}
     pairs = [(path, key) for path in saved for key in keys_of(path) if key in saved and key != path]
@@ -135,19 +150,20 @@ def _mismatched_pairs(backup: SavedBackup, facts: Facts) -> Iterator[tuple[str, 
 
 
 def with_identity(command: Command) -> Command:
-    """Add --identity to `command`, for a backup that the host cannot decrypt by itself."""
+    """Add `--identity` to `command`, for a backup that the host cannot decrypt by itself."""
     return fragment("{}{}", command, _IDENTITY, note=_WHERE_IS_THE_KEY)
 
 
 def fix_with_identity(cause: str) -> Command:
-    """Return the command that repairs `cause` once an operator supplies the identity."""
+    """Return the `doctor --fix` command for `cause`, with an `--identity` option for the operator's private key."""
     return with_identity(suggest(OWN, "sudo backstay doctor --fix --cause {}", cause))
 
 
 def _restore_steps(backup: SavedBackup, facts: Facts) -> Iterator[Step]:
-    """Manifests come last, because the kubelet starts a pod as soon as its manifest appears.
+    """Yield the steps that restore the missing files.
 
-    A missing manifest may refer to further files, such as a kubeconfig, so those are restored with it.
+    Manifests are restored last, because the kubelet starts a pod as soon as its manifest appears. Files that a missing
+    manifest refers to, such as a kubeconfig, are also restored.
     """
     assert backup.files is not None
     host = HostFiles(facts.root)
@@ -165,7 +181,7 @@ def _restore_steps(backup: SavedBackup, facts: Facts) -> Iterator[Step]:
 
 
 def _guarded(manifest: CompanionFile, host: HostFiles) -> CompanionFile:
-    """Return `manifest`, changed so that an etcd that has also lost its WAL does not create a new, empty cluster."""
+    """Return `manifest`, modified if etcd's WAL is also missing so that etcd does not create a new, empty cluster."""
     text = manifest.content.decode()
     pod = read_pod(text)
     if ETCD not in pod.programs:
@@ -180,7 +196,7 @@ def _guarded(manifest: CompanionFile, host: HostFiles) -> CompanionFile:
 
 
 def _restart_steps(facts: Facts) -> Iterator[Step]:
-    """Restart only the programs that are down. The others still have the files in memory."""
+    """Yield restart steps for the affected components that are down. Running components still have the files in memory."""
     host = HostFiles(facts.root)
     for file in facts.missing_files:
         if file.is_manifest and file.programs[0] in (ETCD, API_SERVER):

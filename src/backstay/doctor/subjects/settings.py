@@ -1,4 +1,4 @@
-"""etcd's flags, variables and settings file, judged by the release that will read them."""
+"""Validate etcd's flags, environment variables and configuration file against the etcd version that will read them."""
 
 import re
 from collections.abc import Iterator
@@ -41,7 +41,10 @@ _GATES = "feature-gates"
 
 @check("settings", "etcd flags, environment variables and configuration file")
 def settings(facts: Facts) -> Iterator[Finding]:
-    """Check the settings of this host's etcd, but not those that k3s writes. An etcd that serves has accepted them."""
+    """Validate the configuration of this host's etcd.
+
+    Validation is skipped if k3s generates the configuration, or if etcd is healthy and has therefore accepted it.
+    """
     etcd = facts.installation
     if etcd is None or etcd.kind is InstallationKind.EXTERNAL or not (etcd.flags or etcd.strays):
         return
@@ -64,7 +67,7 @@ def settings(facts: Facts) -> Iterator[Finding]:
 
 
 def _membership_mistake(facts: Facts) -> Mistake | None:
-    """etcd reads --initial-cluster only if it has no data."""
+    """Return the error in the bootstrap flags, if any. etcd reads `--initial-cluster` only when it has no data."""
     etcd = facts.installation
     if etcd is None or not facts.has_no_data:
         return None
@@ -73,7 +76,7 @@ def _membership_mistake(facts: Facts) -> Mistake | None:
 
 @rule(Link.PROCESS, "settings-wrong", SETTINGS_UNREADABLE)
 def unreadable(facts: Facts, proof: Finding) -> Advice:
-    """Show the file with its tabs, which YAML does not allow."""
+    """Suggest printing the configuration file with tabs made visible, because YAML does not allow them for indentation."""
     path = facts.installation.paths.get("config-file") if facts.installation is not None else None
     return (
         Decision(proof.remedy, suggest(READ_ONLY, "sudo cat -nT {}", path)) if path else service.by_hand(facts, proof)
@@ -89,7 +92,7 @@ def unreadable(facts: Facts, proof: Finding) -> Advice:
     summary=lambda facts: "etcd exits immediately because its configuration is invalid",
 )
 def refused(facts: Facts, proof: Finding) -> Advice:
-    """Correct every setting whose right value this host shows."""
+    """Fix each invalid setting whose correct value can be determined on this host."""
 
     def edit(draft: Draft) -> bool:
         _drop_variables(draft)
@@ -108,13 +111,16 @@ def refused(facts: Facts, proof: Finding) -> Advice:
 
 @rule(Link.MEMBER, "settings-wrong", OWN_NAME_MISSING, DISCOVERY_FAILED)
 def cannot_begin(facts: Facts, proof: Finding) -> Advice:
-    """With corrected settings, an etcd without data would create an empty cluster. So lost data comes back first."""
+    """Fix the bootstrap flags of a new member. If the member has lost its data, advise restoring it first, because etcd
+    would otherwise create an empty cluster.
+    """
     mistake = _membership_mistake(facts)
     changes = {mistake.name: mistake.right} if mistake is not None and mistake.right else {}
     if facts.is_new:
         return service.repair(facts, proof, "fix the etcd configuration", settings=changes)
     if "name" in changes and facts.serving_peers and facts.installation is not None and not facts.is_pod:
-        draft = Draft(facts.root, facts.installation)  # `recover` cannot join under the name of another member
+        # Fix the name first, because `recover` cannot join under another member's name.
+        draft = Draft(facts.root, facts.installation)
         if draft.change(changes):
             return Repair("give this member the correct name without starting it", draft.steps)
     return recovery.restore(facts)
@@ -122,12 +128,15 @@ def cannot_begin(facts: Facts, proof: Finding) -> Advice:
 
 @rule(Link.PROCESS, "settings-wrong", FORCE_NEW_CLUSTER, role=Role.RISK)
 def forced(facts: Facts, proof: Finding) -> Advice:
-    """Delete the flag."""
+    """Remove `--force-new-cluster` from etcd's configuration."""
     return service.repair(facts, proof, "delete --force-new-cluster", settings={"force-new-cluster": None})
 
 
 def _rename(draft: Draft, name: str) -> None:
-    """Replace a flag by its successor, or delete it if it has none. Only a person knows the values of two successors."""
+    """Replace an unsupported flag with its successor, or delete the flag if it has none.
+
+    A flag that was split into two is left unchanged, because the operator must choose the values.
+    """
     new, equals, value = successor_of(name).removeprefix("--").partition("=")
     old = draft.etcd.flags.get(name, "true")
     if " " in new:
@@ -140,7 +149,10 @@ def _rename(draft: Draft, name: str) -> None:
 
 
 def _drop_variables(draft: Draft) -> None:
-    """Keep the flags. In a unit they often refer to the variables, so a drop-in gets the flags with their final values."""
+    """Remove environment variables that duplicate a flag.
+
+    Flags in a systemd unit often refer to these variables, so the drop-in repeats the flags with their values expanded.
+    """
     etcd = draft.etcd
     if etcd.set_twice and etcd.program is not None:
         flags = (in_unit(f"--{name}={etcd.flags[name]}".replace("$", "$$")) for name in sorted(etcd.typed))
@@ -151,13 +163,13 @@ def _drop_variables(draft: Draft) -> None:
             f"delete {variable_of(name)}",
             rf"^ *- name: [\"']?{variable_of(name)}[\"']?\r?\n +value: .*\n",
             "",
-            # mypy cannot infer the type of a lambda with a default, which binds this round's name.
+            # The default argument binds the current `name`, but mypy cannot infer the type of a lambda that has one.
             lambda after, name=name: name not in after.set_twice and after.flags == etcd.flags,  # type: ignore[misc]
         )
 
 
 def _drop_stray_word(draft: Draft) -> None:
-    """Correct a unit that passes etcd a word that is not a flag."""
+    """Fix a systemd unit that passes a stray argument to etcd."""
     for word in draft.etcd.strays[:1]:
         if word == "\\":
             pattern, new = r"\\[\\ \t]+$", r"\\"
@@ -171,7 +183,7 @@ def _drop_stray_word(draft: Draft) -> None:
 
 
 def _add_certificates(draft: Draft) -> None:
-    """If https has a key without a certificate, name the certificate of that key beside it."""
+    """If a private key is configured without a certificate, add the flag for the matching certificate in the same directory."""
     for side in ("", "peer-"):
         key, configured = draft.etcd.paths.get(f"{side}key-file"), draft.etcd.flags.get(f"{side}key-file", "")
         if key is not None and not draft.etcd.flags.get(f"{side}cert-file"):

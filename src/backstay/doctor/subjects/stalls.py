@@ -1,6 +1,7 @@
-"""An etcd that serves, but is slow or unstable: the findings and the advice for what `vitals.diagnosed_causes` has found.
+"""Findings and advice for an etcd that is running but slow or unstable, based on the analysis in `vitals.ailments`.
 
-No advice here is a recovery. The data is sound, and a restored etcd would meet the same disk, network and clients.
+Recovery is never advised here, because the data is intact and a restored etcd would have the same disk, network and
+clients.
 """
 
 from collections.abc import Iterator
@@ -63,17 +64,17 @@ REMEDIES = {
     Sign.OPEN_FILES: "etcd stops accepting connections when it approaches its open file limit. Restart the client that has too "
     "many open connections, or increase the limit (LimitNOFILE=)",
 }
-"""What helps against a symptom, whatever its cause."""
+"""Remedies for symptoms that apply regardless of the cause."""
 
 
 @check("stalls", "stalls, elections and crashes of a running etcd")
 def stalls(facts: Facts) -> Iterator[Finding]:
-    """A warning for what goes on or repeats itself, and a note for what is over."""
+    """Report ongoing or recurring performance problems as warnings, and past problems as notes."""
     return map(finding_of, diagnose_causes(facts.vitals))
 
 
 def finding_of(diagnosed: DiagnosedCause) -> Finding:
-    """The finding that reports `ailment`."""
+    """Convert a diagnosed performance problem to a finding."""
     kind = RECENT_STALL if diagnosed.course is Course.OVER else KINDS[diagnosed.cause]
     finding = kind.at(f"member {diagnosed.member.name}" if diagnosed.member else "the cluster", diagnosed.evidence)
     if kind is ETCD_UNSTABLE and diagnosed.sign in REMEDIES:
@@ -82,12 +83,12 @@ def finding_of(diagnosed: DiagnosedCause) -> Finding:
 
 
 def summary_of(diagnosed: DiagnosedCause) -> str:
-    """The cause and its member, in one sentence."""
+    """Return a one-sentence summary of the cause and the affected member."""
     return _SUMMARIES[diagnosed.cause].format(diagnosed.member.name if diagnosed.member else "")
 
 
 def inspect_command(member: Vitals, cause: Cause) -> Command:
-    """The command that shows more about `cause` on the host of `member`; empty if there is none."""
+    """Return the command to run on `member`'s host to investigate `cause`. The command is empty if there is none."""
     return _INSPECT_COMMANDS.get(cause, Command(member.log_command))
 
 

@@ -1,4 +1,6 @@
-"""Certificates: their dates, names, keys and issuers, and whether the programs have loaded them."""
+"""Certificate checks: validity dates, names, private keys, issuers, and whether the running components have loaded the
+current certificates.
+"""
 
 import re
 from collections.abc import Iterator
@@ -56,7 +58,7 @@ _RECOVERY_KUBECONFIG = (
 
 @check("certificates", "certificates, private keys and CAs")
 def certificates(facts: Facts) -> Iterator[Finding]:
-    """Check every certificate that was found."""
+    """Report expired, invalid or not yet loaded certificates."""
     for certificate in facts.certificates:
         for finding in check_certificate(certificate, facts.now):
             is_early = finding.code in _EXPIRING and not _is_overdue(certificate, facts.now)
@@ -81,13 +83,18 @@ def certificates(facts: Facts) -> Iterator[Finding]:
 
 
 def _is_overdue(certificate: CertificateFile, now: datetime) -> bool:
-    """Programs such as cert-manager and OpenShift issue short certificates, and renew them before the last sixth of their lives."""
+    """Check whether a certificate is in the last sixth of its lifetime.
+
+    Tools such as cert-manager and OpenShift issue short-lived certificates and renew them before that point.
+    """
     assert certificate.not_after is not None and certificate.not_before is not None
     return certificate.not_after - now <= (certificate.not_after - certificate.not_before) / 6
 
 
 def _unloaded_authority(facts: Facts) -> Path | None:
-    """A CA that is newer than etcd's process, if etcd refuses this host's own client, or the other members."""
+    """Return a CA file that has changed since etcd started, if etcd is rejecting this host's client certificate or the
+    other members.
+    """
     etcd = facts.installation
     if etcd is None or facts.live is None or facts.options is None or not are_valid(facts):
         return None
@@ -103,20 +110,24 @@ def _unloaded_authority(facts: Facts) -> Path | None:
 
 @check("clock", "clock synchronisation")
 def clock(facts: Facts) -> Iterator[Finding]:
-    """Check whether the kernel considers its clock synchronized."""
+    """Check whether the kernel considers its clock synchronised."""
     if facts.clock is not None and facts.clock.is_synchronized is False:
         yield CLOCK_UNSYNCHRONIZED.at("this host", "the kernel reports that the clock is not synchronised")
 
 
 def are_valid(facts: Facts) -> bool:
-    """Whether all certificates of this host were read, and work. Then a TLS error in a log is about the other side."""
+    """Check whether all certificates on this host are readable and valid. If so, a TLS error in the log is caused by
+    the remote side.
+    """
     found = (finding for certificate in facts.certificates for finding in check_certificate(certificate, facts.now))
     is_unusable = any(_lacks_client_usage(certificate, facts) for certificate in facts.certificates)
     return bool(facts.certificates) and not is_unusable and all(finding.code in _EXPIRING for finding in found)
 
 
 def charged_to_its_host(finding: Finding, line: str, facts: Facts) -> Finding:
-    """The `finding` of a line in etcd's log. etcd complains about the certificates that others show to it."""
+    """Attribute a certificate error in etcd's log to the peer that presented the certificate, if the local certificates
+    are valid. Otherwise, return `finding` unchanged.
+    """
     is_of_peer = finding.code in (CERTIFICATE_NAMES.code, CERTIFICATE_USAGE.code)
     if not is_of_peer or not facts.peers or not are_valid(facts):
         return finding
@@ -126,7 +137,7 @@ def charged_to_its_host(finding: Finding, line: str, facts: Facts) -> Finding:
 
 
 def check_certificate(certificate: CertificateFile, now: datetime) -> Iterator[Finding]:
-    """The findings about one certificate."""
+    """Yield the findings for a single certificate."""
     subject = f"{certificate.what} {certificate.path}"
     if certificate.may_need_sudo:
         yield CHECK_NOT_RUN.at(subject, certificate.problem)
@@ -173,7 +184,7 @@ def _lacks_client_usage(certificate: CertificateFile, facts: Facts) -> bool:
 
 @rule(Link.PROCESS, "certificate-expired", CERTIFICATE_EXPIRED)
 def expired(facts: Facts, proof: Finding) -> Advice:
-    """Renew the certificates with the program that has issued them, or else with the CA on this host."""
+    """Renew expired certificates with the tool that issued them, or otherwise with the CA on this host."""
     if facts.server is not None:
         why = f"{facts.server.program} renews expired certificates on startup"
         return fragment("{}", control(facts.services, "restart", facts.server.unit), note=why)
@@ -186,7 +197,8 @@ def expired(facts: Facts, proof: Finding) -> Advice:
     authorities = [found for found in outdated if found.what == AUTHORITY]
     if facts.kind in _OF_KUBEADM and "kubeadm" not in facts.missing_programs and not authorities:
         own = facts.installation.paths.get("cert-file") if facts.installation is not None else None
-        # kubeadm asks the cluster for the directory of the certificates, which it cannot do while the cluster is down.
+        # kubeadm normally reads the certificate directory from the cluster, which is not possible while the cluster is
+        # down.
         elsewhere = (
             [own.parents[1]]
             if own and own.parent.name == "etcd" and own.parents[1] != facts.root / "etc/kubernetes/pki"
@@ -214,7 +226,9 @@ def expired(facts: Facts, proof: Finding) -> Advice:
     CERTIFICATE_USAGE,
 )
 def wrong(facts: Facts, proof: Finding) -> Advice:
-    """Sign the wrong certificates again. If all are right on this host, the hosts trust different CAs."""
+    """Reissue the invalid certificates. If all certificates on this host are valid, advise checking that the hosts
+    trust the same CA.
+    """
     codes = {kind.code for kind in wrong.proven_by}
     broken = [
         found
@@ -234,7 +248,7 @@ def wrong(facts: Facts, proof: Finding) -> Advice:
 
 @rule(Link.MEMBER, "member-unreachable", PEER_CERTIFICATE_WRONG, explains=(CERTIFICATE_REFUSED,))
 def of_peer(facts: Facts, proof: Finding) -> Advice:
-    """Nothing on this host has to change."""
+    """Advise fixing the certificate on the peer's host. No change is needed on this host."""
     known = [proof.subject] if proof.subject != _SOME_HOST else [peer.host for peer in facts.peers if peer.listens]
     task = f"fix the certificate on {proof.subject}; run doctor on that host for instructions"
     return Decision(task, service.doctor_on(next(iter(known), ""), facts))
@@ -242,7 +256,7 @@ def of_peer(facts: Facts, proof: Finding) -> Advice:
 
 @rule(Link.MEMBER, "certificate-wrong", CERTIFICATE_REFUSED)
 def refused(facts: Facts, proof: Finding) -> Advice:
-    """Only the other member's log has the reason."""
+    """Advise running doctor on the other member, because only its log shows why it rejected the certificate."""
     return Decision(
         proof.remedy, service.doctor_on(next((peer.host for peer in facts.peers if peer.listens), ""), facts)
     )
@@ -250,7 +264,7 @@ def refused(facts: Facts, proof: Finding) -> Advice:
 
 @rule(Link.PROCESS, "certificate-not-loaded", CERTIFICATE_NOT_LOADED, role=Role.RISK)
 def not_loaded(facts: Facts, proof: Finding) -> Advice:
-    """Restart the pods, etcd first."""
+    """Restart the static pods that still use old certificates, starting with etcd."""
     return Repair("restart the control-plane static pods", _restarts_of_outdated_pods(facts))
 
 
@@ -261,7 +275,7 @@ not_loaded_by_api_server = rule(
 
 @rule(Link.PROCESS, "certificate-not-loaded", AUTHORITY_NOT_LOADED, explains=(CERTIFICATE_ISSUER, CERTIFICATE_REFUSED))
 def old_authority(facts: Facts, proof: Finding) -> Advice:
-    """Restart etcd, and the pods that are known to have old certificates too."""
+    """Restart etcd, along with any static pods that are known to use old certificates."""
     assert facts.installation is not None
     if ETCD in facts.outdated_pods:
         return not_loaded.advise(facts, proof)
@@ -270,7 +284,10 @@ def old_authority(facts: Facts, proof: Finding) -> Advice:
 
 
 def _renew_for_kubelet(facts: Facts, expired: ClientCertificate) -> Advice:
-    """`kubeadm certs renew` leaves this certificate to the kubelet, which can renew it only while it is valid."""
+    """Renew the kubelet's expired client certificate.
+
+    `kubeadm certs renew` does not cover this certificate, and the kubelet can only renew it before it expires.
+    """
     if not can_renew(HostFiles(facts.root), expired):
         task = (
             "give the kubelet a new kubeconfig and restart it. To generate one, run `kubeadm kubeconfig user --org "
@@ -303,7 +320,9 @@ not_yet_valid = manual(
 
 
 def _signed_again(facts: Facts, proof: Finding, broken: list[CertificateFile], *first: Step) -> Advice:
-    """k3s, RKE2 and OpenShift manage their certificates themselves."""
+    """Reissue the `broken` certificates with the CA on this host, except on k3s, RKE2 and OpenShift, which manage their
+    own certificates.
+    """
     etcd, steps = facts.installation, list(first)
     if etcd is not None and facts.server is None and etcd.kind is not InstallationKind.OPENSHIFT:
         steps += [step for found in broken for step in sign_again(_paths_of(found, facts), etcd.name, facts.now)]
@@ -328,7 +347,9 @@ def _signed_again(facts: Facts, proof: Finding, broken: list[CertificateFile], *
 
 
 def _paths_of(found: CertificateFile, facts: Facts) -> CertificatePaths:
-    """A certificate that could not be read has no key and no CA among its facts, but etcd's flags name them."""
+    """Return the paths and names needed to reissue a certificate. If the certificate is unreadable, they are taken from
+    etcd's flags.
+    """
     assert facts.installation is not None
     paths = facts.installation.paths
     for side, flags in (("", ("listen-client-urls", "advertise-client-urls")), ("peer-", (ADVERTISED,))):

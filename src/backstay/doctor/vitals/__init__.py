@@ -1,14 +1,15 @@
-"""The vital signs of an etcd that serves, and what they show about a slow or unstable one.
+"""Collect performance data from a running etcd and diagnose why it is slow or unstable.
 
-The log has times, but only long delays. The metrics count everything since the start, but have no times. So both are read.
+Both the log and the metrics are read. The log has timestamps but records only long delays, while the metrics count
+every event since startup but have no timestamps.
 
-    counters     the few metrics that tell the causes apart
-    log_events   the stalls, elections and restarts in the last hour of a log
-    history      the earlier readings that `run` keeps, which give the counters their times
-    member       all that is known about one member, as one value
-    episodes     whether something goes on, repeats itself, or is over
-    symptoms     what clients suffer, whatever the cause; this decides the exit status
-    ailments     the rules for causes, which explain symptoms
+    counters     the metrics that distinguish the possible causes
+    log_events   stalls, elections and restarts in the last hour of the log
+    history      samples saved by `run`, which show when counters increased
+    member       all data collected about one member
+    episodes     whether a problem is ongoing, recurring or over
+    symptoms     the effects on clients, which determine the exit status
+    diagnosed_causes     the rules that attribute symptoms to a cause
 """
 
 __all__: list[str] = []

@@ -1,4 +1,6 @@
-"""The counters of a member that tell the causes of a slow cluster apart. etcd 3.4 to 3.7 have them all. Pure."""
+"""The etcd metrics that distinguish the causes of a slow cluster. All are available in etcd 3.4 to 3.7. This module
+does no I/O.
+"""
 
 from collections import Counter
 from collections.abc import Mapping
@@ -14,20 +16,27 @@ _CALLS = "grpc_server_started_total"
 _ANSWERS = "grpc_server_handled_total"
 _QUICK_SERVICES = ("etcdserverpb.KV", "etcdserverpb.Lease", "etcdserverpb.Auth")
 _STREAMED_LIST = "RangeStream"
-"""Kubernetes 1.37 lists with this method. etcd 3.7 neither logs its slow calls, nor counts them as slow."""
+"""The gRPC method that Kubernetes 1.37 uses for list requests. etcd 3.7 neither logs nor counts slow calls to this method."""
 _SLOW_SECONDS = 0.1
-"""etcd's own limit for a slow request."""
+"""etcd's threshold for a slow request."""
 _FAILURES = ("Unavailable", "DeadlineExceeded", "ResourceExhausted", "Internal", "DataLoss")
-"""The other codes of gRPC mean that a client has hung up, or has asked for something wrong."""
+"""The gRPC status codes that indicate a server-side failure. Other error codes mean that the client disconnected or
+sent an invalid request.
+"""
 _DISTANT_SECONDS = 0.05
 _MANY_ROUND_TRIPS = 100
 _SAME_START_SECONDS = 2.0
-"""A process computes its start from the time of the boot, which moves when the clock is adjusted."""
+"""The tolerance for comparing process start times. The start time is derived from the boot time, which shifts when the
+clock is adjusted.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Counters:
-    """Counts of events. Percentiles would hide a stall. The keys of the mappings are ids of other members, or methods."""
+    """Event counts from a member's metrics. The mappings are keyed by peer ID or gRPC method.
+
+    Counts are used because percentiles would hide a single stall.
+    """
 
     syncs: int = 0
     sync_milliseconds: int = 0
@@ -38,13 +47,13 @@ class Counters:
     slow_requests: int = 0
     sent_bytes: int = 0
     failed_writes: int = 0
-    """This also counts each client that hangs up before its answer."""
+    """The number of failed proposals, which includes writes whose client disconnected before the response."""
     elections: int = 0
-    """Changes of the leader, without the one that each start counts."""
+    """The number of leader changes, excluding the one that etcd counts at startup."""
     leader_moves: int = 0
     snapshots: int = 0
     changes: int = 0
-    """Puts and deletions."""
+    """The number of puts and deletes."""
     defragmentations: int = 0
     slow_round_trips: Mapping[str, int] = field(default_factory=dict)
     disconnects: Mapping[str, int] = field(default_factory=dict)
@@ -60,13 +69,13 @@ class Counters:
 
     @property
     def has_stall(self) -> bool:
-        """Whether a client has had to wait for more than a second, or in vain."""
+        """Whether an fsync took more than a second or client writes failed."""
         return bool(self.syncs_over_1s or (self.failed_writes and self.failed_requests))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reading:
-    """The metrics of one member at one `time`. Times are seconds since 1970."""
+    """A snapshot of one member's metrics. `time` and `started` are Unix timestamps."""
 
     time: float
     started: float
@@ -76,52 +85,58 @@ class Reading:
     database_bytes: int = 0
     quota_bytes: int = 0
     connected: tuple[str, ...] = ()
-    """The ids of the members to which it has a connection."""
+    """The IDs of the peers that this member is connected to."""
     open_requests: Mapping[str, int] = field(default_factory=dict)
-    """The requests that wait for their answer, by method."""
+    """The number of in-flight requests per gRPC method."""
     open_files: int = 0
     most_files: int = 0
     has_distant_peer: bool = False
-    """Whether the round trips to some member have been long for all its life."""
+    """Whether the round-trip time to at least one peer has been consistently high since the process started."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Period:
-    """What the counters of one process have gained between two times."""
+    """The increase in an etcd process's counters between two points in time."""
 
     start: float
     end: float
     gain: Counters
     is_since_start: bool = False
     open_requests: Mapping[str, int] = field(default_factory=dict)
-    """So many requests were open at both times."""
+    """The number of in-flight requests per gRPC method: the lower of the counts at the start and the end of the period."""
     is_catch_up: bool = False
-    """Whether its snapshots are those from which the change archive reads a backlog, rather than backups."""
+    """Whether the snapshots in this period were requested by the change archive to catch up on a backlog, rather than
+    by a backup.
+    """
 
     @property
     def has_backup(self) -> bool:
-        """Whether a backup began in this period."""
+        """Whether a backup started during this period."""
         return bool(self.gain.snapshots) and not self.is_catch_up
 
     @property
     def seconds(self) -> float:
-        """Its length."""
+        """The duration of the period in seconds."""
         return self.end - self.start
 
     @property
     def slow_requests(self) -> int:
-        """Those that etcd has counted, and the streamed lists if these were slow on average."""
+        """The number of slow requests that etcd counted, plus the `RangeStream` calls if those were slow on average."""
         lists = self.gain.requests.get(_STREAMED_LIST, 0)
         return self.gain.slow_requests + (lists if self.seconds_per_request(_STREAMED_LIST) >= _SLOW_SECONDS else 0)
 
     def seconds_per_request(self, method: str) -> float:
-        """By Little's law, a request takes as long as etcd needs to answer as many as are open. 0 if none was open."""
+        """Estimate the average latency of `method` with Little's law (in-flight requests divided by throughput). Return
+        0 if no requests were in flight.
+        """
         waiting = self.open_requests.get(method, 0)
         return self.seconds * waiting / self.gain.requests.get(method, waiting) if waiting else 0.0
 
 
 def period_until(reading: Reading, earlier: Reading | None) -> Period:
-    """The period since the `earlier` reading, or since the start of the process if that reading is not of this process."""
+    """Return the period from `earlier` to `reading`, or from the start of the process if `earlier` is missing or
+    belongs to a different process.
+    """
     if earlier is not None and abs(reading.started - earlier.started) <= _SAME_START_SECONDS:
         waiting = dict(Counter(reading.open_requests) & Counter(earlier.open_requests))
         return Period(
@@ -131,7 +146,10 @@ def period_until(reading: Reading, earlier: Reading | None) -> Period:
 
 
 def reading_of(metrics: Metrics, member_id: str, time: float) -> Reading | None:
-    """None unless these are the metrics of this member: a proxy shows its own, or those of any member behind it."""
+    """Build a `Reading` from `metrics`, or return `None` if they do not belong to `member_id`.
+
+    A proxy may return its own metrics or the metrics of any member behind it.
+    """
     if not metrics.count("etcd_server_id", server_id=member_id):
         return None
     answered = _by_method(metrics, _ANSWERS)
@@ -180,7 +198,9 @@ def reading_of(metrics: Metrics, member_id: str, time: float) -> Reading | None:
 
 
 def is_quick_method(service: str, method: str) -> bool:
-    """Whether a healthy etcd answers at once. Locks, elections, compactions and maintenance take long on purpose."""
+    """Check whether a healthy etcd responds to this gRPC method immediately. Locks, elections, compaction and
+    maintenance calls are expected to take longer.
+    """
     return service in _QUICK_SERVICES and method != "Compact"
 
 

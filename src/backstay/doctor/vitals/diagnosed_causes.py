@@ -1,7 +1,8 @@
-"""The causes that may explain the `symptoms`: which member is ill, and why. Pure.
+"""Identify the member and the cause behind a slow or unstable cluster. This module does no I/O.
 
-One ill member slows all others, so a sign counts only for the member that is its origin. One event names no cause: a pause can look
-like one slow sync. docs/reference/health.md lists the limits.
+One slow member delays all the others, so each signal is attributed only to the member where it originates. A single
+event is not enough to identify a cause, because a process pause can look like one slow fsync. The thresholds are listed
+in docs/reference/health.md.
 """
 
 from collections import Counter
@@ -44,11 +45,11 @@ _HEAVY_REQUESTS = 10
 _HEAVY_BYTES_PER_REQUEST = 2_000_000
 _HEAVY_BYTES_PER_SECOND = 4_000_000
 _CONTRAST = 3
-"""A member stands out if a sign is this many times as strong there as elsewhere."""
+"""The factor by which a member's measurement must exceed the other members' for it to be considered an outlier."""
 
 
 class Cause(StrEnum):
-    """The values are those of `cause` in doctor's answer."""
+    """The cause of a slow or unstable etcd. The values appear as `cause` in doctor's output."""
 
     CRASHES = "etcd-crashes"
     PROCESS = "process-starved"
@@ -60,7 +61,10 @@ class Cause(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DiagnosedCause:
-    """`member` is None if the cause is unknown. Then `sign` is the kind of its first symptom."""
+    """A diagnosed performance problem.
+
+    If the cause is unknown, `member` is `None` and `sign` is the type of the first symptom.
+    """
 
     cause: Cause
     member: Vitals | None
@@ -70,7 +74,7 @@ class DiagnosedCause:
 
 
 def diagnose_causes(members: Sequence[Vitals]) -> list[DiagnosedCause]:
-    """The causes, and the symptoms that none of them explains; warnings come first."""
+    """Return the identified causes and any symptoms that they do not explain, with warnings first."""
     causes = find_causes(members)
     lasting = [one for one in causes if one.course is not Course.OVER]
     symptoms = [one for one in find_symptoms(members) if not any(_explains(cause, one) for cause in lasting)]
@@ -84,8 +88,9 @@ def diagnose_causes(members: Sequence[Vitals]) -> list[DiagnosedCause]:
 
 
 def find_causes(members: Sequence[Vitals]) -> list[DiagnosedCause]:
-    """The crashes, and the one cause that explains the delays best."""
-    rules = (_starved_process, _slow_disk, _heavy_requests, _slow_network)  # each can cause the signs of the later ones
+    """Return any repeated crashes and the single cause that best explains the delays."""
+    # The order matters, because each problem can produce the symptoms of the later ones.
+    rules = (_starved_process, _slow_disk, _heavy_requests, _slow_network)
     delays = [found for rule in rules for member in members if (found := rule(member, members))]
     best = max(delays, key=lambda one: (one.course is Course.OBSERVED, one.course is not Course.OVER), default=None)
     crashes = [found for member in members if (found := _crashes(member, members))]
@@ -115,7 +120,11 @@ def _crashes(member: Vitals, members: Sequence[Vitals]) -> DiagnosedCause | None
 
 
 def _starved_process(member: Vitals, members: Sequence[Vitals]) -> DiagnosedCause | None:
-    """If all members answer late, doctor's own machine or network may be the slow one."""
+    """Detect an etcd process that is being paused or starved of CPU.
+
+    Pauses are compared with the other members, because if all of them respond slowly, doctor's own host or network may
+    be at fault.
+    """
     seen, course = member.observation, Course.OBSERVED
     if (heavy := _heavy_requests(member, members)) is not None and heavy.course is not Course.OVER:
         return None
@@ -123,7 +132,8 @@ def _starved_process(member: Vitals, members: Sequence[Vitals]) -> DiagnosedCaus
     syncs = member.events(EventKind.SLOW_SYNC)
     late = delays_of(member, members, EventKind.LATE_HEARTBEAT)
     late = [beat for beat in late if not any(overlap(beat, sync) for sync in syncs)]
-    late = list({round(beat.time): beat for beat in late}.values())  # a leader logs one line for each follower
+    # Deduplicate, because the leader logs one line per follower.
+    late = list({round(beat.time): beat for beat in late}.values())
     if len(seen.pauses) > 1 and sum(seen.pauses) >= max(_PAUSED_SECONDS, _CONTRAST * elsewhere):
         evidence = f"it stalled {len(seen.pauses)} times during the check, for up to {max(seen.pauses):.1f} s"
     elif seen.processor_wait >= _STARVED_WAIT and mean(seen.answers) >= _STARVED_ANSWER_SECONDS:
@@ -162,7 +172,9 @@ def _slow_disk(member: Vitals, members: Sequence[Vitals]) -> DiagnosedCause | No
 
 
 def stalled_syncs(member: Vitals, members: Sequence[Vitals]) -> int:
-    """Count the syncs of `member` that took over a second in the last hour, from its log or else from its metrics."""
+    """Count the fsyncs on `member` that took over a second in the last hour, using its log or, if that is unavailable,
+    its metrics.
+    """
     if member.log is not None:
         return len(delays_of(member, members, EventKind.SLOW_SYNC))
     periods = (period for period in member.last_hour if not (period.has_backup or period.gain.defragmentations))
@@ -170,10 +182,11 @@ def stalled_syncs(member: Vitals, members: Sequence[Vitals]) -> int:
 
 
 def _stalls_in_turn(member: Vitals, members: Sequence[Vitals]) -> Course | None:
-    """Return the course of the stalled syncs of the whole cluster if `member` is one of several that had some, else None.
+    """Return the cluster-wide status of stalled fsyncs if `member` is one of several affected members, or `None`
+    otherwise.
 
-    Symptoms are counted over all members, so their cause must be too: a stalled leader loses its role, and the next stall hits
-    its successor.
+    Stalls are counted across members, like symptoms, because a stalled leader loses its leadership and the next stall
+    then hits the new leader.
     """
     counts = [stalled_syncs(one, members) for one in members]
     if not stalled_syncs(member, members) or sum(map(bool, counts)) < 2 or sum(counts) < REPEATS:
@@ -187,7 +200,11 @@ def _stalls_in_turn(member: Vitals, members: Sequence[Vitals]) -> Course | None:
 
 
 def _heavy_requests(member: Vitals, members: Sequence[Vitals]) -> DiagnosedCause | None:
-    """Every large cluster has a slow list now and then, and a client that reads in pages asks for each key once."""
+    """Detect expensive requests that slow down `member`.
+
+    Occasional slow list requests are normal in a large cluster, and a paginating client reads each key only once, so
+    neither is reported.
+    """
 
     def is_heavy(period: Period) -> bool:
         gain, database = period.gain, member.reading.database_bytes if member.reading is not None else 0
@@ -214,7 +231,11 @@ def _heavy_requests(member: Vitals, members: Sequence[Vitals]) -> DiagnosedCause
 
 
 def _slow_network(member: Vitals, members: Sequence[Vitals]) -> DiagnosedCause | None:
-    """It takes three members to tell at which end of a link the fault is. A pause slows the round trips only in one direction."""
+    """Detect a slow network connection to `member`.
+
+    At least three members are needed to determine which end of a link is at fault. Round trips must be slow in both
+    directions, because a process pause delays only one direction.
+    """
     others = [other for other in members if other is not member]
     if len(others) < 2:
         return None
@@ -242,7 +263,9 @@ def _slow_network(member: Vitals, members: Sequence[Vitals]) -> DiagnosedCause |
 
 
 def _may_wait_for_disk(read_seconds: float, gain: Counters) -> bool:
-    """A read waits for the writes before it, which may take several syncs."""
+    """Check whether disk latency could explain a slow read. A read waits for the preceding writes, which may take
+    several fsyncs.
+    """
     sync_seconds = gain.sync_milliseconds / 1000 / max(1, gain.syncs)
     return bool(gain.commits_over_1s) or read_seconds < 2 * _CONTRAST * sync_seconds
 
@@ -252,7 +275,9 @@ def _slow_round_trips(origin: Vitals, target: Vitals) -> int:
 
 
 def _is_upkeep(period: Period) -> bool:
-    """Whether a backup or a defragmentation explains the slow syncs between two readings. Both slow only a small part."""
+    """Check whether a backup or defragmentation explains the slow fsyncs in `period`. These operations delay only a
+    small fraction of fsyncs.
+    """
     gain = period.gain
     return (
         bool(period.has_backup or gain.defragmentations)

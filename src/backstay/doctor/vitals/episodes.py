@@ -1,4 +1,4 @@
-"""Places events and counters in time: whether something goes on, repeats itself, or is over. Pure."""
+"""Classify log events and counter increases as ongoing, recurring or over. This module does no I/O."""
 
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
@@ -18,36 +18,40 @@ _LONGEST_EPISODE_SECONDS = 300
 
 
 class Course(IntEnum):
-    """How a symptom or its cause stands. All but `OVER` are warnings."""
+    """Whether a symptom or cause is ongoing, recurring, recent or over. Every value except `OVER` results in a warning."""
 
     OVER = 0
     JUST_NOW = 1
     REPEATED = 2
     OBSERVED = 3
-    """It went on while doctor watched."""
+    """The problem occurred while doctor was observing the member."""
 
 
 def clock_text(time: float) -> str:
-    """A time of the last day, such as `02:01 UTC`."""
+    """Format a timestamp as a time of day, such as `02:01 UTC`."""
     return f"{datetime.fromtimestamp(time, UTC):%H:%M} UTC"
 
 
 def delays_of(
     member: Vitals, members: Sequence[Vitals], *kinds: EventKind, seconds: float = STALL_SECONDS
 ) -> list[Event]:
-    """The events of at least so many `seconds`. A defragmentation blocks a member on purpose."""
+    """Return the events that lasted at least `seconds`, excluding those during a defragmentation, which is expected to
+    block a member.
+    """
     upkeep = [event for one in members for event in one.events(EventKind.DEFRAGMENTATION)]
     long = (event for event in member.events(*kinds) if event.seconds >= seconds)
     return [event for event in long if not any(overlap(event, work) for work in upkeep)]
 
 
 def overlap(one: Event, other: Event) -> bool:
-    """Whether two events were at the same time. Some logs have only whole seconds."""
+    """Check whether two events overlap, with a one-second tolerance because some logs have only whole-second timestamps."""
     return one.time - one.seconds <= other.time + 1 and other.time - other.seconds <= one.time + 1
 
 
 def episodes_of(events: Iterable[Event]) -> list[list[Event]]:
-    """The events in groups: one stall fills many lines of a log. A stall that goes on counts again every five minutes."""
+    """Group nearby events into episodes, because a single stall produces many log lines. A continuing stall starts a
+    new episode every five minutes.
+    """
     episodes: list[list[Event]] = []
     for event in events:
         is_close = episodes and event.time - event.seconds - episodes[-1][-1].time <= _EPISODE_GAP_SECONDS
@@ -59,12 +63,12 @@ def episodes_of(events: Iterable[Event]) -> list[list[Event]]:
 
 
 def repeats(events: Sequence[Event], members: Sequence[Vitals]) -> int:
-    """How often something has happened, except when somebody had just asked for a backup."""
+    """Count the episodes in `events`, excluding those that began just after a backup started."""
     return sum(not backups_during(episode[:1], (), members) for episode in episodes_of(events))
 
 
 def course_of_events(events: Sequence[Event], now: float, members: Sequence[Vitals]) -> Course:
-    """How something stands that a log has reported at these times."""
+    """Classify logged events as recurring, recent or over."""
     if repeats(events, members) >= REPEATS:
         return Course.REPEATED
     is_fresh = sum(now - event.time <= JUST_NOW_SECONDS for event in events) >= REPEATS
@@ -72,7 +76,9 @@ def course_of_events(events: Sequence[Event], now: float, members: Sequence[Vita
 
 
 def course_of_periods(periods: Sequence[Period], member: Vitals) -> Course:
-    """How something stands that was counted in these `periods`. Only the log says when in a period it happened."""
+    """Classify a problem that the metrics show in `periods` as recurring, recent or over. The log is used, if possible,
+    to determine when in the period it occurred.
+    """
     if sum(not period.has_backup for period in periods) >= REPEATS:
         return Course.REPEATED
     if not periods or member.now - periods[-1].end > JUST_NOW_SECONDS:
@@ -85,7 +91,9 @@ def course_of_periods(periods: Sequence[Period], member: Vitals) -> Course:
 
 
 def backups_during(events: Sequence[Event], periods: Sequence[Period], members: Sequence[Vitals]) -> str:
-    """The end of a sentence that names a member that has sent a snapshot at that time; "" if none has."""
+    """Return a clause to append to a message if a member was being backed up during the events or periods, or an empty
+    string otherwise.
+    """
     for member in members:
         catch_ups = [period for period in member.periods if period.is_catch_up]
         snapshots = member.events(EventKind.SNAPSHOT)
@@ -99,13 +107,13 @@ def backups_during(events: Sequence[Event], periods: Sequence[Period], members: 
 
 
 def events_text(events: Sequence[Event], one: str, several: str = "") -> str:
-    """The number of `events`, the longest, and the time of the last."""
+    """Format the number of `events`, the longest duration and the time of the last event."""
     longest = max(event.seconds for event in events)
     return f"{counted(len(events), one, several)} of up to {longest:.1f} s, last at {clock_text(events[-1].time)}"
 
 
 def period_text(period: Period) -> str:
-    """Its times, as the end of a sentence."""
+    """Format the time range of `period` as "at ..." or "between ... and ..."."""
     start = clock_text(period.start)
     end = clock_text(period.end)
     return f"at {end}" if start == end else f"between {start.removesuffix(' UTC')} and {end}"

@@ -1,6 +1,7 @@
-"""The samples that `run` takes of an etcd. They date its counters, and show how fast its disk and its quota fill.
+"""The history of etcd samples taken by `backstay run`. The samples show when counters increased and how quickly the
+disk and quota are filling up.
 
-Their file has the JSON of a `WatchHistory`; docs/formats/etcd-history.md describes it
+They are stored as a JSON-encoded `WatchHistory`, described in docs/formats/etcd-history.md.
 """
 
 import json
@@ -20,23 +21,27 @@ from backstay.text.typed_json import from_json
 
 KEPT_SECONDS = 48 * HOUR
 FORECAST_SECONDS = 72 * HOUR
-"""Long enough for a weekend."""
+"""How far ahead to forecast. 72 hours is long enough to cover a weekend."""
 MOST_SAMPLES = 150
 
 _SPACING_SECONDS = 240
 _CATCH_UP_CHANGES = 500
-"""Half of the backlog that the archive reads from a snapshot, because a backlog can span two periods."""
+"""The number of changes in a period that suggests that the change archive was catching up. It is half the backlog at
+which the archive reads from a snapshot, because a backlog can span two periods.
+"""
 _BACKUP_LEAD_SECONDS = 30
-"""How long after its recorded start a backup may request its snapshot."""
+"""The maximum delay between a backup's recorded start time and its snapshot request."""
 _TRENDS = ((HOUR, 3), (6 * HOUR, 3), (24 * HOUR, 3), (KEPT_SECONDS, 2))
-"""The spans in which a trend is looked for, and the number of their parts. The last one finds what is added once a day."""
+"""The time windows in which to look for a trend, each with the number of intervals that it is split into. The longest
+window detects growth that happens once a day.
+"""
 _FORESIGHT = 8
-"""A trend is believed for this many times as long as it has lasted."""
+"""The limit on extrapolating a trend, as a multiple of how long the trend has been observed."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Sample:
-    """`readings` are by the id of the member. `free_bytes` are by the mount point of a disk of etcd."""
+    """The metrics and free disk space at one point in time. `readings` is keyed by member ID and `free_bytes` by mount point."""
 
     time: float
     readings: Mapping[str, Reading] = field(default_factory=dict)
@@ -44,14 +49,16 @@ class Sample:
 
     @property
     def free_quota(self) -> dict[str, int]:
-        """The bytes by which the database of each member may still grow."""
+        """The remaining quota of each member, in bytes."""
         limited = ((member, reading) for member, reading in self.readings.items() if reading.quota_bytes)
         return {member: reading.quota_bytes - reading.database_bytes for member, reading in limited}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Sighting:
-    """When a trouble was seen first, and last. If it is about room, `free_bytes` says how much each place had then."""
+    """The times at which a problem was first and last seen. For space problems, `free_bytes` records the free space of
+    each location at the time.
+    """
 
     first: float
     last: float
@@ -60,14 +67,14 @@ class Sighting:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WatchHistory:
-    """The `samples`, oldest first, and the present troubles by their code and subject."""
+    """The stored samples, oldest first, and the current problems keyed by code and subject."""
 
     samples: tuple[Sample, ...] = ()
     sightings: Mapping[str, Sighting] = field(default_factory=dict)
 
 
 def read_history(file: Path) -> WatchHistory:
-    """Empty if the file is missing or damaged: the next samples replace it."""
+    """Read the history file. Return an empty history if the file is missing or corrupt, since new samples will replace it."""
     try:
         return from_json(WatchHistory, json.loads(read_note(file)), ignores_unknown=True)
     except OSError, ValueError:
@@ -75,9 +82,13 @@ def read_history(file: Path) -> WatchHistory:
 
 
 def with_sample(samples: Sequence[Sample], new: Sample) -> tuple[Sample, ...]:
-    """All samples of the last hour. Of the older ones, one an hour stays, and those before and after a stall."""
+    """Add `new` to `samples` and thin out the old samples.
+
+    All samples from the last hour are kept. For earlier times, one sample per hour is kept, plus the samples just
+    before and after a stall.
+    """
     if samples and 0 <= new.time - samples[-1].time < _SPACING_SECONDS:
-        return tuple(samples)  # more periods would make one stall look like several
+        return tuple(samples)  # Sampling more often would make one stall look like several.
     recent = [*(sample for sample in samples if 0 < new.time - sample.time <= KEPT_SECONDS), new]
     hourly = {sample.time // HOUR: sample.time for sample in reversed(recent)}
     needed = {*hourly.values(), *(sample.time for sample in recent if new.time - sample.time <= HOUR)}
@@ -89,9 +100,9 @@ def with_sample(samples: Sequence[Sample], new: Sample) -> tuple[Sample, ...]:
 def periods_of(
     samples: Sequence[Sample], member_id: str, latest: Reading, backup_times: Sequence[float] | None = None
 ) -> Iterator[Period]:
-    """Yield the periods between all readings of a member, up to the `latest`.
+    """Yield the periods between consecutive readings of a member, ending with `latest`.
 
-    `backup_times` are the starts of the recent backups of a cluster that has a change archive. None means that there is no archive.
+    `backup_times` contains the start times of recent backups, or is `None` if the cluster has no change archive.
     """
     stored = (sample.readings[member_id] for sample in samples if member_id in sample.readings)
     earlier = None
@@ -102,16 +113,19 @@ def periods_of(
 
 
 def _is_catch_up(period: Period, backup_times: Sequence[float]) -> bool:
-    """Check whether the archive explains the snapshots of `period`. etcd's metrics do not show who requested a snapshot."""
+    """Check whether the snapshots in `period` can be attributed to the change archive. This must be inferred because
+    etcd's metrics do not show who requested a snapshot.
+    """
     if not period.gain.snapshots or period.gain.changes < _CATCH_UP_CHANGES:
         return False
     return not any(period.start - _BACKUP_LEAD_SECONDS <= time <= period.end for time in backup_times)
 
 
 def forecast(room: Sequence[tuple[float, int]]) -> str:
-    """When no room will be left, by the free bytes at several times up to now; "" unless that is soon.
+    """Return a message that predicts when the space will run out, or an empty string if that is not expected soon.
 
-    They must have shrunk in each part of the time, at a similar rate. So one large file is no trend.
+    `room` contains (time, free bytes) pairs up to the present. Free space must have decreased at a similar rate in
+    every interval, so that a single large file is not mistaken for a trend.
     """
     now, left = room[-1]
     for span, parts in _TRENDS:

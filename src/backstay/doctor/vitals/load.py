@@ -1,4 +1,6 @@
-"""The metrics of a member that only the fact sheet shows. No rule uses them, so the watch does not store them. Pure."""
+"""Member metrics that are only displayed in doctor's report. No rule uses them, so they are not stored in the sample
+history. This module does no I/O.
+"""
 
 from collections import Counter
 from collections.abc import Mapping
@@ -12,14 +14,16 @@ LAST_SYNC_BUCKET_SECONDS = 8.192
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Load:
-    """Sums since the start of the process. `syncs` counts the syncs in each bucket of their histogram, by its upper bound."""
+    """Cumulative load metrics since the process started. `syncs` maps the upper bound of each fsync histogram bucket to
+    its count.
+    """
 
     processor_seconds: float
     round_trips: int
     round_trip_seconds: float
     syncs: Mapping[str, int]
     failed_messages: int = 0
-    """The raft messages that could not be sent to other members."""
+    """The number of Raft messages that could not be sent to other members."""
 
     def __sub__(self, earlier: Load) -> Load:
         return Load(
@@ -32,12 +36,14 @@ class Load:
 
     @property
     def longest_sync(self) -> float:
-        """An upper bound in seconds: 0 without a sync, and infinity above `LAST_SYNC_BUCKET_SECONDS`."""
+        """An upper bound on the slowest fsync, in seconds. It is 0 if there were no fsyncs, and infinite if one
+        exceeded `LAST_SYNC_BUCKET_SECONDS`.
+        """
         return max(map(float, self.syncs), default=0.0)
 
 
 def load_of(metrics: Metrics) -> Load:
-    """The load in a page of metrics. etcd's buckets are cumulative."""
+    """Build a `Load` from etcd's metrics, converting the cumulative histogram buckets to per-bucket counts."""
     syncs = {}
     below = 0
     for labels, count in metrics.samples(f"{SYNCS}_bucket"):

@@ -1,4 +1,4 @@
-"""The stalls, elections and restarts in the log of an etcd, in the words of etcd 3.4 to 3.7. Pure."""
+"""Parse stalls, elections and restarts from the log of etcd 3.4 to 3.7. This module does no I/O."""
 
 import math
 import re
@@ -14,7 +14,7 @@ from backstay.text.values import duration_seconds
 
 
 class EventKind(StrEnum):
-    """What a line reports."""
+    """The type of event that a log line reports."""
 
     SLOW_SYNC = "slow sync"
     LATE_HEARTBEAT = "late heartbeat"
@@ -25,7 +25,7 @@ class EventKind(StrEnum):
     SNAPSHOT = "snapshot"
     CRASH = "crash"
     STOP = "stop"
-    """A process has ended in order, and another one has followed."""
+    """The process shut down cleanly and was later restarted."""
     SERVING = "serving"
     PEER_CONNECTED = "peer connected"
     PEER_LOST = "peer lost"
@@ -40,9 +40,9 @@ PHRASES = {
     EventKind.DEFRAGMENTATION: ("finished defragmenting",),
     EventKind.SNAPSHOT: ("sending database snapshot to client",),
 }
-"""`backstay explain` knows the same phrases."""
+"""The log phrases that identify each type of event. `backstay explain` recognises the same phrases."""
 SETTLING_SECONDS = 5
-"""After a start, the members need so long to find each other."""
+"""The time that members need to connect to each other after startup."""
 
 _KINDS = {phrase: kind for kind, phrases in PHRASES.items() for phrase in phrases}
 _KINDS |= {SERVES: EventKind.SERVING, " became active": EventKind.PEER_CONNECTED}
@@ -53,32 +53,36 @@ _DURATION = re.compile(
     r'(?:"(?:took|time spent|exceeded-duration)": ?"|duration of |too long \(|timeout for )((?:\d+(?:\.\d+)?(?:ms|h|m|s))+)'
 )
 _BRIEF = re.compile(r'took too long(?:","took":"| \()1\d\d[.m]')
-"""A request of less than 0.2 s. Such lines fill the log of every busy cluster."""
+"""Matches a slow-request warning of less than 0.2 s. These warnings are common in any busy cluster."""
 _MAY_BE_HEAVY = re.compile(r"size:\d{6}|count:\d{4}")
 _KEY = re.compile(r'\bkey:\s?\\*"([^"]{1,200}?)\\*"')
 _SIZE = re.compile(r"size:(\d+)")
 _COUNT = re.compile(r"range_response_count:(\d+)")
 _LARGE_IN_STATS = re.compile(r'"(?:request|response) size":\d{6}')
-"""A large request has two lines, of which only the other one counts."""
+"""Matches the "request stats" line of a large request. etcd logs such a request twice, so this line is ignored."""
 _HEAVY_BYTES = 500_000
 _HEAVY_KEYS = 5000
 _HEALTH_KEY = "health"
-"""doctor and etcdctl read this key. Their reads must not become evidence for the next diagnosis."""
+"""The key that doctor and etcdctl read for health checks. Slow reads of this key are ignored so that they do not affect
+the next diagnosis.
+"""
 _METHOD = re.compile(r'"response type": ?"/([\w.]+)/(\w+)"')
 _OF_HEALTHY_ETCD = re.compile(
     r"on single port|simple token is not|check file permission|use default name|[Dd]eprecat|unrecognized environment"
     r"|storage version|setting up serving from|stopp\w+ \w+ grpc server|addrConn\.createTransport|rejected connection.*\"EOF\""
 )
-"""A healthy etcd logs these when it starts or stops, or when a probe only connects."""
+"""Matches warnings that a healthy etcd logs at startup or shutdown, or when a probe opens a connection without sending
+a request.
+"""
 _COMPLAINT = re.compile(r'"level":"(?:warn|error)".*?"msg":"([^"]+)"| [WE] \| (?:\S+: )?([^"(\d]+)')
 _LINES_BEFORE = 200
-"""So many older lines are read too. They show whether the process before a start has ended in order."""
+"""The number of lines to read before the start of the time window, to determine whether the previous process shut down cleanly."""
 
 
 class Event(NamedTuple):
-    """It has ended at `time`, after so many `seconds`.
+    """A logged event that ended at `time` and lasted `seconds`.
 
-    `detail` is the key of a heavy request, the reason for a crash, or the message about a lost peer.
+    `detail` is the key of an expensive request, the reason for a crash, or the message about a lost peer.
     """
 
     kind: EventKind
@@ -89,7 +93,7 @@ class Event(NamedTuple):
 
 
 class Complaint(NamedTuple):
-    """A warning or an error in etcd's words, how often it came, and when it came last."""
+    """A warning or error from etcd's log, with its number of occurrences and the time of the last one."""
 
     times: int
     last: float
@@ -98,20 +102,26 @@ class Complaint(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RecentLog:
-    """What a log shows from the time at which it `begins`. `fatal` is the newest line with which a process has ended."""
+    """A summary of etcd's log from the time `begins`. `fatal` is the most recent fatal error."""
 
     begins: float
     events: tuple[Event, ...] = ()
     complaint: Complaint | None = None
     fatal: Complaint | None = None
     restarts: int = 0
-    """The count of etcd's supervisor, which has no times. It is 0 if the log shows when the short lives began."""
+    """The restart count reported by etcd's supervisor, which has no timestamps. It is 0 if the log shows when the
+    restarts began.
+    """
 
 
 def read_events(
     raw_lines: Sequence[str], since: float, now: float, *, restarts: int = 0, booted: float = 0, changed: float = 0
 ) -> RecentLog:
-    """What happened between two times. The host has last `booted`, and etcd's settings or certificates last `changed`, then."""
+    """Summarise the log between `since` and `now`.
+
+    `booted` is the time of the host's last boot, and `changed` is the time at which etcd's configuration or
+    certificates last changed.
+    """
     lines = dated_lines(_from_shortly_before(since, raw_lines))
     recent = [line for line in lines if since <= line.time <= now]
     lives = lives_in(lines)
@@ -137,7 +147,9 @@ def _from_shortly_before(since: float, raw_lines: Sequence[str]) -> Sequence[str
 
 
 def _without_starts(lines: Sequence[DatedLine]) -> Iterator[DatedLine]:
-    """The lines of processes that serve. While it starts, a healthy etcd complains about the members that start later."""
+    """Yield the log lines, skipping those written during startup, when even a healthy etcd warns about members that
+    have not started yet.
+    """
     settled = 0.0
     for line in lines:
         if BEGINS.search(line.text):
@@ -153,7 +165,7 @@ def _events(lines: Sequence[DatedLine]) -> Iterator[Event]:
     awaits_leader = False
     for time, text in lines:
         awaits_leader |= BEGINS.search(text) is not None
-        if "starting to defragment" in text:  # etcd 3.4 does not say how long it took
+        if "starting to defragment" in text:  # etcd 3.4 does not log the duration of a defragmentation.
             defragments_since = time
         if _BRIEF.search(text) and not _MAY_BE_HEAVY.search(text):
             continue
@@ -163,7 +175,8 @@ def _events(lines: Sequence[DatedLine]) -> Iterator[Event]:
         seconds = duration_seconds(found[1]) if (found := _DURATION.search(text)) else 0.0
         if kind is EventKind.DEFRAGMENTATION:
             yield Event(kind, time, seconds or time - (defragments_since or time))
-        elif kind is EventKind.ELECTION and awaits_leader:  # every process begins without a leader
+        elif kind is EventKind.ELECTION and awaits_leader:
+            # Skip the first election, because every process starts without a leader.
             awaits_leader = False
         elif kind is EventKind.PEER_LOST:
             yield Event(kind, time, detail=message_of(text))
@@ -184,7 +197,9 @@ def _slow_request(time: float, seconds: float, text: str) -> Event | None:
 
 
 def heavy_key(text: str) -> str:
-    """The key of a large read, or the directory of a large write. "" for a small request, which has only had to wait."""
+    """Return the key of a large read or the key prefix of a large write. Return an empty string for a small request,
+    which was slow only because it had to wait.
+    """
     is_large = any(int(size) >= _HEAVY_BYTES for size in _SIZE.findall(text))
     if not is_large and all(int(count) < _HEAVY_KEYS for count in _COUNT.findall(text)):
         return ""
@@ -195,14 +210,16 @@ def heavy_key(text: str) -> str:
 
 
 def _end_of(life: Life, booted: float, changed: float) -> Event | None:
-    """The end of a process that another one has followed. Its `seconds` are its life, or 0 if that is unknown.
+    """Return the crash or stop event of a process that was later restarted. The event's `seconds` is the process
+    lifetime, or 0 if unknown.
 
-    A failed start does not count, because the present process has got further. Nor does a stop for new settings.
+    Failed starts are ignored because the current process has since got further. Stops for a configuration change are
+    also ignored.
     """
     if life.replaced is None or not life.has_served:
         return None
     seconds = life.replaced - (life.started or life.replaced)
-    # A shutdown may stop the container runtime first, so that etcd's last lines are lost.
+    # A host shutdown may stop the container runtime first, in which case etcd's last log lines are lost.
     is_shut_down = life.first_line < booted and not life.last_words
     if not (life.is_stopped or life.has_closed or is_shut_down):
         return Event(EventKind.CRASH, life.replaced, seconds, life.last_words)
@@ -210,7 +227,7 @@ def _end_of(life: Life, booted: float, changed: float) -> Event | None:
 
 
 def newest_fatal(lines: Sequence[DatedLine]) -> Complaint | None:
-    """The last line with which a process has ended."""
+    """Return the most recent fatal error in `lines`, if any."""
     fatal = [DatedLine(time, message_of(text)) for time, text in lines if FATAL.search(text)]
     if not fatal:
         return None
@@ -218,13 +235,14 @@ def newest_fatal(lines: Sequence[DatedLine]) -> Complaint | None:
 
 
 def commonest_complaint(lines: Sequence[DatedLine]) -> Complaint | None:
-    """The commonest warning or error that a healthy etcd does not log, with its last reason."""
+    """Return the most frequent warning or error, with its latest details. Messages that a healthy etcd also logs are ignored."""
     alike = defaultdict(list)
     for line in lines:
         found = _COMPLAINT.search(line.text)
         if not found or found[1] == "request stats" or _OF_HEALTHY_ETCD.search(line.text) or _BRIEF.search(line.text):
             continue
-        is_slow = not found[1] and "took too long (" in line.text  # etcd 3.4 puts the request amid these words
+        # etcd 3.4 embeds the request in the middle of this message.
+        is_slow = not found[1] and "took too long (" in line.text
         alike["took too long" if is_slow else (found[1] or found[2]).strip()].append(line)
     if not alike:
         return None

@@ -1,4 +1,4 @@
-"""The vital signs of one member, as a value that can travel between hosts. Times are seconds since 1970."""
+"""Performance data for one etcd member, in a form that can be sent between hosts. Times are Unix timestamps."""
 
 from dataclasses import dataclass
 from statistics import median
@@ -8,20 +8,21 @@ from backstay.doctor.vitals.load import Load
 lazy from backstay.doctor.vitals.log_events import Event, EventKind, RecentLog
 
 HOUR = 3600.0
-"""How far back a stall or a crash counts."""
+"""The time window in which stalls and crashes are considered."""
 USUAL_HEARTBEAT_SECONDS = 0.1
 PAUSE_SECONDS = 0.3
 STALL_SECONDS = 1.0
-"""etcd warns of a sync that takes so long."""
+"""The fsync duration at which etcd logs a warning."""
 _SLOW_READ_SECONDS = 0.25
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Observation:
-    """How a member has behaved while doctor watched it.
+    """Measurements taken while doctor observed a member.
 
-    `answers` are the seconds of requests that need only its process, and `reads` of those that also need the leader and a majority.
-    `processor_wait` is how long its threads have waited for a processor in each second; 0 if it is on another host.
+    `answers` contains the latencies in seconds of requests that the member handles locally, and `reads` the latencies
+    of requests that also need the leader and a quorum. `processor_wait` is the time per second that its threads waited
+    for a CPU, or 0 for a remote member.
     """
 
     answers: tuple[float, ...] = ()
@@ -29,60 +30,70 @@ class Observation:
     period: Period | None = None
     processor_wait: float = 0.0
     failures: tuple[str, ...] = ()
-    """Why requests have got no answer."""
+    """The errors of the requests that did not get a response."""
 
     @property
     def pauses(self) -> list[float]:
-        """The answers that came much later than the fastest one, which measures the way from doctor to the member."""
+        """The response times that greatly exceed the fastest response, which approximates the network latency between
+        doctor and the member.
+        """
         return [seconds for seconds in self.answers if seconds - min(self.answers) >= PAUSE_SECONDS]
 
     @property
     def read_seconds(self) -> float:
-        """How long a usual read takes inside the cluster. One slow read proves nothing."""
+        """The median read latency within the cluster, or 0 with fewer than two reads, because a single slow read is not
+        significant.
+        """
         return median(self.reads) - median(self.answers or [0]) if len(self.reads) > 1 else 0.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Vitals:
-    """One member at the time `now`. `reading` and `log` are None if they could not be read."""
+    """Performance data for one member at the time `now`. `reading` and `log` are `None` if they could not be read."""
 
     name: str
     id: str
     now: float
     host: str = ""
     is_local: bool = False
-    """Whether it was examined on its own host."""
+    """Whether the member was examined from its own host."""
     heartbeat_seconds: float = USUAL_HEARTBEAT_SECONDS
     reading: Reading | None = None
     load: Load | None = None
     watched_load: Load | None = None
-    """What `load` has gained in the period of the `observation`."""
+    """The increase in `load` during the observation period."""
     periods: tuple[Period, ...] = ()
-    """The time up to `reading`, oldest first."""
+    """The periods leading up to `reading`, oldest first."""
     observation: Observation = Observation()
     repaired: float = 0.0
-    """When the last recovery or repair of its host has ended. What the log and the metrics show before that has been dealt with."""
+    """The time at which the last recovery or repair on the member's host finished. Earlier problems in the log and
+    metrics are considered resolved.
+    """
     log: RecentLog | None = None
     log_command: str = ""
     pressure: str = ""
-    """What the programs of its host have had to wait for, according to the kernel."""
+    """A description of the resource pressure that the kernel reports on the member's host."""
     main_client: str = ""
-    """The address with the most connections to it, and their number."""
+    """The client address with the most connections to the member, and the number of those connections."""
 
     @property
     def last_hour(self) -> list[Period]:
-        """The periods whose events are known to be recent. The counters of a long life may be from last month."""
+        """The periods that lie entirely within the last hour and ended after the last repair. Longer periods are
+        excluded because their counters may include much older events.
+        """
         recent = (period for period in self.periods if self.now - HOUR <= period.start <= period.end)
         return [period for period in recent if period.end > self.repaired]
 
     @property
     def reads_slowly(self) -> bool:
-        """Whether its usual read was slow while doctor watched."""
+        """Whether the member's median read latency was high while doctor observed it."""
         return self.observation.read_seconds >= (STALL_SECONDS if self.is_far_on_purpose else _SLOW_READ_SECONDS)
 
     @property
     def is_far_on_purpose(self) -> bool:
-        """Whether it is set up for a long distance, and has one. Installers set long heartbeats for near members too."""
+        """Whether the member is configured for a high-latency network and actually has a distant peer. A long heartbeat
+        interval alone is not enough, because installers also set it for nearby members.
+        """
         return (
             self.heartbeat_seconds > USUAL_HEARTBEAT_SECONDS
             and self.reading is not None
@@ -90,5 +101,5 @@ class Vitals:
         )
 
     def events(self, *kinds: EventKind) -> list[Event]:
-        """The events of these kinds in the last hour of its log."""
+        """Return the events of the given kinds from the last hour of the member's log."""
         return [event for event in self.log.events if event.kind in kinds] if self.log is not None else []

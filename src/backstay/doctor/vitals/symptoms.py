@@ -1,6 +1,8 @@
-"""The symptoms of members that answer: restarts, slow or failed requests, elections, and a resource near its limit. Pure.
+"""Detect symptoms in responding members: restarts, slow or failed requests, elections and resources near their limit.
+This module does no I/O.
 
-A symptom decides the exit status by itself. This module knows no cause, so that a missing rule never becomes an all-clear.
+Symptoms determine the exit status regardless of their cause, so that a problem for which no rule exists is not reported
+as healthy.
 """
 
 from collections import Counter
@@ -28,13 +30,13 @@ from backstay.host.logs import SHORT_LIFE_SECONDS
 from backstay.text.plural import counted
 
 _FEWEST_QUICK_RESTARTS = 2
-"""One end of a young process may have been a restart by hand."""
+"""The minimum number of rapid restarts to report. A single one may have been a manual restart."""
 _MANY_RESTARTS = 4
-"""A change of the CA takes three."""
+"""The number of restarts that indicates a restart loop. Rotating the CA takes three."""
 _MANY_ROLLING_RESTARTS = 8
 _FULL_SHARE = 0.8
 _RESERVED_FILES = 150
-"""etcd accepts no connection that would leave it fewer files."""
+"""The number of file descriptors that etcd reserves. It does not accept connections that would use them."""
 _BAD_SHARE = 0.05
 _MANY_SLOW_REQUESTS = 8
 _MANY_LARGE_REQUESTS = 10
@@ -42,7 +44,7 @@ _FAILED_WRITES_PER_SECOND = 5
 
 
 class Sign(Enum):
-    """The kinds of symptoms."""
+    """The type of a symptom."""
 
     RESTARTS = auto()
     OPEN_FILES = auto()
@@ -51,7 +53,7 @@ class Sign(Enum):
 
 
 class Symptom(NamedTuple):
-    """`member` is a name; it is empty if the `fact` is about the whole cluster."""
+    """An observed symptom. `member` is the name of the affected member, or empty if the symptom concerns the whole cluster."""
 
     sign: Sign
     member: str
@@ -60,7 +62,7 @@ class Symptom(NamedTuple):
 
 
 def find_symptoms(members: Sequence[Vitals]) -> list[Symptom]:
-    """All symptoms. Restarts and limits come first, and then the delays of the slowest member."""
+    """Return all symptoms: restarts and resource limits first, followed by delays, starting with the slowest member."""
     settled = settled_at(members)
     found = [restarts_of(member, members) for member in members]
     found += map(_failed_start, members)
@@ -78,12 +80,12 @@ def find_symptoms(members: Sequence[Vitals]) -> list[Symptom]:
 
 
 def settled_at(members: Sequence[Vitals]) -> float:
-    """Return the time since which all members have been running. Earlier events may be due to a restart."""
+    """Return the time since which all members have been running. Earlier events may have been caused by a restart."""
     return SETTLING_SECONDS + max(map(_last_start, members), default=0)
 
 
 def symptoms_text(symptoms: Sequence[Symptom]) -> str:
-    """The facts about the cluster, and then those of each member after its name."""
+    """Format the symptoms as one string, with cluster-wide symptoms first and the rest grouped by member name."""
     facts: dict[str, list[str]] = {}
     for symptom in sorted(symptoms, key=lambda one: bool(one.member)):
         facts.setdefault(symptom.member, []).append(symptom.fact)
@@ -91,7 +93,7 @@ def symptoms_text(symptoms: Sequence[Symptom]) -> str:
 
 
 def restarts_of(member: Vitals, members: Sequence[Vitals]) -> Symptom | None:
-    """The symptom that the processes of `member` live briefly, however they end."""
+    """Return a symptom if `member` has crashed or restarts frequently for any reason."""
     if member.log is None or not (ends := member.events(EventKind.CRASH, EventKind.STOP)):
         return None if member.events(EventKind.SERVING) else _restarts_in_metrics(member, members)
     crashes = member.events(EventKind.CRASH)
@@ -112,7 +114,9 @@ def restarts_of(member: Vitals, members: Sequence[Vitals]) -> Symptom | None:
 
 
 def quick_restarts(member: Vitals) -> int:
-    """The restarts of a member whose short lives have followed each other until now; else 0. They are not yet a symptom."""
+    """Return the number of restarts if `member` is currently restarting in quick succession, or 0 otherwise. These
+    restarts are not yet treated as a symptom.
+    """
     ends = member.events(EventKind.CRASH, EventKind.STOP)
     is_fresh = bool(ends) and member.now - ends[-1].time < SHORT_LIFE_SECONDS
     restarts = _count_restarts(member) if is_fresh and 0 < ends[-1].seconds < SHORT_LIFE_SECONDS else 0
@@ -120,7 +124,11 @@ def quick_restarts(member: Vitals) -> int:
 
 
 def _count_restarts(member: Vitals) -> int:
-    """The kubelet keeps only the log of the last process. Its count and a short life show that this end was not the first."""
+    """Count the recent restarts of `member`.
+
+    The kubelet keeps only the log of the previous container, so its restart count is used if the last process was
+    short-lived.
+    """
     ends = member.events(EventKind.CRASH, EventKind.STOP)
     if member.log is None or not ends:
         return 0
@@ -130,7 +138,11 @@ def _count_restarts(member: Vitals) -> int:
 
 
 def _restarts_in_metrics(member: Vitals, members: Sequence[Vitals]) -> Symptom | None:
-    """Without a log, a restart may have been planned. Rolling restarts start all members equally often."""
+    """Detect repeated restarts from the metrics.
+
+    Without a log, a restart may have been planned. Rolling restarts are discounted because they restart all members
+    equally often.
+    """
 
     def starts(of: Vitals) -> int:
         return sum(period.is_since_start for period in of.last_hour)
@@ -151,10 +163,13 @@ def _restarts_in_metrics(member: Vitals, members: Sequence[Vitals]) -> Symptom |
 
 
 def _failed_start(member: Vitals) -> Symptom | None:
-    """A fatal line after the start of the process that answers comes from a second process."""
+    """Detect a second etcd process that failed to start. A fatal error logged after the responding process started must
+    come from another process.
+    """
     fatal = member.log.fatal if member.log is not None else None
     served = [event.time for event in member.events(EventKind.SERVING)]
-    if not served and member.reading is None:  # nothing shows that a process answers, as of a pod that only runs
+    # There is no evidence that a process is responding, for example if the pod is only known to be running.
+    if not served and member.reading is None:
         return None
     if fatal is None or fatal.last <= max(
         *served, _last_start(member) + SETTLING_SECONDS, member.now - SHORT_LIFE_SECONDS
@@ -188,7 +203,7 @@ def _open_files(member: Vitals) -> Symptom | None:
 
 
 def _present_delays(member: Vitals) -> Iterator[str]:
-    """What doctor's requests, and those of all other clients, have met while doctor watched."""
+    """Yield descriptions of the delays and failures that doctor and other clients experienced during the observation."""
     seen = member.observation
     if len(seen.failures) >= REPEATS:
         yield f"{len(seen.failures)} of doctor's requests failed ({seen.failures[-1]})"
@@ -205,8 +220,10 @@ def _present_delays(member: Vitals) -> Iterator[str]:
 
 
 def slow_syncs(gain: Counters) -> str:
-    """The fact that writes wait too long for their syncs, or "". The longer the syncs, the fewer are needed."""
-    limits = (  # the syncs above a limit, that limit, and the number and the share that are too many
+    """Describe excessive fsync or commit latency, or return an empty string. The slower the fsyncs, the fewer are
+    needed to report them.
+    """
+    limits = (  # Each entry: slow fsync count, latency threshold in seconds, minimum count, minimum fraction.
         (gain.syncs_over_250ms, 0.25, 5, 0.1),
         (gain.syncs_over_250ms, 0.25, 20, 0.01),
         (gain.syncs_over_100ms, 0.1, 10, 0.5),
@@ -232,7 +249,10 @@ def _slowest_method(period: Period) -> str:
 
 
 def _failures(period: Period) -> str:
-    """Clients that hang up count as failed writes, so a few of those are a symptom only beside a delay."""
+    """Describe the failed requests in `period`, or return an empty string.
+
+    etcd counts client disconnects as failed writes, so a small number is reported only if there were also delays.
+    """
     gain = period.gain
     for method, failed in Counter(gain.failed_requests).most_common():
         if failed >= max(REPEATS, _BAD_SHARE * gain.requests.get(method, 0)):
@@ -257,7 +277,11 @@ def _long_pause(member: Vitals) -> Symptom | None:
 
 
 def _logged_delays(member: Vitals, members: Sequence[Vitals], settled: float) -> Symptom | None:
-    """Every large cluster has a slow list now and then, so large requests count only while they follow each other."""
+    """Return a symptom for the stalled requests and fsyncs in the member's log.
+
+    Large requests count only if several occur in succession, because occasional slow list requests are normal in a
+    large cluster.
+    """
     stalls = delays_of(member, members, EventKind.SLOW_SYNC, EventKind.SLOW_REQUEST)
     stalls = [event for event in stalls if event.time - event.seconds > settled]
     small = [event for event in stalls if not event.detail]
@@ -277,7 +301,11 @@ def _logged_delays(member: Vitals, members: Sequence[Vitals], settled: float) ->
 
 
 def repeated_large_requests(member: Vitals, members: Sequence[Vitals]) -> list[Event]:
-    """The slow requests for the same keys, if one of them was at work for a third of the time. Pages have different keys."""
+    """Return slow, large requests that repeatedly target the same keys and kept etcd busy for at least a third of the
+    time.
+
+    Paginated reads are not included because each page starts at a different key.
+    """
     large = [event for event in delays_of(member, members, EventKind.SLOW_REQUEST, seconds=0) if event.detail]
     keys = Counter(event.detail for event in large)
     found = []
@@ -296,7 +324,9 @@ def _large_requests(member: Vitals, members: Sequence[Vitals]) -> Symptom | None
 
 
 def _one_after_another(events: Sequence[Event]) -> int:
-    """How many of `events` began after an earlier one had ended. One stall delays many requests at once."""
+    """Count the events that started after the previous one ended. Overlapping events count once, because a single stall
+    delays many requests.
+    """
     ends = [0.0]
     for event in events:
         if event.time - event.seconds >= ends[-1]:
@@ -305,7 +335,7 @@ def _one_after_another(events: Sequence[Event]) -> int:
 
 
 def elections_of(members: Sequence[Vitals]) -> Symptom | None:
-    """The elections since all members run, without those that somebody has asked for."""
+    """Return a symptom for the leader elections since all members have been running, excluding requested leadership transfers."""
     settled = settled_at(members)
     moves = sum(period.gain.leader_moves for member in members for period in member.last_hour)
     count = returns = 0
@@ -316,16 +346,16 @@ def elections_of(members: Sequence[Vitals]) -> Symptom | None:
         count = max(count, seen - max(moves, logged[EventKind.LEADER_MOVE]))
         disconnects = sum(sum(period.gain.disconnects.values()) for period in periods)
         returns = max(returns, logged[EventKind.PEER_CONNECTED], disconnects)
-    if (
-        count < REPEATS and count <= returns
-    ):  # without its metrics, only a new connection shows that a member has restarted
+    if count < REPEATS and count <= returns:
+        # Discount elections caused by restarts. Without a member's metrics, a new peer connection is the only evidence
+        # that it restarted.
         return None
     course = Course.REPEATED if count >= REPEATS else Course.OVER
     return Symptom(Sign.ELECTIONS, "", f"{counted(count, 'election')} in the last hour", course)
 
 
 def _earlier_stall(members: Sequence[Vitals]) -> Iterator[Symptom]:
-    """The last stall of the past day that the counters can date."""
+    """Yield the most recent stall in the past 24 hours whose time can be determined from the metrics."""
     periods = (period for member in members for period in member.periods if period.end > member.now - 24 * HOUR)
     dated = (period for period in periods if 0 <= period.seconds <= HOUR and not period.gain.defragmentations)
     if stalled := [period for period in dated if period.gain.has_stall or slow_syncs(period.gain)]:

@@ -1,8 +1,8 @@
-"""The asynchronous client: the same calls, values and errors as the synchronous one, for an event loop.
+"""The asyncio client, with the same methods, types and errors as the synchronous client.
 
-It is for users' own programs, and for load from many clients at once. One client belongs to one event loop. If a task is cancelled
-while it waits for a watch, no event is lost. `tools/async_client.py` generates most modules from the synchronous client. Only
-`connection`, `tasks` and `lease` are written by hand.
+It is intended for applications and for generating load from many concurrent clients. Each client is bound to one event
+loop. Cancelling a task that is waiting on a watch does not lose events. `tools/async_client.py` generates most modules
+from the synchronous client; only `connection`, `tasks` and `lease` are maintained manually.
 
     async with AsyncClient(options) as client:
         async with client.watch(b"/registry/", range_end=prefix_end(b"/registry/")) as watcher:

@@ -15,60 +15,60 @@ _TYPES = {
 
 
 class AsyncAuth:
-    """etcd's Auth service. Changes need the role root while authentication is on."""
+    """A client for etcd's Auth service. While authentication is enabled, changes require the `root` role."""
 
     def __init__(self, caller: AsyncCaller) -> None:
         self._caller = caller
 
     async def enable(self) -> Header:
-        """Turn authentication on; this needs a user root with the role root."""
+        """Enable authentication. This requires a `root` user with the `root` role."""
         return header_of((await self._caller.unary(methods.AUTH_ENABLE, rpc.AuthEnableRequest())).header)
 
     async def disable(self) -> Header:
-        """Turn authentication off."""
+        """Disable authentication."""
         return header_of((await self._caller.unary(methods.AUTH_DISABLE, rpc.AuthDisableRequest())).header)
 
     async def status(self) -> AuthStatus:
-        """Whether authentication is on. Raises `RequestRefused` on 3.4, which lacks the call."""
+        """Return the authentication status. Raises `RequestRefused` on etcd 3.4, which does not support this call."""
         response = await self._caller.unary(methods.AUTH_STATUS, rpc.AuthStatusRequest())
         return AuthStatus(header_of(response.header), response.enabled, response.authRevision)
 
     async def authenticate(self, name: str, password: str) -> str:
-        """A token for the user. Raises `AuthenticationFailed`."""
+        """Return an auth token for the user. Raises `AuthenticationFailed` if the credentials are invalid."""
         return (
             await self._caller.unary(methods.AUTHENTICATE, rpc.AuthenticateRequest(name=name, password=password))
         ).token
 
     async def add_user(self, name: str, password: str = "", *, has_no_password: bool = False) -> Header:
-        """Add a user. A user without a password can log in only with a certificate."""
+        """Add a user. A user without a password can authenticate only with a client certificate."""
         options = auth_pb2.UserAddOptions(no_password=has_no_password)
         request = rpc.AuthUserAddRequest(name=name, password=password, options=options)
         return header_of((await self._caller.unary(methods.USER_ADD, request)).header)
 
     async def user_roles(self, name: str) -> tuple[str, ...]:
-        """The roles of one user."""
+        """Return the roles granted to a user."""
         return tuple((await self._caller.unary(methods.USER_GET, rpc.AuthUserGetRequest(name=name))).roles)
 
     async def users(self) -> tuple[str, ...]:
-        """The names of all users."""
+        """Return the names of all users."""
         return tuple((await self._caller.unary(methods.USER_LIST, rpc.AuthUserListRequest())).users)
 
     async def delete_user(self, name: str) -> Header:
-        """Delete a user and its tokens."""
+        """Delete a user and invalidate the user's tokens."""
         return header_of((await self._caller.unary(methods.USER_DELETE, rpc.AuthUserDeleteRequest(name=name))).header)
 
     async def change_password(self, name: str, password: str) -> Header:
-        """Set a user's password; the user's tokens become invalid."""
+        """Change a user's password, which invalidates the user's tokens."""
         request = rpc.AuthUserChangePasswordRequest(name=name, password=password)
         return header_of((await self._caller.unary(methods.USER_CHANGE_PASSWORD, request)).header)
 
     async def grant_role(self, user: str, role: str) -> Header:
-        """Give a user a role."""
+        """Grant a role to a user."""
         request = rpc.AuthUserGrantRoleRequest(user=user, role=role)
         return header_of((await self._caller.unary(methods.USER_GRANT_ROLE, request)).header)
 
     async def revoke_role(self, user: str, role: str) -> Header:
-        """Remove a role from a user."""
+        """Revoke a role from a user."""
         request = rpc.AuthUserRevokeRoleRequest(name=user, role=role)
         return header_of((await self._caller.unary(methods.USER_REVOKE_ROLE, request)).header)
 
@@ -77,16 +77,16 @@ class AsyncAuth:
         return header_of((await self._caller.unary(methods.ROLE_ADD, rpc.AuthRoleAddRequest(name=name))).header)
 
     async def role_permissions(self, name: str) -> tuple[Permission, ...]:
-        """The permissions of a role."""
+        """Return the permissions of a role."""
         response = await self._caller.unary(methods.ROLE_GET, rpc.AuthRoleGetRequest(role=name))
         return tuple(results.permission_of(permission) for permission in response.perm)
 
     async def roles(self) -> tuple[str, ...]:
-        """The names of all roles."""
+        """Return the names of all roles."""
         return tuple((await self._caller.unary(methods.ROLE_LIST, rpc.AuthRoleListRequest())).roles)
 
     async def delete_role(self, name: str) -> Header:
-        """Delete a role, and remove it from its users."""
+        """Delete a role and revoke it from all users."""
         return header_of((await self._caller.unary(methods.ROLE_DELETE, rpc.AuthRoleDeleteRequest(role=name))).header)
 
     async def grant_permission(self, role: str, permission: Permission) -> Header:
@@ -98,6 +98,6 @@ class AsyncAuth:
         return header_of((await self._caller.unary(methods.ROLE_GRANT_PERMISSION, request)).header)
 
     async def revoke_permission(self, role: str, key: bytes, range_end: bytes = b"") -> Header:
-        """Remove the permission with exactly this range."""
+        """Revoke the role's permission for exactly this key range."""
         request = rpc.AuthRoleRevokePermissionRequest(role=role, key=key, range_end=range_end)
         return header_of((await self._caller.unary(methods.ROLE_REVOKE_PERMISSION, request)).header)

@@ -29,28 +29,28 @@ _ROUND_PAUSE_SECONDS = 0.1
 
 @dataclass(slots=True)
 class AsyncLink:
-    """One endpoint: its connection, if there is one yet, and whether the endpoint has ever answered."""
+    """The state of one endpoint: its connection, if any, and whether it has ever responded."""
 
     endpoint: Endpoint
     connection: AsyncConnection | None = None
     was_connected: bool = False
     failure: errors.BackstayError | None = None
-    "Why the last attempt to connect has failed."
+    "The error from the last failed connection attempt."
     process: int = field(default_factory=os.getpid)
     lock: Mutex = field(default_factory=Mutex)
     login_lock: Mutex = field(default_factory=Mutex)
-    "It belongs to the endpoint, so that a login at a frozen member does not delay one at another."
+    "A lock that serialises authentication. It is per endpoint so that a hung member does not delay authentication\n    with another.\n    "
 
     def open[Request: Message, Response](
         self, method: Method[Request, Response], seconds: float | None, token: str, *, requires_leader: bool
     ) -> AsyncRunningCall:
-        """Begin a call on the connection."""
+        """Start a call on this endpoint's connection."""
         assert self.connection is not None, "`Caller.link` connects"
         return self.connection.open(method.path, seconds=seconds, token=token, requires_leader=requires_leader)
 
 
 class AsyncStream[Request: Message, Response](AsyncIterator[Response]):
-    """A running call with a stream of answers; failures are raised as `CallFailed`."""
+    """An iterator over the responses of a streaming call. Failures are raised as `CallFailed`."""
 
     def __init__(self, link: AsyncLink, call: AsyncRunningCall, method: Method[Request, Response], token: str) -> None:
         self.link = link
@@ -65,27 +65,29 @@ class AsyncStream[Request: Message, Response](AsyncIterator[Response]):
         return self._method.parse(self._messages.popleft())
 
     async def wait(self, seconds: float) -> bool:
-        """Wait until the next answer or the end has arrived, for at most `seconds`. Returns whether it has."""
+        """Wait up to `seconds` for the next response or the end of the stream, and return whether either has arrived."""
         return bool(self._messages) or await self._call.wait(seconds)
 
     async def arrived(self, wait_seconds: float | None = None) -> list[bytes]:
-        """All messages that have arrived, unparsed; it waits for the first one. Raises `StopAsyncIteration` at the end."""
+        """Return all pending messages without parsing them, waiting until there is at least one. Raises `StopAsyncIteration`
+        at the end of the stream.
+        """
         messages = await self._call.read(wait_seconds)
         if not messages:
             raise StopAsyncIteration
         return messages
 
     def write(self, request: Request) -> None:
-        """Send another request. If the stream has ended, the iteration reports it, not this method."""
+        """Send another request. If the stream has already closed, this is reported during iteration rather than here."""
         self._call.write(self._method.serialize(request))
 
     def cancel(self) -> None:
-        """End the call. If the iteration is waiting, it raises `CallFailed` with the code CANCELLED."""
+        """Cancel the call. A blocked iteration raises `CallFailed` with the code `CANCELLED`."""
         self._call.cancel()
 
 
 class AsyncCaller:
-    """Makes calls to the endpoints of `options`. Closing it ends all running calls."""
+    """A dispatcher that sends calls to the endpoints in `options`. Closing it aborts all calls in progress."""
 
     def __init__(self, options: ConnectionOptions, *, clock: Clock | None = None) -> None:
         self.options = options
@@ -93,11 +95,11 @@ class AsyncCaller:
         self._links: dict[Endpoint, AsyncLink] = {}
         self._preferred = 0
         self._token = None if options.credentials.user else options.credentials.token
-        "None until the next login."
+        "The current auth token, or `None` if the client needs to authenticate."
         self._is_closed = False
 
     def close(self) -> None:
-        """Close all connections. It may be called twice."""
+        """Close all connections. Safe to call more than once."""
         self._is_closed = True
         links, self._links = (list(self._links.values()), {})
         for link in links:
@@ -112,10 +114,10 @@ class AsyncCaller:
         endpoint: Endpoint | None = None,
         timeout_seconds: float | None = None,
     ) -> Response:
-        """The answer of `endpoint`, or of the first endpoint that answers.
+        """Make a unary call to `endpoint`, or to the first endpoint that responds, and return the response.
 
-        Raises the error that `etcd.grpc_errors.translate` returns for etcd's refusal, `EndpointUnreachable`, `EndpointTls`, or
-        `NoHealthyEndpoint` if several endpoints failed in different ways.
+        If etcd rejects the call, raise the error from `etcd.grpc_errors.translate`. Connection failures raise
+        `EndpointUnreachable`, `EndpointTls` or, if several endpoints failed in different ways, `NoHealthyEndpoint`.
         """
         seconds = timeout_seconds or self.options.seconds(method.deadline)
         ends = time.monotonic() + seconds
@@ -158,10 +160,11 @@ class AsyncCaller:
         timeout_seconds: float | None = None,
         avoids_leaderless: bool = False,
     ) -> AsyncStream[Request, Response]:
-        """Start a streaming call on `endpoint`, or on the first endpoint with a connection, and send its first request.
+        """Start a streaming call on `endpoint`, or on the first reachable endpoint, and send its first request.
 
-        `timeout_seconds` limits the whole stream; None for streams that have an idle timeout of their own. With
-        `avoids_leaderless`, a member without a leader ends the stream, if there are other endpoints.
+        `timeout_seconds` is the deadline for the whole stream; pass `None` for streams that have their own idle
+        timeout. If `avoids_leaderless` is set and there are other endpoints, a member without a leader closes the
+        stream.
         """
         link, token = await self.connected(endpoint)
         _log.debug("%s at %s: opening a stream", method.name, link.endpoint)
@@ -171,7 +174,7 @@ class AsyncCaller:
         return AsyncStream(link, call, method, token)
 
     async def connected(self, endpoint: Endpoint | None) -> tuple[AsyncLink, str]:
-        """The link to `endpoint`, or to the first endpoint with a connection, and the token to send there."""
+        """Connect to `endpoint`, or to the first reachable endpoint, and return the link and the auth token to use."""
         seconds = self.options.command_timeout_seconds
         ends = time.monotonic() + seconds
         waiting = deque(self._candidates(endpoint))
@@ -192,10 +195,11 @@ class AsyncCaller:
         raise self._failure(problems, methods.AUTHENTICATE.name)
 
     async def link(self, endpoint: Endpoint, *, has_choice: bool = False) -> AsyncLink:
-        """A connected link to `endpoint`. If the call has no choice, and the endpoint has ever answered, a refusal is retried.
+        """Return a connected link to `endpoint`. A refused connection is retried if there is no other endpoint to try
+        and this one has responded before.
 
-        Raises `EndpointUnreachable`, `EndpointTls`, `CredentialsUnreadable` or `CredentialsInvalid`, at the latest after
-        the dial timeout and the time for a diagnosis.
+        Raises `EndpointUnreachable`, `EndpointTls`, `CredentialsUnreadable` or `CredentialsInvalid` within the dial
+        timeout plus the time needed to diagnose the failure.
         """
         self._refuse_if_closed()
         link = self._own_link(endpoint)
@@ -219,24 +223,30 @@ class AsyncCaller:
         return link
 
     def pass_over(self, endpoint: Endpoint) -> None:
-        """Note that `endpoint` has failed, so that later calls begin at the next one."""
+        """Record that `endpoint` has failed, so that later calls start at the next endpoint."""
         endpoints = self.options.endpoints
         if endpoints[self._preferred] == endpoint:
             self._preferred = (self._preferred + 1) % len(endpoints)
 
     async def log_in(self) -> None:
-        """Get a token now from the first endpoint with a connection. Raises the same errors as `unary`."""
+        """Obtain an auth token now from the first reachable endpoint. Raises the same errors as `unary`."""
         if self.options.credentials.user:
             await self.connected(None)
 
     def forget_token(self, used: str) -> bool:
-        """Make the next call log in again, unless the token `used` is already replaced. Returns whether there is a user."""
+        """Discard the token `used`, unless it has already been replaced, so that the next call authenticates again.
+        Return whether a user is configured.
+        """
         if self.options.credentials.user and self._token == used:
             self._token = None
         return bool(self.options.credentials.user)
 
     def _own_link(self, endpoint: Endpoint) -> AsyncLink:
-        """The link of this process. That of a parent has its connection, and locks that a task of the parent may have held."""
+        """Return this process's link to `endpoint`.
+
+        A link inherited through a fork is replaced, because its connection belongs to the parent and its locks may have
+        been held by one of the parent's tasks.
+        """
         link = self._links.get(endpoint) or self._links.setdefault(endpoint, AsyncLink(endpoint))
         if link.process == os.getpid():
             return link
@@ -250,7 +260,7 @@ class AsyncCaller:
             raise errors.Usage("the client is closed", next_step="create a new client")
 
     async def _goes_round_again(self, endpoint: Endpoint | None, ends: float) -> bool:
-        """Whether a call tries its endpoints again after all have failed; if so, this returns after a pause."""
+        """Check whether to retry the endpoints after all of them have failed. If so, pause briefly before returning."""
         options = self.options
         waits_for_connection = options.waits_for_ready or (
             len(self._candidates(endpoint)) > 1 and (not options.requires_leader)
@@ -262,7 +272,9 @@ class AsyncCaller:
         return True
 
     def _failure(self, problems: dict[Endpoint, errors.BackstayError], name: str) -> errors.BackstayError:
-        """The error of a call that has failed everywhere. Waiting for a leader in vain is a timeout, as on a single endpoint."""
+        """Return the error for a call that failed on every endpoint. If members had no leader, report a timeout, as
+        would happen with a single endpoint.
+        """
         leaderless = [str(endpoint) for endpoint, problem in problems.items() if problem.why == NO_LEADER]
         if len(problems) == 1 or not leaderless or self.options.requires_leader:
             return together(list(problems.values()))
@@ -299,7 +311,7 @@ class AsyncCaller:
     async def _exchange[Request: Message, Response](
         self, link: AsyncLink, method: Method[Request, Response], request: Request, call: AsyncRunningCall
     ) -> Response:
-        """Send one request, and read one answer. A call that could stream more is cancelled afterwards."""
+        """Send one request and read one response. A streaming call is cancelled afterwards."""
         is_unary = method.kind is CallShape.UNARY
         try:
             call.write(method.serialize(request), is_last=is_unary)
@@ -320,7 +332,9 @@ class AsyncCaller:
         return method.parse(messages[0])
 
     async def _token_for(self, link: AsyncLink, seconds: float, *, has_choice: bool) -> str:
-        """The token to send; empty for none. Logs in if necessary, and raises `CallFailed` if this member cannot do that now."""
+        """Return the auth token to send, or an empty string if none is needed. Authenticate first if necessary, and
+        raise `CallFailed` if the member is unable to do so.
+        """
         if (token := self._token) is not None:
             return token
         async with link.login_lock:

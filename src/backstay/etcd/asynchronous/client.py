@@ -18,7 +18,7 @@ lazy from backstay.etcd.messages.watch import WatchRequest
 
 
 class AsyncClient(AsyncClosing):
-    """A client of one cluster. It connects on the first call. Close it, or use it in an `async with` block."""
+    """A client for one etcd cluster. It connects on the first call and should be closed or used as a context manager."""
 
     def __init__(self, options: ConnectionOptions, *, clock: Clock | None = None) -> None:
         self.options = options
@@ -66,13 +66,15 @@ class AsyncClient(AsyncClosing):
         endpoint: Endpoint | None = None,
         timeout_seconds: float | None = None,
     ) -> Response:
-        """One call with etcd's own messages, for callers that print or forward them. Raises the same errors as the services."""
+        """Make a unary call with raw protobuf messages, for callers that print or forward them. Raises the same errors
+        as the service methods.
+        """
         return await self._caller.unary(method, request, endpoint=endpoint, timeout_seconds=timeout_seconds)
 
     async def log_in(self) -> None:
-        """Log in now, and not only at the first call. Raises `AuthenticationFailed`."""
+        """Authenticate now instead of on the first call. Raises `AuthenticationFailed` if etcd rejects the credentials."""
         await self._caller.log_in()
 
     async def close(self) -> None:
-        """Close all connections; running streams end."""
+        """Close all connections and terminate any open streams."""
         self._caller.close()

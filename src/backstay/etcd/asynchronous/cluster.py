@@ -10,19 +10,21 @@ from backstay.text.values import MemberId
 
 
 class AsyncCluster:
-    """etcd's Cluster service."""
+    """A client for etcd's Cluster service."""
 
     def __init__(self, caller: AsyncCaller) -> None:
         self._caller = caller
 
     async def members(self, *, linearizable: bool = True) -> MemberList:
-        """All members. `linearizable=False` returns one member's own list, which needs no quorum (3.5 and newer)."""
+        """List the members. With `linearizable=False`, return the responding member's local list, which does not
+        require quorum (etcd 3.5 and later).
+        """
         request = rpc.MemberListRequest(linearizable=linearizable)
         response = await self._caller.unary(methods.MEMBER_LIST, request)
         return MemberList(results.header_of(response.header), _members(response.members))
 
     async def add(self, peer_urls: Iterable[str], *, is_learner: bool = False) -> MemberAdded:
-        """Add a member before it is started."""
+        """Add a member to the cluster. This must be done before the member is started."""
         request = rpc.MemberAddRequest(peerURLs=list(peer_urls), isLearner=is_learner)
         response = await self._caller.unary(methods.MEMBER_ADD, request)
         return MemberAdded(
@@ -30,7 +32,7 @@ class AsyncCluster:
         )
 
     async def remove(self, member_id: MemberId | int) -> MemberList:
-        """Remove a member permanently; its id cannot be used again. Returns the remaining members."""
+        """Remove a member permanently and return the remaining members. The member's ID cannot be reused."""
         response = await self._caller.unary(methods.MEMBER_REMOVE, rpc.MemberRemoveRequest(ID=member_id))
         return MemberList(results.header_of(response.header), _members(response.members))
 
@@ -41,7 +43,7 @@ class AsyncCluster:
         return MemberList(results.header_of(response.header), _members(response.members))
 
     async def promote(self, member_id: MemberId | int) -> MemberList:
-        """Promote a learner to a voting member. etcd refuses this until the learner has nearly all data."""
+        """Promote a learner to a voting member. etcd rejects this until the learner has nearly caught up."""
         response = await self._caller.unary(methods.MEMBER_PROMOTE, rpc.MemberPromoteRequest(ID=member_id))
         return MemberList(results.header_of(response.header), _members(response.members))
 

@@ -1,4 +1,4 @@
-"""A connection that the tasks of one event loop share. It does what `transport/connection.py` does for threads."""
+"""A connection shared by the tasks of one event loop. This is the asyncio equivalent of `transport/connection.py`."""
 
 import asyncio
 import contextlib
@@ -49,11 +49,11 @@ class AsyncConnection:
 
     @property
     def is_inherited(self) -> bool:
-        """Whether this process is a forked child of the one that has made the connection."""
+        """Whether the connection was inherited from a parent process through a fork."""
         return self._process != os.getpid()
 
     def open(self, path: str, *, seconds: float | None, token: str, requires_leader: bool = False) -> AsyncRunningCall:
-        """Begin a call that must end within `seconds`."""
+        """Start a gRPC call with a deadline of `seconds`."""
         headers = request_headers(
             path,
             self._authority,
@@ -67,24 +67,25 @@ class AsyncConnection:
         return call
 
     def send(self, call: AsyncRunningCall, message: bytes | None, *, is_last: bool) -> None:
-        """Send a message of a call."""
+        """Send a message on `call`."""
         self._session.send(call, message, is_last=is_last)
         self._flush_soon()
 
     def taken(self, call: AsyncRunningCall, size: int) -> None:
-        """Note that the caller has taken messages of `size` bytes, so the server may send more."""
+        """Record that the caller has consumed `size` bytes of messages, which allows the server to send more."""
         self._session.taken(call, size)
         self._flush_soon()
 
     def cancel(self, call: AsyncRunningCall) -> None:
-        """End a call."""
+        """Cancel `call`."""
         self._session.cancel(call)
         self._flush_soon()
 
     def close(self, why: str = "the client is closed") -> None:
-        """End the connection and its calls. It may be called twice."""
+        """Close the connection and abort its calls. Safe to call more than once."""
         if self.is_inherited:
-            self._wire.socket.close()  # the loop's selector is the parent's too, so it must not change
+            # The event loop's selector is shared with the parent process, so it must not be modified.
+            self._wire.socket.close()
             return
         self._session.lose(why)
         self._check.cancel()
@@ -94,7 +95,7 @@ class AsyncConnection:
             self._wire.socket.close()
 
     def _flush_soon(self) -> None:
-        """Send after the present step of the loop, so that the messages of many tasks are sent together."""
+        """Schedule a flush for the next event loop iteration, so that messages from many tasks are sent together."""
         if self._session.out and not self._is_flushing and not self._loop.is_closed():
             self._is_flushing = True
             self._loop.call_soon(self._flush)
@@ -136,7 +137,9 @@ class AsyncConnection:
         self._flush_soon()
 
     def _check_life(self) -> None:
-        """Ping a silent server while calls are running. If it stays silent, close the connection."""
+        """Send a keepalive ping if the server is idle while calls are in progress, and close the connection if it does
+        not respond.
+        """
         silence = self._loop.time() - self._heard
         if self._session.has_silent_ping and silence >= self._timeout_seconds:
             self.close(f"the server did not respond to a ping within {self._timeout_seconds:g} s")
@@ -152,7 +155,7 @@ class AsyncConnection:
 
 
 class AsyncRunningCall(Call):
-    """A call on a connection. Only one task may read its messages. If a `read` is cancelled, no message is lost."""
+    """A gRPC call in progress. Only one task may read its messages. Cancelling a `read` does not lose messages."""
 
     def __init__(self, connection: AsyncConnection, headers: bytes, seconds: float | None) -> None:
         super().__init__(headers, has_deadline=seconds is not None)
@@ -172,7 +175,7 @@ class AsyncRunningCall(Call):
         self._bell.set()
 
     async def wait(self, seconds: float | None) -> bool:
-        """Wait until `read` has something to report, for at most `seconds`. Returns whether it has."""
+        """Wait up to `seconds` for a message or the end of the call. Return whether `read` can now proceed without blocking."""
         if self._connection.is_inherited:
             self._end.append(CallFailed(StatusCode.UNAVAILABLE, FORKED))
         if self._arrived or self._end:
@@ -181,13 +184,13 @@ class AsyncRunningCall(Call):
         return await self._bell.wait(seconds)
 
     def write(self, message: bytes, *, is_last: bool = False) -> None:
-        """Send a message. If the call has ended, `read` reports it, not this method."""
+        """Send a message. If the call has already finished, this is reported by `read` rather than here."""
         self._connection.send(self, message, is_last=is_last)
 
     async def read(self, wait_seconds: float | None = None) -> list[bytes]:
-        """The next messages, at least one; an empty list at the end. Raises `CallFailed`.
+        """Return the next messages, or an empty list at the end of the stream. Raises `CallFailed` if the call fails.
 
-        If the call has no deadline, `patience_seconds` limits the time to wait for the next messages.
+        If the call has no deadline, `wait_seconds` is the timeout for this read.
         """
         now = asyncio.get_running_loop().time()
         if not await self.wait(wait_seconds if self._ends is None else self._ends - now):
@@ -209,5 +212,5 @@ class AsyncRunningCall(Call):
         return []
 
     def cancel(self) -> None:
-        """End the call; a waiting reader gets `CallFailed` with the code CANCELLED. It may be called twice."""
+        """Cancel the call. A waiting reader gets `CallFailed` with the code `CANCELLED`. Safe to call more than once."""
         self._connection.cancel(self)

@@ -15,7 +15,7 @@ lazy from backstay.etcd.messages.transactions import Compare, Operation, txn_req
 
 
 class AsyncKV:
-    """etcd's KV service. `etcd/grpc_errors.py` defines the errors that its methods raise if etcd refuses a request."""
+    """A client for etcd's KV service. See `etcd/grpc_errors.py` for the errors that are raised when etcd rejects a request."""
 
     def __init__(self, caller: AsyncCaller) -> None:
         self._caller = caller
@@ -23,18 +23,20 @@ class AsyncKV:
     async def range(
         self, key: bytes, *, timeout_seconds: float | None = None, **options: Unpack[RangeOptions]
     ) -> results.RangeResult:
-        """The keys from `key` up to but not including `range_end`, at `revision`; without `range_end`, only `key`.
+        """Read the keys from `key` up to, but not including, `range_end` at `revision`. Without `range_end`, read only
+        `key`.
 
-        With `transactions.FROM_KEY` as `range_end`, every key from `key` on is read; `prefix_end` gives the range end for a prefix.
-        Raises `RevisionCompacted`, `RevisionFuture`.
+        Pass `FROM_KEY` as `range_end` to read all keys from `key` onwards, or use `prefix_end` to read a prefix. Raises
+        `RevisionCompacted` or `RevisionFuture` if the revision is unavailable.
         """
         request = range_request(key, options)
         return results.range_of(await self._caller.unary(methods.RANGE, request, timeout_seconds=timeout_seconds))
 
     async def stream_range(self, request: rpc.RangeRequest) -> rpc.RangeResponse:
-        """The answer to `request`, joined from the parts that etcd 3.7 streams. It may be larger than a single gRPC message.
+        """Perform a range read with etcd 3.7's streaming API and return the merged response, which may exceed the size
+        limit of a single gRPC message.
 
-        Raises `RequestRefused` on older releases.
+        Raises `RequestRefused` on older versions.
         """
         return await self._stream_range(request, may_renew_token=True)
 
@@ -57,7 +59,7 @@ class AsyncKV:
     async def get(
         self, key: bytes, *, revision: Revision | int = 0, serializable: bool = False
     ) -> results.KeyValue | None:
-        """One key; None if it does not exist at that revision."""
+        """Read a single key, or return `None` if it does not exist at `revision`."""
         items = (await self.range(key, revision=revision, serializable=serializable)).items
         return items[0] if items else None
 
@@ -71,11 +73,12 @@ class AsyncKV:
         keys_only: bool = False,
         serializable: bool = False,
     ) -> AsyncIterator[results.RangeResult]:
-        """All keys with `prefix`, sorted, in pages. All pages have the same revision: `revision`, or the newest if it is 0.
+        """Yield all keys with `prefix` in sorted pages of at most `page_keys` keys. All pages are read at `revision`,
+        or at the latest revision if it is 0.
 
-        With `range_end`, the keys from `prefix` up to but not including `range_end`. A page has at most `page_keys` keys.
-        It yields at least one page, so the caller gets the revision even of an empty range. Raises `RevisionCompacted` if that
-        revision is compacted in the meantime; then start again at the newest revision.
+        With `range_end`, read the keys from `prefix` up to, but not including, `range_end`. At least one page is
+        yielded, so the caller gets the revision even if the range is empty. Raises `RevisionCompacted` if the revision
+        is compacted during the read, in which case the caller should restart at the latest revision.
         """
         options: RangeOptions = {"keys_only": keys_only, "serializable": serializable}
         reader = PageReader(prefix, revision, options, page_keys=page_keys, range_end=range_end)
@@ -100,6 +103,6 @@ class AsyncKV:
         return results.txn_of(await self._caller.unary(methods.TXN, txn_request(compare, success, failure)))
 
     async def compact(self, revision: Revision | int, *, physical: bool = False) -> results.Header:
-        """Compact: delete the history before `revision`. With `physical`, wait until it is removed from the database."""
+        """Compact the history before `revision`. With `physical`, wait until the history has been removed from the database."""
         request = rpc.CompactionRequest(revision=revision, physical=physical)
         return results.header_of((await self._caller.unary(methods.COMPACT, request)).header)

@@ -1,4 +1,4 @@
-"""Leases, available as `client.lease`, and their renewal for as long as the caller iterates."""
+"""The asynchronous lease API, available as `client.lease`, including keep-alive."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -8,19 +8,19 @@ from backstay.etcd.asynchronous.lease_calls import AsyncLeaseCalls
 from backstay.text.values import LeaseId
 
 REOPEN_SECONDS = 0.5
-"""The pause before a failed renewal is repeated, as in etcd's own client."""
+"""The delay before retrying a failed lease renewal, as in etcd's own client."""
 
 
 class AsyncLease(AsyncLeaseCalls):
-    """etcd's Lease service. Times are whole seconds."""
+    """A client for etcd's Lease service. TTLs are in whole seconds."""
 
     async def keep_alive(self, lease_id: LeaseId | int) -> AsyncIterator[int]:
-        """Renew a lease whenever a third of its time has passed. Yields its remaining seconds after each renewal.
+        """Renew a lease every third of its TTL, and yield the remaining TTL in seconds after each renewal.
 
-        The renewal happens while the next value is awaited, so iterate without long pauses, best in a task of its own. The
-        iteration ends when the lease has expired or does not exist. If the connection breaks, the client tries to reconnect for
-        `watch_resume_seconds`, because a restarted server gives its leases their full time again. After that time, the
-        iteration raises the last error. If you must stop as soon as the lease may have expired, measure the time since the last
+        Renewal happens only while the next value is being awaited, so iterate without long pauses, preferably in a
+        dedicated task. Iteration stops when the lease has expired or does not exist. If the connection is lost, the
+        client retries for `watch_resume_seconds`, because a restarted server resets its leases to their full TTL, and
+        then raises the last error. To stop as soon as the lease may have expired, measure the time since the last
         value.
         """
         loop, max_wait = asyncio.get_running_loop(), self._caller.options.watch_resume_seconds

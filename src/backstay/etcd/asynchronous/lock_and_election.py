@@ -22,7 +22,7 @@ _NO_LEASE = "requested lease not found"
 
 
 class AsyncCandidate:
-    """A place in the queue below a prefix. It needs a session of its own. `revision` is 0 until its key is written."""
+    """A contender for a lock or election. Each candidate needs its own session. `revision` is 0 until its key has been written."""
 
     def __init__(self, session: AsyncSession, name: bytes) -> None:
         self.session = session
@@ -33,14 +33,17 @@ class AsyncCandidate:
 
     @property
     def is_there(self) -> Compare:
-        """The condition that this candidate's key still exists. After `enter`, it then has the lock or is the leader."""
+        """A transaction condition that this candidate's key still exists. After `enter`, this means that it holds the
+        lock or is the leader.
+        """
         return Compare.create_revision(self.key, "=", self.revision)
 
     async def enter(self, value: bytes = b"", *, wait_seconds: float | None = None) -> Header:
-        """Write this candidate's key and wait until it is the oldest; returns the response header from that moment.
+        """Write this candidate's key, wait until it is the oldest, and return the response header at that point.
 
-        Each step can be repeated safely, so the wait outlives failures of members. From then on, the session ends if the key is
-        deleted. Raises `WaitTimeout` after `wait_seconds`, `SessionEnded`, and the errors of the client that cannot pass.
+        Every step is idempotent, so the wait survives member failures. Once the lock is acquired, deleting the key
+        terminates the session. Raises `WaitTimeout` after `wait_seconds`, `SessionEnded` if the session is lost, or any
+        non-retryable client error.
         """
         ends = math.inf if wait_seconds is None else time.monotonic() + wait_seconds
         while not self.session.is_over:
@@ -65,14 +68,14 @@ class AsyncCandidate:
         raise self._ended("while it was waiting for the lock or election")
 
     async def proclaim(self, value: bytes) -> None:
-        """Change the value of the leader without a new election. Raises `SessionEnded` if it is no longer the leader."""
+        """Update the leader's value without a new election. Raises `SessionEnded` if this candidate is no longer the leader."""
         put = Operation.put(self.key, value, lease=self.session.lease_id)
         if not (await self.session.client.kv.txn((self.is_there,), (put,))).succeeded:
             self.session.end()
             raise self._ended("and is no longer the leader")
 
     async def check(self) -> bool:
-        """Whether this candidate's key exists, and the session is not lost. Asks etcd, and raises the errors of the client."""
+        """Check with etcd that this candidate's key still exists and the session has not been lost. May raise client errors."""
         if self.session.is_inherited:
             return (await self._look_up()).succeeded
         try:
@@ -85,11 +88,15 @@ class AsyncCandidate:
         return not self.session.is_lost
 
     async def _look_up(self) -> TxnResult:
-        """Ask whether the key exists. Without a linearizable read in it, a member that lags would answer from its own state."""
+        """Check whether the candidate's key exists. The transaction includes a linearizable read so that a lagging
+        member cannot return a stale result.
+        """
         return await self.session.client.kv.txn((self.is_there,), (Operation.range(self.key, count_only=True),))
 
     async def _advance(self, value: bytes, ends: float) -> Header | None:
-        """The header if this candidate is the oldest. Otherwise wait for the one before it, at most until the time `ends`."""
+        """Return the response header if this candidate is the oldest. Otherwise, wait for its predecessor until the
+        deadline `ends` and return `None`.
+        """
         self.revision = self.revision or await self._write_key(value)
         before = Operation.range(
             self.prefix,
@@ -112,7 +119,9 @@ class AsyncCandidate:
         return None if self.session.is_lost else answer.header
 
     async def _write_key(self, value: bytes) -> Revision:
-        """Write the key, unless an attempt whose answer was lost has written it. Returns its create revision."""
+        """Write the candidate's key and return its create revision. The key may already exist if the response to an
+        earlier attempt was lost.
+        """
         answer = await self.session.client.kv.txn(
             (Compare.create_revision(self.key, "=", 0),),
             (Operation.put(self.key, value, lease=self.session.lease_id),),
@@ -122,7 +131,7 @@ class AsyncCandidate:
         return present.items[0].create_revision if isinstance(present, RangeResult) else answer.header.revision
 
     async def _wait_for_deletion(self, key: bytes, revision: int, ends: float) -> None:
-        """Wait until `key` is deleted after `revision`, the session is over, or the time `ends` has come."""
+        """Wait until `key` is deleted after `revision`, the session is over or the deadline `ends` is reached."""
         watcher = self.session.watch(key, revision)
         try:
             while (left := (ends - time.monotonic())) > 0:
@@ -134,7 +143,7 @@ class AsyncCandidate:
             watcher.cancel()
 
     async def _guard(self) -> None:
-        """End the session as soon as the key is deleted, for example by an administrator."""
+        """Terminate the session as soon as the candidate's key is deleted, for example by an administrator."""
         while not self.session.is_over:
             try:
                 answer = await self._look_up()
@@ -154,9 +163,10 @@ class AsyncCandidate:
 
 
 class AsyncLeaders(AsyncIterator[Leader]):
-    """The leader of an election now, and again whenever the leader or its value changes. The iteration ends after `cancel()`.
+    """An iterator that yields the current leader of an election, and then each change of the leader or its value, until
+    `cancel()` is called.
 
-    If etcd has compacted changes that were not read yet, the iteration continues with the present leader.
+    If unread changes have been compacted, iteration resumes with the current leader.
     """
 
     def __init__(self, client: AsyncClient, name: bytes) -> None:
@@ -179,7 +189,7 @@ class AsyncLeaders(AsyncIterator[Leader]):
         return self._waiting.popleft()
 
     def cancel(self) -> None:
-        """End the iteration. Another task may call it."""
+        """Stop the iteration. Safe to call from another task."""
         self._is_cancelled = True
         if self._watcher is not None:
             self._watcher.cancel()
@@ -214,5 +224,5 @@ class AsyncLeaders(AsyncIterator[Leader]):
 
 
 def _may_pass(problem: errors.BackstayError) -> bool:
-    """Whether reading again can help after this error."""
+    """Check whether retrying the read might succeed after `problem`."""
     return problem.kind.retryable or isinstance(problem, WatchCompacted)

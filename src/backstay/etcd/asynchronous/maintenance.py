@@ -18,38 +18,41 @@ _ACTIONS = {
 
 
 class AsyncMaintenance:
-    """etcd's Maintenance service."""
+    """A client for etcd's Maintenance service."""
 
     def __init__(self, caller: AsyncCaller) -> None:
         self._caller = caller
 
     async def status(self, *, endpoint: Endpoint | None = None) -> MemberStatus:
-        """The member's own status; it needs no quorum."""
+        """Return a member's status. This does not require quorum."""
         return results.status_of(await self._caller.unary(methods.STATUS, rpc.StatusRequest(), endpoint=endpoint))
 
     async def hash_kv(self, revision: Revision | int = 0, *, endpoint: Endpoint | None = None) -> HashKV:
-        """The hash of all records up to `revision` (0: the newest).
+        """Return the hash of all key-value records up to `revision`, or up to the latest revision if it is 0.
 
-        `HashKV.revision` is the revision that was hashed. Raises `RevisionCompacted` or `RevisionFuture`.
+        `HashKV.revision` is the revision that was hashed. Raises `RevisionCompacted` or `RevisionFuture` if the
+        revision is unavailable.
         """
         response = await self._caller.unary(methods.HASH_KV, rpc.HashKVRequest(revision=revision), endpoint=endpoint)
         return results.hash_kv_of(response, Revision(revision))
 
     async def hash(self, *, endpoint: Endpoint | None = None) -> int:
-        """The hash of the member's whole database file; equal only on members with equal pages."""
+        """Return the hash of the member's entire backend database. Unlike HashKV, it can differ between members that
+        hold the same keys.
+        """
         return (await self._caller.unary(methods.HASH, rpc.HashRequest(), endpoint=endpoint)).hash
 
     async def alarms(self, alarm: AlarmType = AlarmType.NONE) -> tuple[Alarm, ...]:
-        """The active alarms of all members; with `alarm`, only alarms of this type."""
+        """Return the active alarms of all members, optionally filtered by type."""
         return await self._alarm(rpc.AlarmRequest(action=rpc.AlarmRequest.GET, alarm=_ALARMS[alarm]))
 
     async def activate_alarm(self, member_id: MemberId | int, alarm: AlarmType) -> tuple[Alarm, ...]:
-        """Raise an alarm; returns it."""
+        """Activate an alarm and return it."""
         request = rpc.AlarmRequest(action=rpc.AlarmRequest.ACTIVATE, memberID=member_id, alarm=_ALARMS[alarm])
         return await self._alarm(request)
 
     async def deactivate_alarm(self, member_id: MemberId | int, alarm: AlarmType) -> tuple[Alarm, ...]:
-        """Clear an alarm; returns it, or nothing if it was not active."""
+        """Clear an alarm and return it, or return an empty tuple if it was not active."""
         request = rpc.AlarmRequest(action=rpc.AlarmRequest.DEACTIVATE, memberID=member_id, alarm=_ALARMS[alarm])
         return await self._alarm(request)
 
@@ -57,17 +60,19 @@ class AsyncMaintenance:
         return tuple(results.alarm_of(alarm) for alarm in (await self._caller.unary(methods.ALARM, request)).alarms)
 
     async def defragment(self, *, endpoint: Endpoint | None = None, timeout_seconds: float | None = None) -> None:
-        """Rewrite the member's database file; the member does not answer during that time."""
+        """Defragment a member by rewriting its database file. The member does not serve requests in the meantime."""
         await self._caller.unary(
             methods.DEFRAGMENT, rpc.DefragmentRequest(), endpoint=endpoint, timeout_seconds=timeout_seconds
         )
 
     async def move_leader(self, target: MemberId | int, *, endpoint: Endpoint | None = None) -> None:
-        """Transfer the leadership to `target`. Raises `RequestRefused` if `endpoint` is not the leader."""
+        """Transfer leadership to `target`. Raises `RequestRefused` if `endpoint` is not the leader."""
         await self._caller.unary(methods.MOVE_LEADER, rpc.MoveLeaderRequest(targetID=target), endpoint=endpoint)
 
     async def downgrade(self, action: DowngradeAction, version: str = "") -> tuple[Header, str]:
-        """Prepare the cluster for the previous release; returns the cluster's version. Needs etcd 3.5 or newer."""
+        """Validate, enable or cancel a downgrade, and return the response header and the cluster version. Requires etcd
+        3.5 or later.
+        """
         request = rpc.DowngradeRequest(action=_ACTIONS[action], version=version)
         response = await self._caller.unary(methods.DOWNGRADE, request)
         return (header_of(response.header), response.version)
@@ -75,7 +80,7 @@ class AsyncMaintenance:
     def snapshot(
         self, *, endpoint: Endpoint | None = None, idle_timeout_seconds: float | None = None
     ) -> AsyncSnapshotStream:
-        """The member's database as a stream of chunks, with the SHA-256 at the end. Use it in an `async with` block."""
+        """Stream a snapshot of the member's database in chunks, followed by its SHA-256. Use the result as a context manager."""
         idle_seconds = idle_timeout_seconds or self._caller.options.idle_timeout_seconds
         stream = AsyncSnapshotStream(self._caller, endpoint, idle_seconds)
         return stream

@@ -15,10 +15,11 @@ from backstay.etcd.services.snapshot_stream import SnapshotChunk, chunks_of
 
 
 class AsyncSnapshotStream(AsyncIterator[SnapshotChunk]):
-    """A running snapshot of one member. Iterate to the end, or call `cancel()`; leaving an `async with` block cancels it too.
+    """An iterator over the chunks of a member's snapshot. Either iterate to the end or cancel it by calling `cancel()`
+    or leaving the `with` block.
 
-    The iteration raises `DEADLINE_EXCEEDED` if no data arrives within the idle timeout,
-    `StreamBroken` if the stream ends early, and the error for a refusal by etcd.
+    Iteration raises `DeadlineExceeded` if no data arrives within the idle timeout, `StreamBroken` if the stream is cut
+    short, or the corresponding error if etcd rejects the request.
     """
 
     def __init__(self, caller: AsyncCaller, endpoint: Endpoint | None, idle_seconds: float) -> None:
@@ -32,13 +33,13 @@ class AsyncSnapshotStream(AsyncIterator[SnapshotChunk]):
         self._stream: AsyncStream[rpc.SnapshotRequest, bytes] | None = None
 
     async def begin(self) -> AsyncStream[rpc.SnapshotRequest, bytes]:
-        """Connect and request the snapshot. If nobody calls this method, the first step of the iteration does."""
+        """Connect and request the snapshot. If this is not called explicitly, it happens when iteration starts."""
         self._stream = await self._caller.stream(methods.SNAPSHOT, rpc.SnapshotRequest(), endpoint=self._wanted)
         return self._stream
 
     @property
     def endpoint(self) -> Endpoint | None:
-        """The member that sends the snapshot; None before there is a connection."""
+        """The endpoint that is sending the snapshot, or `None` before the stream is opened."""
         return self._stream.link.endpoint if self._stream is not None else None
 
     async def __anext__(self) -> SnapshotChunk:
@@ -66,7 +67,7 @@ class AsyncSnapshotStream(AsyncIterator[SnapshotChunk]):
         return chunk
 
     def _after(self, problem: CallFailed, stream: AsyncStream[rpc.SnapshotRequest, bytes]) -> None:
-        """Begin again with a new token if that may help; otherwise raise the error."""
+        """Restart the stream with a new auth token if that might fix `problem`. Otherwise, raise the corresponding error."""
         endpoint = stream.link.endpoint
         if self._is_cancelled:
             raise StopAsyncIteration from problem
@@ -87,7 +88,7 @@ class AsyncSnapshotStream(AsyncIterator[SnapshotChunk]):
         raise translate(problem, endpoint, doing=methods.SNAPSHOT.name) from problem
 
     def cancel(self) -> None:
-        """End the stream; the iteration stops. Another task may call it, and it may be called twice."""
+        """Cancel the stream and stop the iteration. Safe to call from another task and more than once."""
         self._is_cancelled = True
         if self._stream is not None:
             self._stream.cancel()
@@ -102,7 +103,9 @@ class AsyncSnapshotStream(AsyncIterator[SnapshotChunk]):
 
 
 def _unreadable(endpoint: Endpoint | None) -> errors.BackstayError:
-    """If etcd cannot read its file, older releases send empty chunks without end."""
+    """Return the error for an etcd that cannot read its database file. Older versions send empty chunks indefinitely in
+    this case.
+    """
     return errors.StreamBroken(
         "etcd cannot read its database to create the snapshot",
         where=str(endpoint),

@@ -1,4 +1,4 @@
-"""What the asynchronous client needs of asyncio, with the names and arguments of `etcd/threads.py`."""
+"""asyncio primitives for the asynchronous client, with the same names and signatures as in `etcd/threads.py`."""
 
 import asyncio
 import inspect
@@ -10,14 +10,14 @@ from typing import Any
 Mutex = Lock
 
 _running: set[asyncio.Task[object]] = set()
-"""An event loop has only weak references to its tasks."""
+"""Strong references to running tasks, because the event loop keeps only weak references."""
 
 
 class Event(asyncio.Event):
-    """An event for which a task can wait with a time limit."""
+    """An `asyncio.Event` whose `wait` accepts a timeout."""
 
     async def wait(self, timeout: float | None = None) -> bool:  # type: ignore[override] # as `threading.Event`
-        """Whether the event was set within `timeout` seconds."""
+        """Wait up to `timeout` seconds and return whether the event is set."""
         try:
             async with asyncio.timeout(_finite(timeout)):
                 return await super().wait()
@@ -26,7 +26,7 @@ class Event(asyncio.Event):
 
 
 class Worker:
-    """Runs `work` in the background, as a task of the running loop."""
+    """A background task that runs `work` on the current event loop."""
 
     def __init__(self, work: Callable[[], Coroutine[Any, Any, object]], name: str) -> None:
         self._task = asyncio.get_running_loop().create_task(work(), name=name)
@@ -35,21 +35,21 @@ class Worker:
 
     @property
     def was_cancelled(self) -> bool:
-        """Whether the work was cancelled before its end."""
+        """Whether the task was cancelled before it finished."""
         return self._task.cancelled()
 
     async def wait(self, timeout: float | None = None) -> None:
-        """Wait until the work has ended, for at most `timeout` seconds."""
+        """Wait up to `timeout` seconds for the task to finish."""
         await asyncio.wait([self._task], timeout=_finite(timeout))
 
 
 async def pause(seconds: float) -> None:
-    """Do nothing for some time."""
+    """Sleep for `seconds`."""
     await asyncio.sleep(seconds)
 
 
 async def call_back(callback: Callable[[], object]) -> None:
-    """Call a function of the program, which may be `async`."""
+    """Call an application callback, and await the result if it is awaitable."""
     if inspect.isawaitable(result := callback()):
         await result
 

@@ -26,10 +26,11 @@ _Stream = AsyncStream[rpc.WatchRequest, rpc.WatchResponse]
 
 
 class AsyncWatcher(AsyncIterator[WatchBatch]):
-    """A watch as an iterator, which waits for the next batch and ends after `cancel()`.
+    """A blocking iterator over the event batches of a watch, which stops after `cancel()`.
 
-    After a broken connection it resumes at the next undelivered revision, on any endpoint. If that fails for
-    `watch_resume_seconds`, the last error is raised. `WatchPosition.accept` lists the errors for refusals.
+    If the connection is lost, the watch resumes on any endpoint at the next undelivered revision. If it cannot resume
+    within `watch_resume_seconds`, the last error is raised. See `WatchPosition.accept` for the errors raised when etcd
+    cancels the watch.
     """
 
     def __init__(self, caller: AsyncCaller, request: WatchRequest) -> None:
@@ -45,7 +46,7 @@ class AsyncWatcher(AsyncIterator[WatchBatch]):
 
     @property
     def is_cancelled(self) -> bool:
-        """Whether the watch has ended."""
+        """Whether the watch has been cancelled."""
         return self._is_cancelled.is_set()
 
     async def __anext__(self) -> WatchBatch:
@@ -54,7 +55,9 @@ class AsyncWatcher(AsyncIterator[WatchBatch]):
         return batch
 
     async def poll(self, seconds: float) -> WatchBatch | None:
-        """The next batch. None after `seconds`, or earlier if etcd has only confirmed the watch. Raises `StopAsyncIteration`."""
+        """Return the next batch, or `None` after `seconds` or if etcd only confirmed the watch. Raises `StopAsyncIteration`
+        once the watch is cancelled.
+        """
         ends = time.monotonic() + seconds
         while not self.is_cancelled:
             try:
@@ -78,21 +81,22 @@ class AsyncWatcher(AsyncIterator[WatchBatch]):
         raise StopAsyncIteration
 
     async def request_progress(self) -> None:
-        """Ask etcd for a progress report, which is a batch without events. etcd answers only when the watch has caught up.
+        """Request a progress notification, which arrives as an empty batch. etcd sends it only after the watch has
+        caught up.
 
-        Before the first step of the iteration there is no stream, and this does nothing.
+        This does nothing before iteration has started, because no stream is open yet.
         """
         stream = self._stream
         if stream is not None:
             stream.write(PROGRESS_REQUEST)
 
     async def reports_in_order(self) -> bool:
-        """Whether the member of this watch is known to answer `request_progress` only after all earlier events."""
+        """Check whether the connected member is known to respond to `request_progress` only after sending all earlier events."""
         stream = self._stream
         return stream is not None and await self._reports_in_order(stream)
 
     def cancel(self) -> None:
-        """End the watch. Another task may call it, and it may be called twice."""
+        """Cancel the watch. Safe to call from another task and more than once."""
         self._is_cancelled.set()
         self._close_stream()
 
@@ -116,7 +120,7 @@ class AsyncWatcher(AsyncIterator[WatchBatch]):
         return stream
 
     async def _receive(self, stream: _Stream, ends: float) -> rpc.WatchResponse | None:
-        """The next response; None if none has come by the time `ends`."""
+        """Return the next response, or `None` if none arrives before the deadline `ends`."""
         quiet_seconds = PROGRESS_INTERVAL if self._follows_progress else math.inf
         while not await stream.wait(min(quiet_seconds, ends - time.monotonic())):
             if time.monotonic() >= ends:
@@ -146,9 +150,10 @@ class AsyncWatcher(AsyncIterator[WatchBatch]):
             raise
 
     def _logs_in_again(self, reason: str, stream: _Stream) -> bool:
-        """Whether etcd's refusal may be about the token; if so, the next stream gets a new one.
+        """Discard the auth token and close the stream if `reason` suggests that the token was rejected. Return whether
+        the watch should retry with a new token.
 
-        etcd 3.4 calls an expired token a denied permission.
+        etcd 3.4 reports an expired token as "permission denied".
         """
         is_about_token = CallFailed(StatusCode.UNKNOWN, reason).wants_new_token or "permission denied" in reason
         if not is_about_token or self._refused_tokens >= MOST_LOGINS or (not self._caller.forget_token(stream.token)):

@@ -1,11 +1,11 @@
-"""The frames of HTTP/2 that a gRPC client needs (RFC 9113, section 6)."""
+"""The HTTP/2 frames that a gRPC client needs (RFC 9113, section 6)."""
 
 from struct import Struct
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 HEADER_BYTES = 9
 LARGEST_FRAME = 16384
-"""The largest payload of a frame, unless the settings of the receiver allow more."""
+"""The maximum frame payload size, unless the receiver's settings allow more."""
 
 DATA, HEADERS, _PRIORITY, RST_STREAM, SETTINGS, PUSH_PROMISE, PING, GOAWAY, WINDOW_UPDATE, CONTINUATION = range(10)
 
@@ -15,39 +15,39 @@ PADDED = 0x08
 PRIORITY = 0x20
 
 ENABLE_PUSH, MAX_CONCURRENT_STREAMS, INITIAL_WINDOW_SIZE, MAX_FRAME_SIZE = 2, 3, 4, 5
-"""The settings that this client sends or reads."""
+"""The identifiers of the HTTP/2 settings that this client sends or reads."""
 
 CANCEL = 8
-"""The error code for a call that the client no longer needs."""
+"""The HTTP/2 error code for a stream that the client has cancelled."""
 
 HEADER = Struct(">HBBBL")
-"""The header of a frame: the length in two parts, the type, the flags, and the stream."""
+"""The frame header: the 24-bit length (in two fields), type, flags and stream ID."""
 NUMBER = Struct(">L")
 SETTING = Struct(">HL")
 
 
 class ProtocolError(Exception):
-    """The peer does not speak HTTP/2, or breaks its rules."""
+    """The peer does not support HTTP/2 or has violated the protocol."""
 
 
 def frame(kind: int, flags: int, stream: int, payload: bytes = b"") -> bytes:
-    """One frame."""
+    """Encode an HTTP/2 frame."""
     size = len(payload)
     return HEADER.pack(size >> 8, size & 0xFF, kind, flags, stream) + payload
 
 
 def window_update(stream: int, size: int) -> bytes:
-    """Allow the peer to send `size` more bytes."""
+    """Encode a WINDOW_UPDATE frame that allows the peer to send `size` more bytes."""
     return frame(WINDOW_UPDATE, 0, stream, NUMBER.pack(size))
 
 
 def settings(values: dict[int, int]) -> bytes:
-    """The client's settings."""
+    """Encode a SETTINGS frame with the given values."""
     return frame(SETTINGS, 0, 0, b"".join(SETTING.pack(*setting) for setting in values.items()))
 
 
 def without_padding(flags: int, payload: memoryview) -> memoryview:
-    """The payload of a DATA or HEADERS frame without its padding."""
+    """Return the payload of a DATA or HEADERS frame with its padding removed."""
     if not flags & PADDED:
         return payload
     if not payload or payload[0] >= len(payload):

@@ -1,7 +1,7 @@
-"""The headers of gRPC calls, as HPACK encodes them (RFC 7541).
+"""HPACK encoding and decoding (RFC 7541) of gRPC headers.
 
-Requests use no dynamic table and no Huffman code, so the same call always has the same bytes. The library `hpack` reads the
-answers.
+Requests do not use the dynamic table or Huffman coding, so identical calls produce identical bytes. Responses are
+decoded with the `hpack` library.
 """
 
 import functools
@@ -14,13 +14,15 @@ from backstay.etcd.http2.frames import ProtocolError
 _POST, _HTTP, _HTTPS = 0x83, 0x86, 0x87
 _PATH, _AUTHORITY = b"\x04", b"\x01"
 _NEW_NAME, _SECRET_NAME = b"\x00", b"\x10"
-"""The first byte of a header whose name follows as text. With `_SECRET_NAME`, proxies must not store the value."""
+"""The HPACK prefixes for a header with a literal name. `_SECRET_NAME` marks the header as never indexed, so proxies
+must not store its value.
+"""
 
 
 def request_headers(
     path: str, authority: str, *, is_tls: bool, seconds: float | None, token: str, requires_leader: bool
 ) -> bytes:
-    """The header block of a call. `seconds` tells the server when the client stops waiting."""
+    """Encode the request headers for a call. `seconds` is sent to the server as the gRPC timeout."""
     block = _common_headers(path, authority, is_tls)
     if seconds is not None:
         block += _NEW_NAME + _text("grpc-timeout") + _text(_timeout(seconds))
@@ -53,7 +55,7 @@ def _text(text: str) -> bytes:
 
 
 def _timeout(seconds: float) -> str:
-    """The time in gRPC's form, which has at most eight digits."""
+    """Format a `grpc-timeout` value, which is limited to eight digits."""
     milliseconds = max(1, round(seconds * 1000))
     return f"{milliseconds}m" if milliseconds < 10**8 else f"{min(milliseconds // 1000, 10**8 - 1)}S"
 
@@ -63,28 +65,31 @@ USUAL: Mapping[bytes, Mapping[bytes, bytes]] = {
     bytes.fromhex("885f8b1d75d0620d263d4c4d6564"): _GRPC,
     bytes.fromhex("40889acac8b21234da8f013040899acac8b5254207317f00"): {b"grpc-status": b"0", b"grpc-message": b""},
     bytes.fromhex("40889acac8b21234da8f0130"): {b"grpc-status": b"0"},
+    # etcd sends this block on TLS connections. Its browser-related headers are omitted from the decoded value.
     bytes.fromhex(
         "88409419085421621ea4d87a161d141fc2d3947216c47f9919085ad3f4a10f524b52564faacbf4a0ed4ce7b0dec6931eaf40941908542162"
         "1ea4d87a161d141fc2d495339e447f9cd7ab76ffa53160dff4a6ad7bf26ad3bbe94d7c37fd297f067c1bf07f54012a5f8b1d75d0620d263d"
         "4c4d656440854d833505b388c565645b72469b517e89c565645b415081cc5f7e91c565645b72469b50b5f2a466a10b5d355f"
-    ): _GRPC,  # etcd sends this block on TLS connections; it also contains headers for browsers, which are omitted here
+    ): _GRPC,
 }
-"""The header blocks that etcd usually sends, already decoded.
+"""The decoded form of the header blocks that etcd usually sends.
 
-Most commands receive only these blocks. So they do not load `hpack`, which would take a tenth of their time.
+Most commands receive only these blocks and therefore avoid importing `hpack`, which would take 10% of their run time.
 """
 
 
 class HeaderReader:
-    """Reads the header blocks of one connection, in their order."""
+    """A decoder for the header blocks of one connection, which must be passed to it in order."""
 
     def __init__(self) -> None:
         self._earlier: list[bytes] = []
-        """The blocks that were found in `USUAL`. The decoder must read these before the first block that is not in `USUAL`."""
+        """The blocks that were looked up in `USUAL`. They must be replayed into the HPACK decoder before it decodes any
+        other block.
+        """
         self._decode: Callable[[bytes], dict[bytes, bytes]] | None = None
 
     def read(self, block: bytes) -> Mapping[bytes, bytes]:
-        """The headers by name. Raises `ProtocolError`."""
+        """Decode a header block into a mapping of names to values. Raises `ProtocolError` if the block is invalid."""
         if self._decode is None:
             if (usual := USUAL.get(block)) is not None:
                 self._earlier.append(block)

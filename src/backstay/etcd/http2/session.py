@@ -1,11 +1,11 @@
-"""One HTTP/2 connection with its gRPC calls, without sockets, threads and clocks.
+"""The state machine for one HTTP/2 connection and its gRPC calls. It does not use sockets, threads or clocks.
 
     session.begin(call)              adds the call's headers to `session.out`
     session.send(call, message, is_last=True)
-    session.receive(data)            handles bytes from the server, and calls `call.deliver` and `call.finish`
-    session.lose("...")              ends all calls, because the connection is lost
+    session.receive(data)            processes bytes from the server and invokes `call.deliver` and `call.finish`
+    session.lose("...")              fails all calls after the connection is lost
 
-After each step, the caller must send the bytes in `session.out` to the server. A session is not thread-safe.
+After each operation, the caller must send the bytes in `session.out` to the server. A session is not thread-safe.
 """
 
 from collections import deque
@@ -18,14 +18,16 @@ from backstay.etcd.http2.frames import HEADER_BYTES, ProtocolError, frame, witho
 from backstay.etcd.http2.headers import HeaderReader
 
 CALL_WINDOW = 4 << 20
-"""The bytes that the server may send for one call before the caller reads them. A single message may be larger."""
+"""The per-call flow-control window: the number of bytes that the server may send before the caller reads them. A single
+message may be larger.
+"""
 _CONNECTION_WINDOW = 16 << 20
 _DEFAULT_WINDOW = 65535
 _LONGEST_HEADERS = 1 << 20
 
 _STATUSES = {b"%d" % status: status for status in StatusCode}
 _RESET_STATUSES = {
-    7: StatusCode.UNAVAILABLE,  # REFUSED_STREAM: the server has not processed the call
+    7: StatusCode.UNAVAILABLE,  # REFUSED_STREAM: the server did not process the call.
     8: StatusCode.CANCELLED,
     11: StatusCode.RESOURCE_EXHAUSTED,
     12: StatusCode.PERMISSION_DENIED,
@@ -39,55 +41,57 @@ _HTTP_STATUSES = {
 
 
 class Call:
-    """One call. A connection overrides `deliver` and `finish`, which must not block."""
+    """The state of one gRPC call. Subclasses override `deliver` and `finish`, which must not block."""
 
     def __init__(self, headers: bytes, *, has_deadline: bool = False) -> None:
         self.headers = headers
         self.has_deadline = has_deadline
         self.stream = 0
-        """The number of its stream; 0 until it has one."""
+        """The HTTP/2 stream ID, or 0 if none has been assigned yet."""
         self.unsent = bytearray()
         self.is_last = False
-        """Whether no message follows `unsent`."""
+        """Whether `unsent` contains the last request message."""
         self.has_ended = False
-        """Whether END_STREAM was sent, or is no longer necessary."""
+        """Whether END_STREAM has been sent or is no longer needed."""
         self.send_window = 0
         self.reader = MessageReader()
         self.unread = 0
-        """The size of the messages that the caller has not taken yet."""
+        """The total size of the delivered messages that the caller has not consumed yet."""
         self.unacknowledged = 0
-        """The number of received bytes for which no WINDOW_UPDATE was sent yet."""
+        """The number of received bytes that have not yet been acknowledged with a WINDOW_UPDATE."""
         self.has_headers = False
         self.window = 0
-        """The window of this call, if it is wider than that of the connection's other calls."""
+        """This call's receive window if it is larger than the session's default, or 0 otherwise."""
         self.at_second_answer: bytes | None = None
-        """A message to send as soon as the server's second message begins."""
+        """A message to send as soon as the server's second message starts to arrive."""
 
     def read_in_pieces(self, *, at_second_answer: bytes | None = None) -> None:
-        """Deliver the data of a message as it arrives, and then `END_OF_MESSAGE`. Call this before the first request."""
+        """Deliver each message in chunks as it arrives, followed by `END_OF_MESSAGE`. Call this before sending the
+        first request.
+        """
         self.reader = PieceReader()
         self.at_second_answer = at_second_answer
 
     def deliver(self, messages: list[bytes]) -> None:
-        """Pass on complete messages."""
+        """Hand received messages to the caller."""
         raise NotImplementedError
 
     def finish(self, problem: CallFailed | None) -> None:
-        """The call has ended. `problem` is None if it succeeded."""
+        """Handle the end of the call. `problem` is `None` if the call succeeded."""
         raise NotImplementedError
 
 
 class Session:
-    """The state of one connection."""
+    """The protocol state of one HTTP/2 connection."""
 
     def __init__(self) -> None:
         self.out = bytearray(frames.PREFACE)
         self.out += frames.settings({frames.ENABLE_PUSH: 0, frames.INITIAL_WINDOW_SIZE: CALL_WINDOW})
         self.out += frames.window_update(0, _CONNECTION_WINDOW - _DEFAULT_WINDOW)
         self.is_ready = False
-        """Whether the server has answered with its settings."""
+        """Whether the server's SETTINGS frame has been received."""
         self.farewell = ""
-        """Why the connection accepts no more calls; empty while it accepts calls."""
+        """The reason that the connection no longer accepts calls, or an empty string while it does."""
         self.has_silent_ping = False
         self._calls: dict[int, Call] = {}
         self._queue: deque[Call] = deque()
@@ -103,13 +107,13 @@ class Session:
 
     @property
     def is_busy(self) -> bool:
-        """Whether calls are running."""
+        """Whether any calls are in progress."""
         return bool(self._calls)
 
     # --- calls from the client ---
 
     def begin(self, call: Call) -> None:
-        """Start a call. If the server allows no more calls at the same time, the call waits."""
+        """Start a call, or queue it if the server's limit on concurrent streams has been reached."""
         if self.farewell:
             call.finish(CallFailed(StatusCode.UNAVAILABLE, self.farewell, is_unsent=True))
         elif len(self._calls) >= self._most_calls:
@@ -118,7 +122,9 @@ class Session:
             self._start(call)
 
     def send(self, call: Call, message: bytes | None, *, is_last: bool) -> None:
-        """Send a message of the call as soon as the server's window allows it. If `message` is None, this only ends the request."""
+        """Send a message on `call` as soon as flow control allows. If `message` is `None`, no data is sent, but
+        `is_last` can still close the request stream.
+        """
         if message is not None:
             call.unsent += framed(message)
         call.is_last = call.is_last or is_last
@@ -126,24 +132,24 @@ class Session:
             self._push(call)
 
     def taken(self, call: Call, size: int) -> None:
-        """The caller has taken messages of `size` bytes, so the server may send more."""
+        """Record that the caller has consumed `size` bytes of messages, which allows the server to send more."""
         call.unread -= size
         self._widen(call)
 
     def narrow_windows(self, size: int) -> None:
-        """Give every call a window of only `size` bytes, so that many calls can wait to be read."""
+        """Reduce the receive window of every call to `size` bytes, to limit memory use when many calls are waiting to be read."""
         if size < self._call_window:
             self._call_window = size
             self.out += frames.settings({frames.INITIAL_WINDOW_SIZE: size})
 
     def widen_window(self, call: Call) -> None:
-        """Give a call the usual window again, after `narrow_windows`."""
+        """Restore the default receive window for `call` after `narrow_windows`."""
         if self._call_window < CALL_WINDOW and not call.window and call.stream in self._calls:
             call.window = CALL_WINDOW
             self.out += frames.window_update(call.stream, CALL_WINDOW - self._call_window)
 
     def cancel(self, call: Call) -> None:
-        """End a call that the client no longer needs. It may have ended already."""
+        """Cancel `call`. This has no effect if the call has already finished."""
         if call in self._queue:
             self._queue.remove(call)
             call.finish(CallFailed(StatusCode.CANCELLED, "the call was cancelled", is_unsent=True))
@@ -151,12 +157,12 @@ class Session:
             self._end(call, CallFailed(StatusCode.CANCELLED, "the call was cancelled"))
 
     def ping(self) -> None:
-        """Send a PING, which the server must answer. `has_silent_ping` stays true until the answer arrives."""
+        """Send a PING frame. `has_silent_ping` remains true until the server acknowledges it."""
         self.has_silent_ping = True
         self.out += frame(frames.PING, 0, 0, bytes(8))
 
     def lose(self, why: str) -> None:
-        """End all calls, because the connection is lost."""
+        """Fail all calls because the connection has been lost."""
         self.farewell = self.farewell or why
         waiting, self._queue = self._queue, deque()
         for call in waiting:
@@ -168,7 +174,7 @@ class Session:
     # --- frames from the server ---
 
     def receive(self, data: bytes) -> None:
-        """Handle bytes from the server. If this raises `ProtocolError`, close the connection."""
+        """Process bytes received from the server. If this raises `ProtocolError`, the caller must close the connection."""
         if self._rest:
             data = self._rest + data
         view, at, size = memoryview(data), 0, len(data)
@@ -197,7 +203,7 @@ class Session:
                         )
             else:
                 if kind in (frames.HEADERS, frames.RST_STREAM) and (call := self._calls.get(stream)) is not None:
-                    self._deliver(call)  # the caller must get the messages before the end of the call
+                    self._deliver(call)  # Deliver pending messages before the call is finished.
                 self._handle(kind, flags, stream, view[start:end])
         self._rest = data[at:]
         for call in receiving:
@@ -235,7 +241,7 @@ class Session:
             raise ProtocolError("the server sent a PUSH_PROMISE frame even though server push is disabled")
 
     def _collect(self, flags: int, stream: int, ends: int, part: memoryview) -> None:
-        """Add a part of a header block, and handle the block when it is complete."""
+        """Append a header block fragment, and process the block once it is complete."""
         block = self._block[2] if self._block is not None else bytearray()
         block += part
         if len(block) > _LONGEST_HEADERS:
@@ -243,7 +249,8 @@ class Session:
         self._block = (stream, ends, block)
         if flags & frames.END_HEADERS:
             self._block = None
-            headers = self._headers.read(bytes(block))  # also if the call is over: the reader must get every block
+            # Decode the block even if the call has finished, because the HPACK decoder must see every block.
+            headers = self._headers.read(bytes(block))
             call = self._calls.get(stream)
             if call is not None:
                 self._answer(call, headers, bool(ends))
@@ -265,12 +272,12 @@ class Session:
     def _reset(self, stream: int, code: int) -> None:
         call = self._calls.get(stream)
         if call is not None:
-            call.has_ended = True  # the server has ended the call, so it needs no END_STREAM
+            call.has_ended = True  # The server has reset the stream, so END_STREAM is not needed.
             text = f"the server reset the stream with HTTP/2 error code {code}"
             status = _RESET_STATUSES.get(code, StatusCode.INTERNAL)
             if (
                 status is StatusCode.CANCELLED and call.has_deadline
-            ):  # that is how a server ends a call whose time is over
+            ):  # Servers reset a stream with CANCEL when its deadline expires.
                 status, text = (
                     StatusCode.DEADLINE_EXCEEDED,
                     "the server aborted the call because its deadline was exceeded",
@@ -295,7 +302,7 @@ class Session:
         self._start_waiting()
 
     def _on_goaway(self, payload: memoryview) -> None:
-        """Handle GOAWAY: the server finishes the calls up to a stream number, and accepts no new calls."""
+        """Handle a GOAWAY frame. The server will complete calls up to the given stream ID and will not accept new ones."""
         last, text = _number(payload) & 0x7FFFFFFF, bytes(payload[8:]).decode(errors="replace")
         self.farewell = (
             f"the server is closing the connection ({text})" if text else "the server is closing the connection"
@@ -330,7 +337,7 @@ class Session:
             self._start(self._queue.popleft())
 
     def _push(self, call: Call) -> None:
-        """Send as much as the windows allow."""
+        """Send as much of the call's pending data as the flow-control windows allow."""
         unsent = call.unsent
         while unsent:
             size = min(len(unsent), self._largest_frame, self._window, call.send_window)
@@ -362,7 +369,7 @@ class Session:
                 self.send(call, message, is_last=False)
 
     def _widen(self, call: Call) -> None:
-        """Allow the server to send more, unless the caller still has many messages to read."""
+        """Send a WINDOW_UPDATE for `call` if one is due, unless the caller still has a full window of unread messages."""
         window = call.window or self._call_window
         if call.unacknowledged >= window // 4 and call.unread < window and call.stream in self._calls:
             self.out += frames.window_update(call.stream, call.unacknowledged)
@@ -377,7 +384,7 @@ class Session:
 
 
 def _problem_of(headers: Mapping[bytes, bytes], call: Call) -> CallFailed | None:
-    """The failure in the last headers of a call; None if it succeeded."""
+    """Return the error in a call's trailers, or `None` if the call succeeded."""
     text = unquote(headers.get(b"grpc-message", b"").decode(errors="replace"))
     status = _STATUSES.get(headers.get(b"grpc-status", b""), StatusCode.UNKNOWN)
     if status is not StatusCode.OK:
@@ -396,8 +403,7 @@ def _number(payload: memoryview) -> int:
 
 
 # --- gRPC messages ---
-#
-# Finds gRPC's messages in the data of a call: each begins with a flag for compression and its length.
+# Each gRPC message in a call's data is prefixed with a compression flag and its length.
 
 
 PREFIX_BYTES = 5
@@ -405,30 +411,32 @@ END_OF_MESSAGE = b""
 
 
 def framed(message: bytes) -> bytes:
-    """The message with its prefix."""
+    """Return `message` with the gRPC length prefix prepended."""
     return b"\0" + len(message).to_bytes(4) + message
 
 
 class MessageReader:
-    """Collects messages from the data of one call."""
+    """A reader that reassembles gRPC messages from the DATA frames of one call."""
 
     has_begun_second = False
-    """Whether data of a second message has arrived. Only a `PieceReader` tells."""
+    """Whether a second message has started to arrive. Only `PieceReader` sets this."""
 
     def __init__(self) -> None:
         self.complete: list[bytes] = []
         self._prefix = b""
         self._parts: list[memoryview] = []
         self._missing = 0
-        """How many bytes the current message still lacks."""
+        """The number of bytes still needed to complete the current message."""
 
     @property
     def is_between_messages(self) -> bool:
-        """Whether every message that began is complete."""
+        """Whether there is no partially received message."""
         return not self._missing and not self._prefix
 
     def take(self, data: memoryview) -> None:
-        """Add data, which may begin and end anywhere in a message. Raises `ProtocolError`."""
+        """Add received data, which does not have to be aligned with message boundaries. Raises `ProtocolError` for a
+        compressed message.
+        """
         at, size = 0, len(data)
         while at < size:
             if not self._missing:
@@ -455,7 +463,9 @@ class MessageReader:
 
 
 class PieceReader(MessageReader):
-    """Passes on the pieces of each message, and then `END_OF_MESSAGE`. So a message of any size needs only the call's window."""
+    """A reader that delivers each message in chunks, followed by `END_OF_MESSAGE`. Memory use is limited to the call's
+    window, regardless of the message size.
+    """
 
     def __init__(self) -> None:
         super().__init__()

@@ -1,1 +1,1 @@
-"""etcd's calls, and the conversion of our values to its messages and back."""
+"""etcd's RPC methods, and conversion between this package's types and etcd's protobuf messages."""

@@ -1,7 +1,8 @@
-"""The table of etcd's calls: path, messages, deadline, and whether a call may be repeated.
+"""The table of etcd's RPC methods: path, message types, timeout and whether a call can be retried.
 
-`repeatable` follows etcd's own client. If an endpoint is unavailable, a repeatable call is sent again to another endpoint. Any
-other call is sent again only if the first attempt certainly sent nothing. The messages of a snapshot stay raw bytes.
+`repeatable` matches etcd's own client. If an endpoint is unavailable, a repeatable call is retried on another endpoint.
+Other calls are retried only if the first attempt is known not to have been sent. Snapshot responses are left as raw
+bytes.
 """
 
 from collections.abc import Callable
@@ -15,7 +16,7 @@ lazy from backstay.etcd.pb import rpc_pb2 as rpc
 
 
 class CallShape(Enum):
-    """The kinds of gRPC calls."""
+    """The streaming type of a gRPC method."""
 
     UNARY = "unary"
     SERVER_STREAM = "server stream"
@@ -24,7 +25,7 @@ class CallShape(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Method[Request: Message, Response]:
-    """One call of etcd. `repeatable` means that sending it twice has no side effect."""
+    """An etcd RPC method. `repeatable` means that the call is idempotent and can safely be retried."""
 
     path: str
     request: type[Request]
@@ -35,11 +36,11 @@ class Method[Request: Message, Response]:
 
     @property
     def name(self) -> str:
-        """The method without its package, for error messages: `KV/Range`."""
+        """The method name without its package, such as `KV/Range`, for use in error messages."""
         return self.path.rpartition(".")[2]
 
     def needs_leader(self, request: Request) -> bool:
-        """Whether a member can answer `request` only while it has a leader."""
+        """Check whether a member needs a leader to serve `request`."""
         if isinstance(request, rpc.TxnRequest):
             operations = (*request.success, *request.failure)
             return not all(operation.request_range.serializable for operation in operations)
@@ -50,13 +51,17 @@ class Method[Request: Message, Response]:
         return not self.name.startswith(("Maintenance/", "Lease/LeaseLeases"))
 
     def may_repeat(self, request: Request) -> bool:
-        """A second grant leaves only an empty lease, which expires. With a given id, it would be refused because of the first."""
+        """Check whether `request` can safely be retried.
+
+        Retrying a lease grant only leaves an unused lease, which expires. A grant with an explicit ID is not retried,
+        because it would fail if the first attempt succeeded.
+        """
         if isinstance(request, rpc.LeaseGrantRequest):
             return not request.ID
         return self.repeatable
 
     def serialize(self, request: Request) -> bytes:
-        """The request's bytes."""
+        """Serialise `request` to protobuf bytes."""
         return request.SerializeToString()
 
 

@@ -1,11 +1,11 @@
-"""Splits a range read into requests, so that etcd's work is linear in the number of keys and each response is small.
+"""Paginate a range read so that etcd's work is linear in the number of keys and each response is small.
 
-etcd counts every key up to the `range_end` of a request, whatever its `limit` is. If each request asked for the rest of the range,
-reading it would take quadratic time. Each request therefore covers a window that is expected to contain only a few pages, and the
-count in the response corrects the width of the next window. The estimates affect only the cost: every request starts directly
-after the last key that was received, and the last request extends to the end of the range.
+etcd counts every key up to a request's `range_end`, regardless of `limit`, so requesting the rest of the range for each
+page would take quadratic time. Each request therefore covers a window that is expected to contain only a few pages, and
+the count in the response is used to adjust the next window. The estimates affect only performance: each request starts
+immediately after the last key received, and the final request extends to the end of the range.
 
-This module is pure.
+This module does no I/O.
 """
 
 import math
@@ -19,26 +19,30 @@ from backstay.text.values import Revision
 DEFAULT_PAGE_KEYS = 1000
 
 _FIRST_PAGE_KEYS = 50
-"""The limit of the first request for values, whose sizes are not known yet."""
+"""The key limit of the first request that includes values, when their sizes are not yet known."""
 _MOST_VALUES = 400
-"""The highest limit of a request for values. Large values may follow small ones, and etcd builds each response in memory."""
+"""The maximum key limit of a request that includes values. Large values may follow small ones, and etcd builds each
+response in memory.
+"""
 _PAGE_BYTES = 2 << 20
 _WINDOW_KEYS = 2000
-"""The number of keys that a window should contain. Counting them costs etcd about as much as handling one more request."""
+"""The target number of keys per window. Counting this many keys costs etcd about as much as one extra request."""
 _MOST_WINDOW_KEYS = 5 * _WINDOW_KEYS
 _WINDOW_VALUES = 750
-"""Requests for values have shorter pages, and therefore narrower windows."""
+"""The target number of keys per window when values are included. It is lower because those pages are shorter."""
 _MOST_WINDOW_VALUES = 3 * _WINDOW_VALUES
 _GROWTH_BITS = 4
-"""Faster growth would cross a gap in fewer requests, but etcd would count more of the keys behind the gap."""
+"""The number of bits by which a sparse window is widened. Faster growth would cross a gap in fewer requests, but etcd
+would count more of the keys beyond the gap.
+"""
 
 
 class PageReader:
-    """Builds the request for each page of a prefix, until `is_over` is true.
+    """A paginator that builds the request for each page of a prefix until `is_over` is true.
 
-    All pages have the same revision: `revision`, or the revision of the first response if `revision` is 0. With `range_end`, the
-    range starts at the key `prefix` instead and ends before `range_end`. A page has at most `page_keys` keys, and fewer if the
-    previous page had large values.
+    All pages are read at the same revision: `revision`, or the revision of the first response if `revision` is 0. If
+    `range_end` is given, the range runs from the key `prefix` up to, but not including, `range_end`. A page has at most
+    `page_keys` keys, or fewer if the previous page contained large values.
     """
 
     def __init__(
@@ -59,14 +63,15 @@ class PageReader:
         self._unread = 0
 
     def request(self) -> rpc.RangeRequest:
-        """Return the next request."""
+        """Return the request for the next page."""
         bounds: RangeOptions = {"range_end": self._window_end, "revision": self._revision, "limit": self._limit}
         return range_request(self._key, self._options | bounds)
 
     def accept(self, response: RangeResult) -> RangeResult | None:
-        """Advance past `response` and return it as a page, whose `count` and `more` refer to the whole rest of the range.
+        """Advance past `response` and return it as a page whose `count` and `more` refer to the remainder of the whole
+        range.
 
-        Returns None if the window was empty and more keys follow.
+        Return `None` if the window was empty and more keys follow.
         """
         self._revision = self._revision or response.header.revision
         if self._window_end == self._range_end:
@@ -84,7 +89,7 @@ class PageReader:
         return page if page.items else None
 
     def _limit_after(self, page: RangeResult) -> int:
-        """Return the number of keys that fit into a page if they are as large as the keys in `page`."""
+        """Return the key limit for the next page, assuming that its items are the same size as those in `page`."""
         size = sum(len(item.key) + len(item.value) for item in page.items)
         fitting = max(1, _PAGE_BYTES * len(page.items) // size)
         return min(fitting, 2 * self._limit, self._page_keys) if self._page_keys > 0 else 0
@@ -97,7 +102,7 @@ class PageReader:
 
 
 class _Window:
-    """The width of the next request. Keys are treated as binary fractions, and the width is 2 to the power of `-_bits`."""
+    """The width of the key range for the next request. Keys are treated as binary fractions, and the width is `2 ** -_bits`."""
 
     def __init__(self, keys: int, most_keys: int) -> None:
         self.keys = keys
@@ -112,12 +117,12 @@ class _Window:
         return end.to_bytes(length) if end.bit_length() <= 8 * length else None
 
     def adjust(self, response: RangeResult) -> None:
-        """Correct the width by the number of keys that etcd counted in the last window."""
+        """Adjust the width based on the number of keys that etcd counted in the last window."""
         is_too_wide = response.count > self._most_keys
         if is_too_wide:
             self._bits += round(math.log2(response.count / self.keys))
             if self._was_too_wide and response.items:
-                # The keys share a long prefix, so that only the keys themselves show how dense they are.
+                # The keys share a long prefix, so estimate their density from the keys that were returned.
                 self._bits = max(self._bits, _bits_for_density(response, self.keys))
         elif not response.more:
             self._bits = max(0, self._bits - _GROWTH_BITS)
@@ -125,7 +130,7 @@ class _Window:
 
 
 def _bits_for_density(page: RangeResult, keys: int) -> int:
-    """Return the width of a window for this number of `keys`, if they are as dense as in `page`."""
+    """Return the window size in bits that would cover `keys` keys at the same density as in `page`."""
     first = page.items[0].key
     last = page.items[-1].key
     length = max(len(first), len(last))

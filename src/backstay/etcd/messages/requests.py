@@ -1,6 +1,6 @@
-"""Builds requests of the KV service, from the options that all its callers share: both clients, transactions, and `ctl`.
+"""Build KV service requests from the options shared by both clients, transactions and `ctl`.
 
-This module is pure.
+This module does no I/O.
 """
 
 from typing import TypedDict
@@ -10,19 +10,19 @@ from backstay.text.values import LeaseId, Revision, after_prefix
 lazy from backstay.formats.sort_order import SortOrder, SortTarget
 
 FROM_KEY = b"\x00"
-"""As `range_end`, this means: every key from the given key on."""
+"""The `range_end` value that selects all keys greater than or equal to the start key."""
 
 
 def prefix_end(prefix: bytes) -> bytes:
-    """The `range_end` of all keys that begin with `prefix`; use key `\\x00` for the empty prefix."""
+    r"""Return the `range_end` that selects all keys with `prefix`. For an empty prefix, use `\x00` as the start key."""
     return after_prefix(prefix) or FROM_KEY
 
 
 class RangeOptions(TypedDict, total=False):
-    """The options of a range request, with the names of etcd's fields.
+    """The options of a range request, named after etcd's fields.
 
-    Without `range_end`, only one key is read. `revision` 0 means the newest revision. With `serializable`, one member answers
-    alone, and its data may be old.
+    Without `range_end`, a single key is read. A `revision` of 0 means the latest revision. With `serializable`, the
+    member serves the read locally and may return stale data.
     """
 
     range_end: bytes
@@ -40,7 +40,9 @@ class RangeOptions(TypedDict, total=False):
 
 
 class PutOptions(TypedDict, total=False):
-    """The options of a put. `previous` returns the old value; `ignore_value` and `ignore_lease` keep the key's value and lease."""
+    """The options of a put request. `previous` returns the old value, and `ignore_value` and `ignore_lease` keep the
+    key's current value and lease.
+    """
 
     lease: LeaseId | int
     previous: bool
@@ -49,16 +51,16 @@ class PutOptions(TypedDict, total=False):
 
 
 def range_request(key: bytes, options: RangeOptions) -> rpc.RangeRequest:
-    """The request for a range."""
+    """Build a `RangeRequest` message."""
     return rpc.RangeRequest(key=key, **options)  # type: ignore[arg-type] # our enumerations have etcd's numbers
 
 
 def put_request(key: bytes, value: bytes, options: PutOptions) -> rpc.PutRequest:
-    """The request for a put."""
+    """Build a `PutRequest` message."""
     fields = {"prev_kv" if name == "previous" else name: option for name, option in options.items()}
     return rpc.PutRequest(key=key, value=value, **fields)  # type: ignore[arg-type] # as above
 
 
 def delete_request(key: bytes, range_end: bytes, *, previous: bool) -> rpc.DeleteRangeRequest:
-    """The request for a deletion."""
+    """Build a `DeleteRangeRequest` message."""
     return rpc.DeleteRangeRequest(key=key, range_end=range_end, prev_kv=previous)

@@ -1,6 +1,6 @@
-"""The results of the services as values, and their conversion from etcd's messages.
+"""Result types for etcd's services, and functions that convert protobuf messages to them.
 
-Only the functions `*_of` use etcd's messages.
+Only the `*_of` functions depend on the protobuf messages.
 """
 
 from dataclasses import dataclass
@@ -14,7 +14,7 @@ from backstay.text.values import ClusterId, LeaseId, MemberId, Revision, hex_id
 
 
 class Header(NamedTuple):
-    """Which member answered, and when. `revision` is the store's newest revision at that time, or 0 in answers about members."""
+    """An etcd response header. `revision` is the current revision at the time of the response, or 0 in membership responses."""
 
     cluster_id: ClusterId
     member_id: MemberId
@@ -23,7 +23,7 @@ class Header(NamedTuple):
 
 
 class KeyValue(NamedTuple):
-    """One version of a key. `lease` is 0 if there is none; `value` is empty if only keys were requested."""
+    """One version of a key. `lease` is 0 if the key has no lease, and `value` is empty if only keys were requested."""
 
     key: bytes
     value: bytes
@@ -35,7 +35,9 @@ class KeyValue(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class RangeResult:
-    """`count` is the number of keys in the range, regardless of the limit; `more` is true if the limit cut some off."""
+    """The result of a range request. `count` is the total number of keys in the range, and `more` is true if the limit
+    truncated the result.
+    """
 
     header: Header
     items: tuple[KeyValue, ...]
@@ -45,7 +47,7 @@ class RangeResult:
 
 @dataclass(frozen=True, slots=True)
 class PutResult:
-    """`previous` is set if it was requested and the key existed."""
+    """The result of a put request. `previous` is set if it was requested and the key already existed."""
 
     header: Header
     previous: KeyValue | None = None
@@ -53,7 +55,7 @@ class PutResult:
 
 @dataclass(frozen=True, slots=True)
 class DeleteResult:
-    """How many keys were deleted, and their last values if requested."""
+    """The result of a delete request: the number of deleted keys and, if requested, their previous values."""
 
     header: Header
     deleted: int
@@ -62,7 +64,11 @@ class DeleteResult:
 
 @dataclass(frozen=True, slots=True)
 class TxnResult:
-    """`succeeded` tells which branch ran; `responses` are the results of its operations, whose headers have only a revision."""
+    """The result of a transaction.
+
+    `succeeded` indicates which branch ran. `responses` contains the results of that branch's operations, whose headers
+    include only the revision.
+    """
 
     header: Header
     succeeded: bool
@@ -82,7 +88,7 @@ class Member:
 
 @dataclass(frozen=True, slots=True)
 class MemberStatus:
-    """A member's own status. Sizes are in bytes; fields that its release does not have are 0 or empty."""
+    """The status that a member reports. Sizes are in bytes, and fields that its etcd version does not support are 0 or empty."""
 
     header: Header
     version: str
@@ -100,24 +106,24 @@ class MemberStatus:
 
     @property
     def is_leader(self) -> bool:
-        """Whether this member leads the cluster."""
+        """Whether this member is the leader."""
         return self.leader != 0 and self.leader == self.header.member_id
 
 
 @dataclass(frozen=True, slots=True)
 class HashKV:
-    """The hash of all records up to `revision`. Releases before 3.6 leave `hash_revision` at 0."""
+    """The hash of all key-value records up to `revision`. etcd versions before 3.6 leave `hash_revision` at 0."""
 
     hash: int
     compact_revision: Revision
     hash_revision: Revision
     revision: Revision
     member_id: MemberId | None = None
-    """The member that answered, if known."""
+    """The ID of the member that computed the hash, if known."""
 
 
 class AlarmType(IntEnum):
-    """etcd's alarms; in a request, NONE stands for all of them."""
+    """The type of an etcd alarm. In a request, `NONE` matches all types."""
 
     NONE = 0
     NOSPACE = 1
@@ -125,7 +131,7 @@ class AlarmType(IntEnum):
 
 
 class Alarm(NamedTuple):
-    """An active alarm. An unknown alarm of a newer release is a plain `int`."""
+    """An active alarm. An unrecognised alarm type from a newer etcd version is represented as a plain `int`."""
 
     member_id: MemberId
     alarm: AlarmType | int
@@ -136,7 +142,7 @@ class Alarm(NamedTuple):
 
 
 class PermissionType(IntEnum):
-    """What a permission allows."""
+    """The type of access that a permission grants."""
 
     READ = 0
     WRITE = 1
@@ -144,7 +150,9 @@ class PermissionType(IntEnum):
 
 
 class Permission(NamedTuple):
-    """A right on one key (`range_end` empty), a range, or everything from `key` on (`range_end` one zero byte)."""
+    """A permission on a single key (empty `range_end`), a key range, or all keys from `key` onwards (`range_end` is a
+    single zero byte).
+    """
 
     kind: PermissionType
     key: bytes
@@ -153,7 +161,7 @@ class Permission(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class LeaseGrant:
-    """A lease as etcd granted it; its time may be longer than requested."""
+    """A granted lease. Its TTL may be longer than the one requested."""
 
     header: Header
     lease_id: LeaseId
@@ -162,7 +170,7 @@ class LeaseGrant:
 
 @dataclass(frozen=True, slots=True)
 class LeaseTimeToLive:
-    """The state of a lease; `ttl_seconds` is -1 if it does not exist or has expired."""
+    """The status of a lease. `ttl_seconds` is -1 if the lease does not exist or has expired."""
 
     header: Header
     lease_id: LeaseId
@@ -172,14 +180,14 @@ class LeaseTimeToLive:
 
 
 def header_of(message: rpc.ResponseHeader) -> Header:
-    """The values of a response header."""
+    """Convert a `ResponseHeader` message to a `Header`."""
     return Header(
         ClusterId(message.cluster_id), MemberId(message.member_id), Revision(message.revision), message.raft_term
     )
 
 
 def key_value_of(message: kv.KeyValue) -> KeyValue:
-    """The values of a key."""
+    """Convert a protobuf key-value message to a `KeyValue`."""
     return KeyValue(
         message.key, message.value, Revision(message.create_revision), Revision(message.mod_revision), message.version,
         LeaseId(message.lease),
@@ -187,25 +195,25 @@ def key_value_of(message: kv.KeyValue) -> KeyValue:
 
 
 def range_of(message: rpc.RangeResponse) -> RangeResult:
-    """The values of a range response."""
+    """Convert a `RangeResponse` message to a `RangeResult`."""
     items = tuple(key_value_of(item) for item in message.kvs)
     return RangeResult(header_of(message.header), items, message.more, message.count)
 
 
 def put_of(message: rpc.PutResponse) -> PutResult:
-    """The values of a put response."""
+    """Convert a `PutResponse` message to a `PutResult`."""
     previous = key_value_of(message.prev_kv) if message.HasField("prev_kv") else None
     return PutResult(header_of(message.header), previous)
 
 
 def delete_of(message: rpc.DeleteRangeResponse) -> DeleteResult:
-    """The values of a delete response."""
+    """Convert a `DeleteRangeResponse` message to a `DeleteResult`."""
     previous = tuple(key_value_of(item) for item in message.prev_kvs)
     return DeleteResult(header_of(message.header), message.deleted, previous)
 
 
 def txn_of(message: rpc.TxnResponse) -> TxnResult:
-    """The values of a transaction's response, including the responses of nested transactions."""
+    """Convert a `TxnResponse` message to a `TxnResult`, including nested transactions."""
     responses: list[RangeResult | PutResult | DeleteResult | TxnResult] = []
     for response in message.responses:
         match response.WhichOneof("response"):
@@ -218,19 +226,19 @@ def txn_of(message: rpc.TxnResponse) -> TxnResult:
             case "response_txn":
                 responses.append(txn_of(response.response_txn))
             case _:
-                continue  # an operation of a newer release; we cannot have sent it
+                continue  # Skip operation types from newer etcd versions, which this client does not send.
     return TxnResult(header_of(message.header), message.succeeded, tuple(responses))
 
 
 def member_of(message: rpc.Member) -> Member:
-    """The values of a member."""
+    """Convert a protobuf member message to a `Member`."""
     return Member(
         MemberId(message.ID), message.name, tuple(message.peerURLs), tuple(message.clientURLs), message.isLearner
     )
 
 
 def status_of(message: rpc.StatusResponse) -> MemberStatus:
-    """The values of a status response."""
+    """Convert a `StatusResponse` message to a `MemberStatus`."""
     return MemberStatus(
         header=header_of(message.header),
         version=message.version,
@@ -249,7 +257,9 @@ def status_of(message: rpc.StatusResponse) -> MemberStatus:
 
 
 def hash_kv_of(message: rpc.HashKVResponse, asked: Revision) -> HashKV:
-    """The values of a HashKV response; releases before 3.6 do not return the hashed revision."""
+    """Convert a `HashKVResponse` message to a `HashKV`. `asked` is the requested revision, which etcd versions before
+    3.6 do not return.
+    """
     hashed = asked or message.hash_revision or message.header.revision
     return HashKV(
         message.hash,
@@ -261,12 +271,12 @@ def hash_kv_of(message: rpc.HashKVResponse, asked: Revision) -> HashKV:
 
 
 def alarm_of(message: rpc.AlarmMember) -> Alarm:
-    """The values of an alarm."""
+    """Convert an `AlarmMember` message to an `Alarm`."""
     number = int(message.alarm)
     known = {alarm.value for alarm in AlarmType}
     return Alarm(MemberId(message.memberID), AlarmType(number) if number in known else number)
 
 
 def permission_of(message: auth.Permission) -> Permission:
-    """The values of a permission."""
+    """Convert a protobuf permission message to a `Permission`."""
     return Permission(PermissionType(int(message.permType)), message.key, message.range_end)

@@ -1,6 +1,6 @@
-"""The parts of a transaction: comparisons and operations.
+"""The comparisons and operations that make up a transaction.
 
-Callers of `kv.txn` create them; only this module converts them to etcd's messages.
+Callers of `kv.txn` create these objects, and this module converts them to etcd's protobuf messages.
 """
 
 from dataclasses import dataclass
@@ -24,7 +24,7 @@ _SIGNS = {
 
 @dataclass(frozen=True, slots=True)
 class Compare:
-    """One condition of a transaction. `sign` is one of `=`, `!=`, `<`, `>`. Create it with a class method."""
+    """A condition in a transaction. Create one with a class method, where `sign` is `=`, `!=`, `<` or `>`."""
 
     message: rpc.Compare
 
@@ -35,22 +35,22 @@ class Compare:
 
     @classmethod
     def version(cls, key: bytes, sign: str, version: int, *, range_end: bytes = b"") -> Self:
-        """Compare the key's version; 0 means that the key does not exist."""
+        """Compare the key's version, which is 0 if the key does not exist."""
         return cls(_compare(rpc.Compare.VERSION, key, sign, range_end, version=version))
 
     @classmethod
     def create_revision(cls, key: bytes, sign: str, revision: Revision | int, *, range_end: bytes = b"") -> Self:
-        """Compare the revision that created the key; 0 means that the key does not exist."""
+        """Compare the key's creation revision, which is 0 if the key does not exist."""
         return cls(_compare(rpc.Compare.CREATE, key, sign, range_end, create_revision=revision))
 
     @classmethod
     def mod_revision(cls, key: bytes, sign: str, revision: Revision | int, *, range_end: bytes = b"") -> Self:
-        """Compare the revision of the key's last change; 0 means that the key does not exist."""
+        """Compare the key's modification revision, which is 0 if the key does not exist."""
         return cls(_compare(rpc.Compare.MOD, key, sign, range_end, mod_revision=revision))
 
     @classmethod
     def lease(cls, key: bytes, sign: str, lease: LeaseId | int, *, range_end: bytes = b"") -> Self:
-        """Compare the key's lease; 0 means that the key has no lease."""
+        """Compare the key's lease ID, which is 0 if the key has no lease."""
         return cls(_compare(rpc.Compare.LEASE, key, sign, range_end, lease=lease))
 
 
@@ -76,7 +76,7 @@ def _compare(
 
 @dataclass(frozen=True, slots=True)
 class Operation:
-    """One operation in a transaction. Create it with a class method."""
+    """An operation in a transaction. Create one with a class method."""
 
     message: rpc.RequestOp
 
@@ -99,14 +99,14 @@ class Operation:
     def txn(
         cls, compare: tuple[Compare, ...], success: tuple[Operation, ...], failure: tuple[Operation, ...] = ()
     ) -> Operation:
-        """A transaction inside the transaction."""
+        """Create a nested transaction."""
         return cls(rpc.RequestOp(request_txn=txn_request(compare, success, failure)))
 
 
 def txn_request(
     compare: tuple[Compare, ...], success: tuple[Operation, ...], failure: tuple[Operation, ...]
 ) -> rpc.TxnRequest:
-    """The message for a transaction."""
+    """Build a `TxnRequest` message."""
     return rpc.TxnRequest(
         compare=[condition.message for condition in compare],
         success=[operation.message for operation in success],

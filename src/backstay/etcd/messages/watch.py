@@ -1,7 +1,6 @@
-"""The request and the events of a watch as values, and the position from which it resumes after a broken connection.
+"""Types for watch requests and events, and the position from which a watch resumes after a lost connection.
 
-Both clients use this module. `WatchPosition` guarantees that each event is delivered once, and that all events of a revision
-come before those of the next.
+Both clients use this module. `WatchPosition` ensures that each event is delivered exactly once and in revision order.
 """
 
 import re
@@ -18,23 +17,23 @@ from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.text.values import Revision
 
 NOW = Revision(0)
-"""As `start_revision`: only future changes."""
+"""The `start_revision` value that watches only future changes."""
 
 SEALED = 1000
-"""A filter of `WatchCreateRequest` that only `backstay serve` has; etcd ignores unknown filters. See `WatchRequest.sealed`."""
+"""A `WatchCreateRequest` filter that only `backstay serve` supports. etcd ignores unknown filters. See `WatchRequest.sealed`."""
 
 _COMPACTED = "required revision has been compacted"
 
 
 class EventType(IntEnum):
-    """What happened to the key."""
+    """The type of change in a watch event."""
 
     PUT = 0
     DELETE = 1
 
 
 class Event(NamedTuple):
-    """One change. For a DELETE, `item` has only `key` and `mod_revision`, the revision of the deletion."""
+    """A watch event. For a DELETE, `item` contains only `key` and `mod_revision`, which is the revision of the deletion."""
 
     type: EventType
     item: KeyValue
@@ -42,15 +41,16 @@ class Event(NamedTuple):
 
     @property
     def is_create(self) -> bool:  # used by: programs
-        """Whether the key did not exist before."""
+        """Whether this event created the key."""
         return self.type is EventType.PUT and self.item.create_revision == self.item.mod_revision
 
 
 @dataclass(frozen=True, slots=True)
 class WatchBatch:
-    """One response. A batch without events reports progress: every event up to `header.revision` has been delivered.
+    """The events in one watch response. An empty batch is a progress notification: all events up to `header.revision`
+    have been delivered.
 
-    If `is_fragment` is true, the next batch may have more events of the last revision.
+    If `is_fragment` is true, the next batch may contain more events from the same revision.
     """
 
     header: Header
@@ -59,22 +59,25 @@ class WatchBatch:
 
     @property
     def is_progress(self) -> bool:
-        """Whether the batch has no events, and only reports progress."""
+        """Whether this batch is a progress notification without events."""
         return not self.events
 
 
 @dataclass(frozen=True, slots=True)
 class WatchRequest:
-    """What to watch. `start_revision` 0 means only future changes; `range_end` works as in `kv.range`.
+    """The parameters of a watch. A `start_revision` of 0 watches only future changes, and `range_end` works as in
+    `kv.range`.
 
-    `fragment` allows etcd to split responses of more than about 2 MiB. `progress_notify` requests regular progress reports
-    while nothing changes, by default every 10 minutes.
+    `fragment` allows etcd to split responses larger than about 2 MiB. `progress_notify` requests periodic progress
+    notifications while the watch is idle, by default every 10 minutes.
 
-    With `sealed`, a `backstay serve` that encrypts its values sends them as they are stored. Then the events end when its keys
-    change, and up to version 0.2 at the newest revision. Other servers ignore this.
+    With `sealed`, a `backstay serve` instance that uses encryption at rest sends values in their encrypted form. The
+    watch then stops when the encryption keys change or, in backstay 0.2 and earlier, at the latest revision. Other
+    servers ignore this option.
 
-    `follows_progress` is for a watch that stands for long. While it is quiet, the client asks for progress reports, so that it
-    can resume although older revisions were compacted. It also leaves a member that has lost its leader.
+    `follows_progress` is intended for long-lived watches. While the watch is idle, the client requests progress
+    notifications so that it can resume even after older revisions are compacted. It also switches away from a member
+    that has lost its leader.
     """
 
     key: bytes
@@ -89,7 +92,7 @@ class WatchRequest:
     follows_progress: bool = False
 
     def message(self) -> rpc.WatchRequest:
-        """The request that creates this watch."""
+        """Return the protobuf request that creates this watch."""
         filters = [rpc.WatchCreateRequest.NOPUT] * self.no_put + [rpc.WatchCreateRequest.NODELETE] * self.no_delete
         filters += [cast("rpc.WatchCreateRequest.FilterType", SEALED)] * self.sealed
         return rpc.WatchRequest(
@@ -109,16 +112,18 @@ PROGRESS_REQUEST = rpc.WatchRequest(progress_request=rpc.WatchProgressRequest())
 
 
 def reports_progress_in_order(version: str) -> bool:
-    """Whether a release answers a progress request only after all earlier events. Older ones answer at once."""
+    """Check whether this etcd version responds to a progress request only after sending all earlier events. Older
+    versions respond immediately.
+    """
     numbers = tuple(int(part) for part in re.findall(r"\d+", version)[:3])
     return numbers >= (3, 5, 13) or (3, 4, 31) <= numbers < (3, 5)
 
 
 class WatchPosition:
-    """The position of a watch, from which it can be created again after a broken connection.
+    """The position from which a watch resumes after a lost connection.
 
-    The periodic progress report of a watch moves the position. The answer to an explicit progress request does so only if
-    `trusts_reports` is set; see `reports_progress_in_order`.
+    Periodic progress notifications advance the position. Responses to explicit progress requests advance it only if
+    `trusts_reports` is set (see `reports_progress_in_order`).
     """
 
     def __init__(self, request: WatchRequest) -> None:
@@ -128,17 +133,20 @@ class WatchPosition:
         self._delivered_of_next = 0
         self._to_skip = 0
         self.trusts_reports: bool | None = None
-        """For the present stream; None while its member's release is unknown."""
+        """Whether responses to progress requests are reliable on the current stream, or `None` until the member's
+        version is known.
+        """
 
     def request(self) -> WatchRequest:
-        """The request for creating the watch now."""
+        """Return the request that creates the watch at the current position."""
         return replace(self._request, start_revision=self._next)
 
     def accept(self, response: rpc.WatchResponse, endpoint: Endpoint) -> WatchBatch | None:
-        """The batch to deliver; None if the response contains nothing for the caller.
+        """Advance the position past `response` and return the batch to deliver, or `None` if there is nothing to
+        deliver.
 
-        Raises `RevisionCompacted` (with `compact_revision` in its text), `PermissionDenied`, `AuthenticationFailed` or
-        `RequestRefused` if etcd has cancelled the watch.
+        If etcd cancelled the watch, raise `RevisionCompacted` (with the compact revision in its message),
+        `PermissionDenied`, `AuthenticationFailed` or `RequestRefused`.
         """
         if response.canceled:
             raise cancellation_error(response, endpoint, self._next)
@@ -163,9 +171,10 @@ class WatchPosition:
         return WatchBatch(header, tuple(events), response.fragment) if events else None
 
     def begin_again(self) -> None:
-        """Call this before the watch is created again, so that no event is delivered twice.
+        """Prepare to recreate the watch without delivering any event twice.
 
-        If only some fragments of a revision were delivered, etcd sends that revision again from its first event.
+        If a revision was only partly delivered, etcd resends it from its first event, so the delivered events must be
+        skipped.
         """
         self.trusts_reports = None
         self._to_skip += self._delivered_of_next
@@ -185,7 +194,7 @@ class WatchPosition:
 
 
 def cancellation_error(response: rpc.WatchResponse, endpoint: Endpoint, wanted: Revision) -> errors.BackstayError:
-    """The error of a watch that etcd has cancelled when it needed the revision `wanted`."""
+    """Return the error for a watch that etcd cancelled. `wanted` is the next revision that the watch needed."""
     reason = response.cancel_reason
     if response.compact_revision or _COMPACTED in reason:
         return WatchCompacted(
@@ -199,7 +208,7 @@ def cancellation_error(response: rpc.WatchResponse, endpoint: Endpoint, wanted: 
 
 
 class WatchCompacted(errors.RevisionCompacted):
-    """`RevisionCompacted` with the numbers: the history before `compact_revision` is deleted; the watch needed `wanted`."""
+    """The watch needed revision `wanted`, but the history before `compact_revision` has been compacted."""
 
     def __init__(self, what: str, *, where: str, why: str, compact_revision: Revision, wanted: Revision) -> None:
         super().__init__(what, where=where, why=why)
@@ -208,7 +217,7 @@ class WatchCompacted(errors.RevisionCompacted):
 
 
 def event_of(message: kv.Event) -> Event:
-    """The values of an event."""
+    """Convert a protobuf event message to an `Event`."""
     previous = key_value_of(message.prev_kv) if message.HasField("prev_kv") else None
     return Event(
         EventType.DELETE if message.type == kv.Event.DELETE else EventType.PUT, key_value_of(message.kv), previous
@@ -216,7 +225,7 @@ def event_of(message: kv.Event) -> Event:
 
 
 def message_of(batch: WatchBatch) -> rpc.WatchResponse:
-    """The batch as etcd's message, for callers that print or forward it."""
+    """Convert `batch` back to a `WatchResponse` message, for callers that print or forward it."""
     header, events = batch.header, batch.events
     return rpc.WatchResponse(
         header=rpc.ResponseHeader(

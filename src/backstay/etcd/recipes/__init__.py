@@ -1,1 +1,1 @@
-"""Higher-level tools built on a client of etcd."""
+"""Higher-level utilities built on the etcd client."""

@@ -1,8 +1,9 @@
-"""Mirrors the keys below a prefix from one etcd to another: copies them at one revision, then follows every change.
+"""Mirror the keys under a prefix from one etcd to another, by copying them at one revision and then replicating every
+change.
 
-`ctl make-mirror` uses it. The changes of one revision become one transaction, split only if the destination does not accept so
-many operations. Leases are not copied, because they do not exist in the destination. Keys that only the destination has stay
-unchanged.
+This implements `ctl make-mirror`. The changes in each revision are applied in one transaction, which is split only if
+it would exceed the destination's operation limit. Leases are not copied because they do not exist in the destination.
+Keys that exist only in the destination are left unchanged.
 """
 
 from collections.abc import Iterator
@@ -19,7 +20,7 @@ DEFAULT_OPERATIONS = 128
 
 @dataclass(frozen=True, slots=True)
 class Mirror:
-    """The source, the destination, and the prefixes. `destination_prefix` replaces `prefix` in every key."""
+    """A mirror of a key prefix from `source` to `destination`. `destination_prefix` replaces `prefix` in every key."""
 
     source: Client
     destination: Client
@@ -28,9 +29,9 @@ class Mirror:
     max_operations: int = DEFAULT_OPERATIONS
 
     def copy(self) -> Iterator[Revision]:
-        """Copy every key, as it is at one revision. Yields this revision after each key, or once if there are no keys.
+        """Copy all keys as of a single revision. Yield that revision after each key, or once if there are no keys.
 
-        `follow` then continues from the next revision.
+        Call `follow` afterwards to continue from the next revision.
         """
         for page in self.source.kv.range_pages(self.prefix):
             for item in page.items:
@@ -40,9 +41,11 @@ class Mirror:
                 yield page.header.revision
 
     def follow(self, since: Revision | int) -> Iterator[int]:
-        """Copy every change from revision `since` on, until the iteration is closed; yields the number of changes each time.
+        """Replicate all changes from revision `since` until the iterator is closed, yielding the number of changes in
+        each transaction.
 
-        Raises `RevisionCompacted` if a compaction has deleted some of these changes; then a new copy is needed.
+        Raises `RevisionCompacted` if some of the changes have been compacted, in which case the keys must be copied
+        again.
         """
         key, range_end = self.prefix or b"\x00", prefix_end(self.prefix) if self.prefix else FROM_KEY
         with self.source.watch(key, range_end=range_end, start_revision=since, follows_progress=True) as watcher:
@@ -50,7 +53,7 @@ class Mirror:
                 yield from map(self._write, _by_revision(batch.events, self.max_operations))
 
     def renamed(self, key: bytes) -> bytes:
-        """The key in the destination."""
+        """Return the destination key that corresponds to the source key `key`."""
         return self.destination_prefix + key.removeprefix(self.prefix)
 
     def _write(self, events: list[Event]) -> int:

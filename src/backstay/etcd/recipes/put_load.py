@@ -1,4 +1,6 @@
-"""Puts new keys below one prefix from many clients, at a fixed rate or at full speed, and measures the time of each put."""
+"""Generate write load by putting new keys under a prefix from many clients, at a fixed rate or at full speed, and
+measure the latency of each put.
+"""
 
 import asyncio
 import os
@@ -16,7 +18,9 @@ from backstay.etcd.connection_options import ConnectionOptions
 
 @dataclass(frozen=True, slots=True)
 class PutLoad:
-    """The load. It ends after `keys` puts, or after `seconds`. `rate` limits the number of puts per second; 0 means no limit."""
+    """The parameters of a load test, which stops after `keys` puts or after `seconds`. `rate` is the maximum number of
+    puts per second, or 0 for no limit.
+    """
 
     prefix: bytes
     clients: int
@@ -29,28 +33,28 @@ class PutLoad:
 
 @dataclass(slots=True)
 class PutTimes:
-    """The result. Times are in seconds."""
+    """The results of a load test. Durations are in seconds."""
 
     times: list[float] = field(default_factory=list)
     failures: Counter[str] = field(default_factory=Counter)
-    """The number of failures by error."""
+    """The number of failed puts per error message."""
     seconds: float = 0.0
     own_share: float = 0.0
-    """The share of `seconds` in which this process was computing. Near 1, this process was the bottleneck, not etcd."""
+    """This process's CPU time as a fraction of `seconds`. A value near 1 means that the client, not etcd, was the bottleneck."""
 
     @property
     def rate(self) -> float:
-        """Puts per second."""
+        """The number of successful puts per second."""
         return len(self.times) / self.seconds if self.seconds else 0.0
 
     @property
     def deviation(self) -> float:
-        """The standard deviation of the times."""
+        """The standard deviation of the put latencies."""
         return pstdev(self.times) if self.times else 0.0
 
 
 async def put_under_load(options: ConnectionOptions, load: PutLoad, advance: Callable[[int], None]) -> PutTimes:
-    """Run the load. `advance` is called for each answer. Failed puts are counted, not raised."""
+    """Run the load test, calling `advance` after each put. Failed puts are counted instead of raising an error."""
     found = PutTimes()
     begun, used = time.monotonic(), time.process_time()
     turns = _turns(load, begun)
@@ -78,7 +82,7 @@ async def put_under_load(options: ConnectionOptions, load: PutLoad, advance: Cal
 
 
 def _turns(load: PutLoad, begun: float) -> Iterator[float]:
-    """The time at which each put starts, for all clients together."""
+    """Yield the scheduled start time of each put. All clients share this schedule."""
     for number in range(load.keys) if load.keys else count():
         now = time.monotonic()
         due = max(now, begun + number / load.rate) if load.rate else now

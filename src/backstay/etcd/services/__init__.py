@@ -1,1 +1,1 @@
-"""etcd's services for the synchronous client: one class each, and its streams."""
+"""The synchronous client's wrappers for etcd's gRPC services and their streams, with one class per service."""

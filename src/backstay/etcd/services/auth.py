@@ -1,6 +1,6 @@
-"""etcd's access control: turn it on or off, manage users, roles and permissions.
+"""etcd's Auth service: enable or disable authentication, and manage users, roles and permissions.
 
-Available as `client.auth`. `transport/calls.py` handles the client's own login.
+Available as `client.auth`. The client's own authentication is handled in `transport/calls.py`.
 """
 
 from dataclasses import dataclass
@@ -20,7 +20,7 @@ _TYPES = {
 
 @dataclass(frozen=True, slots=True)
 class AuthStatus:
-    """Whether authentication is on, and the revision of the users and roles."""
+    """Whether authentication is enabled, and the revision of the auth store."""
 
     header: Header
     is_enabled: bool
@@ -28,58 +28,58 @@ class AuthStatus:
 
 
 class Auth:
-    """etcd's Auth service. Changes need the role root while authentication is on."""
+    """A client for etcd's Auth service. While authentication is enabled, changes require the `root` role."""
 
     def __init__(self, caller: Caller) -> None:
         self._caller = caller
 
     def enable(self) -> Header:
-        """Turn authentication on; this needs a user root with the role root."""
+        """Enable authentication. This requires a `root` user with the `root` role."""
         return header_of(self._caller.unary(methods.AUTH_ENABLE, rpc.AuthEnableRequest()).header)
 
     def disable(self) -> Header:
-        """Turn authentication off."""
+        """Disable authentication."""
         return header_of(self._caller.unary(methods.AUTH_DISABLE, rpc.AuthDisableRequest()).header)
 
     def status(self) -> AuthStatus:
-        """Whether authentication is on. Raises `RequestRefused` on 3.4, which lacks the call."""
+        """Return the authentication status. Raises `RequestRefused` on etcd 3.4, which does not support this call."""
         response = self._caller.unary(methods.AUTH_STATUS, rpc.AuthStatusRequest())
         return AuthStatus(header_of(response.header), response.enabled, response.authRevision)
 
     def authenticate(self, name: str, password: str) -> str:
-        """A token for the user. Raises `AuthenticationFailed`."""
+        """Return an auth token for the user. Raises `AuthenticationFailed` if the credentials are invalid."""
         return self._caller.unary(methods.AUTHENTICATE, rpc.AuthenticateRequest(name=name, password=password)).token
 
     def add_user(self, name: str, password: str = "", *, has_no_password: bool = False) -> Header:
-        """Add a user. A user without a password can log in only with a certificate."""
+        """Add a user. A user without a password can authenticate only with a client certificate."""
         options = auth_pb2.UserAddOptions(no_password=has_no_password)
         request = rpc.AuthUserAddRequest(name=name, password=password, options=options)
         return header_of(self._caller.unary(methods.USER_ADD, request).header)
 
     def user_roles(self, name: str) -> tuple[str, ...]:  # used by: programs
-        """The roles of one user."""
+        """Return the roles granted to a user."""
         return tuple(self._caller.unary(methods.USER_GET, rpc.AuthUserGetRequest(name=name)).roles)
 
     def users(self) -> tuple[str, ...]:
-        """The names of all users."""
+        """Return the names of all users."""
         return tuple(self._caller.unary(methods.USER_LIST, rpc.AuthUserListRequest()).users)
 
     def delete_user(self, name: str) -> Header:
-        """Delete a user and its tokens."""
+        """Delete a user and invalidate the user's tokens."""
         return header_of(self._caller.unary(methods.USER_DELETE, rpc.AuthUserDeleteRequest(name=name)).header)
 
     def change_password(self, name: str, password: str) -> Header:
-        """Set a user's password; the user's tokens become invalid."""
+        """Change a user's password, which invalidates the user's tokens."""
         request = rpc.AuthUserChangePasswordRequest(name=name, password=password)
         return header_of(self._caller.unary(methods.USER_CHANGE_PASSWORD, request).header)
 
     def grant_role(self, user: str, role: str) -> Header:
-        """Give a user a role."""
+        """Grant a role to a user."""
         request = rpc.AuthUserGrantRoleRequest(user=user, role=role)
         return header_of(self._caller.unary(methods.USER_GRANT_ROLE, request).header)
 
     def revoke_role(self, user: str, role: str) -> Header:
-        """Remove a role from a user."""
+        """Revoke a role from a user."""
         request = rpc.AuthUserRevokeRoleRequest(name=user, role=role)
         return header_of(self._caller.unary(methods.USER_REVOKE_ROLE, request).header)
 
@@ -88,16 +88,16 @@ class Auth:
         return header_of(self._caller.unary(methods.ROLE_ADD, rpc.AuthRoleAddRequest(name=name)).header)
 
     def role_permissions(self, name: str) -> tuple[Permission, ...]:  # used by: programs
-        """The permissions of a role."""
+        """Return the permissions of a role."""
         response = self._caller.unary(methods.ROLE_GET, rpc.AuthRoleGetRequest(role=name))
         return tuple(results.permission_of(permission) for permission in response.perm)
 
     def roles(self) -> tuple[str, ...]:
-        """The names of all roles."""
+        """Return the names of all roles."""
         return tuple(self._caller.unary(methods.ROLE_LIST, rpc.AuthRoleListRequest()).roles)
 
     def delete_role(self, name: str) -> Header:
-        """Delete a role, and remove it from its users."""
+        """Delete a role and revoke it from all users."""
         return header_of(self._caller.unary(methods.ROLE_DELETE, rpc.AuthRoleDeleteRequest(role=name)).header)
 
     def grant_permission(self, role: str, permission: Permission) -> Header:
@@ -109,6 +109,6 @@ class Auth:
         return header_of(self._caller.unary(methods.ROLE_GRANT_PERMISSION, request).header)
 
     def revoke_permission(self, role: str, key: bytes, range_end: bytes = b"") -> Header:
-        """Remove the permission with exactly this range."""
+        """Revoke the role's permission for exactly this key range."""
         request = rpc.AuthRoleRevokePermissionRequest(role=role, key=key, range_end=range_end)
         return header_of(self._caller.unary(methods.ROLE_REVOKE_PERMISSION, request).header)

@@ -1,6 +1,6 @@
-"""The members of the cluster: list, add, remove, update, promote.
+"""etcd's Cluster service: list, add, remove, update and promote members.
 
-Available as `client.cluster`. A change that may have reached etcd is never sent again automatically.
+Available as `client.cluster`. A change that may have reached etcd is never retried automatically.
 """
 
 from collections.abc import Iterable
@@ -14,7 +14,7 @@ from backstay.text.values import MemberId
 
 @dataclass(frozen=True, slots=True)
 class MemberList:
-    """The members, in the order of their ids. The header has no revision."""
+    """The cluster's members, sorted by ID. The header does not include a revision."""
 
     header: results.Header
     members: tuple[results.Member, ...]
@@ -22,7 +22,7 @@ class MemberList:
 
 @dataclass(frozen=True, slots=True)
 class MemberAdded:
-    """The new member, which has no name before it starts, and all members including it."""
+    """The result of adding a member: the new member, which has no name until it starts, and the updated member list."""
 
     header: results.Header
     member: results.Member
@@ -30,19 +30,21 @@ class MemberAdded:
 
 
 class Cluster:
-    """etcd's Cluster service."""
+    """A client for etcd's Cluster service."""
 
     def __init__(self, caller: Caller) -> None:
         self._caller = caller
 
     def members(self, *, linearizable: bool = True) -> MemberList:
-        """All members. `linearizable=False` returns one member's own list, which needs no quorum (3.5 and newer)."""
+        """List the members. With `linearizable=False`, return the responding member's local list, which does not
+        require quorum (etcd 3.5 and later).
+        """
         request = rpc.MemberListRequest(linearizable=linearizable)
         response = self._caller.unary(methods.MEMBER_LIST, request)
         return MemberList(results.header_of(response.header), _members(response.members))
 
     def add(self, peer_urls: Iterable[str], *, is_learner: bool = False) -> MemberAdded:
-        """Add a member before it is started."""
+        """Add a member to the cluster. This must be done before the member is started."""
         request = rpc.MemberAddRequest(peerURLs=list(peer_urls), isLearner=is_learner)
         response = self._caller.unary(methods.MEMBER_ADD, request)
         return MemberAdded(
@@ -50,7 +52,7 @@ class Cluster:
         )
 
     def remove(self, member_id: MemberId | int) -> MemberList:
-        """Remove a member permanently; its id cannot be used again. Returns the remaining members."""
+        """Remove a member permanently and return the remaining members. The member's ID cannot be reused."""
         response = self._caller.unary(methods.MEMBER_REMOVE, rpc.MemberRemoveRequest(ID=member_id))
         return MemberList(results.header_of(response.header), _members(response.members))
 
@@ -61,7 +63,7 @@ class Cluster:
         return MemberList(results.header_of(response.header), _members(response.members))
 
     def promote(self, member_id: MemberId | int) -> MemberList:
-        """Promote a learner to a voting member. etcd refuses this until the learner has nearly all data."""
+        """Promote a learner to a voting member. etcd rejects this until the learner has nearly caught up."""
         response = self._caller.unary(methods.MEMBER_PROMOTE, rpc.MemberPromoteRequest(ID=member_id))
         return MemberList(results.header_of(response.header), _members(response.members))
 

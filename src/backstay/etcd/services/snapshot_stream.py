@@ -1,17 +1,17 @@
-"""The Snapshot stream as it arrives: chunks of a bbolt file, then its SHA-256.
+"""Receive etcd's Snapshot stream, which consists of the chunks of a bbolt file followed by its SHA-256.
 
-Available as `client.maintenance.snapshot()`. A message holds 32 KiB, so a store of 3 GiB has 100,000 of them. Messages that arrive
-together become one chunk. The fields of a message:
+Available as `client.maintenance.snapshot()`. Each message holds 32 KiB, so a 3 GiB database takes 100,000 messages.
+Messages that arrive together are merged into one chunk. A message has these fields:
 
     field 2 (varint)  remaining_bytes   bytes of the file after this chunk
-    field 3 (bytes)   blob              the next bytes
-    field 4 (string)  version           the storage version, from 3.6 on
+    field 3 (bytes)   blob              the chunk data
+    field 4 (string)  version           the storage version (etcd 3.6 and later)
 
-All other fields are skipped. The chunk with remaining_bytes 0 is NOT the last one: one more chunk of 32 bytes follows, the SHA-256
-of everything before it. The snapshot is complete only when the stream ends. This module checks that the stream is complete, and
-nothing else.
+Other fields are ignored. The chunk with `remaining_bytes` 0 is not the last: it is followed by a 32-byte chunk that
+contains the SHA-256 of all preceding data. The snapshot is therefore complete only at the end of the stream. This
+module checks that the stream is complete, but does not verify its contents.
 
-Worked example: `10 05 1a 02 68 69 22 05 33 2e 36 2e 30` is remaining 5, blob `hi`, version `3.6.0`.
+For example, `10 05 1a 02 68 69 22 05 33 2e 36 2e 30` encodes 5 remaining bytes, the blob `hi` and version `3.6.0`.
 """
 
 import functools
@@ -33,13 +33,13 @@ from backstay.formats.protowire import BYTES, VARINT, read_fields, whole_varint
 TRAILER_BYTES = 32
 
 _ORDINARY = re.compile(rb"\x10([\x80-\xff]{0,8}[\x00-\x7f])\x1a([\x80-\xff]{0,8}[\x00-\x7f])", re.DOTALL)
-"""The bytes before the data of a chunk: the remaining size, and the length of the data."""
+"""Matches the start of a typical snapshot message: the remaining size and the length of the chunk data."""
 _VERSION_TAG = 0x22
 _WIRE_TYPES = {2: VARINT, 3: BYTES, 4: BYTES}
 
 
 class SnapshotChunk(NamedTuple):
-    """`version` is empty for releases before 3.6. The last chunk is the SHA-256."""
+    """A chunk of a snapshot stream. The last chunk is the SHA-256. `version` is empty before etcd 3.6."""
 
     remaining_bytes: int
     blob: bytes
@@ -47,11 +47,11 @@ class SnapshotChunk(NamedTuple):
 
 
 type _Parsed = tuple[int, bytes | memoryview, str]
-"""The fields of a `SnapshotChunk`, whose data may still be a part of its message."""
+"""The fields of a `SnapshotChunk`, where the data may be a view into the original message."""
 
 
 def chunks_of(messages: Iterable[bytes]) -> Iterator[SnapshotChunk]:
-    """Parse SnapshotResponses, and join consecutive parts of the database. The SHA-256 stays a chunk of its own.
+    """Parse `SnapshotResponse` messages and merge consecutive database chunks. The SHA-256 remains a separate chunk.
 
     Raises `FormatError` for a malformed message.
     """
@@ -69,7 +69,7 @@ def chunks_of(messages: Iterable[bytes]) -> Iterator[SnapshotChunk]:
 
 def _parsed(message: bytes) -> _Parsed:
     found = _ORDINARY.match(message)
-    if found is not None:  # nearly all messages have this form
+    if found is not None:  # Fast path: nearly all messages have this layout.
         blob_end = found.end() + whole_varint(found[2])
         version = _last_version(message[blob_end:]) if blob_end <= len(message) else None
         if version is not None:
@@ -93,7 +93,9 @@ def _parsed(message: bytes) -> _Parsed:
 
 @functools.lru_cache(16)
 def _last_version(rest: bytes) -> str | None:
-    """The version after the data of a chunk; "" if nothing follows, None for any other content."""
+    """Parse the version field that follows the chunk data. Return an empty string if `rest` is empty, or `None` if it
+    contains anything else.
+    """
     if not rest:
         return ""
     is_version = len(rest) > 1 and rest[0] == _VERSION_TAG and rest[1] == len(rest) - 2 and rest[1] < 0x80
@@ -101,10 +103,11 @@ def _last_version(rest: bytes) -> str | None:
 
 
 class SnapshotStream(Iterator[SnapshotChunk]):
-    """A running snapshot of one member. Iterate to the end, or call `cancel()`; leaving a `with` block cancels it too.
+    """An iterator over the chunks of a member's snapshot. Either iterate to the end or cancel it by calling `cancel()`
+    or leaving the `with` block.
 
-    The iteration raises `DEADLINE_EXCEEDED` if no data arrives within the idle timeout,
-    `StreamBroken` if the stream ends early, and the error for a refusal by etcd.
+    Iteration raises `DeadlineExceeded` if no data arrives within the idle timeout, `StreamBroken` if the stream is cut
+    short, or the corresponding error if etcd rejects the request.
     """
 
     def __init__(self, caller: Caller, endpoint: Endpoint | None, idle_seconds: float) -> None:
@@ -118,13 +121,13 @@ class SnapshotStream(Iterator[SnapshotChunk]):
         self._stream: Stream[rpc.SnapshotRequest, bytes] | None = None
 
     def begin(self) -> Stream[rpc.SnapshotRequest, bytes]:
-        """Connect and request the snapshot. If nobody calls this method, the first step of the iteration does."""
+        """Connect and request the snapshot. If this is not called explicitly, it happens when iteration starts."""
         self._stream = self._caller.stream(methods.SNAPSHOT, rpc.SnapshotRequest(), endpoint=self._wanted)
         return self._stream
 
     @property
     def endpoint(self) -> Endpoint | None:
-        """The member that sends the snapshot; None before there is a connection."""
+        """The endpoint that is sending the snapshot, or `None` before the stream is opened."""
         return self._stream.link.endpoint if self._stream is not None else None
 
     def __next__(self) -> SnapshotChunk:
@@ -152,7 +155,7 @@ class SnapshotStream(Iterator[SnapshotChunk]):
         return chunk
 
     def _after(self, problem: CallFailed, stream: Stream[rpc.SnapshotRequest, bytes]) -> None:
-        """Begin again with a new token if that may help; otherwise raise the error."""
+        """Restart the stream with a new auth token if that might fix `problem`. Otherwise, raise the corresponding error."""
         endpoint = stream.link.endpoint
         if self._is_cancelled:
             raise StopIteration from problem
@@ -173,7 +176,7 @@ class SnapshotStream(Iterator[SnapshotChunk]):
         raise translate(problem, endpoint, doing=methods.SNAPSHOT.name) from problem
 
     def cancel(self) -> None:
-        """End the stream; the iteration stops. Another thread may call it, and it may be called twice."""
+        """Cancel the stream and stop the iteration. Safe to call from another thread and more than once."""
         self._is_cancelled = True
         if self._stream is not None:
             self._stream.cancel()
@@ -188,7 +191,9 @@ class SnapshotStream(Iterator[SnapshotChunk]):
 
 
 def _unreadable(endpoint: Endpoint | None) -> errors.BackstayError:
-    """If etcd cannot read its file, older releases send empty chunks without end."""
+    """Return the error for an etcd that cannot read its database file. Older versions send empty chunks indefinitely in
+    this case.
+    """
     return errors.StreamBroken(
         "etcd cannot read its database to create the snapshot",
         where=str(endpoint),

@@ -1,6 +1,6 @@
-"""Watch: the changes of a range, in order and without gaps, even across broken connections.
+"""Watch a key range and receive its changes in order and without gaps, even across reconnections.
 
-Available as `client.watch(...)`. Each watch has a stream of its own.
+Available as `client.watch(...)`. Each watch uses its own stream.
 """
 
 import math
@@ -27,14 +27,15 @@ from backstay.runtime.clock import Clock
 _Stream = Stream[rpc.WatchRequest, rpc.WatchResponse]
 
 RETRY_SECONDS = (0.05, 0.1, 0.2, 0.5, 1.0)
-"""The pauses between attempts to reconnect a broken watch; the last one repeats."""
+"""The delays between attempts to reconnect a watch. The last value is used for all further attempts."""
 
 
 class Watcher(Iterator[WatchBatch]):
-    """A watch as an iterator, which waits for the next batch and ends after `cancel()`.
+    """A blocking iterator over the event batches of a watch, which stops after `cancel()`.
 
-    After a broken connection it resumes at the next undelivered revision, on any endpoint. If that fails for
-    `watch_resume_seconds`, the last error is raised. `WatchPosition.accept` lists the errors for refusals.
+    If the connection is lost, the watch resumes on any endpoint at the next undelivered revision. If it cannot resume
+    within `watch_resume_seconds`, the last error is raised. See `WatchPosition.accept` for the errors raised when etcd
+    cancels the watch.
     """
 
     def __init__(self, caller: Caller, request: WatchRequest) -> None:
@@ -50,7 +51,7 @@ class Watcher(Iterator[WatchBatch]):
 
     @property
     def is_cancelled(self) -> bool:
-        """Whether the watch has ended."""
+        """Whether the watch has been cancelled."""
         return self._is_cancelled.is_set()
 
     def __next__(self) -> WatchBatch:
@@ -59,7 +60,9 @@ class Watcher(Iterator[WatchBatch]):
         return batch
 
     def poll(self, seconds: float) -> WatchBatch | None:
-        """The next batch. None after `seconds`, or earlier if etcd has only confirmed the watch. Raises `StopIteration`."""
+        """Return the next batch, or `None` after `seconds` or if etcd only confirmed the watch. Raises `StopIteration`
+        once the watch is cancelled.
+        """
         ends = time.monotonic() + seconds
         while not self.is_cancelled:
             try:
@@ -83,21 +86,22 @@ class Watcher(Iterator[WatchBatch]):
         raise StopIteration
 
     def request_progress(self) -> None:
-        """Ask etcd for a progress report, which is a batch without events. etcd answers only when the watch has caught up.
+        """Request a progress notification, which arrives as an empty batch. etcd sends it only after the watch has
+        caught up.
 
-        Before the first step of the iteration there is no stream, and this does nothing.
+        This does nothing before iteration has started, because no stream is open yet.
         """
         stream = self._stream
         if stream is not None:
             stream.write(PROGRESS_REQUEST)
 
     def reports_in_order(self) -> bool:
-        """Whether the member of this watch is known to answer `request_progress` only after all earlier events."""
+        """Check whether the connected member is known to respond to `request_progress` only after sending all earlier events."""
         stream = self._stream
         return stream is not None and self._reports_in_order(stream)
 
     def cancel(self) -> None:
-        """End the watch. Another thread may call it, and it may be called twice."""
+        """Cancel the watch. Safe to call from another thread and more than once."""
         self._is_cancelled.set()
         self._close_stream()
 
@@ -116,12 +120,12 @@ class Watcher(Iterator[WatchBatch]):
             methods.WATCH, self._position.request().message(), avoids_leaderless=avoids_leaderless
         )
         self._stream = stream
-        if self._is_cancelled.is_set():  # `cancel` may have been called before there was a stream
+        if self._is_cancelled.is_set():  # `cancel` may have been called before the stream was opened.
             self._close_stream()
         return stream
 
     def _receive(self, stream: _Stream, ends: float) -> rpc.WatchResponse | None:
-        """The next response; None if none has come by the time `ends`."""
+        """Return the next response, or `None` if none arrives before the deadline `ends`."""
         quiet_seconds = PROGRESS_INTERVAL if self._follows_progress else math.inf
         while not stream.wait(min(quiet_seconds, ends - time.monotonic())):
             if time.monotonic() >= ends:
@@ -136,7 +140,7 @@ class Watcher(Iterator[WatchBatch]):
         try:
             status = self._caller.unary(methods.STATUS, rpc.StatusRequest(), endpoint=stream.link.endpoint)
         except errors.PermissionDenied:
-            return True  # only releases that are new enough keep their status from ordinary users
+            return True  # Only sufficiently new etcd versions deny the status request to non-root users.
         except errors.RequestRefused:
             return False
         return reports_progress_in_order(status.version)
@@ -151,9 +155,10 @@ class Watcher(Iterator[WatchBatch]):
             raise
 
     def _logs_in_again(self, reason: str, stream: _Stream) -> bool:
-        """Whether etcd's refusal may be about the token; if so, the next stream gets a new one.
+        """Discard the auth token and close the stream if `reason` suggests that the token was rejected. Return whether
+        the watch should retry with a new token.
 
-        etcd 3.4 calls an expired token a denied permission.
+        etcd 3.4 reports an expired token as "permission denied".
         """
         is_about_token = CallFailed(StatusCode.UNKNOWN, reason).wants_new_token or "permission denied" in reason
         if not is_about_token or self._refused_tokens >= MOST_LOGINS or not self._caller.forget_token(stream.token):

@@ -1,4 +1,5 @@
-"""How calls reach etcd: certificates, channels, deadlines, failover, tokens, and the meaning of failures.
+"""The transport layer of the etcd client: certificates, connections, timeouts, failover, auth tokens and failure
+diagnosis.
 
-Only `backstay.etcd` imports this package. Other code calls the services of a client, such as `client.kv`.
+Only `backstay.etcd` imports this package. Other code should use a client's services, such as `client.kv`.
 """

@@ -1,15 +1,16 @@
-"""One call to etcd: the endpoint, the token, the deadline, retries, and the resulting error.
+"""Execute calls to etcd, handling endpoint selection, auth tokens, deadlines, retries and errors.
 
-Every synchronous service uses this module. Several threads may share a `Caller`, and a forked child makes its own connections.
+All synchronous services use this module. A `Caller` can be shared between threads, and a forked child opens its own
+connections.
 
-    what happens                                this call                                       later calls
-    no connection, no leader, or no login       goes to the next endpoint                       begin there
-    the member fails during the call            goes on only if it is repeatable                begin at the next endpoint
-    the deadline passes                         fails                                           begin at the next endpoint
-    the token is rejected                       is sent again after a new login
+    failure                                     current call                            later calls
+    no connection, no leader or no login        moves to the next endpoint              start at that endpoint
+    the member fails during the call            is retried only if it is repeatable     start at the next endpoint
+    the deadline expires                        fails                                   start at the next endpoint
+    the token is rejected                       is retried with a new token
 
-A write that may have been applied is never sent again. If all endpoints have failed, and one of them has ever answered, the call
-tries them again until its deadline: an election or a restart takes a moment.
+A write that may have been applied is never retried. If all endpoints fail but one of them has responded before, the
+call keeps retrying until its deadline, to allow time for an election or a restart.
 """
 
 import logging
@@ -38,35 +39,37 @@ lazy from backstay.etcd.transport.diagnosis import OtherScheme, after_answers
 _log = logging.getLogger(__name__)
 
 PASSED_OVER = (errors.EndpointUnreachable, errors.EndpointTls)
-"""If an endpoint fails with one of these errors, nothing was sent to it, so the call goes to the next endpoint."""
+"""The errors that mean that the request was not sent, so the call can move on to the next endpoint."""
 
 _ROUND_PAUSE_SECONDS = 0.1
 
 
 @dataclass(slots=True)
 class Link:
-    """One endpoint: its connection, if there is one yet, and whether the endpoint has ever answered."""
+    """The state of one endpoint: its connection, if any, and whether it has ever responded."""
 
     endpoint: Endpoint
     connection: Connection | None = None
     was_connected: bool = False
     failure: errors.BackstayError | None = None
-    """Why the last attempt to connect has failed."""
+    """The error from the last failed connection attempt."""
     process: int = field(default_factory=os.getpid)
     lock: Mutex = field(default_factory=Mutex)
     login_lock: Mutex = field(default_factory=Mutex)
-    """It belongs to the endpoint, so that a login at a frozen member does not delay one at another."""
+    """A lock that serialises authentication. It is per endpoint so that a hung member does not delay authentication
+    with another.
+    """
 
     def open[Request: Message, Response](
         self, method: Method[Request, Response], seconds: float | None, token: str, *, requires_leader: bool
     ) -> RunningCall:
-        """Begin a call on the connection."""
+        """Start a call on this endpoint's connection."""
         assert self.connection is not None, "`Caller.link` connects"
         return self.connection.open(method.path, seconds=seconds, token=token, requires_leader=requires_leader)
 
 
 class Stream[Request: Message, Response](Iterator[Response]):
-    """A running call with a stream of answers; failures are raised as `CallFailed`."""
+    """An iterator over the responses of a streaming call. Failures are raised as `CallFailed`."""
 
     def __init__(self, link: Link, call: RunningCall, method: Method[Request, Response], token: str) -> None:
         self.link = link
@@ -81,27 +84,29 @@ class Stream[Request: Message, Response](Iterator[Response]):
         return self._method.parse(self._messages.popleft())
 
     def wait(self, seconds: float) -> bool:
-        """Wait until the next answer or the end has arrived, for at most `seconds`. Returns whether it has."""
+        """Wait up to `seconds` for the next response or the end of the stream, and return whether either has arrived."""
         return bool(self._messages) or self._call.wait(seconds)
 
     def arrived(self, wait_seconds: float | None = None) -> list[bytes]:
-        """All messages that have arrived, unparsed; it waits for the first one. Raises `StopIteration` at the end."""
+        """Return all pending messages without parsing them, waiting until there is at least one. Raises `StopIteration`
+        at the end of the stream.
+        """
         messages = self._call.read(wait_seconds)
         if not messages:
             raise StopIteration
         return messages
 
     def write(self, request: Request) -> None:
-        """Send another request. If the stream has ended, the iteration reports it, not this method."""
+        """Send another request. If the stream has already closed, this is reported during iteration rather than here."""
         self._call.write(self._method.serialize(request))
 
     def cancel(self) -> None:
-        """End the call. If the iteration is waiting, it raises `CallFailed` with the code CANCELLED."""
+        """Cancel the call. A blocked iteration raises `CallFailed` with the code `CANCELLED`."""
         self._call.cancel()
 
 
 class Caller:
-    """Makes calls to the endpoints of `options`. Closing it ends all running calls."""
+    """A dispatcher that sends calls to the endpoints in `options`. Closing it aborts all calls in progress."""
 
     def __init__(self, options: ConnectionOptions, *, clock: Clock | None = None) -> None:
         self.options = options
@@ -109,19 +114,19 @@ class Caller:
         self._links: dict[Endpoint, Link] = {}
         self._preferred = 0
         self._token = None if options.credentials.user else options.credentials.token
-        """None until the next login."""
+        """The current auth token, or `None` if the client needs to authenticate."""
         self._is_closed = False
 
     def close(self) -> None:
-        """Close all connections. It may be called twice."""
-        self._is_closed = True  # set before the connections are closed, because `link` checks it after connecting
+        """Close all connections. Safe to call more than once."""
+        self._is_closed = True  # Set this before closing the connections, because `link` checks it after connecting.
         links, self._links = list(self._links.values()), {}
         for link in links:
             if link.connection is not None:
                 link.connection.close()
 
     def __del__(self) -> None:  # synchronous only
-        """Close the connections if the program has not called `close`. Their threads do not keep this object alive."""
+        """Close the connections if the application did not call `close`. The connection threads do not keep this object alive."""
         if not self._is_closed:
             self.close()
 
@@ -133,10 +138,10 @@ class Caller:
         endpoint: Endpoint | None = None,
         timeout_seconds: float | None = None,
     ) -> Response:
-        """The answer of `endpoint`, or of the first endpoint that answers.
+        """Make a unary call to `endpoint`, or to the first endpoint that responds, and return the response.
 
-        Raises the error that `etcd.grpc_errors.translate` returns for etcd's refusal, `EndpointUnreachable`, `EndpointTls`, or
-        `NoHealthyEndpoint` if several endpoints failed in different ways.
+        If etcd rejects the call, raise the error from `etcd.grpc_errors.translate`. Connection failures raise
+        `EndpointUnreachable`, `EndpointTls` or, if several endpoints failed in different ways, `NoHealthyEndpoint`.
         """
         seconds = timeout_seconds or self.options.seconds(method.deadline)
         ends = time.monotonic() + seconds
@@ -179,10 +184,11 @@ class Caller:
         timeout_seconds: float | None = None,
         avoids_leaderless: bool = False,
     ) -> Stream[Request, Response]:
-        """Start a streaming call on `endpoint`, or on the first endpoint with a connection, and send its first request.
+        """Start a streaming call on `endpoint`, or on the first reachable endpoint, and send its first request.
 
-        `timeout_seconds` limits the whole stream; None for streams that have an idle timeout of their own. With
-        `avoids_leaderless`, a member without a leader ends the stream, if there are other endpoints.
+        `timeout_seconds` is the deadline for the whole stream; pass `None` for streams that have their own idle
+        timeout. If `avoids_leaderless` is set and there are other endpoints, a member without a leader closes the
+        stream.
         """
         link, token = self.connected(endpoint)
         _log.debug("%s at %s: opening a stream", method.name, link.endpoint)
@@ -192,7 +198,7 @@ class Caller:
         return Stream(link, call, method, token)
 
     def connected(self, endpoint: Endpoint | None) -> tuple[Link, str]:
-        """The link to `endpoint`, or to the first endpoint with a connection, and the token to send there."""
+        """Connect to `endpoint`, or to the first reachable endpoint, and return the link and the auth token to use."""
         seconds = self.options.command_timeout_seconds
         ends = time.monotonic() + seconds
         waiting = deque(self._candidates(endpoint))
@@ -213,10 +219,11 @@ class Caller:
         raise self._failure(problems, methods.AUTHENTICATE.name)
 
     def link(self, endpoint: Endpoint, *, has_choice: bool = False) -> Link:
-        """A connected link to `endpoint`. If the call has no choice, and the endpoint has ever answered, a refusal is retried.
+        """Return a connected link to `endpoint`. A refused connection is retried if there is no other endpoint to try
+        and this one has responded before.
 
-        Raises `EndpointUnreachable`, `EndpointTls`, `CredentialsUnreadable` or `CredentialsInvalid`, at the latest after
-        the dial timeout and the time for a diagnosis.
+        Raises `EndpointUnreachable`, `EndpointTls`, `CredentialsUnreadable` or `CredentialsInvalid` within the dial
+        timeout plus the time needed to diagnose the failure.
         """
         self._refuse_if_closed()
         link = self._own_link(endpoint)
@@ -224,7 +231,7 @@ class Caller:
         with link.lock:
             if link.connection is None or not link.connection.is_usable:
                 if link.failure is not None and link.failure is not known_failure:
-                    raise link.failure  # another thread has just waited for this result
+                    raise link.failure  # Another thread's connection attempt has just failed, so reuse its result.
                 try:
                     with log_request(_log, f"connecting to {endpoint}"):
                         dialed = dial(endpoint, self.options, self.clock, waits=link.was_connected and not has_choice)
@@ -238,24 +245,30 @@ class Caller:
         return link
 
     def pass_over(self, endpoint: Endpoint) -> None:
-        """Note that `endpoint` has failed, so that later calls begin at the next one."""
+        """Record that `endpoint` has failed, so that later calls start at the next endpoint."""
         endpoints = self.options.endpoints
         if endpoints[self._preferred] == endpoint:
             self._preferred = (self._preferred + 1) % len(endpoints)
 
     def log_in(self) -> None:
-        """Get a token now from the first endpoint with a connection. Raises the same errors as `unary`."""
+        """Obtain an auth token now from the first reachable endpoint. Raises the same errors as `unary`."""
         if self.options.credentials.user:
             self.connected(None)
 
     def forget_token(self, used: str) -> bool:
-        """Make the next call log in again, unless the token `used` is already replaced. Returns whether there is a user."""
+        """Discard the token `used`, unless it has already been replaced, so that the next call authenticates again.
+        Return whether a user is configured.
+        """
         if self.options.credentials.user and self._token == used:
             self._token = None
         return bool(self.options.credentials.user)
 
     def _own_link(self, endpoint: Endpoint) -> Link:
-        """The link of this process. That of a parent has its connection, and locks that a thread of the parent may have held."""
+        """Return this process's link to `endpoint`.
+
+        A link inherited through a fork is replaced, because its connection belongs to the parent and its locks may have
+        been held by one of the parent's threads.
+        """
         link = self._links.get(endpoint) or self._links.setdefault(endpoint, Link(endpoint))
         if link.process == os.getpid():
             return link
@@ -269,7 +282,7 @@ class Caller:
             raise errors.Usage("the client is closed", next_step="create a new client")
 
     def _goes_round_again(self, endpoint: Endpoint | None, ends: float) -> bool:
-        """Whether a call tries its endpoints again after all have failed; if so, this returns after a pause."""
+        """Check whether to retry the endpoints after all of them have failed. If so, pause briefly before returning."""
         options = self.options
         waits_for_connection = options.waits_for_ready or (
             len(self._candidates(endpoint)) > 1 and not options.requires_leader
@@ -281,7 +294,9 @@ class Caller:
         return True
 
     def _failure(self, problems: dict[Endpoint, errors.BackstayError], name: str) -> errors.BackstayError:
-        """The error of a call that has failed everywhere. Waiting for a leader in vain is a timeout, as on a single endpoint."""
+        """Return the error for a call that failed on every endpoint. If members had no leader, report a timeout, as
+        would happen with a single endpoint.
+        """
         leaderless = [str(endpoint) for endpoint, problem in problems.items() if problem.why == NO_LEADER]
         if len(problems) == 1 or not leaderless or self.options.requires_leader:
             return together(list(problems.values()))
@@ -310,7 +325,8 @@ class Caller:
     def _logged[Request: Message, Response](
         self, link: Link, method: Method[Request, Response], request: Request, call: RunningCall
     ) -> Response:
-        if not _log.isEnabledFor(logging.INFO):  # a program may make thousands of calls a second
+        # Skip the logging overhead, because an application may make thousands of calls per second.
+        if not _log.isEnabledFor(logging.INFO):
             return self._exchange(link, method, request, call)
         with log_request(_log, f"{method.name} at {link.endpoint}", quoted=(CallFailed,)):
             return self._exchange(link, method, request, call)
@@ -318,13 +334,13 @@ class Caller:
     def _exchange[Request: Message, Response](
         self, link: Link, method: Method[Request, Response], request: Request, call: RunningCall
     ) -> Response:
-        """Send one request, and read one answer. A call that could stream more is cancelled afterwards."""
+        """Send one request and read one response. A streaming call is cancelled afterwards."""
         is_unary = method.kind is CallShape.UNARY
         try:
             call.write(method.serialize(request), is_last=is_unary)
             messages = call.read()
             if messages and is_unary:
-                call.read()  # the status
+                call.read()  # Read the final gRPC status.
         except BaseException as problem:
             call.cancel()
             link.was_connected |= isinstance(problem, CallFailed) and problem.text == NO_LEADER
@@ -339,7 +355,9 @@ class Caller:
         return method.parse(messages[0])
 
     def _token_for(self, link: Link, seconds: float, *, has_choice: bool) -> str:
-        """The token to send; empty for none. Logs in if necessary, and raises `CallFailed` if this member cannot do that now."""
+        """Return the auth token to send, or an empty string if none is needed. Authenticate first if necessary, and
+        raise `CallFailed` if the member is unable to do so.
+        """
         if (token := self._token) is not None:
             return token
         with link.login_lock:
@@ -356,7 +374,7 @@ class Caller:
         except CallFailed as problem:
             if "authentication is not enabled" in problem.text:
                 link.was_connected = True
-                return ""  # like etcd's own client: unneeded credentials are ignored
+                return ""  # Ignore unneeded credentials, as etcd's own client does.
             if problem.is_about_member:
                 raise CallFailed(problem.code, problem.text, is_unsent=True) from problem
             raise grpc_errors.translate(problem, link.endpoint, doing=method.name) from problem
@@ -369,7 +387,7 @@ class Caller:
 
 
 def together(problems: list[errors.BackstayError]) -> errors.BackstayError:
-    """One error for the failures of several endpoints. If all failures have the same kind, the error has this kind too."""
+    """Combine the errors from several endpoints into one. If they are all of the same kind, the result is also of that kind."""
     first = problems[0]
     if len(problems) == 1:
         return first
@@ -383,9 +401,9 @@ def together(problems: list[errors.BackstayError]) -> errors.BackstayError:
 
 
 def _next_step(problems: list[errors.BackstayError]) -> str:
-    """One next step for `problems`. If their next steps differ only in `--endpoints`, it has all these endpoints.
+    """Return a single remedy for `problems`, merging remedies that differ only in `--endpoints`.
 
-    If they differ in more, it is empty, which stands for the usual next step of this kind of error.
+    If they differ in other ways, return an empty string, which selects the error's default remedy.
     """
     steps = [problem.next_step for problem in problems]
     corrected = [step for step in steps if isinstance(step, OtherScheme)]

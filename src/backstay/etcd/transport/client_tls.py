@@ -1,7 +1,7 @@
-"""Makes the TLS context of a connection from the user's certificate and key files.
+"""Build the TLS context for a connection from the user's certificate and key files.
 
-This module accepts the same keys as Go's TLS. The files are checked in detail only after a failure,
-to find out which file is bad.
+The same keys are accepted as in Go's TLS library. The files are validated in detail only after a failure, to identify
+which one is at fault.
 """
 
 import os
@@ -24,7 +24,9 @@ lazy from backstay.https.tls import PEM_RULE, Trust, client_context, pem_text
 SIZE_LIMIT_BYTES = 4 << 20
 
 _CIPHERS = "DEFAULT:@SECLEVEL=1"
-"""Accept RSA keys from 1024 bits on, as Go does. Many distributions require 2048."""
+"""The OpenSSL cipher string. Security level 1 accepts 1024-bit RSA keys, as Go does, whereas many distributions require
+2048 bits.
+"""
 _RENEW = "renew the certificate (kubeadm: `kubeadm certs renew all`), or specify a different one with --cert and --key"
 _REPLACE_CA = (
     "if etcd uses a newer CA, specify its certificate with --cacert; otherwise create a new CA and use it to issue "
@@ -34,14 +36,14 @@ _no_passphrase: Callable[[], str] = lambda: ""  # noqa: E731  without it OpenSSL
 
 
 def server_name(endpoint: Endpoint, credentials: Credentials) -> str:
-    """The name that the server's certificate must have."""
+    """Return the name to verify the server's certificate against."""
     return credentials.server_name or ("localhost" if endpoint.is_unix else endpoint.host.rstrip("."))
 
 
 def context_of(credentials: Credentials, clock: Clock, protocol: str = "h2") -> ssl.SSLContext:
-    """The TLS settings for these credentials.
+    """Create a TLS context for `credentials`.
 
-    Raises `CredentialsUnreadable` or `CredentialsInvalid`, naming the file.
+    Raises `CredentialsUnreadable` or `CredentialsInvalid` with the path of the offending file.
     """
     if credentials.insecure_skip_tls_verify:
         context = client_context(trust=Trust.ANY)
@@ -55,11 +57,11 @@ def context_of(credentials: Credentials, clock: Clock, protocol: str = "h2") -> 
     if credentials.cert:
         try:
             _identify(context, credentials)
-        except (OSError, ValueError) as problem:  # `ssl.SSLError` is an `OSError`
+        except (OSError, ValueError) as problem:  # This includes `ssl.SSLError`, which is a subclass of `OSError`.
             check(credentials, clock)
             _trust(
                 client_context(trust=Trust.NONE), credentials.cert, "--cert"
-            )  # fails if the certificate is the cause
+            )  # This raises an error if the certificate, rather than the key, is at fault.
             raise _invalid(
                 credentials.key, f"it could not be loaded for TLS ({_first_line(problem)}); {PEM_RULE}"
             ) from problem
@@ -67,7 +69,7 @@ def context_of(credentials: Credentials, clock: Clock, protocol: str = "h2") -> 
 
 
 def _trust(context: ssl.SSLContext, path: str, flag: str) -> None:
-    """Trust the certificates in a file."""
+    """Load the certificates in `path` as trusted CAs."""
     content = _read(path, flag)
     try:
         context.load_verify_locations(cadata=pem_text(content))
@@ -77,14 +79,16 @@ def _trust(context: ssl.SSLContext, path: str, flag: str) -> None:
 
 
 def _identify(context: ssl.SSLContext, credentials: Credentials) -> None:
-    """Load the client certificate and its key. Raises `OSError` or `ValueError`."""
+    """Load the client certificate and private key into `context`. Raises `OSError` or `ValueError` on failure."""
     with _as_file(_read(credentials.cert, "--cert")) as chain, _as_file(_read(credentials.key, "--key")) as key:
         context.load_cert_chain(chain, key, password=_no_passphrase)
 
 
 @contextmanager
 def _as_file(content: bytes) -> Iterator[str]:
-    """Write `content` to a pipe, and yield its path for OpenSSL. A temporary file would put the private key on a disk."""
+    """Write `content` to a pipe and yield a path that OpenSSL can read it from. A temporary file would store the
+    private key on disk.
+    """
     reader, writer = os.pipe()
     writing = threading.Thread(target=_write, args=(writer, content), daemon=True)
     writing.start()
@@ -101,7 +105,9 @@ def _write(descriptor: int, data: bytes) -> None:
 
 
 def check(credentials: Credentials, clock: Clock) -> None:
-    """Find out whether the files are the reason of a failure. Raises `CredentialsInvalid`, naming the file."""
+    """Validate the certificate and key files after a connection failure. Raises `CredentialsInvalid` with the path of
+    the offending file.
+    """
     now = clock.now()
     if credentials.cacert and not credentials.insecure_skip_tls_verify:
         authorities = _certificates(credentials.cacert, _read(credentials.cacert, "--cacert"))
@@ -171,5 +177,5 @@ def _check_key(credentials: Credentials, leaf: x509.Certificate, content: bytes)
 
 
 def _first_line(problem: Exception) -> str:
-    text = str(problem).partition(". See http")[0]  # without the link to the library's FAQ
+    text = str(problem).partition(". See http")[0]  # Strip the link to the library's FAQ.
     return (text.splitlines() or [""])[0][:120]

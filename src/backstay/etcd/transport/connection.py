@@ -1,4 +1,4 @@
-"""A connection that several threads share: their calls, and a thread that reads what the server sends."""
+"""A thread-safe gRPC connection, with a background thread that reads the server's responses."""
 
 import contextlib
 import os
@@ -26,10 +26,11 @@ FORKED = "the connection cannot be used after a fork because it belongs to the p
 class Connection:
     """An HTTP/2 connection to one member.
 
-    If calls are running and the server is silent for the keepalive interval, the client sends a ping. If the server stays
-    silent for the keepalive timeout, the connection is lost.
+    If calls are in progress and nothing is received for the keepalive interval, the client sends a ping. If there is no
+    response within the keepalive timeout, the connection is closed.
 
-    A forked child shares the socket with its parent, whose thread reads all answers. So the child must not touch the connection.
+    A forked child must not use the connection, because it shares the socket with its parent, whose thread reads all
+    responses.
     """
 
     def __init__(self, dialed: Dialed, options: ConnectionOptions) -> None:
@@ -39,7 +40,7 @@ class Connection:
         self._timeout_seconds = options.keepalive_timeout_seconds
         self._lock = threading.Lock()
         self._sending = threading.Lock()
-        # If the server does not read, sending must not wait forever.
+        # Set a timeout so that sending cannot block forever if the server stops reading.
         self._wire.socket.settimeout(self._interval_seconds + self._timeout_seconds)
         threading.Thread(target=self._read, name="backstay-connection", daemon=True).start()
 
@@ -50,11 +51,11 @@ class Connection:
 
     @property
     def is_inherited(self) -> bool:
-        """Whether this process is a forked child of the one that has made the connection."""
+        """Whether the connection was inherited from a parent process through a fork."""
         return self._process != os.getpid()
 
     def open(self, path: str, *, seconds: float | None, token: str, requires_leader: bool = False) -> RunningCall:
-        """Begin a call that must end within `seconds`."""
+        """Start a gRPC call with a deadline of `seconds`."""
         headers = request_headers(
             path,
             self._authority,
@@ -69,7 +70,7 @@ class Connection:
         return call
 
     def send(self, call: RunningCall, message: bytes | None, *, is_last: bool) -> None:
-        """Send a message of a call."""
+        """Send a message on `call`."""
         if self.is_inherited:
             return
         with self._lock:
@@ -77,24 +78,24 @@ class Connection:
         self._flush()
 
     def taken(self, call: RunningCall, size: int) -> None:
-        """Note that the caller has taken messages of `size` bytes, so the server may send more."""
+        """Record that the caller has consumed `size` bytes of messages, which allows the server to send more."""
         with self._lock:
             self._session.taken(call, size)
         self._flush()
 
     def narrow_windows(self, size: int) -> None:
-        """Give every call a window of only `size` bytes. The server learns of it with the next message."""
+        """Reduce the receive window of every call to `size` bytes. The new setting is sent with the next message."""
         with self._lock:
             self._session.narrow_windows(size)
 
     def widen_window(self, call: RunningCall) -> None:
-        """Give a call the usual window again."""
+        """Restore the default receive window for `call`."""
         with self._lock:
             self._session.widen_window(call)
         self._flush()
 
     def cancel(self, call: RunningCall) -> None:
-        """End a call."""
+        """Cancel `call`."""
         if self.is_inherited:
             return
         with self._lock:
@@ -102,17 +103,19 @@ class Connection:
         self._flush()
 
     def close(self) -> None:
-        """End the connection and its calls. It may be called twice."""
+        """Close the connection and abort its calls. Safe to call more than once."""
         if self.is_inherited:
-            self._wire.socket.close()  # without a shutdown, so the parent keeps its connection
+            self._wire.socket.close()  # Do not shut down the socket, because the parent process still uses it.
             return
         with self._lock:
             self._session.lose("the client is closed")
         with contextlib.suppress(OSError):
-            self._wire.socket.shutdown(socket.SHUT_RDWR)  # ends the reading thread, which closes the socket
+            self._wire.socket.shutdown(socket.SHUT_RDWR)  # This stops the reader thread, which then closes the socket.
 
     def _flush(self) -> None:
-        """Send the bytes that wait in the session. If another thread is already sending, that thread sends them too."""
+        """Send the session's buffered output. If another thread is already sending, return immediately, because that
+        thread will send it.
+        """
         while self._session.out:
             if not self._sending.acquire(blocking=False):
                 return
@@ -120,7 +123,7 @@ class Connection:
                 with self._lock:
                     data, self._session.out = bytes(self._session.out), bytearray()
                 self._wire.socket.sendall(self._wire.sealed(data))
-            except OSError, ValueError:  # the reading thread finds out why
+            except OSError, ValueError:  # The reader thread will determine the cause.
                 with contextlib.suppress(OSError):
                     self._wire.socket.shutdown(socket.SHUT_RDWR)
                 return
@@ -158,14 +161,14 @@ class Connection:
 
 
 def reason_of(problem: Exception) -> str:
-    """The reason of a lost connection in a few words."""
+    """Return a short description of why a connection was lost."""
     if isinstance(problem, ssl.SSLError):
         return f"TLS: {problem.reason or problem}"
     return (problem.strerror if isinstance(problem, OSError) else "") or str(problem)
 
 
 class RunningCall(Call):
-    """A call on a connection. One thread reads its messages; other threads may send messages and cancel the call."""
+    """A gRPC call in progress. Only one thread may read its messages, but other threads may send messages or cancel the call."""
 
     def __init__(self, connection: Connection, headers: bytes, seconds: float | None) -> None:
         super().__init__(headers, has_deadline=seconds is not None)
@@ -174,7 +177,7 @@ class RunningCall(Call):
         self._seconds = seconds
         self._arrived: deque[list[bytes] | CallFailed | None] = deque()
         self._bell = threading.Lock()
-        """Released when something has arrived. A lock is several times cheaper than an event."""
+        """A lock that is released to signal that data has arrived. A lock is several times cheaper than `threading.Event`."""
         self._bell.acquire()
         self._end: list[CallFailed | None] = []
 
@@ -186,11 +189,12 @@ class RunningCall(Call):
 
     def _ring(self, arrived: list[bytes] | CallFailed | None) -> None:
         self._arrived.append(arrived)
-        if self._bell.locked():  # only this method releases it, under the lock of the connection
+        # This check cannot race, because only this method releases the lock and it runs under the connection's lock.
+        if self._bell.locked():
             self._bell.release()
 
     def wait(self, seconds: float | None) -> bool:
-        """Wait until `read` has something to report, for at most `seconds`. Returns whether it has."""
+        """Wait up to `seconds` for a message or the end of the call. Return whether `read` can now proceed without blocking."""
         if self._connection.is_inherited:
             self._end.append(CallFailed(StatusCode.UNAVAILABLE, FORKED))
         if self._arrived or self._end:
@@ -203,13 +207,13 @@ class RunningCall(Call):
         return False
 
     def write(self, message: bytes, *, is_last: bool = False) -> None:
-        """Send a message. If the call has ended, `read` reports it, not this method."""
+        """Send a message. If the call has already finished, this is reported by `read` rather than here."""
         self._connection.send(self, message, is_last=is_last)
 
     def read(self, wait_seconds: float | None = None) -> list[bytes]:
-        """The next messages, at least one; an empty list at the end. Raises `CallFailed`.
+        """Return the next messages, or an empty list at the end of the stream. Raises `CallFailed` if the call fails.
 
-        If the call has no time limit of its own, `patience_seconds` limits the wait for these messages.
+        If the call has no deadline, `wait_seconds` is the timeout for this read.
         """
         if not self.wait(wait_seconds if self._ends is None else self._ends - time.monotonic()):
             self.cancel()
@@ -230,5 +234,5 @@ class RunningCall(Call):
         return []
 
     def cancel(self) -> None:
-        """End the call; a waiting reader gets `CallFailed` with the code CANCELLED. It may be called twice."""
+        """Cancel the call. A waiting reader gets `CallFailed` with the code `CANCELLED`. Safe to call more than once."""
         self._connection.cancel(self)

@@ -1,8 +1,9 @@
-"""Explains why a connection failed.
+"""Diagnose why a connection failed.
 
-The failure itself names most causes. In two cases this module connects again. If the server closed the connection without a
-reason, it tests whether the server uses TLS. If the certificate does not contain the server's name, it checks whether the
-certificate contains any names. Each of these steps takes at most `etcd.timeouts.PROBE` seconds, and sends no request.
+The original error usually identifies the cause, but two cases require reconnecting. If the server closed the connection
+without an error, this module tests whether the server uses TLS. If the certificate does not match the server's name, it
+checks whether the certificate contains any names at all. Each probe takes at most `etcd.timeouts.PROBE` seconds and
+does not send an etcd request.
 """
 
 import socket
@@ -28,14 +29,14 @@ _CLIENT_CERTIFICATE_ALERTS = (
 
 
 class OtherScheme(str):
-    """The next step for endpoints with the wrong scheme: what to do, and the corrected `urls`."""
+    """A remedy for endpoints that have the wrong URL scheme. `task` is the instruction and `urls` are the corrected endpoints."""
 
     task: str
     urls: tuple[str, ...]
 
     @classmethod
     def of(cls, task: str, urls: Iterable[str]) -> OtherScheme:
-        """The step for these URLs."""
+        """Build the remedy from an instruction and the corrected URLs."""
         urls = tuple(urls)
         step = cls(f"{task}: `{fragment('--endpoints {}', ','.join(urls))}`")
         step.task, step.urls = task, urls
@@ -45,9 +46,9 @@ class OtherScheme(str):
 def explain(
     endpoint: Endpoint, credentials: Credentials, problem: OSError | NoGreeting, clock: Clock
 ) -> errors.BackstayError:
-    """The error that tells the user why there is no connection to `endpoint`.
+    """Return an error that explains why the connection to `endpoint` failed.
 
-    Raises `CredentialsInvalid` if a file of the user is the reason.
+    Raises `CredentialsInvalid` if one of the user's certificate or key files is the cause.
     """
     if isinstance(problem, ssl.SSLCertVerificationError):
         return _untrusted(endpoint, credentials, problem)
@@ -56,7 +57,7 @@ def explain(
         return _refused(endpoint, credentials, problem)
     if isinstance(problem, OSError):
         return errors.EndpointUnreachable(f"cannot connect to {endpoint}", where=str(endpoint), why=_reason(problem))
-    if isinstance(problem.__cause__, TimeoutError):  # a member that starts, hangs or has no processor time
+    if isinstance(problem.__cause__, TimeoutError):  # The member is starting, hung or starved of CPU.
         return errors.EndpointUnreachable(
             f"the connection to {endpoint} timed out",
             where=str(endpoint),
@@ -86,9 +87,10 @@ def explain(
 
 
 def after_answers(problem: errors.BackstayError) -> errors.BackstayError:
-    """An error of `explain` for an endpoint that has answered this client before.
+    """Adjust a connection error for an endpoint that has responded to this client before.
 
-    The credentials were right then. So if the connection is now closed without a reason, the member is down behind a forwarder.
+    The credentials are known to work, so a connection that is closed without an error means that the member is down
+    behind a proxy or port forwarder.
     """
     if not isinstance(problem, errors.EndpointTls) or not isinstance(problem.__cause__, NoGreeting | ssl.SSLEOFError):
         return problem
@@ -98,7 +100,7 @@ def after_answers(problem: errors.BackstayError) -> errors.BackstayError:
 
 
 def _certificate(endpoint: Endpoint) -> bytes:
-    """The server's certificate, even if it is not valid. Raises `OSError`, or `ssl.SSLError` if the TLS handshake fails."""
+    """Fetch the server's certificate without verifying it. Raises `OSError`, or `ssl.SSLError` if the TLS handshake fails."""
     context = client_context(trust=Trust.ANY)
     name = client_tls.server_name(endpoint, Credentials())
     with connect(endpoint, timeouts.PROBE) as plain, context.wrap_socket(plain, server_hostname=name) as secured:
@@ -106,7 +108,7 @@ def _certificate(endpoint: Endpoint) -> bytes:
 
 
 def _is_nameless(endpoint: Endpoint) -> bool:
-    """Whether the server's certificate has no subject alternative names."""
+    """Check whether the server's certificate has no subject alternative names."""
     try:
         x509.load_der_x509_certificate(_certificate(endpoint)).extensions.get_extension_for_class(
             x509.SubjectAlternativeName
@@ -119,7 +121,7 @@ def _is_nameless(endpoint: Endpoint) -> bool:
 
 
 def unexpected_tls(endpoint: Endpoint) -> errors.BackstayError | None:
-    """The error if the server at an http:// address uses TLS."""
+    """Return an error if the server at an http:// endpoint actually uses TLS, or `None` otherwise."""
     if endpoint.is_tls or not _speaks_tls(endpoint):
         return None
     return errors.EndpointTls(
@@ -146,14 +148,17 @@ def _speaks_tls(endpoint: Endpoint) -> bool:
     try:
         return bool(_certificate(endpoint))
     except ssl.SSLError as problem:
-        # An alert by the server is TLS too (in TLS 1.2 it may require a certificate); other errors mean plain text.
+        # A TLS alert also shows that the server uses TLS, since in TLS 1.2 it may demand a client certificate. Other
+        # errors indicate plaintext.
         return "alert" in str(problem).lower() and "protocol version" not in str(problem).lower()
     except OSError:
         return False
 
 
 def _speaks_plain_text(endpoint: Endpoint) -> bool:
-    """Whether the port answers HTTP/2 without TLS. Opens a new connection, because the failed connection began with TLS."""
+    """Check whether the port accepts plaintext HTTP/2. This opens a new connection, because the failed one started with
+    a TLS handshake.
+    """
     try:
         with connect(endpoint, timeouts.PROBE) as plain:
             plain.sendall(PREFACE + settings({}))

@@ -1,4 +1,6 @@
-"""Connects to an endpoint with the user's credentials, and explains a failure. Both clients use it."""
+"""Connect to an endpoint with the user's credentials and diagnose any failure. Used by both the synchronous and
+asynchronous clients.
+"""
 
 from typing import NamedTuple
 
@@ -11,7 +13,7 @@ lazy from backstay.etcd.transport import client_tls, diagnosis
 
 
 class Dialed(NamedTuple):
-    """A connection on which the server speaks HTTP/2. `authority` is the server's name in the requests."""
+    """An established HTTP/2 connection. `authority` is the value of the `:authority` request header."""
 
     wire: Wire
     session: Session
@@ -19,7 +21,8 @@ class Dialed(NamedTuple):
 
 
 def dial(endpoint: Endpoint, options: ConnectionOptions, clock: Clock, *, waits: bool) -> Dialed:
-    """Connect within the dial timeout. With `patient`, failed attempts are repeated until the timeout.
+    """Connect to `endpoint` within the dial timeout. If `patient` is set, retry failed attempts until the timeout
+    expires.
 
     Raises `EndpointUnreachable`, `EndpointTls`, `CredentialsUnreadable` or `CredentialsInvalid`.
     """

@@ -1,8 +1,9 @@
-"""Opens a connection to an endpoint: name, socket, TLS, and the first frames of HTTP/2.
+"""Open a connection to an endpoint: DNS lookup, TCP connection, TLS handshake and HTTP/2 preface.
 
-Both clients use it. A name may have several addresses, and a balancer may send a connection to a member that is down. So the
-addresses are tried side by side, and a connection that was refused or closed at once is tried again a few times. Like etcdctl
-from 3.5 on, both clients use the proxy in `HTTPS_PROXY`; if the proxy does not reach the member, they connect directly.
+Both clients use this module. A hostname may have several addresses, and a load balancer may route a connection to a
+member that is down. Addresses are therefore tried in parallel, and a connection that is refused or closed immediately
+is retried a few times. Like etcdctl 3.5 and later, the clients use the proxy in `HTTPS_PROXY`. If the proxy cannot
+reach the member, they connect directly.
 """
 
 import contextlib
@@ -26,25 +27,26 @@ from backstay.etcd.transport.tls_socket import SecureWire, Wire
 from backstay.https.proxies import UnsupportedProxy, proxy_for, tunnel
 
 NEXT_ADDRESS_SECONDS = 0.25
-"""If an address has not answered after this time, the next address of the name is tried at the same time (RFC 8305)."""
+"""The delay before the next address of a hostname is tried in parallel (Happy Eyeballs, RFC 8305)."""
 _PAUSES = (0.02, 0.05, 0.1, 0.2)
-"""The pauses before the connection is tried again."""
+"""The delays between connection attempts, in seconds."""
 _READ_BYTES = 65536
 
 _Address = tuple[Any, ...]
 
 
 class NoGreeting(Exception):
-    """The server accepted the connection, but did not begin to speak HTTP/2. `__cause__` has the reason."""
+    """The server accepted the connection but did not complete the HTTP/2 handshake. `__cause__` holds the underlying error."""
 
 
 def open_wire(
     endpoint: Endpoint, context: ssl.SSLContext | None, server_name: str, seconds: float, *, waits: bool = False
 ) -> tuple[Wire, Session]:
-    """A connection on which the server has begun to speak HTTP/2.
+    """Connect to `endpoint` and complete the HTTP/2 handshake.
 
-    With `patient`, failed attempts are repeated for `seconds`, because a member that worked before may be restarting. Raises
-    `OSError`, `ssl.SSLError`, or `NoGreeting`. A test lab uses an audit hook to refuse addresses outside the lab.
+    If `patient` is set, retry for `seconds`, because a member that worked before may be restarting. Raises `OSError`,
+    `ssl.SSLError` or `NoGreeting`. An audit event is raised first, so that a lab's audit hook can block addresses
+    outside the lab.
     """
     if not endpoint.is_unix:
         sys.audit("backstay.connect", endpoint.host, endpoint.port)
@@ -64,7 +66,7 @@ def open_wire(
 
 
 def _may_be_balanced(endpoint: Endpoint) -> bool:
-    """Whether another attempt may reach another server. On this host, a refusal means that nothing listens."""
+    """Check whether a retry could reach a different server. On localhost, a refused connection means that nothing is listening."""
     return not endpoint.is_unix and endpoint.host not in ("127.0.0.1", "::1", "localhost")
 
 
@@ -86,7 +88,9 @@ def _attempt(endpoint: Endpoint, context: ssl.SSLContext | None, server_name: st
 
 
 def _through_proxy(endpoint: Endpoint, ends: float) -> socket.socket | None:
-    """A connection through the proxy that the environment names; None if there is no proxy, or if it cannot reach the endpoint."""
+    """Connect through the proxy configured in the environment. Return `None` if there is no proxy or it cannot reach
+    the endpoint.
+    """
     if endpoint.is_unix:
         return None
     try:
@@ -109,7 +113,7 @@ def _greet(wire: Wire) -> Session:
 
 
 def connect(endpoint: Endpoint, seconds: float) -> socket.socket:
-    """A connected socket with `seconds` as its timeout. Raises `OSError`."""
+    """Connect to `endpoint` and return a socket with a timeout of `seconds`. Raises `OSError` on failure."""
     if endpoint.is_unix:
         plain = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         plain.settimeout(seconds)
@@ -127,7 +131,7 @@ def connect(endpoint: Endpoint, seconds: float) -> socket.socket:
 
 
 def _addresses(endpoint: Endpoint, seconds: float) -> Sequence[_Address]:
-    """The addresses of the host. A name server that does not answer must not take longer than `seconds`."""
+    """Resolve the endpoint's hostname, giving up after `seconds` if the DNS server does not respond."""
     ask = (endpoint.host, endpoint.port, 0, socket.SOCK_STREAM)
     with contextlib.suppress(ValueError):
         ipaddress.ip_address(endpoint.host)
@@ -151,7 +155,9 @@ def _addresses(endpoint: Endpoint, seconds: float) -> Sequence[_Address]:
 
 
 def _first_to_accept(addresses: Sequence[_Address], ends: float) -> socket.socket:
-    """The first connection that succeeds. If an address fails or does not answer soon, the next address is tried too."""
+    """Return the first connection that succeeds. If an address fails or is slow to respond, the next address is tried
+    in parallel.
+    """
     untried, trying = list(reversed(addresses)), dict[int, socket.socket]()
     problem: OSError = TimeoutError("timed out")
     selector = new_selector()
@@ -180,13 +186,16 @@ def _first_to_accept(addresses: Sequence[_Address], ends: float) -> socket.socke
 
 
 def new_selector() -> selectors.BaseSelector:
-    """A selector that needs no descriptor of its own, and so no closing. eventlet removes `poll`, and patches `select`."""
+    """Return a selector that has no file descriptor and so does not need closing.
+
+    `select` is the fallback because eventlet removes `poll` and patches `select`.
+    """
     kind: type[selectors.BaseSelector] = getattr(selectors, "PollSelector", selectors.SelectSelector)
     return kind()
 
 
 def _begin(address: _Address) -> socket.socket:
-    """A socket that has begun to connect to `address`."""
+    """Start a non-blocking connection to `address` and return the socket."""
     family, kind, protocol, _, socket_address = address
     plain = socket.socket(family, kind, protocol)
     plain.setblocking(False)

@@ -1,7 +1,7 @@
-"""A connected socket and its TLS encryption, if any. Both clients use this module to encrypt and decrypt.
+"""A wrapper for a connected socket with optional TLS. Both clients use it to encrypt and decrypt traffic.
 
-TLS runs in memory (`ssl.MemoryBIO`), because one thread reads a connection while others write to it, and Python's own TLS
-socket does not allow that.
+TLS is performed in memory (`ssl.MemoryBIO`) because one thread reads from a connection while others write to it, which
+Python's `SSLSocket` does not support.
 """
 
 import socket
@@ -12,7 +12,7 @@ _RECORD_BYTES = 16384
 
 
 class Wire:
-    """A socket without TLS, so `opened` and `sealed` change nothing."""
+    """A plaintext socket, for which `opened` and `sealed` return their input unchanged."""
 
     is_tls = False
 
@@ -20,16 +20,16 @@ class Wire:
         self.socket = plain
 
     def opened(self, data: bytes) -> bytes:
-        """Decrypt `data` from the socket. Raises `EOFError` if `data` ends the connection."""
+        """Decrypt `data` received from the socket. Raises `EOFError` if the peer has closed the TLS session."""
         return data
 
     def sealed(self, data: bytes) -> bytes:
-        """Encrypt `data` for the socket."""
+        """Encrypt `data` for sending on the socket."""
         return data
 
 
 class SecureWire(Wire):
-    """A socket with TLS. Call `shake_hands` first."""
+    """A socket with TLS. Call `shake_hands` before using it."""
 
     is_tls = True
 
@@ -40,7 +40,9 @@ class SecureWire(Wire):
         self._lock = threading.Lock()
 
     def shake_hands(self) -> None:
-        """Make the TLS handshake. Raises `ssl.SSLError`, `OSError`, or `EOFError` if the server closes the connection."""
+        """Perform the TLS handshake. Raises `ssl.SSLError` or `OSError` on failure, or `EOFError` if the server closes
+        the connection.
+        """
         while True:
             try:
                 self._tls.do_handshake()
@@ -51,7 +53,8 @@ class SecureWire(Wire):
                     raise EOFError("the server closed the connection during the handshake") from None
                 self._incoming.write(data)
             except ssl.SSLError:
-                self.socket.sendall(self._outgoing.read())  # the alert tells the server the reason
+                # Send the TLS alert so that the server knows why the handshake failed.
+                self.socket.sendall(self._outgoing.read())
                 raise
             else:
                 return
@@ -66,7 +69,7 @@ class SecureWire(Wire):
             except ssl.SSLWantReadError:
                 return b"".join(pieces)
         if pieces:
-            return b"".join(pieces)  # the next call finds the end again
+            return b"".join(pieces)  # The next call will detect the end of the stream again.
         raise EOFError("the server closed the connection")
 
     def sealed(self, data: bytes) -> bytes:

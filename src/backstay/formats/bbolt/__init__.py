@@ -1,8 +1,8 @@
-"""bbolt, the file format of etcd's database: read, check, build.
+"""Read, check and build bbolt files, the format of etcd's database.
 
-`layout` specifies the bytes; `pages` decodes single pages; `reader` reads the data of a file; `check` reports everything that
-is wrong (`findings` has the kinds of findings, `quick_check` the fast path); `builder` writes a new file
-in a single pass; `append` adds to an existing file.
+`layout` defines the on-disk format, `pages` decodes individual pages and `reader` reads a file's data. `check` reports
+corruption, using `quick_check` as its fast path and the kinds of findings declared in `findings`. `builder` writes a
+new file in a single pass, and `append` extends an existing file.
 """
 
 from backstay.formats.bbolt.layout import Buffer, Meta

@@ -1,9 +1,11 @@
-"""Adds items to a database as bbolt does: no old page changes, new pages follow all others, and a new meta page refers to them.
+"""Append items to a database using copy-on-write, as bbolt does. Existing pages are not modified; new pages are added
+at the end and referenced by a new meta page.
 
-    old metas | old pages, some of them free now | new leaves | branches on the way to them | the other buckets | root
+    old metas | old pages, some now free | new leaves | their parent branches | the other buckets | root
 
-The caller may write a new file with all old and new pages, which begins with `meta_pages`. Or the caller adds the new pages to the
-old file, and then replaces the older of its two meta pages (`next_meta_page`). Until then, readers find the file unchanged.
+The caller can write a new file that starts with `meta_pages` and contains all old and new pages. Alternatively, it can
+append the new pages to the existing file and then overwrite the older meta page with `next_meta_page`. Until then,
+readers see the old database.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -17,33 +19,34 @@ from backstay.formats.bbolt.pages import decode_branch
 from backstay.formats.bbolt.reader import MAX_DEPTH, Bucket, Database
 
 type WriteLeaves = Callable[[PageWriter], list[PagePlace]]
-"""Writes leaves with new items, and returns their places."""
+"""A function that writes leaf pages for the new items and returns the first key and page number of each."""
 
 
 @dataclass(frozen=True, slots=True)
 class Extension:
-    """The pages that `extend` has added."""
+    """A description of the pages that `extend` added."""
 
     leaves: list[PagePlace]
-    """The new leaves of the bucket that has grown."""
+    """The new leaf pages of the extended bucket."""
     meta: Meta
     passing_pages: int
-    """The number of added pages other than `leaves`. The next extension replaces them by new pages, so they become free."""
+    """The number of added pages other than `leaves`. The next extension replaces these pages, which then become free."""
 
     @property
     def size(self) -> int:
-        """Bytes of the whole file."""
+        """The size of the extended file in bytes."""
         return self.meta.high_water * self.meta.page_size
 
     @property
     def meta_pages(self) -> bytes:
-        """The two meta pages for a new file with all old and new pages."""
+        """The two meta pages for a new file that contains all old and new pages."""
         return layout.encode_meta_pages(self.meta)
 
     def next_meta_page(self, database: Database) -> tuple[int, bytes]:
-        """The offset and the bytes of the meta page that turns `database` itself into the extended database."""
+        """Return the offset and content of the meta page that commits this extension to `database` in place."""
         number = 1 if database.metas[0] is database.meta else 0
-        # bbolt writes transaction N to meta page N % 2. Its next transaction must replace the older of the two meta pages again.
+        # bbolt writes transaction N to meta page N % 2, so choose an ID that makes its next transaction overwrite the
+        # older meta page.
         transaction = database.meta.transaction + 1
         transaction += (transaction + number) % 2
         return number * database.page_size, layout.encode_meta_page(number, replace(self.meta, transaction=transaction))
@@ -52,14 +55,15 @@ class Extension:
 def extend(
     database: Database, grown: bytes, write: WriteLeaves, others: Mapping[bytes, Iterable[Item]], sink: Sink
 ) -> Extension:
-    """Extend `database`: `write` adds items at the end of the bucket `grown`; `others` has the new content of all other buckets.
+    """Append the items produced by `write` to the bucket `grown`, and replace the content of all other buckets with
+    `others`.
 
-    `sink` takes the bytes after the end of `database`. Raises `FormatError`.
+    `sink` receives the bytes that follow the end of `database`. Raises `FormatError` for invalid data.
     """
     begin = database.meta.high_water
     writer = PageWriter(sink, database.page_size, begin)
     bucket = database.bucket(grown)
-    # A bucket that is stored inside its parent's page gets a leaf of its own.
+    # Move the items of an inline bucket to a leaf page of their own.
     inside = list(bucket.items()) if bucket is not None and not bucket.root else []
     older = writer.write_leaves(inside, 0)
     first_leaf = writer.next_page
@@ -78,7 +82,9 @@ def extend(
 
 
 def _grow(writer: PageWriter, database: Database, bucket: Bucket, leaves: list[PagePlace]) -> int:
-    """Write new branches above `leaves`, which replace the last branch of each level; returns the root page."""
+    """Write the branch pages above the new `leaves`, replacing the rightmost branch at each level, and return the root
+    page number.
+    """
     branches = _last_branches(database, bucket.root)
     if not branches:
         first = next((key for key, _ in bucket.items()), b"")
@@ -90,7 +96,7 @@ def _grow(writer: PageWriter, database: Database, bucket: Bucket, leaves: list[P
 
 
 def _last_branches(database: Database, root: int) -> list[list[PagePlace]]:
-    """The children of the last branch of each level, from the root on."""
+    """Return the children of the rightmost branch page at each level, starting at the root."""
     found: list[list[PagePlace]] = []
     page = database.page(root)
     while page.is_branch and len(found) < MAX_DEPTH:

@@ -1,7 +1,7 @@
-"""A bucket that has only grown: its old items are unchanged, and all new items come after the old items.
+"""Support for append-only buckets, whose existing items are unchanged and whose new items all sort after them.
 
-`build` creates the same pages as for any other items, but much faster: leaves that would not change are copied as they are.
-Only the last leaf may take more items.
+`build` produces the same pages as for any other input, but much faster, because it copies unchanged leaf pages
+verbatim. Only the last leaf can receive new items.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -19,18 +19,20 @@ _LEAVES_AT_ONCE = 512
 
 @dataclass(frozen=True, slots=True)
 class OldLeaves:
-    """Leaves that keep their page numbers: (first key, page number) of each, their bytes, and their number of items."""
+    """Existing leaf pages that can be copied without renumbering, with the first key and page number of each, their raw
+    bytes and their item count.
+    """
 
     leaves: list[tuple[bytes, int]]
     pieces: Iterable[bytes]
     end_page: int
     item_count: int
     rest: Iterator[Item]
-    """The items after these leaves, old and new."""
+    """The old and new items that follow these leaves."""
 
 
 class Grown:
-    """The items of `bucket`, followed by the items of `more`, whose keys must all be greater."""
+    """An iterable of the items of `bucket` followed by `more`, whose keys must all be greater."""
 
     def __init__(self, database: Database, bucket: Bucket, more: Iterable[Item] = ()) -> None:
         self.database = database
@@ -41,17 +43,17 @@ class Grown:
         return chain(self.bucket.items(), self.more)
 
     def fills_more_than(self, size: int) -> bool:
-        """Whether the bucket has pages of its own, and items that take more than `size` bytes."""
+        """Check whether the bucket is not inline and its items take more than `size` bytes."""
         if not self.bucket.root:
             return False
         taken = accumulate(len(key) + len(value) + layout.ELEMENT_SIZE for key, value in self.bucket.items())
         return any(used > size - layout.HEADER_SIZE for used in taken)
 
     def feed(self, take_leaves: Callable[[list[int]], int | None], take_item: Callable[[bytes, bytes], bool]) -> bool:
-        """Pass all items to the Rust extension, and return whether it took all of them.
+        """Pass all items to the Rust extension and return whether it accepted them all.
 
-        Whole leaves are passed by their page numbers, and the items of a leaf one by one if the extension does not accept the leaf.
-        `take_leaves` returns how many leaves it took, or None if it cannot continue.
+        Whole leaves are passed by page number. If the extension rejects a leaf, its items are passed individually.
+        `take_leaves` returns the number of leaves that it accepted, or `None` if it cannot continue.
         """
         numbers = (number for _, number in self.bucket.leaf_pages())
         while some := list(islice(numbers, _LEAVES_AT_ONCE)):
@@ -63,7 +65,7 @@ class Grown:
         return all(take_item(*item) for item in (self.more if self.bucket.root else self))
 
     def items_of(self, number: int) -> Iterator[Item]:
-        """The items of leaf page `number`. Raises `FormatError`."""
+        """Return the items of leaf page `number`. Raises `FormatError` if the page is not a valid leaf."""
         page = self.database.page(number)
         if not page.is_leaf:
             raise page.fail("a bucket page is not a leaf page")
@@ -71,7 +73,9 @@ class Grown:
         return ((data[key:value], data[value:end]) for _, key, value, end in spans)
 
     def old_leaves(self, first_page: int, page_size: int) -> OldLeaves | None:
-        """All leaves except the last, if they are already at the pages where `build` would write them; else None."""
+        """Return all leaves except the last if they are already at the pages where `build` would write them, or `None`
+        otherwise.
+        """
         buffer, leaves = self.database.buffer, list(self.bucket.leaf_pages())
         if len(leaves) < 2 or page_size != self.database.page_size:
             return None

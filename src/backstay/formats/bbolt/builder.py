@@ -1,13 +1,13 @@
-"""Builds a bbolt file in one sequential pass (etcd-files section 1.10).
+"""Build a bbolt file in one sequential pass (docs/formats/etcd-files.md, section 1.10).
 
-The output is canonical: the same buckets with the same content always give the same bytes, whatever file they come from. Leaves
-are as full as possible, small buckets are inlined whenever bbolt allows it, no free list is stored, and the file has no
-unused pages. The builder keeps the first key and the number of each page in memory.
+The output is canonical: the same buckets and content always produce the same bytes, regardless of the source file.
+Leaves are packed as full as possible, small buckets are inlined whenever bbolt allows it, no freelist is stored, and
+there are no unused pages. The builder keeps the first key and number of each page in memory.
 
-The caller passes a sink that takes everything from page 2 on, in order. Afterwards the caller writes the two meta pages at
-offset 0, once the rest is on stable storage: until then the file is not a database.
+The caller provides a sink, which receives page 2 and all later pages in order. Once those are on stable storage, the
+caller writes the two meta pages at offset 0. Until then, the file is not a valid database.
 
-    page 0, 1   metas, transaction 2 and 1
+    page 0, 1   meta pages, transactions 2 and 1
     page 2 ...  leaves and branches of each bucket in name order, then the root bucket's leaf (or tree)
 """
 
@@ -35,7 +35,7 @@ class BuiltFile:
     size: int
     item_count: int
     hash: int = 0
-    """etcd's HASH of the file, if requested."""
+    """etcd's backend hash of the file (the result of the Hash RPC), if requested."""
 
 
 def build(
@@ -46,10 +46,11 @@ def build(
     hashed: bool = False,
     in_any_order: bool = False,
 ) -> BuiltFile:
-    """Write a database holding `buckets` (names ascending, items ascending by key) to `sink`.
+    """Write a database that contains `buckets` to `sink`. Buckets must be sorted by name and items by key.
 
-    With `hashed` it also computes the HASH. Raises `FormatError` if keys are out of order or have a size that bbolt does not
-    allow; then the bytes in the sink are useless. With `in_any_order` the names need not ascend, but then the HASH is not etcd's.
+    If `hashed` is set, also compute etcd's backend hash. With `in_any_order`, the buckets need not be sorted, but the
+    hash will not match etcd's. Raises `FormatError` if keys are out of order or have a size that bbolt does not allow,
+    in which case the output must be discarded.
     """
     writer = PageWriter(sink, page_size, hashed=hashed) if native.absent else NativeWriter(sink, page_size)
     headers: list[Item] = []
@@ -66,29 +67,32 @@ def build(
 
 
 def usual_meta_pages(size: int, page_size: int) -> bytes:
-    """The meta pages that `build` gives a file of `size` bytes, unless the top of its root bucket takes several pages."""
+    """Return the meta pages that `build` produces for a file of `size` bytes, assuming that the root bucket's top page
+    has no overflow pages.
+    """
     pages = size // page_size
     return layout.encode_meta_pages(Meta(page_size, pages - 1, 0, layout.NO_FREELIST, pages, _FIRST_TRANSACTION))
 
 
 def write_root(writer: PageWriter | NativeWriter, headers: list[Item], transaction: int) -> Meta:
-    """Write the root bucket; returns the content of a meta page."""
+    """Write the root bucket and return the content of the meta page."""
     root = writer.write_tree(iter(headers), layout.ELEMENT_IS_BUCKET)
     writer.flush()
     return Meta(writer.page_size, root, 0, layout.NO_FREELIST, writer.next_page, transaction)
 
 
 def write_bucket(writer: PageWriter | NativeWriter, items: Iterable[Item], *, hashed: bool) -> bytes:
-    """Write one bucket; returns the value of its element in the root bucket."""
+    """Write a bucket and return the value of its entry in the root bucket."""
     if isinstance(items, Grown):
-        # Leaves that are copied without being parsed cannot be hashed.
+        # Leaves that are copied without parsing cannot be hashed.
         old = None if hashed else items.old_leaves(writer.next_page, writer.page_size)
         if old is not None:
             writer.copy(old)
             return layout.BUCKET_HEADER.pack(writer.write_tree(old.rest, 0), 0)
         if items.fills_more_than(writer.page_size // 4):
             return layout.BUCKET_HEADER.pack(writer.write_grown(items), 0)
-    # bbolt inlines a bucket whose single leaf takes at most a quarter page (etcd-files section 1.6).
+    # bbolt inlines a bucket whose only leaf takes at most a quarter of a page (docs/formats/etcd-files.md, section
+    # 1.6).
     head: list[Item] = []
     size = layout.HEADER_SIZE
     rest = iter(items)
@@ -105,14 +109,14 @@ def write_bucket(writer: PageWriter | NativeWriter, items: Iterable[Item], *, ha
 
 
 # --- the native writer ---
+# The Rust implementation of `page_writer`, which copies, hashes and pads pages natively.
 #
-# The Rust version of `page_writer`: it copies, hashes and pads pages without Python code.
-#
-# The extension also copies items from the leaves of another database. Only items in unusual leaves pass through Python.
+# The extension can also copy items directly from the leaves of another database. Only items in unusual leaves pass
+# through Python.
 
 
 class NativeWriter:
-    """Has the interface of `PageWriter`, and writes the same bytes."""
+    """A native implementation of `PageWriter` that produces identical output."""
 
     def __init__(self, sink: Sink, page_size: int, next_page: int = 2) -> None:
         self.page_size = page_size
@@ -121,12 +125,12 @@ class NativeWriter:
 
     @property
     def next_page(self) -> int:
-        """The number of the next page."""
+        """The number of the next page to be written."""
         return self._writer.next_page
 
     @property
     def hash(self) -> int:
-        """The CRC-32C of all elements except buckets. `build` adds the names of buckets, and the elements of inline buckets."""
+        """The CRC-32C of all non-bucket elements. `build` adds the bucket names and the elements of inline buckets."""
         return self._writer.hash
 
     @hash.setter
@@ -135,7 +139,7 @@ class NativeWriter:
 
     @property
     def item_count(self) -> int:
-        """The number of elements except buckets. `build` adds the elements of inline buckets."""
+        """The number of non-bucket elements. `build` adds the elements of inline buckets."""
         return self._writer.item_count
 
     @item_count.setter
@@ -143,7 +147,7 @@ class NativeWriter:
         self._writer.item_count = count
 
     def copy(self, old: OldLeaves) -> None:
-        """Copy these leaves unchanged. They become the first leaves of the next tree."""
+        """Copy existing leaf pages unchanged, as the first leaves of the next tree."""
         self.flush()
         for piece in old.pieces:
             self._sink([piece])
@@ -151,7 +155,7 @@ class NativeWriter:
         self._writer.go_on_from(old.leaves, old.end_page)
 
     def write_grown(self, items: Grown) -> int:
-        """Write a tree with the items of another database's bucket, followed by new items; returns the root page."""
+        """Write a tree with the items of an existing bucket followed by new items, and return its root page number."""
         buffer, size = items.database.buffer, items.database.page_size
 
         def take_leaves(numbers: list[int]) -> int:
@@ -167,7 +171,7 @@ class NativeWriter:
         return self.write_tree(iter(()), 0)
 
     def write_tree(self, items: Iterator[Item], flags: int, head: Iterable[Item] = ()) -> int:
-        """Write leaves of `head` and `items`, and the branches above them; returns the root page."""
+        """Write leaf pages for `head` and `items`, followed by their branch pages, and return the root page number."""
         self._add(iter(head), flags)
         self._add(items, flags)
         while (root := self._writer.finish(BATCH_BYTES)) is None:
@@ -177,7 +181,7 @@ class NativeWriter:
 
     def _add(self, items: Iterator[Item], flags: int) -> None:
         outcome: bool | bytes = False
-        """True at the end of `items`; or the first key that cannot be written."""
+        """True once `items` is exhausted, or the first key that could not be written."""
         while not outcome:
             if isinstance(items, native.extension.SortedRecords):
                 outcome = self._writer.add_sorted(items, BATCH_BYTES)
@@ -188,6 +192,6 @@ class NativeWriter:
             self.flush()
 
     def flush(self) -> None:
-        """Pass the waiting pages to the sink."""
+        """Pass the buffered pages to the sink."""
         if pages := self._writer.take():
             self._sink([pages])

@@ -1,10 +1,10 @@
-"""The consistency check of a bbolt file: reports everything that is wrong, as findings.
+"""Check the consistency of a bbolt file and report all problems as findings.
 
-The rules are bbolt's own (etcd-files section 1.9), plus some that bbolt does not check: both metas, inline buckets, element
-bounds, branch pages with one child. The check and the reading of the data share one pass: `StructureCheck.walk` yields every
-sound leaf while it collects findings; a damaged subtree is reported and left out.
+This applies bbolt's own rules (docs/formats/etcd-files.md, section 1.9) and also checks both meta pages, inline
+buckets, element bounds and branch pages with a single child. Checking and reading share one pass: `StructureCheck.walk`
+yields each valid leaf while it collects findings, and reports and skips corrupt subtrees.
 
-No checksum covers the values: this check cannot detect a changed byte inside a value.
+bbolt has no checksums for values, so this check cannot detect corruption within a value.
 """
 
 from collections.abc import Callable, Iterator
@@ -33,20 +33,20 @@ lazy from backstay.findings.etcd_files import (
 lazy from backstay.formats.bbolt.quick_check import keys_in_order, keys_rise, load_single
 
 MAX_FINDINGS = 1000
-"""The greatest number of findings in the list. All further findings are only counted."""
+"""The maximum number of findings to list. Further findings are only counted."""
 
 _SHOWN_BYTES = 24
 
 
 class Visit(NamedTuple):
-    """One step of the walk: the beginning of a bucket (`elements` is None), or one leaf of the bucket."""
+    """An item yielded by the tree walk: either the start of a bucket (`elements` is `None`) or one of its leaves."""
 
     bucket: tuple[bytes, ...]
     elements: Elements | None
 
 
 class StructureCheck:
-    """One pass over a database. Iterate `walk()` to its end, then read `findings`."""
+    """A single-pass consistency check of a database. Exhaust `walk()`, then read `findings`."""
 
     def __init__(self, database: Database) -> None:
         self.findings: list[Finding] = []
@@ -60,7 +60,7 @@ class StructureCheck:
         self._in_use[:2] = b"\1\1"
 
     def walk(self) -> Iterator[Visit]:
-        """Every bucket, followed by its sound leaves. The buckets are sorted by name, and the leaves by key."""
+        """Yield each bucket in name order, followed by its valid leaves in key order."""
         self.check_metas()
         buckets: list[tuple[tuple[bytes, ...], bytes]] = []
         for elements in self._tree((), self._database.meta.root):
@@ -70,7 +70,8 @@ class StructureCheck:
                     buckets.append(((data[key:value],), data[value:end]))
                 else:
                     self.top_level_strays.append(data[key:value])
-        # A worklist instead of recursion, because hostile nesting could exhaust the stack. The list ends with the next bucket.
+        # Use a stack instead of recursion, because maliciously deep nesting could overflow the call stack. The next
+        # bucket is at the end.
         buckets.reverse()
         while buckets:
             path, header = buckets.pop()
@@ -89,7 +90,7 @@ class StructureCheck:
         self.check_free_pages()
 
     def check_metas(self) -> None:
-        """Check both meta pages, and whether the file has the size that they give. Call it before the tree is walked."""
+        """Check both meta pages, and that the file is as large as they specify. Call this before walking the tree."""
         database = self._database
         for number, meta in enumerate(database.metas):
             if isinstance(meta, str):
@@ -105,15 +106,16 @@ class StructureCheck:
             )
 
     def adopt(self, in_use: bytes, reachable_pages: int) -> None:
-        """Take over the result of another walk that found nothing wrong: `in_use` has one byte for each page."""
+        """Reuse the result of another tree walk that found no problems. `in_use` has one byte per page."""
         self._in_use[:] = in_use
         self.reachable_pages = reachable_pages
 
     def check_free_pages(self) -> None:
-        """Check the stored list of free pages, if there is one. Call it after the tree was walked."""
+        """Check the stored freelist, if there is one. Call this after walking the tree."""
         lost = check_free_list(self._database, self._in_use, self._report)
         if lost and not any(finding.severity is Severity.ERROR for finding in self.findings):
-            # After any other error, pages under a damaged subtree look lost too.
+            # Report lost pages only if there are no other errors, because pages under a corrupt subtree also appear to
+            # be lost.
             self._report(
                 PAGE_LOST,
                 "free list",
@@ -124,7 +126,7 @@ class StructureCheck:
             self.findings.append(MORE.at("file", f"additional problems not listed: {self._more}"))
 
     def _check_meta_header(self, number: int) -> None:
-        """Check the header of a meta page. The page's checksum does not cover the header, and bbolt never reads it."""
+        """Check the header of a meta page, which is not covered by the page's checksum and which bbolt never reads."""
         offset = number * self._database.page_size
         header = layout.PAGE_HEADER.unpack_from(self._database.buffer, offset)
         if header != (number, layout.FLAG_META, 0, 0):
@@ -158,16 +160,17 @@ class StructureCheck:
         yield elements
 
     def _tree(self, path: tuple[bytes, ...], root: int) -> Iterator[Elements]:
-        """The sound leaves under page `root`, in order."""
+        """Yield the valid leaves under page `root` in key order."""
         database = self._database
         buffer, page_size, page_limit = database.buffer, database.page_size, self._page_limit
         in_use = self._in_use
         read_header = layout.PAGE_HEADER.unpack_from
-        # The pages to visit, the next one at the end: number, depth, lower bound (inclusive), upper bound (exclusive, None: open).
+        # A stack of pages to visit: page number, depth, inclusive lower bound and exclusive upper bound (`None` if
+        # unbounded).
         pending: list[tuple[int, int, bytes, bytes | None]] = [(root, 0, b"", None)]
         while pending:
             number, depth, lower, upper = pending.pop()
-            # The fast path for a leaf with nothing wrong; all other pages take the slow path below.
+            # Fast path for valid leaves. All other pages take the slow path below.
             if 2 <= number < page_limit:
                 offset = number * page_size
                 own_number, flags, count, overflow = read_header(buffer, offset)
@@ -206,7 +209,7 @@ class StructureCheck:
                 self._report(PAGE_DAMAGED, _subject(path), str(problem), problem.offset)
 
     def _load(self, page: Page, path: tuple[bytes, ...]) -> Elements:
-        """The elements of a leaf, with a finding if bbolt would have packed them differently."""
+        """Load the elements of a leaf, and report a finding if they are not packed as bbolt would pack them."""
         elements = load_packed_leaf(page.buffer, page.offset, page.end, page.count)
         if elements is None:
             elements = Leaf(page).load()
@@ -217,7 +220,7 @@ class StructureCheck:
     def _children(
         self, page: Page, depth: int, lower: bytes, upper: bytes | None, path: tuple[bytes, ...]
     ) -> list[tuple[int, int, bytes, bytes | None]]:
-        """The children of a branch page as entries for `pending` in `_tree`, last child first."""
+        """Check a branch page and return its children in reverse order, as entries for the stack in `_tree`."""
         children = decode_branch(page)
         if not children:
             raise page.fail(f"branch page {page.number} has no children")
@@ -232,7 +235,9 @@ class StructureCheck:
         return list(zip(reversed(numbers), repeat(depth + 1), reversed(keys), reversed(bounds), strict=False))
 
     def _take_page(self, number: int, path: tuple[bytes, ...]) -> Page | None:
-        """Mark the page as in use, and return it. If the page cannot be used, report that and return None."""
+        """Mark page `number` as in use and return it. If the page is invalid or already in use, report a finding and
+        return `None`.
+        """
         try:
             page = self._database.page(number)
         except FormatError as problem:
@@ -257,7 +262,7 @@ class StructureCheck:
     def _check_keys(
         self, page: Page, keys: list[bytes], lower: bytes, upper: bytes | None, path: tuple[bytes, ...]
     ) -> None:
-        """Report keys with an illegal size, keys out of order, and keys outside the bounds that the parent page gives."""
+        """Report keys that have an invalid size, are out of order or are outside the bounds set by the parent page."""
         if not keys:
             return
         for index, key in enumerate(keys):
@@ -300,7 +305,7 @@ class StructureCheck:
 def _subject(path: tuple[bytes, ...]) -> str:
     if not path:
         return "root bucket"
-    # Show only the beginning of each name: a name may have 32,768 bytes, and a damaged file may have a thousand findings.
+    # Truncate the names, because each can be 32,768 bytes long and a corrupt file can have a thousand findings.
     return "bucket " + "/".join(name[:_SHOWN_BYTES].decode("utf-8", "backslashreplace") for name in path)
 
 
@@ -309,16 +314,17 @@ def _short(key: bytes) -> str:
 
 
 # --- the free list ---
-#
-# Compares the stored list of free pages with the pages that are in use.
+# Compare the stored freelist with the pages that are in use.
 
 
 Report = Callable[[FindingKind, str, str, int | None], None]
-"""Takes a kind of finding, its subject, the evidence, and the offset."""
+"""A callback that takes the kind, subject, evidence and file offset of a finding."""
 
 
 def check_free_list(database: Database, in_use: bytearray, report: Report) -> list[int]:
-    """Compare the stored list with `in_use`, which has one byte for each page; returns pages that are neither used nor listed."""
+    """Check the stored freelist against `in_use`, which has one byte per page. Return the pages that are neither in use
+    nor listed as free.
+    """
     meta = database.meta
     if not meta.stores_freelist:
         return []
@@ -353,7 +359,8 @@ def _freelist_numbers(page: Page) -> list[int]:
     body = page.buffer[page.offset + layout.HEADER_SIZE : page.end]
     count, start = page.count, 0
     if count == layout.FREELIST_COUNT_OVERFLOW:
-        # If the number does not fit into the header, the first word holds it (etcd-files section 1.4).
+        # If the count does not fit in the page header, it is stored in the first 8 bytes of the body
+        # (docs/formats/etcd-files.md, section 1.4).
         count, start = int.from_bytes(body[:8], "little"), 8
     if start + count * 8 > len(body):
         raise page.fail(f"the freelist has too many entries ({count}) to fit in its page")

@@ -1,13 +1,14 @@
-"""Reads what is left of a damaged bbolt file: the tree with its holes, and leaves to which no tree refers any more.
+"""Salvage data from a corrupt bbolt file: the readable parts of its tree, and leaves that are no longer referenced.
 
-`reader` stops at the first damage and `check` reports it; this module continues after it. Every page contains its own number
-and kind, so pages are found without meta pages or branches. Only the content of destroyed pages is lost.
+`reader` stops at the first corruption and `check` only reports it, whereas this module continues past it. Every page
+stores its own number and type, so pages can be found without meta pages or branches. Only the content of destroyed
+pages is lost.
 
-    branch  [a .. f .. m .. t]      the child at f is destroyed: a hole from f (inclusive) to m (exclusive)
-             |  X  |  |       the children of f may still be somewhere in the file, and so may older copies of them
+    branch  [a .. f .. m .. t]      the child at f is destroyed: a gap from f (inclusive) to m (exclusive)
+             |  X  |  |       the children of f, or older versions of them, may still be in the file
 
-bbolt never changes a page in place. It writes a new copy elsewhere and reuses the old place later, so an unused page holds an
-older state of the same keys. The caller, who knows the meaning of the keys, decides which copy counts.
+bbolt never modifies a page in place. It writes a new version elsewhere and reuses the old page later, so an unused page
+may hold an older version of the same keys. The caller, which knows what the keys mean, decides which version to use.
 """
 
 from collections.abc import Callable, Iterator
@@ -22,14 +23,16 @@ from backstay.formats.bbolt.quick_check import keys_in_order
 from backstay.formats.bbolt.reader import MAX_DEPTH, Database, open_database
 
 NO_ROOT = 0
-"""The root page of a database if both meta pages are destroyed."""
+"""The root page number that is used when both meta pages are destroyed."""
 
 _MAX_PAGES_SCANNED = 4096
 _LEAST_AGREEING = 2
 
 
 class Hole(NamedTuple):
-    """The keys from `lower` (inclusive) to `upper` (exclusive; None: to the end) are lost, because `page` is unreadable."""
+    """A key range that is lost because `page` is unreadable. `lower` is inclusive, and `upper` is exclusive or `None`
+    if unbounded.
+    """
 
     lower: bytes
     upper: bytes | None
@@ -38,10 +41,10 @@ class Hole(NamedTuple):
 
 
 class Found(NamedTuple):
-    """A readable leaf: the number of its page (0 for an inline bucket), how many pages it takes, and its elements.
+    """A readable leaf, with its page number (0 for an inline bucket), its length in pages and its elements.
 
-    `data_at` is the offset of `elements.data` in the file. If some pages of the leaf were overwritten or are after the end of
-    the file, `broken` has the numbers of those pages, and `elements` has only the elements that remain.
+    `data_at` is the file offset of `elements.data`. If some of the leaf's pages were overwritten or lie beyond the end
+    of the file, `broken` contains their numbers and `elements` contains only the surviving elements.
     """
 
     number: int
@@ -52,9 +55,9 @@ class Found(NamedTuple):
 
 
 def open_remains(buffer: Buffer) -> Database:
-    """The database in `buffer`, even if neither meta page is valid: then its root is `NO_ROOT`.
+    """Open the database in `buffer` even if neither meta page is valid, in which case its root is `NO_ROOT`.
 
-    Raises `FormatError` if even the page size cannot be determined.
+    Raises `FormatError` if the page size cannot be determined.
     """
     try:
         return open_database(buffer)
@@ -67,14 +70,15 @@ def open_remains(buffer: Buffer) -> Database:
 
 
 def any_key(key: bytes) -> bool:
-    """The default `is_key`: accepts every key."""
+    """Accept every key. This is the default for `is_key`."""
     return True
 
 
 def walk(database: Database, header: bytes, is_key: Callable[[bytes], bool] = any_key) -> Iterator[Found | Hole]:
-    """Every readable leaf of the bucket with this `header` (the value of its element), in key order, and every hole.
+    """Yield the readable leaves and lost key ranges of a bucket in key order. `header` is the value of the bucket's
+    entry in its parent.
 
-    `is_key` distinguishes the bucket's own keys from data that was written over them.
+    `is_key` distinguishes the bucket's real keys from data that has overwritten them.
     """
     if len(header) < layout.BUCKET_HEADER_SIZE:
         yield Hole(b"", None, 0, f"the bucket header is {len(header)} bytes, expected 16")
@@ -90,7 +94,9 @@ def walk(database: Database, header: bytes, is_key: Callable[[bytes], bool] = an
 
 
 def walk_tree(database: Database, root: int, is_key: Callable[[bytes], bool] = any_key) -> Iterator[Found | Hole]:
-    """Every readable leaf and every hole below page `root`, in key order. Neighbouring holes stay separate: one for each page."""
+    """Yield the readable leaves and lost key ranges under page `root` in key order. Adjacent lost ranges are reported
+    separately, one per page.
+    """
     seen: set[int] = set()
     pending: list[tuple[int, int, bytes, bytes | None]] = [(root, 0, b"", None)]
     while pending:
@@ -119,7 +125,7 @@ def walk_tree(database: Database, root: int, is_key: Callable[[bytes], bool] = a
 
 
 def leaf_at(database: Database, number: int) -> Found | None:
-    """The leaf that begins at page `number`, even after the high-water mark of the meta page; None if the page is not a leaf."""
+    """Return the leaf that starts at page `number`, even beyond the high-water mark, or `None` if the page is not a valid leaf."""
     try:
         page = _page(database, number, pages_in_file(database))
         return _found(page) if page.is_leaf else None
@@ -128,7 +134,7 @@ def leaf_at(database: Database, number: int) -> Found | None:
 
 
 def branch_at(database: Database, number: int) -> list[tuple[bytes, int]] | None:
-    """(first key, page) of the children of the branch in page `number`; None if it is not a branch."""
+    """Return the (first key, page number) of each child of branch page `number`, or `None` if the page is not a valid branch."""
     try:
         page = _page(database, number, pages_in_file(database))
         return _children(page, b"", None) if page.is_branch else None
@@ -137,14 +143,16 @@ def branch_at(database: Database, number: int) -> list[tuple[bytes, int]] | None
 
 
 def pages_in_file(database: Database) -> int:
-    """The number of complete pages in the file, used or not."""
+    """Return the number of complete pages in the file, including unused pages."""
     return len(database.buffer) // database.page_size
 
 
 def in_order(
     found: Found, page_size: int, lower: bytes, upper: bytes | None, is_key: Callable[[bytes], bool]
 ) -> list[Found]:
-    """The elements whose keys ascend within the bounds. A new piece begins after each element that is left out."""
+    """Split a leaf into sequences of elements whose keys are valid, ascending and within the bounds. Each discarded
+    element starts a new sequence.
+    """
     pieces, before, broken = [list[tuple[int, int, int, int]]()], b"", set(found.broken)
     data, spans, _ = found.elements
     for span in spans:
@@ -185,7 +193,9 @@ def _found(page: Page) -> Found:
 
 
 def _is_whole(elements: Elements, lower: bytes, upper: bytes | None, is_key: Callable[[bytes], bool]) -> bool:
-    """Whether the keys belong to the bucket: they ascend within the bounds; without an upper bound, `is_key` must accept them."""
+    """Check whether all keys in a leaf are ascending and within the bounds. Without an upper bound, `is_key` must also
+    accept them.
+    """
     if not keys_in_order(elements, lower, upper):
         return False
     return upper is not None or all(is_key(elements.data[key:value]) for _, key, value, _ in elements.spans)
@@ -194,7 +204,9 @@ def _is_whole(elements: Elements, lower: bytes, upper: bytes | None, is_key: Cal
 def _pieces(
     page: Page, found: Found, lower: bytes, upper: bytes | None, is_key: Callable[[bytes], bool]
 ) -> Iterator[Found | Hole]:
-    """The usable parts of a leaf that also has foreign keys, with holes for the rest. Raises `FormatError` if nothing is usable."""
+    """Yield the usable parts of a partly overwritten leaf, and a `Hole` for each lost key range. Raises `FormatError`
+    if no part is usable.
+    """
     pieces = in_order(found, (page.end - page.offset) // (page.overflow + 1), lower, upper, is_key)
     if not pieces:
         raise page.fail(f"the keys in page {page.number} do not match its parent page")
@@ -214,7 +226,7 @@ def _overwritten(page: Page, lower: bytes, upper: bytes | None) -> Hole:
 
 
 def _page(database: Database, number: int, high_water: int) -> Page:
-    """The header of page `number`. Unlike `decode_page`, this accepts a leaf that is cut off by the end of the file."""
+    """Decode the header of page `number`. Unlike `decode_page`, this accepts a leaf that is truncated by the end of the file."""
     buffer, offset = database.buffer, number * database.page_size
     if 2 <= number < high_water and offset + layout.HEADER_SIZE <= len(buffer):
         page_number, flags, count, overflow = layout.PAGE_HEADER.unpack_from(buffer, offset)
@@ -226,7 +238,7 @@ def _page(database: Database, number: int, high_water: int) -> Page:
 
 
 def _children(page: Page, lower: bytes, upper: bytes | None) -> list[tuple[bytes, int]]:
-    """The children of a branch. Raises `FormatError` if its keys do not ascend within the bounds."""
+    """Return the children of a branch page. Raises `FormatError` if its keys are not ascending and within the bounds."""
     if not page.is_branch:
         raise page.fail(f"page {page.number} is neither a branch nor a leaf page")
     children = [(key, number) for key, number in decode_branch(page)]
@@ -238,7 +250,9 @@ def _children(page: Page, lower: bytes, upper: bytes | None) -> list[tuple[bytes
 
 
 def _page_size(buffer: Buffer) -> int | None:
-    """The page size at which the most page headers have the right page number; None if there are too few."""
+    """Guess the page size by choosing the one at which the most page headers contain the correct page number. Return
+    `None` if too few match.
+    """
     best, most = None, _LEAST_AGREEING - 1
     for page_size in layout.page_sizes():
         numbers = range(2, min(len(buffer) // page_size, _MAX_PAGES_SCANNED))

@@ -1,7 +1,8 @@
-"""The bytes of a bbolt file (format version 2; etcd-files section 1). Integers are little-endian.
+"""The on-disk layout of a bbolt file (format version 2; see docs/formats/etcd-files.md, section 1). Integers are
+little-endian.
 
-The file is an array of pages of one size (4096 on most machines; 16384 and 65536 exist); page n starts at n * page size.
-A logical page may own `overflow` more pages that follow it; only the first has a header.
+The file is an array of equally sized pages (4096 bytes on most machines, 16384 or 65536 on some), and page n starts at
+n * page size. A logical page may extend over `overflow` additional pages, which have no header.
 
     page header, 16 bytes                          meta page body, 64 bytes from offset 16
     off size                                       off size
@@ -20,9 +21,10 @@ A logical page may own `overflow` more pages that follow it; only the first has 
     0  4  flags: 1 = the value is a bucket         0  8  root page, 0 = inline: a page image follows
     4  4  pos     key at element start + pos       8  8  sequence, 0 in etcd
     8  4  ksize
-    12 4  vsize   value directly behind the key
+    12 4  vsize   value directly follows the key
 
-A meta page is valid iff magic, version and checksum are right; the valid one with the higher transaction id counts.
+A meta page is valid if its magic number, version and checksum are correct. The valid meta page with the higher
+transaction ID is used. For example:
 
     ed da 0c ed 02 00 00 00 00 10 00 00 00 00 00 00   magic, version 2, page size 0x1000, flags 0
     03 00 00 00 00 00 00 00 00 00 00 00 00 00 00 00   root page 3, sequence 0
@@ -35,7 +37,7 @@ import struct
 from dataclasses import dataclass, replace
 
 Buffer = bytes | mmap.mmap
-"""A whole file. Slices of either type are `bytes`; a mapping loads only the pages that are read."""
+"""The contents of a whole file. Slicing either type returns `bytes`, and an mmap loads only the pages that are read."""
 Item = tuple[bytes, bytes]
 """A key and its value."""
 
@@ -83,12 +85,12 @@ class Meta:
 
     @property
     def stores_freelist(self) -> bool:
-        """Whether the file has a list of its free pages; etcd on Linux never stores this list."""
+        """Whether the file stores a freelist. etcd on Linux does not store one."""
         return self.freelist != NO_FREELIST
 
 
 def fnv1a64(data: bytes) -> int:
-    """FNV-1a, 64 bits: the checksum of meta pages."""
+    """Compute the 64-bit FNV-1a hash, which bbolt uses as the meta page checksum."""
     value = 0xCBF29CE484222325
     for byte in data:
         value = (value ^ byte) * 0x100000001B3 & 0xFFFFFFFFFFFFFFFF
@@ -96,7 +98,7 @@ def fnv1a64(data: bytes) -> int:
 
 
 def decode_meta(buffer: Buffer, offset: int) -> Meta | str:
-    """The meta page at byte `offset`, or why it is not valid."""
+    """Decode the meta page at byte `offset`, or return a string that explains why it is invalid."""
     page = buffer[offset : offset + META_END]
     if len(page) < META_END:
         return "the file is truncated before the end of the meta page"
@@ -120,7 +122,7 @@ def decode_meta(buffer: Buffer, offset: int) -> Meta | str:
 
 
 def encode_meta_page(number: int, meta: Meta) -> bytes:
-    """Page `number` (0 or 1) with `meta`, as one whole page."""
+    """Encode `meta` as meta page `number` (0 or 1), padded to a full page."""
     body = META_BODY.pack(
         MAGIC, VERSION, meta.page_size, 0, meta.root, meta.sequence, meta.freelist, meta.high_water, meta.transaction
     )
@@ -129,15 +131,19 @@ def encode_meta_page(number: int, meta: Meta) -> bytes:
 
 
 def encode_meta_pages(meta: Meta) -> bytes:
-    """Both meta pages of a new file. Page 0 has `meta`. Page 1 is the same, but with the previous transaction number."""
+    """Encode both meta pages of a new file. Page 0 contains `meta`, and page 1 is identical except that it has the
+    previous transaction ID.
+    """
     return encode_meta_page(0, meta) + encode_meta_page(1, replace(meta, transaction=meta.transaction - 1))
 
 
 def page_sizes() -> list[int]:
-    """Every size that a page can have."""
+    """Return all valid page sizes."""
     return [_MIN_PAGE_SIZE << i for i in range(15)]
 
 
 def candidate_offsets(size: int) -> list[int]:
-    """The possible offsets of a meta page if page 0 is unusable: 1024 * 2^i, as in bbolt 1.3.7 and newer."""
+    """Return the offsets at which to look for the second meta page if page 0 is corrupt: 1024 * 2^i, as in bbolt 1.3.7
+    and later.
+    """
     return [page_size for page_size in page_sizes() if page_size < size - 1024]

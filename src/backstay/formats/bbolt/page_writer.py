@@ -1,6 +1,7 @@
-"""Writes trees of pages one after the other: full leaves, then the branches above them.
+"""Write B+ trees sequentially, with fully packed leaf pages followed by their branch pages.
 
-`build` decides what is written; this module creates the pages. `builder` does the same with the Rust extension.
+`build` decides what to write, and this module encodes the pages. `builder` contains an equivalent that uses the Rust
+extension.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -13,25 +14,25 @@ from backstay.formats.bbolt.layout import Item
 lazy from backstay.formats.bbolt.appended_bucket import Grown, OldLeaves
 
 Sink = Callable[[list[bytes]], None]
-"""Takes the next bytes of the file, starting with page 2."""
+"""A callback that receives the file's bytes in order, starting at page 2."""
 
 type PagePlace = tuple[bytes, int]
-"""(first key, page number) of a page, as in the branch above it."""
+"""The first key and number of a page, as stored in its parent branch."""
 
 BATCH_BYTES = 1 << 20
 
 
 class PageWriter:
-    """Numbers pages, pads them, and hands them to the sink in batches of about a megabyte."""
+    """A writer that numbers and pads pages and passes them to the sink in batches of about 1 MiB."""
 
     def __init__(self, sink: Sink, page_size: int, next_page: int = 2, *, hashed: bool = False) -> None:
         self.page_size = page_size
         self.next_page = next_page
         self.item_count = 0
         self.hash = 0
-        """With `hashed`, the CRC-32C of all elements except buckets.
+        """The CRC-32C of all non-bucket elements, if `hashed` is set.
 
-        `builder` adds the names of buckets, and the elements of inline buckets.
+        `builder` adds the bucket names and the elements of inline buckets.
         """
         self._hashed = hashed
         self._sink = sink
@@ -40,11 +41,11 @@ class PageWriter:
         self._leaves: list[PagePlace] = []
 
     def go_on_from(self, leaves: list[PagePlace]) -> None:
-        """Begin the next tree with these existing leaves: (first key, page number) of each."""
+        """Start the next tree with existing leaves, given as (first key, page number) pairs."""
         self._leaves = leaves
 
     def copy(self, old: OldLeaves) -> None:
-        """Copy these leaves unchanged. They become the first leaves of the next tree."""
+        """Copy existing leaf pages unchanged, as the first leaves of the next tree."""
         self.flush()
         for piece in old.pieces:
             self._sink([piece])
@@ -53,32 +54,32 @@ class PageWriter:
         self.go_on_from(old.leaves)
 
     def write_grown(self, items: Grown) -> int:
-        """Write a tree with the items of another database's bucket, followed by new items; returns the root page."""
+        """Write a tree with the items of an existing bucket followed by new items, and return its root page number."""
         return self.write_tree(iter(items), 0)
 
     def write_tree(self, items: Iterator[Item], flags: int, head: Iterable[Item] = ()) -> int:
-        """Write leaves of `head` and `items`, and the branches above them; returns the root page."""
+        """Write leaf pages for `head` and `items`, followed by their branch pages, and return the root page number."""
         older, self._leaves = self._leaves, []
         leaves = older + self.write_leaves(chain(head, items), flags)
         return self.write_branches(leaves or [self._write_leaf([], layout.HEADER_SIZE, flags)])
 
     def write_branches(self, level: list[PagePlace]) -> int:
-        """Write all branches above the pages of `level`; returns the root page."""
+        """Write all branch pages above the pages in `level`, and return the root page number."""
         while len(level) > 1:
             level = self.write_level(level)
         return level[0][1]
 
     def write_level(self, children: list[PagePlace]) -> list[PagePlace]:
-        """Write the branches directly above `children`."""
+        """Write one level of branch pages above `children`."""
         return [self._write_branch(group) for group in _branch_groups(children, self.page_size)]
 
     def write_pages(self, pages: bytes) -> None:
-        """Write finished pages, which are numbered from `next_page` on."""
+        """Write already encoded pages, which must be numbered consecutively from `next_page`."""
         self.next_page += len(pages) // self.page_size
         self._add(pages)
 
     def write_leaves(self, items: Iterable[Item], flags: int) -> list[PagePlace]:
-        """Write the leaves, but no branches above them. Without items, this writes nothing."""
+        """Write `items` to leaf pages without creating branch pages. If there are no items, no page is written."""
         pages: list[PagePlace] = []
         group: list[Item] = []
         size = layout.HEADER_SIZE
@@ -100,7 +101,7 @@ class PageWriter:
         return pages
 
     def _write_leaf(self, items: list[Item], size: int, flags: int) -> PagePlace:
-        """Write one leaf of `size` bytes; returns (first key, page number)."""
+        """Write a leaf of `size` bytes and return its first key and page number."""
         number = self.next_page
         pages = -(-size // self.page_size)
         image = leaf_image(number, items, flags, overflow=pages - 1)
@@ -112,7 +113,7 @@ class PageWriter:
         return (items[0][0] if items else b"", number)
 
     def _write_branch(self, children: list[PagePlace]) -> PagePlace:
-        """Write one branch page; returns (first key, page number)."""
+        """Write a branch page and return its first key and page number."""
         number = self.next_page
         size = layout.HEADER_SIZE + sum(layout.ELEMENT_SIZE + len(key) for key, _ in children)
         pages = -(-size // self.page_size)
@@ -129,7 +130,7 @@ class PageWriter:
         padding = pages * self.page_size - size
         if padding:
             parts.append(bytes(padding))
-        # One buffer per page: writing thousands of tiny pieces takes longer than joining them.
+        # Join the parts into one buffer per page, which is faster than writing thousands of tiny pieces.
         self._add(b"".join(parts))
 
     def _add(self, pages: bytes) -> None:
@@ -139,14 +140,14 @@ class PageWriter:
             self.flush()
 
     def flush(self) -> None:
-        """Pass the waiting pages to the sink."""
+        """Pass the buffered pages to the sink."""
         if self._batch:
             self._sink(self._batch)
             self._batch, self._batch_bytes = [], 0
 
 
 def refused(key: bytes) -> FormatError:
-    """The error for a key that cannot be written after the previous key."""
+    """Return the error for a key that is empty, too long or out of order."""
     return FormatError(f"key {key[:32]!r} is empty, too long, or not greater than the previous key", offset=0)
 
 
@@ -160,7 +161,7 @@ def check_order(items: list[Item]) -> None:
 
 
 def leaf_image(number: int, items: list[Item], flags: int, *, overflow: int) -> list[bytes]:
-    """Header, element table and data of one leaf, unpadded."""
+    """Encode the header, element table and data of a leaf page, without padding."""
     pack = layout.LEAF_ELEMENT.pack
     data_at = len(items) * layout.ELEMENT_SIZE
     table = [layout.PAGE_HEADER.pack(number, layout.FLAG_LEAF, len(items), overflow)]
@@ -174,7 +175,9 @@ def leaf_image(number: int, items: list[Item], flags: int, *, overflow: int) -> 
 
 
 def _branch_groups(level: list[PagePlace], page_size: int) -> list[list[PagePlace]]:
-    """Pack children into branch pages. Every branch needs two children: if it has only one, bbolt may panic at a later deletion."""
+    """Group children into branch pages. Each branch gets at least two children, because bbolt may panic during a later
+    deletion if a branch has only one.
+    """
     groups: list[list[PagePlace]] = []
     group: list[PagePlace] = []
     size = layout.HEADER_SIZE

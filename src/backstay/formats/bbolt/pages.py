@@ -1,6 +1,6 @@
-"""Decodes single pages of a bbolt file with bounds checks: headers, branches and leaves.
+"""Decode individual pages of a bbolt file (headers, branches and leaves) with bounds checks.
 
-No function reads outside its page; it raises `FormatError` with the absolute offset instead.
+These functions never read outside a page. They raise `FormatError` with the absolute offset instead.
 """
 
 from dataclasses import dataclass
@@ -12,10 +12,10 @@ from backstay.formats.bbolt.layout import Buffer
 
 
 class Elements(NamedTuple):
-    """The elements of one leaf, loaded.
+    """The elements of a leaf page, loaded into memory.
 
-    `data` holds key, value, key, value, ... in element order without gaps; `spans` has (flags, key start, value start,
-    value end) of each element as positions in `data`; `has_buckets` is true if any element is a bucket.
+    `data` contains each element's key and value, concatenated in order. `spans` contains (flags, key start, value
+    start, value end) for each element, as offsets into `data`. `has_buckets` is true if any element is a bucket.
     """
 
     data: bytes
@@ -44,21 +44,23 @@ class Page:
         return self.flags == layout.FLAG_LEAF
 
     def fail(self, what: str, offset: int | None = None) -> FormatError:
-        """An error about this page."""
+        """Return a `FormatError` located at this page."""
         at = self.offset if offset is None else offset
         where = f"page {self.number}, offset {at}" if self.number else f"inline bucket, offset {at}"
         return FormatError(what, offset=at, where=where)
 
 
 class Child(NamedTuple):
-    """One element of a branch page: all keys in page `number` are at or above `key`."""
+    """An element of a branch page. All keys under page `number` are greater than or equal to `key`."""
 
     key: bytes
     number: int
 
 
 def decode_page(buffer: Buffer, number: int, page_size: int, high_water: int) -> Page:
-    """The header of page `number`. Raises `FormatError` if the header has another number, or the file ends inside the page."""
+    """Decode the header of page `number`. Raises `FormatError` if the header is invalid, contains a different page
+    number, or the page is truncated.
+    """
     offset = number * page_size
     if number < 2 or number >= high_water:
         raise FormatError(
@@ -87,7 +89,7 @@ def decode_page(buffer: Buffer, number: int, page_size: int, high_water: int) ->
 
 
 def decode_inline_page(image: bytes) -> Page:
-    """The header of the page image inside an inline bucket's value; `image` is the part after the bucket header."""
+    """Decode the page header of an inline bucket. `image` is the part of the bucket's value that follows the bucket header."""
     if len(image) < layout.HEADER_SIZE:
         raise FormatError("inline bucket is shorter than a page header", offset=0)
     number, flags, count, overflow = layout.PAGE_HEADER.unpack_from(image)
@@ -106,7 +108,7 @@ def _check_count(page: Page) -> None:
 
 
 def decode_branch(page: Page) -> list[Child]:
-    """The children of a branch page, in their stored order."""
+    """Return the children of a branch page in their stored order."""
     start = page.offset + layout.HEADER_SIZE
     table = page.buffer[start : start + page.count * layout.ELEMENT_SIZE]
     children = []
@@ -117,7 +119,7 @@ def decode_branch(page: Page) -> list[Child]:
             raise page.fail("branch key is outside its page", start)
         room -= key_size
         if room < 0:
-            # Otherwise a hostile page could contain one large key, and 65,535 children that all refer to it.
+            # Without this check, a malicious page could contain one large key that 65,535 children all refer to.
             raise page.fail("branch keys overlap each other", start)
         children.append(Child(page.buffer[key_start : key_start + key_size], number))
         start += layout.ELEMENT_SIZE
@@ -131,13 +133,13 @@ class Leaf:
     page: Page
 
     def load(self) -> Elements:
-        """All keys and values. This copies the page once; use `spans` if you need only a few values."""
+        """Load all keys and values. This copies the page, so use `spans` if you need only a few values."""
         page = self.page
         elements = load_packed_leaf(page.buffer, page.offset, page.end, page.count)
         return elements or self._load_scattered()
 
     def _load_scattered(self) -> Elements:
-        """Load a page whose data is not packed in the order of its elements: legal, but bbolt never writes such pages."""
+        """Load a page whose data is not packed in element order. This layout is valid, but bbolt never writes it."""
         pieces = []
         spans = []
         at = any_flags = 0
@@ -146,8 +148,8 @@ class Leaf:
             any_flags |= flags
             room -= value_end - key_start
             if room < 0:
-                # Otherwise, 65,534 elements of a hostile page could share one large value, and each would get a copy of it.
-                # With nested inline buckets, even a small value could be copied 4^32 times.
+                # Without this check, 65,534 elements of a malicious page could share one large value, which would be
+                # copied for each of them. With nested inline buckets, even a small value could be copied 4^32 times.
                 raise self.page.fail("leaf elements overlap each other")
             pieces.append(self.page.buffer[key_start:value_end])
             spans.append((flags, at, at + value_start - key_start, at + value_end - key_start))
@@ -155,7 +157,7 @@ class Leaf:
         return Elements(b"".join(pieces), spans, any_flags != 0)
 
     def spans(self) -> list[tuple[int, int, int, int]]:
-        """(flags, key start, value start, value end) of each element as positions in the page's buffer."""
+        """Return (flags, key start, value start, value end) for each element, as offsets into the page's buffer."""
         page = self.page
         start = page.offset + layout.HEADER_SIZE
         table = page.buffer[start : start + page.count * layout.ELEMENT_SIZE]
@@ -172,9 +174,10 @@ class Leaf:
 
 
 def load_packed_leaf(buffer: Buffer, offset: int, end: int, count: int) -> Elements | None:
-    """The elements of the leaf at buffer[offset:end]; None if its data is not packed in order or is longer than the leaf.
+    """Load the elements of the leaf at `buffer[offset:end]`, or return `None` if its data is not packed in order or
+    overruns the leaf.
 
-    This must be fast, because every pass over a file calls it for each leaf.
+    This is performance-critical because every pass over a file calls it for each leaf.
     """
     expected = count << 4
     start = offset + 16 + expected

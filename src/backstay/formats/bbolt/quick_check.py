@@ -1,4 +1,4 @@
-"""Quick checks that accept sound pages. `check` examines all other pages in full."""
+"""Fast checks that recognise valid pages. `check` examines all other pages in detail."""
 
 import operator
 
@@ -8,7 +8,7 @@ from backstay.formats.bbolt.pages import Elements
 
 
 def keys_in_order(elements: Elements, lower: bytes, upper: bytes | None) -> bool:
-    """Whether all keys have a legal size, are strictly ascending, and are within the parent's bounds."""
+    """Check whether all keys have a valid size, are strictly ascending and are within the parent's bounds."""
     data = elements.data
     previous = b""
     for _, key_start, key_end, _ in elements.spans:
@@ -22,7 +22,9 @@ def keys_in_order(elements: Elements, lower: bytes, upper: bytes | None) -> bool
 
 
 def keys_rise(keys: tuple[bytes, ...], lower: bytes, upper: bytes | None) -> bool:
-    """Whether keys of a legal size ascend strictly from `lower` to below `upper`. It is fast, because it has no loop in Python."""
+    """Check whether `keys` have a valid size and are strictly ascending within [`lower`, `upper`). For speed, this
+    avoids a Python loop.
+    """
     return (
         lower <= keys[0]
         and (upper is None or keys[-1] < upper)
@@ -32,9 +34,10 @@ def keys_rise(keys: tuple[bytes, ...], lower: bytes, upper: bytes | None) -> boo
 
 
 def load_single(buffer: Buffer, offset: int, end: int, lower: bytes, upper: bytes | None) -> Elements | None:
-    """The only element of the leaf at buffer[offset:end]; None if anything about it is unusual.
+    """Load the single element of the leaf at `buffer[offset:end]`, or return `None` if the leaf needs a full check.
 
-    With large values, nearly every record has a leaf of its own, so this function decides how fast a walk is.
+    With large values, nearly every key-value record has its own leaf, so this function dominates the time of a tree
+    walk.
     """
     flags, position, key_size, value_size = layout.LEAF_ELEMENT.unpack_from(buffer, offset + layout.HEADER_SIZE)
     start = offset + layout.HEADER_SIZE + layout.ELEMENT_SIZE

@@ -1,7 +1,7 @@
-"""Reads a bbolt file: its meta pages, page size, buckets and items, in order or by key.
+"""Read the meta pages, buckets and items of a bbolt file, sequentially or by key.
 
-Use it to get the keys and values of a database. It stops with a `FormatError` at the first damage; `check` reports all damage.
-Keep the buffer alive and unchanged while you read.
+Reading stops with a `FormatError` at the first corruption; use `check` to report all problems. The buffer must remain
+open and unchanged while it is being read.
 """
 
 from bisect import bisect_right
@@ -13,11 +13,13 @@ from backstay.formats.bbolt.layout import Buffer, Meta
 from backstay.formats.bbolt.pages import Child, Leaf, Page, decode_branch, decode_inline_page, decode_page
 
 MAX_DEPTH = 32
-"""bbolt cannot create deeper trees: 32 levels with at least two children each would exceed any disk."""
+"""The maximum tree depth. bbolt cannot create a deeper tree, because 32 levels with at least two children per branch
+would exceed any disk.
+"""
 
 
 class Database:
-    """An opened file with its metas and buckets."""
+    """An open bbolt database, which provides access to its meta pages and buckets."""
 
     def __init__(self, buffer: Buffer, metas: tuple[Meta | str, Meta | str], page_size: int) -> None:
         self.buffer = buffer
@@ -28,37 +30,39 @@ class Database:
 
     @property
     def data_size(self) -> int:
-        """The size of the database: high-water mark times page size. The file of a running etcd may be longer."""
+        """The database size in bytes: the high-water mark times the page size. The file of a running etcd may be larger."""
         return self.meta.high_water * self.page_size
 
     @property
     def missing_bytes(self) -> int:
-        """How much of `data_size` is missing in the file; more than 0 means that the file was truncated."""
+        """The number of bytes by which the file is shorter than `data_size`. A non-zero value means that the file is truncated."""
         return max(0, self.data_size - len(self.buffer))
 
     def page(self, number: int) -> Page:
-        """The header of page `number`. Raises `FormatError`."""
+        """Decode the header of page `number`. Raises `FormatError` if the page is invalid."""
         return decode_page(self.buffer, number, self.page_size, self.meta.high_water)
 
     def require_pages(self, children: Sequence[Child]) -> None:
-        """Raise `FormatError` unless every child's page is inside the file: callers compute positions from these numbers."""
+        """Raise `FormatError` unless every child page is within the file, because callers compute offsets from these
+        page numbers.
+        """
         numbers = [child.number for child in children]
         limit = min(self.meta.high_water, len(self.buffer) // self.page_size)
         if numbers and not 2 <= min(numbers) <= max(numbers) < limit:
             self.page(
                 next(number for number in numbers if not 2 <= number < limit)
-            )  # raises the error that describes it
+            )  # Decoding the invalid page raises a descriptive error.
 
     def root(self) -> Bucket:
-        """The root bucket, which contains the other buckets."""
+        """Return the root bucket, which contains all other buckets."""
         return Bucket(self, b"", self.meta.root, b"")
 
     def buckets(self) -> list[bytes]:
-        """Names of all top-level buckets, in order."""
+        """Return the names of all top-level buckets in sorted order."""
         return [name for name, _ in self._bucket_elements()]
 
     def bucket(self, name: bytes) -> Bucket | None:
-        """The top-level bucket `name`, or None."""
+        """Return the top-level bucket `name`, or `None` if it does not exist."""
         for found, header in self._bucket_elements():
             if found == name:
                 return open_bucket(self, name, header)
@@ -73,7 +77,7 @@ class Database:
 
 
 class Bucket:
-    """One bucket. Its methods return leaves and items in key order, or the value of one key."""
+    """A bbolt bucket, which supports iteration in key order and lookup by key."""
 
     def __init__(self, database: Database, name: bytes, root: int, image: bytes) -> None:
         self.name = name
@@ -82,12 +86,14 @@ class Bucket:
         self._image = image
 
     def leaves(self, *, start: bytes = b"", reverse: bool = False) -> Iterator[Leaf]:
-        """The leaf pages in key order, beginning with the leaf that can contain `start`; with `reverse`, from the end."""
+        """Yield the leaf pages in key order, starting with the leaf that would contain `start`. With `reverse`, start
+        from the last leaf.
+        """
         if self.root == 0:
             yield Leaf(decode_inline_page(self._image))
             return
         seen: set[int] = set()
-        # A stack of the pages to visit: number, depth, and the first wanted key of each page.
+        # A stack of pages to visit: page number, depth and the key to start from.
         pending: list[tuple[int, int, bytes]] = [(self.root, 0, start)]
         while pending:
             number, depth, wanted = pending.pop()
@@ -107,15 +113,16 @@ class Bucket:
             ordered = children if reverse else children[::-1]
             pending.extend((child.number, depth + 1, b"") for child in ordered)
             if wanted and pending and children:
-                # Only the first child can hold keys below `start`.
+                # Only the first child can contain keys less than `start`.
                 number, depth, _ = pending.pop()
                 pending.append((number, depth, wanted))
 
     def leaf_pages(self) -> Iterator[tuple[bytes, int]]:
-        """(lowest possible key, page number) of every leaf page, in order. This reads only the branch pages.
+        """Yield (lowest possible key, page number) for each leaf page in order, by walking the branch pages.
 
-        All children of a branch have the same kind, so only the first child is checked: callers that read the other pages must
-        check that they are leaves. Yields nothing for a bucket that is stored inside its parent's leaf. Raises `FormatError`.
+        All children of a branch have the same type, so only the first is checked; callers that read the other pages
+        must verify that they are leaves. An inline bucket has no pages to yield. Raises `FormatError` if the tree is
+        corrupt.
         """
         seen: set[int] = set()
         pending: list[tuple[bytes, int, int]] = [(b"", self.root, 0)] if self.root else []
@@ -136,7 +143,7 @@ class Bucket:
                 yield from children
 
     def items(self, *, start: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
-        """(key, value) from `start` on, in key order. The value of a nested bucket is its header."""
+        """Yield (key, value) pairs in key order, starting at `start`. The value of a nested bucket is its header."""
         for leaf in self.leaves(start=start):
             data, spans, _ = leaf.load()
             for _, key, value, end in spans:
@@ -145,13 +152,13 @@ class Bucket:
                     yield found, data[value:end]
 
     def get(self, wanted: bytes) -> bytes | None:
-        """The value of key `wanted`, or None."""
+        """Return the value of the key `wanted`, or `None` if it does not exist."""
         for key, value in self.items(start=wanted):
             return value if key == wanted else None
         return None
 
     def last_key(self) -> bytes | None:
-        """The greatest key; None for an empty bucket."""
+        """Return the greatest key, or `None` if the bucket is empty."""
         for leaf in self.leaves(reverse=True):
             spans = leaf.spans()
             if spans:
@@ -161,12 +168,12 @@ class Bucket:
 
 
 def _child_holding(children: list[Child], wanted: bytes) -> int:
-    """The index of the last child whose key is at or below `wanted`, or 0."""
+    """Return the index of the last child whose key is less than or equal to `wanted`, or 0 if there is none."""
     return max(0, bisect_right([child.key for child in children], wanted) - 1)
 
 
 def open_bucket(database: Database, name: bytes, header: bytes) -> Bucket:
-    """The bucket whose leaf element has the value `header`. Raises `FormatError`."""
+    """Open a bucket from `header`, the value of its leaf element. Raises `FormatError` if the header is too short."""
     if len(header) < layout.BUCKET_HEADER_SIZE:
         raise FormatError(f"the header of bucket {name!r} is {len(header)} bytes, expected 16", offset=0)
     root, _ = layout.BUCKET_HEADER.unpack_from(header)
@@ -176,9 +183,9 @@ def open_bucket(database: Database, name: bytes, header: bytes) -> Bucket:
 def open_database(buffer: Buffer) -> Database:
     """Open the database in `buffer`.
 
-    The page size comes from meta page 0. If that page is damaged, it comes from meta page 1, which begins at one of several
-    possible offsets. Raises `FormatError` if neither is valid. A truncated file can be opened (see `Database.missing_bytes`);
-    reading its missing pages fails.
+    The page size is read from meta page 0 or, if that page is corrupt, from meta page 1, which is searched for at each
+    possible offset. Raises `FormatError` if neither is valid. A truncated file can be opened (see
+    `Database.missing_bytes`), but reading its missing pages fails.
     """
     first = layout.decode_meta(buffer, 0)
     if isinstance(first, Meta):

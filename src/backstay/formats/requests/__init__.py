@@ -1,4 +1,4 @@
-"""The request in a log entry: InternalRaftRequest and the messages inside it (etcd-files section 6.5).
+"""Encodes and decodes the request in a WAL entry: InternalRaftRequest and its nested messages (etcd-files section 6.5).
 
     InternalRaftRequest     1 ID, then one body: 3 range ... 11 lease_checkpoint, 1000 auth_enable ... 9900
                             100 header {1 ID, 2 username, 3 auth_revision}, written in the order of numbers
@@ -6,12 +6,12 @@
 
     22 06 0a 01 61 12 01 31 a2 06 03 08 d2 09      body 4: Put {key "a", value "1"}, header {ID 1234}
 
-`range_end` is empty for a single key, 00 for everything from the key on, else the end of [key, range_end). Enumerations are plain
-numbers, so that unknown values of newer releases are kept. From 3.5 on, the log has hashed passwords: `hashed_password` is the
-base64 of the bcrypt text. Logs of 3.4 have the plain password.
+`range_end` is empty for a single key, 00 for all keys from `key` onwards, and otherwise the end of [key, range_end).
+Enumerations are plain integers so that unknown values from newer releases are preserved. Since etcd 3.5, passwords in
+the WAL are hashed: `hashed_password` is the base64-encoded bcrypt hash. etcd 3.4 writes them in plain text.
 
-Decoding never depends on the store; `store.apply` executes requests. Encoding gives exactly etcd's bytes. `messages.py` has the
-requests, and is generated from etcd's `.proto` files.
+Decoding does not depend on the database; requests are executed by `store.apply`. The encoded bytes are identical to
+etcd's. The request classes are in `messages.py`, which is generated from etcd's `.proto` files.
 """
 
 import re
@@ -39,16 +39,18 @@ _PLAIN_HEADER = re.compile(
     rb"\xa2\x06[\x00-\x7f]\x08[\x80-\xff]{0,9}[\x00-\x7f](?:\x12([\x01-\x7f])([ -~]+)(?:\x18[\x80-\xff]{0,9}[\x00-\x7f])?)?",
     re.DOTALL,
 )
-"""An id, and perhaps a user: etcd logs the name in a client's certificate even if access control is off."""
+"""Matches a request header with an ID and an optional user. etcd records the name from the client certificate even if
+authentication is disabled.
+"""
 _recognise_update = recogniser()
 _NUMBERS = {body: number for number, body in BODIES.items()}
 
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """The request of one log entry: its user (empty without access control) and its body.
+    """The request in a WAL entry, with the user who sent it (which may be empty if authentication is disabled).
 
-    `body` is None if this release of backstay does not know the kind of request.
+    `body` is None if this release of backstay does not recognise the request type.
     """
 
     body: Message | None
@@ -58,7 +60,7 @@ class Request:
 
 
 def decode_request(data: bytes) -> Request:
-    """The request in the data of a log entry of type 0. Raises `FormatError`."""
+    """Decode the request in a normal (type 0) WAL entry. Raises `FormatError` if it is malformed."""
     bodies: dict[int, bytes] = {}
     request_id, header, looks_old = 0, None, False
     for number, wire_type, content in protowire.read_fields(data):
@@ -85,7 +87,7 @@ def decode_request(data: bytes) -> Request:
 
 
 def encode_request(request: Request) -> bytes:
-    """`request` as etcd writes it into its log. v2 and unknown requests cannot be written."""
+    """Encode `request` exactly as etcd writes it to the WAL. v2 requests and unknown request types are not supported."""
     if request.body is None or type(request.body) not in _NUMBERS:
         raise ValueError(f"a request of type {type(request.body).__name__} cannot be encoded")
     number = _NUMBERS[type(request.body)]
@@ -95,14 +97,15 @@ def encode_request(request: Request) -> bytes:
 
 
 def is_compaction(data: bytes) -> bool:
-    """Whether the request that begins with `data` is a compaction. One byte is enough."""
+    """Check whether `data` is the start of a compaction request. Only the first byte is needed."""
     return data[:1] == b"\x3a"
 
 
 def decode_plain_put(data: bytes) -> tuple[bytes, bytes] | None:
-    """The key and value of a put without other fields, as in nearly all entries of a busy log; None for any other request.
+    """Return the key and value of a put that has no other fields, or None for any other request.
 
-    The user is not returned, so the result is enough only while access control is off.
+    Nearly all entries in a busy WAL have this form. The user is not returned, so the result is sufficient only while
+    authentication is disabled.
     """
     found = _PUT_START.match(data)
     if found is None:
@@ -122,7 +125,10 @@ def decode_plain_put(data: bytes) -> tuple[bytes, bytes] | None:
 
 
 def decode_plain_write(data: bytes) -> tuple[bytes, bytes, int | None] | None:
-    """Like `decode_plain_put`, but also for the update of Kubernetes: (key, value, the mod revision that the key must have)."""
+    """Decode a simple put or a Kubernetes update transaction as (key, value, expected mod revision).
+
+    The revision is None for a put. Return None for any other request.
+    """
     found = _TXN_START.match(data)
     if found is None:
         put = decode_plain_put(data)
@@ -133,7 +139,7 @@ def decode_plain_write(data: bytes) -> tuple[bytes, bytes, int | None] | None:
 
 
 def _is_plain_header(data: bytes, start: int) -> bool:
-    """Whether `data` ends with a header that begins at `start`."""
+    """Check whether the bytes of `data` from `start` onwards are exactly one request header."""
     header = _PLAIN_HEADER.fullmatch(data, start)
     if header is None or len(data) != start + 3 + data[start + 2]:
         return False

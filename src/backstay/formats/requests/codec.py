@@ -1,7 +1,8 @@
-"""Messages as tables: one frozen class per message with a list of its fields, and one encoder and one decoder for all.
+"""A table-driven protobuf codec. Each message is a frozen class that lists its fields, and all messages share one
+encoder and decoder.
 
-The encoder writes what etcd's generated code writes: fields in ascending order, zero scalars omitted (proto3). A message, or
-a member of a oneof, is written whenever it is set, even if it is empty.
+The output matches etcd's generated code: fields are in ascending order and zero scalars are omitted (proto3). A nested
+message or oneof member is written whenever it is set, even if it is empty.
 """
 
 from enum import Enum, auto
@@ -11,11 +12,11 @@ from backstay.errors import FormatError
 from backstay.formats import protowire
 
 MAX_DEPTH = 260
-"""The limit for nested transactions; with the default limit of 128 operations, every etcd stays below it."""
+"""The maximum nesting depth of messages. With etcd's default limit of 128 operations, nested transactions stay below it."""
 
 
 class FieldType(Enum):
-    """How a field's value is written."""
+    """The encoding of a protobuf field's value."""
 
     BYTES = auto()
     TEXT = auto()
@@ -26,7 +27,7 @@ class FieldType(Enum):
 
 
 class Field(NamedTuple):
-    """One field of a message. An `optional` field is None if it is not set, and is written whenever it is set."""
+    """The definition of a protobuf field. An `optional` field is None when unset, and is always encoded when set."""
 
     number: int
     name: str
@@ -37,25 +38,26 @@ class Field(NamedTuple):
 
 
 class Message:
-    """The base of every message; subclasses are frozen dataclasses."""
+    """The base class for protobuf messages. Subclasses are frozen dataclasses."""
 
     __slots__ = ()
     FIELDS: ClassVar[tuple[Field, ...]] = ()
-    """The fields, in ascending order of their numbers."""
+    """The message's fields, sorted by field number."""
 
 
 _BY_NUMBER: dict[type[Message], dict[int, Field]] = {}
-"""The fields of each kind of message that was decoded."""
+"""A cache of the fields of each decoded message type, indexed by field number."""
 
 
 def encode(message: Message) -> bytes:
-    """`message` as etcd writes it."""
+    """Serialise `message` exactly as etcd does."""
     parts: list[bytes] = []
     for field in message.FIELDS:
         value = getattr(message, field.name)
         if field.repeated:
             for element in value:
-                parts.append(_encode_value(field, element))  # no generator: it would add a frame at each depth
+                # Avoid a generator, which would add a stack frame for each nesting level.
+                parts.append(_encode_value(field, element))
         elif value is not None and (value or field.optional):
             parts.append(_encode_value(field, value))
     return b"".join(parts)
@@ -72,7 +74,9 @@ def _encode_value(field: Field, value: Any) -> bytes:
 
 
 def decode[AnyMessage: Message](kind: type[AnyMessage], data: bytes, depth: int = 0) -> AnyMessage:
-    """The message of class `kind` in `data`; unknown fields are ignored, as in etcd. Raises `FormatError`."""
+    """Decode `data` as a message of class `kind`, ignoring unknown fields as etcd does. Raises `FormatError` if it is
+    malformed.
+    """
     if depth > MAX_DEPTH:
         raise FormatError(f"messages are nested more than {MAX_DEPTH} levels deep", offset=0)
     known = _BY_NUMBER.get(kind) or _BY_NUMBER.setdefault(kind, {field.number: field for field in kind.FIELDS})

@@ -1,7 +1,8 @@
-"""A fast path for the transaction with which Kubernetes updates a key: if mod_revision(key) = n, put the value, else get the key.
+"""A fast path for the transaction that Kubernetes uses to update a key: if mod_revision(key) = n, put the value, else
+get the key.
 
-Most writes of an API server are such transactions. If a request matches this pattern exactly, neither the server nor the replay of
-a log decodes it as protobuf. In the server, the bytes of the request become the log entry's body.
+Most API server writes have this form. If a request matches the pattern exactly, both the embedded server and WAL replay
+skip general protobuf decoding. The server uses the raw request bytes as the body of the WAL entry.
 
     0a C {10 02  1a K key  30 n}       compare: MOD = n
     12 A {12 B {0a K key  12 V value}} success: put
@@ -14,16 +15,18 @@ from backstay.formats.protowire import varint
 from backstay.runtime import native
 
 type Update = tuple[bytes, int, bytes, bool]
-"""(key, mod revision, value, whether to return the key's present value if it was not updated)."""
+"""A Kubernetes update as (key, expected mod revision, value, whether to return the current value if the comparison fails)."""
 
 
 def recogniser() -> Callable[[bytes], Update | None]:
-    """The extension's version of `recognise_update` (`native/src/kubernetes_update.rs`), or the Python function below."""
+    """Return the native `recognise_update` (`native/src/kubernetes_update.rs`) if available, otherwise the Python
+    implementation.
+    """
     return native.extension.recognise_update if native.absent is None else recognise_update
 
 
 def recognise_update(body: bytes) -> Update | None:
-    """The update in `body`; None for every other request, also for an update with an unusual encoding."""
+    """Parse `body` as a Kubernetes update transaction. Return None for any other request, or if the encoding is non-standard."""
     if body[:1] != b"\x0a" or len(body) < 16:
         return None
     size, start = body[1], 2
@@ -56,7 +59,7 @@ def recognise_update(body: bytes) -> Update | None:
 
 
 def _content(size: int) -> int:
-    """The length of a field's content, if the field takes `size` bytes with its tag and its length."""
+    """Return the payload length of a protobuf field whose total size, including its tag and length prefix, is `size`."""
     return size - (2 if size < 0x82 else 3 if size < 0x4003 else 4 if size < 0x200004 else 5)
 
 

@@ -1,7 +1,8 @@
-"""Reads etcd's write-ahead log and reports its damage, and writes such logs.
+"""Reads, validates and writes etcd's write-ahead log (WAL).
 
-`layout` specifies the bytes; `reader` reads a log up to the first damage and reports what is wrong; `encoder` writes one.
-For logs that are damaged or too large for memory, `stretches` finds the undamaged parts, and `damaged_log` every readable entry.
+`layout` defines the binary format, `reader` reads a WAL up to the first corrupt record and reports problems, and
+`encoder` writes a WAL. For a WAL that is corrupt or too large for memory, `stretches` finds the intact ranges and
+`damaged_log` finds every readable entry.
 """
 
 from backstay.formats.wal.encoder import LogEncoder

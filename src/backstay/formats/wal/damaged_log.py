@@ -1,15 +1,15 @@
-"""Reads a damaged log as far as possible: its entries before, between and after the damage.
+"""Recovers as many entries as possible from a corrupt WAL, including those after the corruption.
 
-`reader` stops at the first damage, because the checksum of a record covers everything before it. But every record also stores
-that running checksum, so a record can be checked if the record before it is intact. Reading continues after a damaged record, and
-loses at most one intact record after it.
+`reader` stops at the first corrupt record because each checksum covers all preceding data. However, every record stores
+the running checksum, so a record can be verified if the previous record's stored checksum is intact. This module
+continues after a corrupt record and loses at most one intact record that follows it.
 
-    record 7   checksum c7, data right        c7 = crc(c6, data 7)
-    record 8   checksum c8, data damaged      c8 is still readable
-    record 9   checksum c9                    c9 = crc(c8, data 9): right again
+    record 7   checksum c7, data valid        c7 = crc(c6, data 7)
+    record 8   checksum c8, data corrupt      c8 is still readable
+    record 9   checksum c9                    c9 = crc(c8, data 9): valid again
 
-If the length of a frame is destroyed too, the next frame is searched for: frames begin at multiples of eight bytes, and two
-consecutive ones with the right checksum cannot be an accident.
+If a frame's length field is also corrupt, the module searches for the next frame. Frames start at multiples of eight
+bytes, and two consecutive frames are very unlikely to have matching checksums by chance.
 """
 
 import re
@@ -28,18 +28,18 @@ from backstay.formats.wal.layout import Metadata, RecordType, Segment, SnapshotR
 _RECORD_START = re.compile(rb"\x08[\x01-\x05]\x10")
 _OFFSET_BITS = 40
 _LARGEST_JUMP = 1 << 24
-"""The most entries that can be missing in one place. If the next index is higher still, the entry is ignored as damaged."""
+"""The largest plausible gap in entry indexes. An entry that follows a larger gap is ignored as corrupt."""
 
 
 class LostEntries(NamedTuple):
-    """Unreadable entries of the log, from `first` to `last` inclusive."""
+    """A range of unreadable WAL entries, from `first` to `last` inclusive."""
 
     first: int
     last: int
 
 
 class LogRemains:
-    """The readable entries of some segments. They are decoded on demand, so each entry takes only eight bytes of memory."""
+    """The readable entries in a set of WAL segments. Entries are decoded on demand, so each uses only eight bytes of memory."""
 
     def __init__(self, segments: Iterable[Segment]) -> None:
         named = [(name, file) for file in segments if (name := layout.parse_segment_name(file.name)) is not None]
@@ -48,10 +48,12 @@ class LogRemains:
         self.hard_state: HardState | None = None
         self.snapshots: list[SnapshotRecord] = []
         self.damage: list[str] = []
-        """Descriptions of the parts that were skipped."""
+        """Descriptions of the corrupt parts of the WAL that were skipped."""
         self.first_index = 1
         self._places = array("Q")
-        """For each entry from `first_index` on: segment and offset of its frame, plus one; 0 if the entry is lost."""
+        """The location of each entry from `first_index` onwards: its packed segment number and frame offset plus one,
+        or 0 if the entry is lost.
+        """
         self._founding_changes = 0
         for number, segment in enumerate(self._segments):
             for offset, record in _records(segment, self.damage):
@@ -59,18 +61,18 @@ class LogRemains:
 
     @property
     def last_index(self) -> int:
-        """The index of the last readable entry; one less than `first_index` if there is none."""
+        """The index of the last readable entry, or `first_index - 1` if there is none."""
         return self.first_index + len(self._places) - 1
 
     @property
     def begins_the_history(self) -> bool:
-        """Whether the log has the whole history of the store: it begins with the first entry of a new cluster."""
+        """Whether the WAL contains the cluster's complete history, starting with the first entry of a new cluster."""
         is_whole = bool(self._places) and self.first_index == 1 and not self.lost
         return is_whole and not layout.follows_a_restore(self._founding_changes, self.snapshots)
 
     @property
     def lost(self) -> list[LostEntries]:
-        """The missing entries between readable ones."""
+        """The ranges of entries that are missing between readable entries."""
         found: list[LostEntries] = []
         for index, position in enumerate(self._places, self.first_index):
             if position:
@@ -82,16 +84,17 @@ class LogRemains:
         return found
 
     def entries(self, start: int) -> Iterator[LogEntry]:
-        """The readable entries from index `start` on."""
+        """Return an iterator over the readable entries, starting at index `start`."""
         return self.some_entries(start, self.last_index)
 
     def some_entries(self, first: int, last: int) -> Iterator[LogEntry]:
-        """The readable entries from index `first` to `last`, both included."""
+        """Yield the readable entries from index `first` to `last` inclusive."""
         for position in self._places[max(0, first - self.first_index) : max(0, last + 1 - self.first_index)]:
             if position:
                 segment, offset = (position - 1) >> _OFFSET_BITS, (position - 1) & ((1 << _OFFSET_BITS) - 1)
                 record = record_at(self._segments[segment].data, offset)
-                assert record is not None  # it was read before, and the file is not written to
+                # The record was read successfully earlier, and the file is not being modified.
+                assert record is not None
                 yield raft.decode_entry(record[0].data)
 
     def _take(self, segment: int, offset: int, record: WalRecord) -> None:
@@ -108,7 +111,7 @@ class LogRemains:
             self.damage.append(f"{self._segments[segment].name}, offset {offset}: {problem.what}")
 
     def _take_entry(self, entry: LogEntry, offset: int) -> None:
-        """Add an entry. As in raft, it replaces an earlier entry with the same index and all entries after that."""
+        """Add an entry. As in Raft, it replaces any existing entries with the same or a higher index."""
         if not self._places:
             self.first_index = entry.index
         position = entry.index - self.first_index
@@ -122,7 +125,7 @@ class LogRemains:
 
 
 def _records(segment: Segment, damage: list[str]) -> Iterator[tuple[int, WalRecord]]:
-    """(offset, record) of every record in `segment` whose checksum matches the record before it."""
+    """Yield (offset, record) for each record in `segment` whose checksum is valid relative to the previous record."""
     data, offset, checksum = segment.data, 0, 0
     is_synced = True
     while True:
@@ -146,7 +149,9 @@ def _records(segment: Segment, damage: list[str]) -> Iterator[tuple[int, WalReco
 
 
 def record_at(data: Buffer, offset: int) -> tuple[WalRecord, int] | None:
-    """The record whose frame begins at `offset`, and the offset of the next frame; None if no valid frame begins at `offset`."""
+    """Return the record in the frame at `offset` and the offset of the next frame, or None if there is no valid frame
+    at `offset`.
+    """
     start = offset + layout.LENGTH_FIELD.size
     if start > len(data):
         return None
@@ -161,7 +166,9 @@ def record_at(data: Buffer, offset: int) -> tuple[WalRecord, int] | None:
 
 
 def next_start(data: Buffer, offset: int) -> int | None:
-    """The offset of the first intact frame at or after `offset`. A frame is intact if the next record continues its checksum."""
+    """Find the offset of the first intact frame at or after `offset`. A frame is considered intact if the next record's
+    checksum follows from its own.
+    """
     for match in _RECORD_START.finditer(data, offset + layout.LENGTH_FIELD.size):
         start = match.start() - layout.LENGTH_FIELD.size
         if start % layout.FRAME_ALIGNMENT:

@@ -1,8 +1,8 @@
-"""Writes a log: records as frames, with exactly the bytes that etcd up to 3.6 writes.
+"""Encodes WAL records as frames, byte for byte as etcd 3.6 and earlier write them.
 
-The caller writes the frames one after the other into a segment; no preallocation is needed (etcd-files section 11). A new log
-begins with crc(), metadata(), snapshot(SnapshotRecord(0, 0)); every later segment begins with crc(), metadata() and the
-latest state(). No release since 3.4 becomes ready if its log has no state record.
+The caller appends the frames to a segment, which does not need to be preallocated (etcd-files section 11). A new WAL
+starts with `crc()`, `metadata()` and `snapshot(SnapshotRecord(0, 0))`. Each later segment starts with `crc()`,
+`metadata()` and the latest `state()`. etcd 3.4 and later never become ready if the WAL has no state record.
 """
 
 from backstay.formats import raft
@@ -21,32 +21,32 @@ from backstay.text.values import ClusterId, MemberId
 
 
 class LogEncoder:
-    """Turns values into frames, and keeps the running checksum of the whole log.
+    """An encoder for WAL frames that tracks the running checksum.
 
-    `checksum` is 0 for a new log, else the checksum at the end of the existing one (`Log.end.checksum`).
+    `checksum` is 0 for a new WAL. To append to an existing WAL, pass its final checksum (`Log.end.checksum`).
     """
 
     def __init__(self, checksum: int = 0) -> None:
         self.checksum = checksum
 
     def crc(self) -> bytes:
-        """The checksum record, with which every segment begins."""
+        """Encode the checksum record that starts every segment."""
         return self._frame(RecordType.CHECKSUM, b"")
 
     def metadata(self, node_id: MemberId, cluster_id: ClusterId) -> bytes:
-        """The record with the ids of the log's member and cluster."""
+        """Encode the metadata record, which contains the member and cluster IDs."""
         return self._frame(RecordType.METADATA, encode_metadata(Metadata(node_id, cluster_id)))
 
     def entry(self, entry: LogEntry) -> bytes:
-        """One entry."""
+        """Encode a Raft log entry as a WAL record."""
         return self._frame(RecordType.ENTRY, raft.encode_entry(entry))
 
     def state(self, hard_state: HardState) -> bytes:
-        """A record with a new hard state."""
+        """Encode a Raft hard state as a WAL record."""
         return self._frame(RecordType.STATE, raft.encode_hard_state(hard_state))
 
     def snapshot(self, snapshot: SnapshotRecord) -> bytes:
-        """A record about a raft snapshot."""
+        """Encode the WAL record for a Raft snapshot."""
         return self._frame(RecordType.SNAPSHOT, encode_snapshot(snapshot))
 
     def _frame(self, kind: RecordType, data: bytes) -> bytes:

@@ -1,8 +1,8 @@
-"""The bytes of a write-ahead log (etcd-files sections 6.1 to 6.4).
+"""The binary format of etcd's write-ahead log (etcd-files sections 6.1 to 6.4).
 
-A log consists of segments, `SEQUENCE-INDEX.wal` (16 hex digits each). The sequences are consecutive. INDEX is the index of the
-first entry that the segment may have. Segments are preallocated, so the last one usually ends in zeros. A segment consists of
-frames, each a multiple of 8 bytes long:
+A WAL consists of segments named `SEQUENCE-INDEX.wal` (16 hex digits each). Sequence numbers are consecutive, and INDEX
+is the index of the first entry that the segment may contain. Segments are preallocated, so the last one usually ends in
+zeros. A segment consists of frames, each a multiple of 8 bytes long:
 
     0   8   length field, little-endian: the low 56 bits are the record's length n; when n is not a multiple of 8 the
             top byte is 0x80 | count of pad bytes. A length field of 0 is the end of the segment
@@ -10,14 +10,14 @@ frames, each a multiple of 8 bytes long:
             pad bytes, 0
 
     Record     1 type    2 checksum    3 data (absent in checksum records)
-    1 metadata     Metadata { 1 node id    2 cluster id }, identical in all segments of a log
+    1 metadata     Metadata { 1 node ID    2 cluster ID }, identical in all segments of a WAL
     2 entry        raftpb.Entry (formats.raft)
-    3 state        raftpb.HardState (formats.raft), the last one counts
+    3 state        raftpb.HardState (formats.raft), the last one applies
     4 checksum     no data: seeds the running checksum, first record of every segment
     5 snapshot     Snapshot { 1 index    2 term    3 ConfState (3.5 and newer) }
 
-The checksum of a record is one CRC-32C over the data of all records up to and including it, through all segments. A checksum
-record repeats the value from the end of the segment before it, so that a reader can start at any segment.
+A record's checksum is a running CRC-32C over the data of all records up to and including that record, across segments.
+A checksum record repeats the final value of the previous segment so that a reader can start at any segment.
 
     04 00 00 00 00 00 00 84  08 04 10 00 00 00 00 00                             checksum record, n 4, pad 4
     0e 00 00 00 00 00 00 82  08 05 10 94 bb c7 ed 0e 1a 04 08 00 10 00 00 00     snapshot {0, 0}, n 14, pad 2
@@ -37,12 +37,12 @@ from backstay.formats.protowire import BYTES, VARINT
 from backstay.text.values import ClusterId, MemberId
 
 SEGMENT_SIZE = 64_000_000
-"""etcd preallocates segments of this size. The last write to a segment may exceed it, so closed segments are a little longer."""
+"""The size to which etcd preallocates WAL segments. The last write may exceed it, so closed segments are slightly larger."""
 
 LENGTH_FIELD = struct.Struct("<Q")
 FRAME_ALIGNMENT = 8
 SECTOR_SIZE = 512
-"""A disk writes whole sectors: a record torn by a crash lacks at least one sector."""
+"""The disk sector size. Disks write whole sectors, so a record torn by a crash is missing at least one sector."""
 
 _LENGTH_MASK = (1 << 56) - 1
 _PAD_FLAG = 0x80
@@ -50,7 +50,7 @@ _NAME = re.compile(r"([0-9a-f]{16})-([0-9a-f]{16})\.wal", re.ASCII)
 
 
 class RecordType(IntEnum):
-    """The kind of data in a record."""
+    """The type of a WAL record."""
 
     METADATA = 1
     ENTRY = 2
@@ -60,20 +60,20 @@ class RecordType(IntEnum):
 
 
 class SparseCopy(mmap.mmap):
-    """A copy of a segment in memory. Only zeros follow the first `written` bytes, so nobody needs to look at those pages."""
+    """An in-memory copy of a WAL segment. Everything after the first `written` bytes is zero, so readers can skip those pages."""
 
     written = 0
 
 
 class Segment(NamedTuple):
-    """One file of the log: its name without a directory, and its bytes."""
+    """A WAL segment file: its base name and contents."""
 
     name: str
     data: Buffer
 
 
 class SegmentName(NamedTuple):
-    """The parts of a segment's name."""
+    """The sequence number and first entry index encoded in a WAL segment's file name."""
 
     sequence: int
     first_index: int
@@ -83,14 +83,16 @@ class SegmentName(NamedTuple):
 
 
 class Metadata(NamedTuple):
-    """The member and cluster of a log."""
+    """The IDs of the member and cluster to which a WAL belongs."""
 
     node_id: MemberId
     cluster_id: ClusterId
 
 
 class SnapshotRecord(NamedTuple):
-    """A record about a raft snapshot; `conf_state` is None if etcd 3.4 wrote the record. Every log begins with one for index 0."""
+    """The WAL record for a Raft snapshot. Every WAL starts with one for index 0. `conf_state` is None in records
+    written by etcd 3.4.
+    """
 
     index: int  # type: ignore[assignment]  # hides tuple.index(), which is not used
     term: int
@@ -98,7 +100,7 @@ class SnapshotRecord(NamedTuple):
 
 
 class WalRecord(NamedTuple):
-    """One record; `kind` is a `RecordType`, or an undefined number."""
+    """A raw WAL record. `kind` is a `RecordType` or an unknown value."""
 
     kind: int
     checksum: int
@@ -106,13 +108,13 @@ class WalRecord(NamedTuple):
 
 
 def parse_segment_name(name: str) -> SegmentName | None:
-    """The parts of `name`; None if it is not the name of a segment."""
+    """Parse the file name of a WAL segment. Return None if `name` does not match the pattern."""
     found = _NAME.fullmatch(name)
     return SegmentName(int(found[1], 16), int(found[2], 16)) if found else None
 
 
 def encode_frame(record: WalRecord) -> bytes:
-    """The frame of `record`."""
+    """Encode `record` as a WAL frame, including the length field and padding."""
     body = protowire.int_field(1, record.kind) + protowire.int_field(2, record.checksum)
     body += protowire.optional_bytes(3, record.data)
     pad = -len(body) % FRAME_ALIGNMENT
@@ -121,14 +123,15 @@ def encode_frame(record: WalRecord) -> bytes:
 
 
 def split_length_field(value: int) -> tuple[int, int]:
-    """(length of the record, number of pad bytes) from a length field."""
+    """Split a frame's length field into the record length and the number of padding bytes."""
     top = value >> 56
     return value & _LENGTH_MASK, top & 7 if top & _PAD_FLAG else 0
 
 
 def decode_record(body: bytes) -> WalRecord:
-    """The record in a frame. Raises `FormatError`."""
-    # The fast path: every release writes records with data in this form. Reading a log spends half of its time in this function.
+    """Decode the record in a WAL frame. Raises `FormatError` if it is malformed."""
+    # Fast path for the form in which every etcd release writes records with data. This function accounts for half the
+    # time spent reading a WAL.
     usual = _USUAL_RECORD.match(body)
     if usual is not None and usual.end() + protowire.whole_varint(usual[3]) == len(body):
         return WalRecord(usual[1][0], protowire.whole_varint(usual[2]), body[usual.end() :])
@@ -144,12 +147,12 @@ def decode_record(body: bytes) -> WalRecord:
 
 
 def encode_metadata(metadata: Metadata) -> bytes:
-    """The data of a metadata record."""
+    """Encode the payload of a WAL metadata record."""
     return protowire.int_field(1, metadata.node_id) + protowire.int_field(2, metadata.cluster_id)
 
 
 def decode_metadata(data: bytes) -> Metadata:
-    """The data of a metadata record. Raises `FormatError`."""
+    """Decode the payload of a WAL metadata record. Raises `FormatError` if it is malformed."""
     numbers = [0, 0, 0]
     for number, value in raft.fields(data, _METADATA_FIELDS, "WAL metadata"):
         assert isinstance(value, int)
@@ -158,7 +161,7 @@ def decode_metadata(data: bytes) -> Metadata:
 
 
 def encode_snapshot(snapshot: SnapshotRecord) -> bytes:
-    """The data of a snapshot record."""
+    """Encode the payload of a WAL snapshot record."""
     encoded = protowire.int_field(1, snapshot.index) + protowire.int_field(2, snapshot.term)
     if snapshot.conf_state is not None:
         encoded += protowire.bytes_field(3, raft.encode_conf_state(snapshot.conf_state))
@@ -166,7 +169,7 @@ def encode_snapshot(snapshot: SnapshotRecord) -> bytes:
 
 
 def decode_snapshot(data: bytes) -> SnapshotRecord:
-    """The data of a snapshot record. Raises `FormatError`."""
+    """Decode the payload of a WAL snapshot record. Raises `FormatError` if it is malformed."""
     numbers, conf_state = [0, 0, 0], None
     for number, value in raft.fields(data, _SNAPSHOT_FIELDS, "snapshot record"):
         if isinstance(value, bytes):
@@ -177,17 +180,19 @@ def decode_snapshot(data: bytes) -> SnapshotRecord:
 
 
 def follows_a_restore(founding_changes: int, snapshots: Iterable[SnapshotRecord]) -> bool:
-    """Whether a restore created this log, which begins with entry 1. Such a log does not have the keys of the restored snapshot.
+    """Check whether a WAL that starts at entry 1 was created by a restore, in which case it does not contain the
+    restored keys.
 
-    It has a snapshot directly after the `founding_changes` entries that add the members.
+    A restore writes a snapshot record directly after the first `founding_changes` entries, which add the members.
     """
     return any(0 < snapshot.index <= founding_changes for snapshot in snapshots)
 
 
 def misses_a_sector(frame_body: bytes, offset: int) -> bool:
-    """Whether `frame_body` (record and padding, at byte `offset` of its file) has only zeros in at least one sector.
+    """Check whether any disk sector's share of `frame_body` (record and padding, at file offset `offset`) is all zeros.
 
-    If so, a crash may have torn the record before the disk wrote that sector. If not, something else changed the record.
+    A zeroed sector suggests that a crash tore the record before the sector was written. Otherwise, the corruption has
+    another cause.
     """
     start = 0
     while start < len(frame_body):
@@ -201,7 +206,7 @@ def misses_a_sector(frame_body: bytes, offset: int) -> bool:
 _USUAL_RECORD = re.compile(
     rb"\x08([\x00-\x7f])\x10([\x80-\xff]{0,8}[\x00-\x7f])\x1a([\x80-\xff]{0,8}[\x00-\x7f])", re.DOTALL
 )
-"""The beginning of a record that has data: its type, its checksum, and the length of the data, which comes last."""
+"""Matches the start of a WAL record that has data, capturing the type, the checksum and the length of the data that follows."""
 _RECORD_FIELDS = {1: VARINT, 2: VARINT, 3: BYTES}
 _METADATA_FIELDS = {1: VARINT, 2: VARINT}
 _SNAPSHOT_FIELDS = {1: VARINT, 2: VARINT, 3: BYTES}

@@ -1,19 +1,21 @@
-"""Reads a log up to the first damage, and reports every finding about it.
+"""Reads a WAL up to the first corrupt record and reports any problems as findings.
 
-The caller opens the data directory and passes the segments. Damage never raises an error, and the entries before it are always
-returned. The entries after it are not returned, because their checksums also cover the damaged part.
+The caller opens the data directory and passes in the segments. Corruption does not raise an exception. The entries
+before it are always returned; later entries are not, because their checksums also cover the corrupt data.
 
-A crash leaves a torn record at the end of the last segment; it was never acknowledged, and etcd cuts it off (etcd-files
-section 6.5). Anywhere else, a crash cannot explain the same damage. In the last segment, a record counts as torn if:
+A crash can leave a torn record at the end of the last segment. That record was never acknowledged, and etcd truncates
+it (etcd-files section 6.5). A crash cannot explain corruption anywhere else. In the last segment, a record is treated
+as torn if any of the following applies:
 
-* the segment ends inside the record, or inside its length field;
-* the record does not decode or its checksum is wrong, and its bytes in some 512-byte sector are all zero;
-* its length field is zero but data follows: the end of the record was written, but not its start.
+* the segment ends inside the record or its length field;
+* the record cannot be decoded or has a wrong checksum, and its bytes in some 512-byte sector are all zero;
+* its length field is zero but data follows, which means that the end of the record was written but the start was not.
 
-The checksum covers the data of a record but not its type. A changed type is detected by raft's rules: terms never decrease,
-neither in the hard state nor from one entry to the next, and a configuration change is never empty.
+The checksum covers a record's data but not its type. A corrupt type is detected using Raft's invariants: the term never
+decreases, either in the hard state or between entries, and a configuration change is never empty.
 
-An entry replaces all earlier entries with the same or a higher index: a new leader overwrites entries that were not committed.
+An entry replaces all earlier entries with the same or a higher index, because a new leader overwrites uncommitted
+entries.
 """
 
 from collections import deque
@@ -47,7 +49,7 @@ _EARLIER_ENTRIES = 256
 
 
 class Torn(NamedTuple):
-    """The end of the usable part of the log, if a torn record follows."""
+    """The location of a torn record, which marks the end of the usable part of the WAL."""
 
     segment: str
     offset: int
@@ -55,7 +57,7 @@ class Torn(NamedTuple):
 
 
 class LogEnd(NamedTuple):
-    """The position for the next record, and the running checksum there."""
+    """The position at which the next WAL record would be written, and the running checksum at that position."""
 
     segment: str
     offset: int
@@ -64,10 +66,11 @@ class LogEnd(NamedTuple):
 
 @dataclass(slots=True)
 class Log:
-    """The content of the log. `entries` have consecutive indexes above `from_index`.
+    """The result of reading a WAL. `entries` contains the consecutive entries above `from_index`.
 
-    `last_index` and `last_term` are those of the last entry, even if it was not requested (0 in an empty log). `end` is None if
-    there was nothing to read. `earlier` are the last few consecutive entries up to `from_index`, as far as they were read.
+    `last_index` and `last_term` describe the last entry, even if it was not requested, and are 0 for an empty WAL.
+    `end` is None if there was nothing to read. `earlier` contains the last few consecutive entries that were read at or
+    below `from_index`.
     """
 
     from_index: int
@@ -84,13 +87,15 @@ class Log:
 
     @property
     def usable_snapshots(self) -> list[SnapshotRecord]:
-        """The snapshot records up to the commit index, from which etcd may start."""
+        """The snapshot records that etcd can start from, which are those at or below the commit index."""
         commit = self.hard_state.commit if self.hard_state else 0
         return [snapshot for snapshot in self.snapshots if snapshot.index <= commit]
 
 
 class UnusableRecord(Exception):
-    """The rest of a segment cannot be used. `torn` is true if a crash can cause this at the end of the last segment."""
+    """An invalid record that makes the rest of a WAL segment unusable. `torn` is true if a crash could have caused it
+    at the end of the last segment.
+    """
 
     def __init__(self, reason: str, *, torn: bool) -> None:
         super().__init__(reason)
@@ -98,14 +103,14 @@ class UnusableRecord(Exception):
 
 
 class _Stop(Exception):
-    """Stops the reading after a finding was reported."""
+    """Raised to stop reading the WAL after a finding has been reported."""
 
 
 def read_log(segments: Iterable[Segment], *, from_index: int = 0) -> Log:
-    """Read the entries above `from_index`, which is usually the database's consistent_index.
+    """Read the WAL entries above `from_index`, which is usually the database's `consistent_index`.
 
-    Segments may come in any order. Segments that end before `from_index` are not read, so `snapshots` may lack older ones. The
-    buffers may be mappings; nothing keeps a reference to them.
+    The segments may be in any order. Segments that end before `from_index` are skipped, so `snapshots` may not include
+    older records. The buffers may be memory-mapped, and no references to them are retained.
     """
     reading = _Reading(from_index)
     try:
@@ -125,7 +130,7 @@ def read_log(segments: Iterable[Segment], *, from_index: int = 0) -> Log:
 
 
 class _Reading:
-    """Reads the segments of one log and checks their records; `log` is the result so far."""
+    """A reader that validates the segments of one WAL and accumulates the result in `log`."""
 
     def __init__(self, from_index: int) -> None:
         self.log = Log(from_index)
@@ -133,11 +138,11 @@ class _Reading:
         self._checksum = 0
 
     def report_missing(self, segment: str, evidence: str) -> None:
-        """Report that a segment does not exist."""
+        """Report a missing WAL segment."""
         self.log.findings.append(LOG_SEGMENT_MISSING.at(segment, evidence))
 
     def choose(self, segments: Iterable[Segment]) -> list[tuple[SegmentName, Segment]]:
-        """The segments to read, in order, beginning with the last one whose name covers `from_index`."""
+        """Return the segments to read in order, starting with the last one whose first index is at or below `from_index`."""
         named: list[tuple[SegmentName, Segment]] = []
         for segment in segments:
             name = layout.parse_segment_name(segment.name)
@@ -165,7 +170,7 @@ class _Reading:
         return chosen
 
     def read_segment(self, segment: Segment, *, is_last: bool) -> None:
-        """Read `segment` to its end. Raises `_Stop` if it is damaged."""
+        """Read all records in `segment`. Raises `_Stop` if the segment is corrupt."""
         data = segment.data
         offset = 0
         try:
@@ -191,7 +196,7 @@ class _Reading:
         self.log.end = LogEnd(segment.name, offset, self._checksum)
 
     def conclude(self) -> None:
-        """Report findings that depend on the end of an undamaged log."""
+        """Run the checks that require the whole WAL to have been read successfully."""
         log, where = self.log, self.log.end.segment if self.log.end else "log"
         if log.metadata is None:
             log.findings.append(
@@ -209,7 +214,9 @@ class _Reading:
             log.findings.append(LOG_ENDS_EARLY.at(where, evidence))
 
     def _take(self, segment: str, offset: int, record: WalRecord) -> None:
-        """Add a record whose checksum is right. Raises `FormatError`, and `_Stop` if the record contradicts earlier records."""
+        """Process a record whose checksum is valid. Raises `FormatError` if it is invalid, or `_Stop` if it conflicts
+        with earlier records.
+        """
         log = self.log
         if record.kind == RecordType.ENTRY:
             self._take_entry(segment, offset, raft.decode_entry(record.data))
@@ -224,7 +231,7 @@ class _Reading:
             snapshot = layout.decode_snapshot(record.data)
             log.snapshots.append(snapshot)
             if any(entry.index == snapshot.index and entry.term != snapshot.term for entry in log.earlier):
-                log.earlier.clear()  # a snapshot from the leader has replaced these entries
+                log.earlier.clear()  # A snapshot from the leader has replaced these entries.
         elif record.kind == RecordType.METADATA:
             metadata = layout.decode_metadata(record.data)
             if log.metadata not in (None, metadata):
@@ -265,9 +272,10 @@ class _Reading:
 
 
 def read_record(data: Buffer, offset: int, checksum: int) -> tuple[WalRecord, int] | None:
-    """The record at `offset`, and the offset after it; None at the end of the segment. Raises `UnusableRecord`.
+    """Return the record at `offset` and the next offset, or None at the end of the segment. Raises `UnusableRecord` if
+    it is corrupt.
 
-    `checksum` is the running checksum before the record, or 0 if no record was read yet.
+    `checksum` is the running checksum before the record, or 0 if no record has been read yet.
     """
     frame = _next_frame(data, offset)
     if frame is None:
@@ -293,12 +301,12 @@ def read_record(data: Buffer, offset: int, checksum: int) -> tuple[WalRecord, in
 
 
 def wrong_content(error: FormatError) -> UnusableRecord:
-    """The error for a record whose checksum is right, but whose content breaks a rule."""
+    """Build the error for a WAL record that has a valid checksum but invalid content."""
     return UnusableRecord(f"the checksum matches, but the content is invalid: {error.what}", torn=False)
 
 
 def _next_frame(data: Buffer, offset: int) -> tuple[int, bytes] | None:
-    """(length of the record, record and padding) of the frame at `offset`; None at the end of the segment."""
+    """Return the record length and the padded record bytes of the frame at `offset`, or None at the end of the segment."""
     available = len(data) - offset - layout.LENGTH_FIELD.size
     if available < 0:
         if offset == len(data):
@@ -319,7 +327,9 @@ def _next_frame(data: Buffer, offset: int) -> tuple[int, bytes] | None:
 
 
 def used_size(data: Buffer, start: int) -> int:
-    """The size of `data` without its trailing zeros, at least `start`. Reads blocks from the end, because a tail can have 64 MB."""
+    """Return the size of `data` excluding trailing zeros, but at least `start`. Scans backwards in blocks because there
+    can be 64 MB of zeros.
+    """
     end = data.written if isinstance(data, layout.SparseCopy) else len(data)
     while end > start:
         block = data[max(start, end - len(_ZEROS)) : end]

@@ -1,12 +1,14 @@
-"""Finds the stretches of a log: its longest sequences of consecutive entries without damage between them.
+"""Splits a WAL into stretches: maximal ranges of consecutive entries with no corruption between them.
 
-    entries 1 to 900 | damaged record | entries 903 to 5000 | torn record
+    entries 1 to 900 | corrupt record | entries 903 to 5000 | torn record
     first stretch                       second stretch
 
-An undamaged log is one stretch, unless the member has received a snapshot from its leader. The records are checked by the rules of
-`reader`, and reading continues after damage as in `damaged_log`. Entries stay in the segments: each takes 12 bytes of memory.
+An intact WAL is a single stretch, unless the member has received a snapshot from the leader. Records are validated as
+in `reader`, and reading resumes after corruption as in `damaged_log`. Entry data is not copied out of the segments, so
+each entry uses 12 bytes of memory.
 
-The damage after a stretch may hide entries that replaced its last ones. Only the entries up to its own `commit` are final.
+The corruption that follows a stretch may hide entries that overwrote its last entries, so only the entries up to the
+stretch's `commit` index are final.
 """
 
 import re
@@ -33,48 +35,53 @@ _SKIMMED_RECORDS = 128
 
 
 class Stretch:
-    """Consecutive entries. A place is a position in the log's segments, as one number."""
+    """A range of consecutive, intact WAL entries. Each entry's location (`place`) is a segment number and an offset
+    packed into one integer.
+    """
 
     def __init__(self, segments: Sequence[Buffer], first_index: int) -> None:
         self.first_index = first_index
         self.commit = 0
-        """The highest commit index that was stored among these entries."""
+        """The highest commit index recorded within this range of WAL entries."""
         self.damage = ""
-        """What ends the stretch; empty if it is the end of the log, or a torn record there."""
+        """A description of what interrupted this range of entries. Empty if the range extends to the end of the WAL or
+        to a torn final record.
+        """
         self._segments = segments
         self._places, self._sizes = array("Q"), array("I")
-        """Of the data of each entry."""
+        """The location and size of each entry's data."""
         self._term_starts: list[int] = []
         self._terms: list[int] = []
         self._kinds: dict[int, EntryType] = {}
-        """The entries that are not normal."""
+        """The types of the configuration change entries, by index."""
 
     @property
     def last_index(self) -> int:
-        """The index of the last entry."""
         return self.first_index + len(self._places) - 1
 
     @property
     def founding_changes(self) -> int:
-        """How many changes of members there are from entry 1 on, before any other entry."""
+        """The number of consecutive membership changes at the start of the WAL, counting from entry 1."""
         return next(count for count in range(len(self._kinds) + 1) if count + 1 not in self._kinds)
 
     def holds(self, index: int) -> bool:
-        """Whether the entry `index` belongs to this stretch."""
+        """Check whether this range contains the entry at `index`."""
         return self.first_index <= index <= self.last_index
 
     def term(self, index: int) -> int:
-        """The term of an entry."""
+        """Return the Raft term of the entry at `index`."""
         return self._terms[bisect_right(self._term_starts, index) - 1]
 
     def entry(self, index: int) -> LogEntry:
-        """One entry."""
+        """Return the entry at `index`."""
         position = index - self.first_index
         data = self.read(self._places[position], self._sizes[position])
         return LogEntry(self.term(index), index, self._kinds.get(index, EntryType.NORMAL), data)
 
     def requests(self, indexes: range) -> Iterator[tuple[int, int, bytes]]:
-        """(index, place, request) of some entries. The request is empty if an entry has none, as a change of members."""
+        """Yield (index, location, request) for each of the given entries. The request is empty if the entry has none,
+        as with a membership change.
+        """
         segments, places, sizes, first, kinds = self._segments, self._places, self._sizes, self.first_index, self._kinds
         for index in indexes:
             place = places[index - first]
@@ -86,18 +93,18 @@ class Stretch:
             )
 
     def first_bytes(self, indexes: range) -> Iterator[bytes]:
-        """The first byte of the data of some entries. An entry without data gives any byte."""
+        """Return the first data byte of each of the given entries. The byte is arbitrary for an entry without data."""
         return map(
             self.read, self._places[indexes.start - self.first_index : indexes.stop - self.first_index], repeat(1)
         )
 
     def read(self, place: int, size: int) -> bytes:
-        """The bytes at a place."""
+        """Read `size` bytes from the WAL at `place`, a packed segment number and offset."""
         start = place & _OFFSET_MASK
         return self._segments[place >> _OFFSET_BITS][start : start + size]
 
     def size(self, indexes: range) -> int:
-        """The bytes of the data of some entries."""
+        """Return the total data size of the given entries, in bytes."""
         return sum(self._sizes[indexes.start - self.first_index : indexes.stop - self.first_index])
 
     def _append(self, entry: LogEntry, place: int) -> None:
@@ -110,7 +117,7 @@ class Stretch:
         self._sizes.append(len(entry.data))
 
     def _cut(self, index: int) -> None:
-        """Remove the entries from `index` on."""
+        """Remove the entry at `index` and all later entries."""
         if index > self.last_index:
             return
         position, terms = max(0, index - self.first_index), bisect_right(self._term_starts, index - 1)
@@ -120,18 +127,21 @@ class Stretch:
 
 
 class Stretches:
-    """The stretches of the log in `segments`, whose buffers must stay open. `advance` gets the size of each finished segment."""
+    """The ranges of consecutive, intact entries in a WAL.
+
+    The buffers in `segments` must stay open. `advance` is called with the size of each segment after it has been read.
+    """
 
     def __init__(self, segments: Iterable[Segment], advance: Callable[[int], None] = lambda size: None) -> None:
         self.metadata: Metadata | None = None
         self.snapshots: list[SnapshotRecord] = []
         self.highest_index = 0
-        """The log, as it was written, reached at least this entry."""
+        """The highest entry index that the WAL is known to have reached before any corruption."""
         self.is_torn = False
         """Whether the log ends with a record that a crash may have torn."""
         self._all: list[Stretch] = []
         self._open: Stretch | None = None
-        """The stretch that the next entry continues."""
+        """The range of entries to which the next entry will be appended."""
         self._checksum = self._state_term = 0
         named = [(name, file) for file in segments if (name := layout.parse_segment_name(file.name)) is not None]
         named.sort(key=lambda pair: pair[0])
@@ -146,7 +156,7 @@ class Stretches:
         self.highest_index = max([self.highest_index, *(stretch.last_index for stretch in self._all)])
 
     def __iter__(self) -> Iterator[Stretch]:
-        """The stretches, in the order of their entries. They do not overlap."""
+        """Iterate over the ranges in index order. The ranges do not overlap."""
         return iter(self._all)
 
     def _read_segment(self, number: int, name: str) -> None:
@@ -171,7 +181,7 @@ class Stretches:
                     self.is_torn = True
                     return
                 self._close(f"{name} is corrupt at offset {offset}: {unusable}")
-                # Only the checksum of the following record is certain, not its content.
+                # Use only the checksum of the following record, because its content cannot be verified.
                 found = record_at(data, following) if following is not None else None
                 if found is None:
                     self._checksum = 0
@@ -179,10 +189,11 @@ class Stretches:
             offset, self._checksum = found[1], found[0].checksum
 
     def _skim(self, number: int, offset: int) -> int:
-        """Take some usual records from `offset` on, several times as fast as `_take`. Returns the offset after them.
+        """Read a series of common records starting at `offset`, and return the offset after them.
 
-        Usual are the next entry if it has a request, and a hard state; both in the term of the entry before them. Only the checksum
-        of the last record is compared, because it covers the data of the others.
+        This is several times faster than `_take`. It handles hard states and consecutive entries that contain a
+        request, provided that the term has not changed. Only the last record's checksum is verified, because it also
+        covers the data of the earlier records.
         """
         stretch = self._open
         if stretch is None or not offset or stretch._terms[-1:] != [self._state_term]:
@@ -216,7 +227,7 @@ class Stretches:
         return position
 
     def _take(self, record: WalRecord, number: int, offset: int, end: int) -> None:
-        """Add the record that is at `offset` to `end` of a segment. Raises `FormatError`."""
+        """Process the record between `offset` and `end` in segment `number`. Raises `FormatError` if it is invalid."""
         if record.kind == RecordType.ENTRY:
             entry = raft.decode_entry(record.data)
             self._take_entry(entry, number << _OFFSET_BITS | self._buffers[number].find(entry.data, offset, end))
@@ -255,7 +266,7 @@ class Stretches:
 
     def _take_commit(self, commit: int) -> None:
         self.highest_index = max(self.highest_index, commit)
-        # A commit index beyond the entries belongs to a snapshot from the leader, which may replace them.
+        # A commit index beyond the last entry refers to a snapshot from the leader, which may replace these entries.
         if self._open is not None and commit <= self._open.last_index:
             self._open.commit = max(self._open.commit, commit)
 
@@ -278,16 +289,19 @@ class Stretches:
 
 
 def _is_written_partly(data: Buffer, offset: int) -> bool:
-    """Whether the segment has only zeros from somewhere inside the frame at `offset` on. A short write may end at any byte."""
+    """Check whether the segment's trailing zeros begin inside the frame at `offset`, which indicates a short write. A
+    short write can stop at any byte.
+    """
     length, _ = layout.split_length_field(layout.LENGTH_FIELD.unpack_from(data, offset)[0])
     return used_size(data, offset) < offset + layout.LENGTH_FIELD.size + length
 
 
 @lru_cache(maxsize=4)
 def _usual_record(term: int) -> re.Pattern[bytes]:
-    """Matches the frame of an entry up to its request, or the frame of a hard state.
+    """Return a pattern that matches a hard state frame, or an entry frame up to the start of its request.
 
-    The groups of an entry are 1 checksum, 2 the start of the record's data, and 3 index; those of a hard state 4 and 5.
+    For an entry, group 1 is the checksum, group 2 marks the start of the record's data and group 3 is the index. For a
+    hard state, groups 4 and 5 are the checksum and the start of the data.
     """
     number, its_term = rb"[\x80-\xff]{0,9}[\x00-\x7f]", re.escape(varint(term))
     entry = rb"\x02\x10(%s)\x1a%s()(?:\x08\x00)?\x10%s\x18(%s)\x22%s" % (number, number, its_term, number, number)

@@ -1,8 +1,8 @@
-"""Finds the etcd that runs on this host: how it was installed, where its data is, and how to reach it.
+"""Discovers the etcd on this host: how it was installed, where its data is and how to connect to it.
 
-The command line uses this package when the user names no endpoint; `doctor` and `cluster` use it too. It reads only files below one
-root: it opens no socket, lists no processes and reads no environment variables (the caller handles `ETCDCTL_*`, which take
-precedence). It does not load gRPC.
+The CLI uses this package when no endpoint is specified, and `doctor` and `cluster` use it too. Discovery reads files
+under a root directory, and may test whether etcd's addresses are reachable. It does not list processes, load gRPC or
+read environment variables (the caller handles `ETCDCTL_*`, which take precedence).
 
     discovery = discover(Path("/"))
     discovery.chosen.endpoint, discovery.chosen.credentials, discovery.reasons

@@ -1,4 +1,4 @@
-"""Chooses the address at which every command connects to an etcd of this host, and the name that its certificate must have."""
+"""Chooses the address that commands use to connect to a local etcd, and the name against which its certificate is verified."""
 
 import socket
 import time
@@ -20,7 +20,9 @@ lazy from backstay.https.certificate_names import is_valid_for, names_of
 
 _TRY_SECONDS = 1.0
 _REMEMBERED_SECONDS = 30
-"""One command searches for etcd many times, and must not wait for an unreachable DNS server each time."""
+"""How long to cache the result of an address check. A command runs discovery many times and must not wait for an
+unreachable DNS server each time.
+"""
 
 
 def with_working_address(etcd: Installation, root: Path) -> Installation:
@@ -41,7 +43,8 @@ def with_working_address(etcd: Installation, root: Path) -> Installation:
         elif url.startswith("http:") or certified_hosts(etcd, [host_of(url)]):
             return _with_first(etcd, url)
         elif urls_of(etcd.flags, ADVERTISED) in ([], [DEFAULT_PEER_URL]):
-            # The name would apply to the other members too, so this is only possible for an etcd that cannot have any.
+            # Overriding the server name would also affect connections to other members, so only do it if this etcd
+            # cannot have peers.
             return verified_as(_with_first(etcd, url), host_of(etcd.endpoint))
     return etcd
 
@@ -52,7 +55,7 @@ def verified_as(etcd: Installation, name: str) -> Installation:
 
 
 def certified_hosts(etcd: Installation, hosts: Iterable[str]) -> list[str]:
-    """Return the `hosts` for which etcd's server certificate is valid; none if the certificate cannot be read."""
+    """Return the `hosts` for which etcd's server certificate is valid, or an empty list if the certificate cannot be read."""
     try:
         names = names_of(x509.load_pem_x509_certificate(etcd.paths["cert-file"].read_bytes()))
     except KeyError, OSError, ValueError:
@@ -70,7 +73,9 @@ def _with_first(etcd: Installation, url: str) -> Installation:
 
 
 def _may_work(url: str, root: Path) -> bool:
-    """While etcd is down, only its name can be tested, and only if `root` is the host that this process runs on."""
+    """Check whether `url` is likely to be reachable. If etcd is down, only name resolution can be tested, and only when
+    `root` is `/`.
+    """
     port = port_of(url)
     if any(host_of(f"//{address}") in EVERYWHERE for address in addresses_with_server(port)):
         return _succeeds_now(host_of(url), port) is True
@@ -83,12 +88,12 @@ def _succeeds_now(host: str, port: int | None) -> Maybe[bool]:
 
 @lru_cache(maxsize=16)
 def _succeeds(host: str, port: int | None, period: int) -> Maybe[bool]:
-    """`period` only makes the cached result expire."""
+    """Return the cached result of `_try`. `period` is only part of the cache key, so that results expire."""
     return Probe(host, partial(_try, host, port), time.monotonic() + _TRY_SECONDS, NO_COMMAND).result()
 
 
 def _try(host: str, port: int | None) -> bool:
-    """Connect to `port`, or only resolve `host` if it is None."""
+    """Check whether a connection to `host` and `port` succeeds or, if `port` is None, whether `host` resolves."""
     try:
         if port is None:
             socket.getaddrinfo(host, None)

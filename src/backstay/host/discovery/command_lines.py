@@ -1,6 +1,7 @@
-"""Finds a program and its arguments in a command line, also inside a shell script, after `nice` or after `docker run`.
+"""Finds a command and its arguments in a command line, including inside a shell script or behind a wrapper such as
+`nice` or `docker run`.
 
-Pure. The readers of systemd units and of static pods call it.
+Used to parse systemd units and static pod manifests. This module does no I/O.
 """
 
 import itertools
@@ -25,9 +26,10 @@ def split_words(text: str) -> list[str]:
 
 
 def arguments_of(program: str, words: Sequence[str]) -> list[str] | None:
-    """The arguments of `program` in a command line or in a shell script inside it; None if neither runs the program.
+    """Return the arguments passed to `program` in a command line or an embedded shell script, or None if it is not run.
 
-    `backstay serve` takes etcd's flags and keeps etcd's directory, so it counts as the program `etcd`. etcd's proxies do not.
+    `backstay serve` counts as `etcd` because it accepts etcd's flags and uses the same data directory layout. etcd's
+    proxy modes do not count.
     """
     if program == "etcd" and (served := serve_arguments(words)) is not None:
         return served
@@ -41,7 +43,7 @@ def arguments_of(program: str, words: Sequence[str]) -> list[str] | None:
 
 
 def serve_arguments(words: Sequence[str]) -> list[str] | None:
-    """The arguments of `backstay serve` in a command line; None if it runs something else, or serves a backup."""
+    """Return the arguments of `backstay serve` in a command line, or None if the line runs another command or serves a backup."""
     for index, (program, command) in enumerate(itertools.pairwise(words)):
         if command == "serve" and (posixpath.basename(program) == "backstay" or program.endswith("/backstay/start.py")):
             arguments = list(words[index + 2 :])
@@ -50,7 +52,7 @@ def serve_arguments(words: Sequence[str]) -> list[str] | None:
 
 
 def expand_variables(words: Sequence[str], variables: Mapping[str, str]) -> list[str]:
-    """Replace `$NAME`, `${NAME}` and `$(NAME)` in `words`. A word that is only `$NAME` may become several words."""
+    """Expand `$NAME`, `${NAME}` and `$(NAME)` in `words`. A word that consists only of `$NAME` may expand to several words."""
     found = []
     for word in words:
         text = expand_text(word, variables)
@@ -61,34 +63,36 @@ def expand_variables(words: Sequence[str], variables: Mapping[str, str]) -> list
 
 
 def expand_text(text: str, variables: Mapping[str, str]) -> str:
-    """Replace the variables in `text`. `${NAME:-VALUE}` gives VALUE if NAME is not set."""
+    """Expand the environment variables in `text`. `${NAME:-VALUE}` expands to VALUE if NAME is unset or empty."""
     return _VARIABLE.sub(lambda match: variables.get(match[1] or match[3] or match[4], "") or match[2] or "", text)
 
 
 def variables_in(text: str) -> list[str]:
-    """The names of the variables that `text` uses."""
+    """Return the names of the environment variables referenced in `text`."""
     return [match[1] or match[3] or match[4] for match in _VARIABLE.finditer(text)]
 
 
 def without_redirections(script: str) -> str:
-    """`script` without parts such as `>> /var/log/etcd.log 2>&1`, which a shell does not pass to the program."""
+    """Remove shell redirections such as `>> /var/log/etcd.log 2>&1` from `script`, because they are not command arguments."""
     return _REDIRECTION.sub("", script)
 
 
 def output_of(script: str) -> str:
-    """The file to which a shell script writes the output of its programs; "" if there is none."""
+    """Return the file to which a shell script redirects its output, or an empty string if there is none."""
     named = (found[1] for found in _REDIRECTION.finditer(script) if found[1] and ">" in found[0])
     return next((path for path in named if path.startswith("/") and not path.startswith("/dev/")), "")
 
 
 def _is_value(words: Sequence[str], index: int) -> bool:
-    """Whether a word is a flag or the value of the flag before it: `--name etcd` does not start etcd."""
+    """Check whether a word is a flag or a flag's value, so that `--name etcd` is not mistaken for the etcd command."""
     before = words[index - 1] if index else ""
     return words[index].startswith("-") or (before.startswith("--") and "=" not in before and len(before) > len("--"))
 
 
 def _in_script(program: str, script: str) -> list[str] | None:
-    """The flags of `program` in a shell script. A call with a subcommand (`etcd grpc-proxy start`) does not count."""
+    """Return the flags passed to `program` in a shell script. Invocations with a subcommand, such as
+    `etcd grpc-proxy start`, are ignored.
+    """
     if program not in script or not re.search(r"\s", script):
         return None
     joined = without_redirections(script.replace("\\\n", " "))

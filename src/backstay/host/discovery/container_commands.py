@@ -1,6 +1,7 @@
-"""Reads the command of a unit that starts etcd with `docker run` or `podman run`; etcd's flags hold paths in the container.
+"""Parses a `docker run` or `podman run` command that starts etcd from a systemd unit. Paths in etcd's flags refer to
+the container.
 
-Pure. `systemd` calls it.
+Used by the `systemd` module. This module does no I/O.
 
     podman run --name etcd -v /srv/etcd:/data quay.io/coreos/etcd:v3.6.1 etcd --data-dir=/data
 """
@@ -15,12 +16,12 @@ _VOLUMES = {
     "docker": "/var/lib/docker/volumes/{}/_data",
     "podman": "/var/lib/containers/storage/volumes/{}/_data",
 }
-"""Where each program keeps the named volumes."""
+"""The host path at which each container runtime stores named volumes."""
 _IMAGE = re.compile(r"etcd(?:[:@].*)?")
 
 
 def container_of(words: Sequence[str]) -> Container | None:
-    """The container in which a command line runs etcd; None if it runs no container."""
+    """Parse the container in which a command line runs etcd. Return None if the command does not run an etcd container."""
     runner = next((name for word in words if (name := posixpath.basename(word)) in _VOLUMES), "")
     if not runner or "run" not in words:
         return None
@@ -38,32 +39,32 @@ def container_of(words: Sequence[str]) -> Container | None:
         words=words[image + 1 :] or ["etcd"],
         variables={name: value for name, _, value in settings},
         mounts=sorted(mounts, key=lambda mount: -len(mount.inside.rstrip("/"))),
-        user=user if user.isdigit() else "",  # only the image has the number of a named user
+        user=user if user.isdigit() else "",  # A user name can only be resolved to a UID inside the image.
         group=group if group.isdigit() else "",
     )
 
 
 def environment_files(words: Sequence[str]) -> list[str]:
-    """The files that --env-file names; they are on the host."""
+    """Return the host paths of the files passed with `--env-file`."""
     return [value for name, value in _options(words) if name == "--env-file"]
 
 
 def variables_of(text: str) -> dict[str, str]:
-    """The variables of a file for --env-file, where quotes and spaces are parts of a value."""
+    """Parse a Docker `--env-file`. Quotes and spaces are treated as part of the value."""
     lines = (line.lstrip().partition("=") for line in text.splitlines() if not line.lstrip().startswith("#"))
     return {name: value for name, equals, value in lines if equals and name and " " not in name}
 
 
 def _is_image(words: Sequence[str], index: int) -> bool:
-    """Whether a word is the image of etcd, and not the value of an option such as --name."""
+    """Check whether a word is the etcd image name rather than the value of an option such as `--name`."""
     before = words[index - 1]
     is_value = before.startswith("--") and "=" not in before and ":" not in words[index] and "/" not in words[index]
-    is_path = words[index].startswith(("/", "-"))  # such as the value of `-v /var/lib/etcd:/var/lib/etcd:rw`
+    is_path = words[index].startswith(("/", "-"))  # For example, the value in `-v /var/lib/etcd:/var/lib/etcd:rw`.
     return _IMAGE.fullmatch(posixpath.basename(words[index])) is not None and not (is_value or is_path)
 
 
 def _options(words: Sequence[str]) -> Iterator[tuple[str, str]]:
-    """The options with their values, in any spelling: `-v A`, `-vA`, `--volume A`, `--volume=A`."""
+    """Yield (option, value) pairs, accepting the forms `-v A`, `-vA`, `--volume A` and `--volume=A`."""
     for index, word in enumerate(words):
         name, equals, value = word.partition("=")
         if word.startswith("--") and equals:

@@ -1,6 +1,8 @@
-"""Chooses the client certificate and key for an etcd that was found, and tells why this user cannot read them.
+"""Chooses the client certificate and key for a discovered etcd, and reports why the current user cannot read them, if
+applicable.
 
-The modules that find an installation call this module. It does not parse certificates: an invalid certificate fails on connecting.
+Used by the discovery modules. Certificates are not parsed here, so an invalid certificate is only detected when
+connecting.
 """
 
 import posixpath
@@ -14,24 +16,24 @@ from backstay.host.discovery.host_files import HostFiles, Presence
 
 
 class Pair(NamedTuple):
-    """A client certificate and its key, as paths of the host."""
+    """The host paths of a client certificate and its private key."""
 
     certificate: str
     key: str
 
 
 class ChosenCredentials(NamedTuple):
-    """The credentials, and the error if this user cannot read their files."""
+    """The selected credentials, and an error if the current user cannot read their files."""
 
     credentials: Credentials
     problem: BackstayError | None
 
 
 def pairs_near(certificate: str, key: str) -> list[Pair]:
-    """The pairs to try for a server whose certificate is `certificate`, best first.
+    """Return the client certificate and key pairs to try for a server that uses `certificate`, in order of preference.
 
-    kubeadm creates two client certificates near the server's certificate; k3s and RKE2 create one. kubeadm and most guides issue
-    the server's certificate for clients too, so it is also tried.
+    kubeadm creates two client certificates near the server certificate, and k3s and RKE2 create one. The server
+    certificate itself is also tried, because kubeadm and most guides issue it for client authentication too.
     """
     folder = posixpath.dirname(certificate)
     above = posixpath.dirname(folder)
@@ -45,7 +47,9 @@ def pairs_near(certificate: str, key: str) -> list[Pair]:
 
 
 def of_server(files: HostFiles, flags: Mapping[str, str], extra: Iterable[Pair] = ()) -> ChosenCredentials:
-    """The credentials for a server with these `flags`, whose paths are paths of the host; `extra` pairs are tried first."""
+    """Choose client credentials for a server with these `flags`, which must contain host paths. The `extra` pairs are
+    tried first.
+    """
     certificate, key = flags.get("cert-file", ""), flags.get("key-file", "")
     if not certificate:
         return ChosenCredentials(Credentials(), None)
@@ -54,7 +58,9 @@ def of_server(files: HostFiles, flags: Mapping[str, str], extra: Iterable[Pair] 
 
 
 def choose(files: HostFiles, authority: str, pairs: Iterable[Pair]) -> ChosenCredentials:
-    """The first pair that this user can read; otherwise the first pair that may exist, with the reason why it cannot be read."""
+    """Choose the first certificate and key pair that the current user can read. If none is readable, return the first
+    pair that may exist, with the error.
+    """
     pairs = list(pairs)
     candidates = [pair for pair in pairs if _may_be_there(files, pair)]
     readable = [pair for pair in candidates if _obstacle(files, pair) is None]

@@ -1,4 +1,4 @@
-"""Finds the address at which other hosts reach this host, from the kernel's routing tables.
+"""Determines the address at which other hosts can reach this host, using the kernel's routing tables.
 
 /proc/net/route       Iface  Destination  Gateway   Flags ... Mask       addresses as hex, in the machine's byte order
 /proc/net/fib_trie    |-- 10.0.0.7                                       each address of this host is `/32 host LOCAL`
@@ -17,27 +17,30 @@ from backstay.host.discovery.host_files import HostFiles
 
 _LOCAL = re.compile(r"\|-- (\S+)\n\s*/32 host LOCAL")
 _OF_PODS = ("cali", "cni", "docker", "dummy", "flannel", "kube-", "tunl", "veth", "vxlan")
-"""Interfaces whose names begin like this belong to container networks, so their addresses are not addresses of the host."""
+"""Name prefixes of container network interfaces, whose addresses are not host addresses."""
 _SIOCGIFADDR, _IFREQ_BYTES, _ADDRESS_IN_IFREQ = 0x8915, 40, slice(20, 24)
-"""See netdevice(7)."""
+"""The ioctl request and `ifreq` layout for reading an interface's address; see netdevice(7)."""
 
 
 def addresses_in(table: str) -> list[str]:
-    """This host's IPv4 addresses; `table` is the text of /proc/net/fib_trie."""
+    """Extract this host's IPv4 addresses from `table`, the contents of `/proc/net/fib_trie`."""
     return _LOCAL.findall(table)
 
 
 def own_address(files: HostFiles) -> str:
-    """The IPv4 address on the interface of the default route, else on the first interface; "" if it cannot be found."""
+    """Return the IPv4 address of the default route's interface, falling back to the first interface. Return an empty
+    string if none is found.
+    """
     rows = [row for row in _routes(files) if not row[0].startswith(_OF_PODS)]
     usual = next((row[0] for row in rows if _number(row[1]) == 0), "")
     return _address_in(sorted(rows, key=lambda row: row[0] != usual), files)
 
 
 def first_address(files: HostFiles, skipped: tuple[str, ...]) -> str:
-    """The primary IPv4 address of the first interface that has one, and whose name does not begin like one of `skipped`.
+    """Return the first primary IPv4 address on an interface whose name does not start with a prefix in `skipped`.
 
-    Only the kernel can tell a secondary address, such as a virtual one. Below another root, the routing tables have to do.
+    Only the kernel can distinguish primary addresses from secondary ones such as virtual IPs. Under an alternative
+    root, the routing tables are used instead.
     """
     if files.root != Path("/"):
         rows = [row for row in _routes(files) if not row[0].startswith(skipped)]
@@ -47,7 +50,7 @@ def first_address(files: HostFiles, skipped: tuple[str, ...]) -> str:
 
 
 def local_addresses(files: HostFiles) -> list[str]:
-    """The IPv4 addresses of this host; none if they cannot be read."""
+    """Return this host's IPv4 addresses, or an empty list if they cannot be read."""
     try:
         return addresses_in(files.read("/proc/net/fib_trie"))
     except OSError, ValueError:
@@ -62,7 +65,7 @@ def _routes(files: HostFiles) -> list[list[str]]:
 
 
 def _address_in(rows: list[list[str]], files: HostFiles) -> str:
-    """This host's address in the first of these routes that has one."""
+    """Return the first local address that belongs to the network of one of these routes, in route order."""
     addresses = [address for address in map(IPv4Address, local_addresses(files)) if not address.is_loopback]
     return next((str(address) for network in _networks(rows) for address in addresses if address in network), "")
 

@@ -1,7 +1,8 @@
-"""Finds an etcd in a docker container that has no unit and no manifest, because a person, compose or RKE has started it.
-Also finds the programs of Kubernetes that run in this way.
+"""Discovers etcd and Kubernetes components in Docker containers started manually, by Compose or by RKE, without a
+systemd unit or static pod manifest.
 
-Docker keeps the settings of each container in /var/lib/docker/containers/ID/config.v2.json, which can be read while docker is down.
+Docker stores each container's configuration in `/var/lib/docker/containers/ID/config.v2.json`, which can be read while
+Docker is down.
 """
 
 import contextlib
@@ -22,20 +23,22 @@ lazy from backstay.host.interface import is_proxy
 
 _SETTINGS = "config.v2.json"
 _OF_KUBELET = "k8s_"
-"""The kubelet's containers have names with this prefix."""
+"""The name prefix of containers created by the kubelet."""
 _COMPOSE = "com.docker.compose.project."
 _DAEMONS = {
     "/etc/docker/daemon.json": "/var/lib/docker",
     "/var/snap/docker/current/config/daemon.json": "/var/snap/docker/common/var-lib-docker",
 }
-"""The settings and the usual directory of docker from a package, and of the snap."""
+"""The daemon configuration file and default data directory for Docker installed from a package or as a snap."""
 _OF_SWARM = "com.docker.swarm.task.id"
 _OF_CLUSTER_NODES = {"io.x-k8s.kind.role": "control-plane", "created_by.minikube.sigs.k8s.io": "true"}
-"""The labels of kind and of minikube."""
+"""The container labels that identify kind and minikube nodes."""
 
 
 class ProgramContainer(NamedTuple):
-    """`path` is docker's file about the container. `stop_problem` says why it would be gone after a stop."""
+    """A Docker container that runs a Kubernetes component. `path` is its configuration file, and `stop_problem`
+    explains why stopping it would remove it, if applicable.
+    """
 
     path: str
     container: Container
@@ -44,23 +47,25 @@ class ProgramContainer(NamedTuple):
 
 
 def containers_of_etcd(files: HostFiles) -> list[str]:
-    """The settings files of the containers that run etcd."""
+    """Return the paths of the configuration files of the containers that run etcd."""
     return [path for path in _settings_files(files) if _runs_etcd(files, path)]
 
 
 def cluster_node(files: HostFiles) -> str:
-    """The name of a running container that is a whole control-plane node; empty if there is none."""
+    """Return the name of a running container that is a kind or minikube control-plane node, or an empty string if there
+    is none.
+    """
     names = []
     for settings in (_read_if_present(files, path) for path in _settings_files(files)):
         labels = mapping_of(mapping_of(settings.get("Config")).get("Labels"))
         is_node = any(labels.get(name) == value for name, value in _OF_CLUSTER_NODES.items())
         if is_node and _is_running(settings):
             names.append(str(settings.get("Name", "")).lstrip("/"))
-    return min(names, default="")  # minikube's workers have the name of its control plane, and a suffix
+    return min(names, default="")  # minikube names its workers by adding a suffix to the control-plane node's name.
 
 
 def hint_about_node(name: str) -> tuple[str, str]:
-    """Why a host with this `cluster_node` has no etcd, and the next step."""
+    """Return the explanation and next step to show when etcd is running inside the kind or minikube node `name`."""
     return (
         f"etcd is running inside container {name}, which is a kind or minikube node",
         "copy the backstay .tar.gz into that container and run it there; see docs/guide/distributions.md#kind-and-minikube",
@@ -72,7 +77,7 @@ def _settings_files(files: HostFiles) -> list[str]:
 
 
 def find_container(files: HostFiles, name: str) -> Installation | None:
-    """The etcd of the container with this name, as it is now."""
+    """Read the current configuration of the etcd in the named container. Return None if it is not found."""
     for path in containers_of_etcd(files):
         with contextlib.suppress(OSError, ValueError):
             if (etcd := read_container(files, path)).container.lower() == name.lower():
@@ -81,23 +86,24 @@ def find_container(files: HostFiles, name: str) -> Installation | None:
 
 
 def first_process_of(files: HostFiles, name: str) -> int | None:
-    """The id that docker has recorded for the first process of the container with this name; None unless that runs."""
+    """Return the PID that Docker recorded for the named container's main process, or None if the container is not running."""
     settings = settings_of(files, name)
     pid = mapping_of(settings.get("State")).get("Pid")
     return pid if isinstance(pid, int) and _is_running(settings) else None
 
 
 def settings_of(files: HostFiles, name: str) -> Mapping[str, object]:
-    """What docker has recorded about the container with this name; empty if there is none."""
+    """Return Docker's stored configuration for the named container, or an empty mapping if it does not exist."""
     found = (_read_if_present(files, path) for path in _settings_files(files))
     named = [settings for settings in found if _container(files, settings).name.lower() == name.lower()]
     return max(named, key=_is_running, default={})
 
 
 def find_program(files: HostFiles, program: str) -> ProgramContainer | None:
-    """The container that runs a program of Kubernetes. A stopped one counts only with the program's name, as RKE gives it.
+    """Find the container that runs a Kubernetes component.
 
-    Other stopped containers may be left from an upgrade, and must not be started.
+    A stopped container matches only if it is named after the component, as in RKE. Other stopped containers may be left
+    over from an upgrade and must not be started.
     """
     found = []
     for path in _settings_files(files):
@@ -120,14 +126,17 @@ def _creation_settings(files: HostFiles, host_path: str) -> Mapping[str, object]
 
 
 def read_container(files: HostFiles, host_path: str) -> Installation:
-    """The etcd of a container. Raises `OSError`, and `ValueError` if its settings cannot be understood."""
+    """Read the etcd installation from a container's configuration file. Raises `OSError`, or `ValueError` if the file
+    cannot be parsed.
+    """
     settings = _read(files, host_path)
     container = _container(files, settings)
     created = _creation_settings(files, host_path)
     options = mapping_of(settings.get("Config"))
     source = _compose_file(files, mapping_of(options.get("Labels"))) or host_path
     service = systemd_unit.UnitService([source], "", container.variables, str(options.get("WorkingDir") or "/"))
-    has_program = not container.words[0].startswith("-")  # without a program, docker cannot start the container
+    # Docker cannot start a container whose command begins with a flag instead of a binary.
+    has_program = not container.words[0].startswith("-")
     typed = container.arguments_of("etcd") if has_program else container.words
     configured = {
         **etcd_flags.of_image(container.image),
@@ -176,7 +185,7 @@ def _stop_problem(
 
 
 def _source(files: HostFiles, mount: Mapping[str, object]) -> str:
-    """The directory of the host. docker does not record it for every volume."""
+    """Return the host directory of a mount. Docker does not record it for every volume, so it may have to be derived."""
     if mount.get("Type") != "volume" or mount.get("Driver") != "local":
         return str(mount.get("Source") or "")
     options = _volume_options(files, mount)
@@ -202,7 +211,9 @@ def _read_if_present(files: HostFiles, path: str) -> Mapping[str, object]:
 
 
 def _run_again(created: Mapping[str, object], container: Container, options: Mapping[str, object]) -> Iterator[str]:
-    """The arguments of `docker run` for a container with the same name, network, volumes, variables and command."""
+    """Yield the `docker run` arguments that re-create the container with the same name, network, volumes, environment
+    and command.
+    """
     yield from ("-d", "--name", container.name, "--network", str(created.get("NetworkMode") or "default"))
     if (policy := str(mapping_of(created.get("RestartPolicy")).get("Name") or "no")) != "no":
         yield from ("--restart", policy)
@@ -257,16 +268,18 @@ def _container(files: HostFiles, settings: Mapping[str, object]) -> Container:
 
 
 def _compose_file(files: HostFiles, labels: Mapping[str, object]) -> str | None:
-    """The compose file of the container; None if there is none."""
+    """Return the path of the container's Compose file, or None if there is none."""
     directory, names = str(labels.get(f"{_COMPOSE}working_dir", "")), str(labels.get(f"{_COMPOSE}config_files", ""))
     path = posixpath.join(directory, names.partition(",")[0])
     return path if directory and files.is_file(path) else None
 
 
 def seen_from_host(etcd: Installation, ports: Mapping[str, object], networks: Mapping[str, object]) -> Installation:
-    """`etcd` with its published ports first, then the container's present addresses, then its name in `CONTAINER_DOMAIN`.
+    """Return `etcd` with client URLs that work from the host: published ports first, then the container's current IP
+    addresses, then its name in `CONTAINER_DOMAIN`.
 
-    The addresses in etcd's flags are valid only in the container's network. On the host, 127.0.0.1:2379 may be another etcd.
+    The addresses in etcd's flags are valid only inside the container's network. On the host, 127.0.0.1:2379 may be a
+    different etcd.
     """
     inside = list(_endpoints(etcd.client_urls))
     if not inside:
@@ -286,7 +299,7 @@ def seen_from_host(etcd: Installation, ports: Mapping[str, object], networks: Ma
 
 def _endpoints(urls: Sequence[str]) -> Iterator[Endpoint]:
     for url in urls:
-        with contextlib.suppress(errors.Usage):  # `doctor` reports a wrong flag
+        with contextlib.suppress(errors.Usage):  # Skip invalid URLs, which `doctor` reports.
             if not (endpoint := Endpoint.parse(url)).is_unix:
                 yield endpoint
 
@@ -296,7 +309,7 @@ def _published(inside: Sequence[Endpoint], ports: Mapping[str, object]) -> Itera
         for binding in map(mapping_of, list_of(ports.get(f"{endpoint.port}/tcp"))):
             address, port = str(binding.get("HostIp") or ""), str(binding.get("HostPort"))
             if not port.isdigit() or not int(port):
-                continue  # docker chooses another port at each start
+                continue  # Docker assigns a different port on every start.
             is_name_of_host = ("." in endpoint.host and int(port) == endpoint.port) or endpoint.host in LOOPBACK
             if address in EVERYWHERE:
                 address = endpoint.host if is_name_of_host else "127.0.0.1"

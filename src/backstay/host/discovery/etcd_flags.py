@@ -1,6 +1,7 @@
-"""Reads etcd's settings, which may be flags, `ETCD_*` variables, or the YAML file of --config-file.
+"""Parses etcd's settings from flags, `ETCD_*` environment variables or the YAML file given by `--config-file`.
 
-Pure. All three give the same mapping, from the flag's name without the leading dashes to its value as text:
+This module does no I/O. All three sources produce the same mapping from flag name (without leading dashes) to string
+value:
 
     --listen-client-urls=http://127.0.0.1:2379        {"listen-client-urls": "http://127.0.0.1:2379"}
     ETCD_LISTEN_CLIENT_URLS=http://127.0.0.1:2379
@@ -32,11 +33,11 @@ PATHS = (
     "peer-key-file",
     "peer-trusted-ca-file",
 )
-"""The flags whose values are files or directories."""
+"""The etcd flags whose values are file or directory paths."""
 
 _OF_BITNAMI = {"data-dir": "/bitnami/etcd/data", "listen-client-urls": "http://0.0.0.0:2379"}
 _NEGATIVE = re.compile(r"-[0-9]+")
-"""A value such as that of `--quota-backend-bytes -1`. No flag of etcd begins with a digit."""
+"""Matches a negative value, as in `--quota-backend-bytes -1`. This is unambiguous because no etcd flag starts with a digit."""
 _SIMPLE_LINE = re.compile(r"""^\s*([a-z][a-z-]+):\s+["']?([^"'#\n]*?)["']?\s*(?:#.*)?$""", re.MULTILINE)
 
 _TRANSPORTS = {"client-transport-security": "", "peer-transport-security": "peer-"}
@@ -45,17 +46,17 @@ LOOPBACK = ("localhost", "127.0.0.1", "::1")
 
 
 def paths(files: HostFiles, settings: Mapping[str, str]) -> dict[str, Path]:
-    """The paths in `settings`, translated from paths on the host to paths that this process can open."""
+    """Return the path settings, translated from host paths to paths that this process can open."""
     return {name: files.path(settings[name]) for name in PATHS if settings.get(name)}
 
 
 def is_on(flags: Mapping[str, str], name: str) -> bool:
-    """Whether the boolean flag `name` is set, and not to one of Go's words for false."""
+    """Check whether the boolean flag `name` is set to a value that Go does not parse as false."""
     return flags.get(name, "false") not in go_syntax.FALSE_WORDS
 
 
 def number(flags: Mapping[str, str], name: str, default: int = 0) -> int | None:
-    """The value of a numeric flag as etcd reads it; None if it is not a whole number."""
+    """Parse a numeric flag the way etcd does. Return None if the value is not an integer."""
     try:
         return go_syntax.signed(flags[name].strip()) if name in flags else default
     except ValueError:
@@ -63,7 +64,7 @@ def number(flags: Mapping[str, str], name: str, default: int = 0) -> int | None:
 
 
 def of_words(words: Sequence[str]) -> dict[str, str]:
-    """The flags in a command line; a flag without a value gets `true`."""
+    """Parse the flags in a command line. A flag without a value is set to `true`."""
     flags: dict[str, str] = {}
     position = 0
     while position < len(words):
@@ -80,7 +81,7 @@ def of_words(words: Sequence[str]) -> dict[str, str]:
 
 
 def without(words: Sequence[str], names: re.Pattern[str]) -> list[str]:
-    """The flags of a command line with their values, except the flags whose names match. Other words are left out."""
+    """Return the flags and values in a command line, omitting positional arguments and flags that match `names`."""
     kept: list[str] = []
     for word, following in zip(words, [*words[1:], "-"], strict=False):
         name, equals, _ = word.lstrip("-").partition("=")
@@ -90,12 +91,12 @@ def without(words: Sequence[str], names: re.Pattern[str]) -> list[str]:
 
 
 def _is_value(word: str) -> bool:
-    """Whether a word after a flag without `=` is the value of this flag."""
+    """Check whether the word that follows a flag without `=` is that flag's value."""
     return not word.startswith("-") or _NEGATIVE.fullmatch(word) is not None
 
 
 def strays(words: Sequence[str]) -> tuple[str, ...]:
-    """The words among flags that are neither flags nor their values. etcd refuses them."""
+    """Return the arguments that are neither flags nor flag values, which etcd rejects."""
     return tuple(
         word
         for index, word in enumerate(words)
@@ -104,7 +105,7 @@ def strays(words: Sequence[str]) -> tuple[str, ...]:
 
 
 def of_variables(variables: Mapping[str, str]) -> dict[str, str]:
-    """The flags that are set by `ETCD_*` variables."""
+    """Convert `ETCD_*` environment variables to the corresponding flags."""
     return {
         name.removeprefix(VARIABLE_PREFIX).lower().replace("_", "-"): value
         for name, value in variables.items()
@@ -113,12 +114,12 @@ def of_variables(variables: Mapping[str, str]) -> dict[str, str]:
 
 
 def of_image(image: str) -> dict[str, str]:
-    """The defaults that the start script of a well-known image sets."""
+    """Return the default flags set by the entrypoint script of a well-known image, such as Bitnami's."""
     return dict(_OF_BITNAMI) if re.search(r"bitnami\w*/", image) else {}
 
 
 def of_yaml(content: bytes | str) -> dict[str, str]:
-    """The flags in a file for --config-file. Raises `ValueError` if it is not such a file."""
+    """Parse an etcd `--config-file` into flags. Raises `ValueError` if it is not a valid configuration file."""
     settings = load_yaml(content)
     if not isinstance(settings, Mapping):
         raise ValueError("the file does not contain any etcd settings")
@@ -141,14 +142,16 @@ def of_yaml(content: bytes | str) -> dict[str, str]:
 
 
 class SettingsFile(NamedTuple):
-    """The settings of a --config-file. If the file is not valid YAML, `problem` is the reason, and `settings` may be incomplete."""
+    """The settings read from etcd's `--config-file`. If the file is not valid YAML, `problem` describes the error and
+    `settings` may be incomplete.
+    """
 
     settings: dict[str, str]
     problem: str = ""
 
 
 def of_file(content: bytes) -> SettingsFile:
-    """The flags in a file for --config-file. If the file has a mistake, only lines of the form `name: value` are read."""
+    """Parse an etcd `--config-file`. If it is not valid YAML, fall back to reading simple `name: value` lines."""
     try:
         return SettingsFile(of_yaml(content))
     except ValueError as problem:
@@ -160,10 +163,10 @@ def _text(value: object) -> str:
 
 
 def client_urls(flags: Mapping[str, str]) -> tuple[str, ...]:
-    """The addresses of a member, in the order in which a program on the same host should try them.
+    """Return a member's client URLs in the order in which a local client should try them.
 
-    An address that etcd listens on comes before the advertised address, which a firewall may block. If etcd listens on all
-    addresses (0.0.0.0), the advertised address comes first, because etcd's certificate may not be valid for 127.0.0.1.
+    Listen addresses come before the advertised address, which a firewall may block. If etcd listens on all interfaces
+    (0.0.0.0), the advertised address comes first, because etcd's certificate may not be valid for 127.0.0.1.
     """
     listening = _urls(flags.get("listen-client-urls", "")) or [DEFAULT_CLIENT_URL]
     advertised = [url for url in _urls(flags.get("advertise-client-urls", "")) if _host(url) not in EVERYWHERE]
@@ -194,6 +197,6 @@ def _on_loopback(url: str) -> str:
 
 
 def hosts_of_cluster(flags: Mapping[str, str]) -> frozenset[str]:
-    """The hosts of all members that the flags name. The same credentials are valid for all of them."""
+    """Return the hosts of all members that appear in the flags. The same credentials are valid for all of them."""
     peers = [part.partition("=")[2] for part in flags.get("initial-cluster", "").split(",")]
     return frozenset(host for url in [*peers, *client_urls(flags)] if (host := _host(url)))

@@ -1,7 +1,7 @@
-"""Reads the files of a host below one root directory. Discovery reads files only through this module.
+"""Provides access to a host's files under a root directory. All file access during discovery goes through this module.
 
-The root is `/`, the directory where a container has mounted the host, or a test's directory. Paths come from files that
-others wrote, so they are normalised first: `..` cannot lead out of the root.
+The root is `/`, the host's mount point inside a container, or a test directory. Paths come from untrusted files, so
+they are normalised to prevent `..` from escaping the root.
 """
 
 import contextlib
@@ -15,11 +15,11 @@ from backstay.runtime import file_status
 lazy from backstay.text.odd_characters import SAVE_AS_UTF_8, undecodable_line
 
 SIZE_LIMIT_BYTES = 1 << 20
-"""A larger file is refused: it cannot be a manifest, a unit or a settings file."""
+"""The maximum file size to read. A larger file cannot be a manifest, systemd unit or configuration file."""
 
 
 class Presence(Enum):
-    """Whether a file exists, as far as this user can tell."""
+    """Whether a file exists, as far as the current user can determine."""
 
     ABSENT = "absent"
     PRESENT = "present"
@@ -27,50 +27,52 @@ class Presence(Enum):
 
 
 class HostFiles:
-    """Reads files of the host whose `/` is `root`. All `host_path` arguments are paths as the host sees them."""
+    """A reader for the files of a host whose file system is mounted at `root`. All `host_path` arguments are paths as
+    seen on that host.
+    """
 
     def __init__(self, root: Path) -> None:
         self.root = root
 
     def path(self, host_path: str) -> Path:
-        """The path under which this process sees the host's `host_path`."""
+        """Translate a host path to the path that this process uses to access it."""
         return self.root / os.path.normpath(f"/{host_path}").lstrip("/")
 
     def host_path(self, path: Path) -> str:
-        """The reverse of `path()`: the path as the host sees it."""
+        """Translate a local path to the path as seen on the host. This is the inverse of `path()`."""
         return f"/{path.relative_to(self.root)}"
 
     def readable_path(self, host_path: str) -> Path:
-        """The file that is read for `host_path`. `FilesOfStoppedHost` overrides this method."""
+        """Return the local path to read for `host_path`. `FilesOfStoppedHost` overrides this method."""
         return self.path(host_path)
 
     def presence(self, host_path: str) -> Presence:
-        """Whether `host_path` exists."""
+        """Return whether `host_path` is present, absent or inaccessible."""
         try:
             self.readable_path(host_path).stat()
         except PermissionError:
             return Presence.FORBIDDEN
-        except OSError, ValueError:  # missing, or not a valid file name
+        except OSError, ValueError:  # The file is missing or the name is invalid.
             return Presence.ABSENT
         return Presence.PRESENT
 
     def is_present(self, host_path: str) -> bool:
-        """Whether `host_path` certainly exists."""
+        """Check whether `host_path` is known to exist."""
         return self.presence(host_path) is Presence.PRESENT
 
     def may_exist(self, host_path: str) -> bool:
-        """Whether `host_path` exists, or this user may not find out."""
+        """Check whether `host_path` may exist, which includes the case that permission to check is denied."""
         return self.presence(host_path) is not Presence.ABSENT
 
     def read(self, host_path: str) -> str:
-        """The text of a file. Raises `OSError`, and `ValueError` if the file is too large or not text."""
+        """Read a file as UTF-8 text. Raises `OSError`, or `ValueError` if the file is too large or is not valid UTF-8."""
         try:
             return self.read_bytes(host_path).decode("utf-8-sig")
         except UnicodeDecodeError as problem:
             raise ValueError(f"line {undecodable_line(problem)} is not valid UTF-8: {SAVE_AS_UTF_8}") from None
 
     def read_bytes(self, host_path: str) -> bytes:
-        """The content of a file. Raises `OSError`, and `ValueError` for a file that is too large."""
+        """Read a file as bytes. Raises `OSError`, or `ValueError` if the file is too large."""
         with self.readable_path(host_path).open("rb") as file:
             content = file.read(SIZE_LIMIT_BYTES + 1)
         if len(content) > SIZE_LIMIT_BYTES:
@@ -78,7 +80,7 @@ class HostFiles:
         return content
 
     def last_with(self, host_paths: Iterable[str], text: str) -> Path | None:
-        """The last of the files that contains `text`. Files that cannot be read are skipped."""
+        """Return the last file in `host_paths` that contains `text`, skipping unreadable files."""
         found = None
         for path in host_paths:
             with contextlib.suppress(OSError, ValueError):
@@ -86,7 +88,7 @@ class HostFiles:
         return found
 
     def why_unreadable(self, host_path: str) -> OSError | None:
-        """The error on opening the file for reading; None if it can be read."""
+        """Return the error raised by opening the file for reading, or None if it is readable."""
         try:
             self.readable_path(host_path).open("rb").close()
         except OSError as problem:
@@ -94,7 +96,9 @@ class HostFiles:
         return None
 
     def names(self, host_path: str, pattern: str = "*") -> list[str]:
-        """The sorted paths in a directory whose names match a shell `pattern`; none if the directory cannot be listed."""
+        """Return the sorted paths in a directory that match the glob `pattern`, or an empty list if the directory
+        cannot be listed.
+        """
         try:
             names = sorted(fnmatch.filter(os.listdir(self.path(host_path)), pattern))
         except OSError:
@@ -102,7 +106,7 @@ class HostFiles:
         return [f"{host_path.rstrip('/')}/{name}" for name in names]
 
     def is_file(self, host_path: str) -> bool:
-        """Whether `host_path` is a regular file or a link to one."""
+        """Check whether `host_path` is a regular file or a symlink to one."""
         try:
             return file_status.is_file(self.readable_path(host_path))
         except OSError:
@@ -110,9 +114,9 @@ class HostFiles:
 
 
 class FilesOfStoppedHost(HostFiles):
-    """The files of a host whose static pods were stopped by moving their manifests to the directory `aside`.
+    """A view of a host whose static pods were stopped by moving their manifests to the `aside` directory.
 
-    It reads such a manifest as if it were still in the kubelet's directory, `manifests`.
+    The moved manifests appear as if they were still in the kubelet's `manifests` directory.
     """
 
     def __init__(self, root: Path, manifests: Path, aside: Path) -> None:

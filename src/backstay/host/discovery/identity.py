@@ -1,4 +1,7 @@
-"""Whether an address, or a backup taken from it, belongs to an etcd of this host. Default names and ids prove nothing. Pure."""
+"""Determines whether an address, or a backup taken from it, belongs to an etcd on this host.
+
+Default member names and IDs are not unique, so they cannot be used for this. This module does no I/O.
+"""
 
 from collections.abc import Collection, Sequence
 from dataclasses import replace
@@ -19,9 +22,10 @@ lazy from backstay.https.loopback import is_loopback
 
 
 def with_own_addresses(installations: Sequence[Installation]) -> list[Installation]:
-    """The installations of one host, each without the advertised addresses at which another one listens.
+    """Remove from each installation any advertised address on which a different local etcd listens.
 
-    Copied settings often still advertise the first etcd. The second one would be taken for it, and get its backups.
+    A copied configuration often still advertises the original etcd's address. The second etcd would then be mistaken
+    for the first and be associated with its backups.
     """
     local = (etcd for etcd in installations if etcd.data_dir is not None)
     served = [url for etcd in local for url in etcd.client_urls if not _is_only_advertised(url, etcd)]
@@ -36,7 +40,9 @@ def with_own_addresses(installations: Sequence[Installation]) -> list[Installati
 
 
 def _is_only_advertised(url: str, etcd: Installation) -> bool:
-    """Whether `etcd` advertises `url`, but does not listen there. A name may stand for any address of the host."""
+    """Check whether `etcd` advertises `url` without listening on it. A hostname is assumed to match any of the host's
+    addresses.
+    """
 
     def is_in(flag: str) -> bool:
         return url in (named.rstrip("/") for named in urls_of(etcd.flags, flag))
@@ -48,22 +54,24 @@ def _is_only_advertised(url: str, etcd: Installation) -> bool:
 
 
 def is_on_host(url: str, etcd: Installation, addresses: Collection[str]) -> bool:
-    """Whether `url` leads to the host of `etcd`, which has these `addresses`."""
+    """Check whether `url` points to the host that runs `etcd`. `addresses` lists that host's IP addresses."""
     name = host_of(url)
     advertised = map(host_of, (*etcd.client_urls, *urls_of(etcd.flags, "advertise-client-urls")))
     return is_loopback(name) or name in (*EVERYWHERE, *addresses, *advertised)
 
 
 def is_address_of(url: str, etcd: Installation, addresses: Collection[str]) -> bool:
-    """Whether clients reach `etcd` at `url`."""
+    """Check whether `url` is a client address of `etcd`."""
     ports = {port_of(own) for own in etcd.client_urls}
     return url in etcd.client_urls or (is_on_host(url, etcd, addresses) and (not ports or port_of(url) in ports))
 
 
 def is_from_other_etcd(endpoint: str, etcd: Installation | None, addresses: Collection[str]) -> bool:
-    """Whether a backup that was taken from `endpoint` cannot be of `etcd`, although their members look alike.
+    """Check whether a backup taken from `endpoint` must be from a different etcd, even though the members look the
+    same.
 
-    With the default peer URL, an etcd has no member on another host. Any other etcd is recognised by its members.
+    An etcd with the default peer URL cannot have members on other hosts. Any other etcd is identified by its members
+    instead.
     """
     if etcd is None or not endpoint or urls_of(etcd.flags, ADVERTISED) not in ([], [DEFAULT_PEER_URL]):
         return False

@@ -1,7 +1,7 @@
-"""The results of a search: `EtcdHost` for the whole host and an `Installation` for each etcd on it.
+"""The results of discovery: an `EtcdHost` for the host and an `Installation` for each etcd on it.
 
-The other modules of this package make them; the command line, `doctor` and `cluster` read them. Their paths begin with the root
-that was searched, so this process can open them.
+They are created by the other modules in this package and used by the CLI, `doctor` and `cluster`. Their paths are
+prefixed with the discovery root, so this process can open them directly.
 """
 
 from collections.abc import Mapping
@@ -15,7 +15,7 @@ from backstay.etcd.connection_options import Credentials
 
 
 class InstallationKind(Enum):
-    """How this etcd was installed. If several are found, the first kind in this order is chosen."""
+    """The method by which etcd was installed, in order of preference when several installations are found."""
 
     STATIC_POD = "static pod"
     OPENSHIFT = "OpenShift"
@@ -33,45 +33,49 @@ class InstallationKind(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Installation:
-    """One etcd on this host, or (EXTERNAL) the etcd elsewhere that this host's API server uses.
+    """An etcd installation on this host or, for `EXTERNAL`, the remote etcd that this host's API server uses.
 
     Where it was found:
-    `found_in`      the file or directory that shows that this etcd exists
-    `manifest`      the file of its static pod, if the kubelet runs it
-    `unit`          the systemd service that runs it, if the kubelet does not
-    `sources`       all files that its settings come from
+
+        found_in           the file or directory from which it was discovered
+        manifest           the static pod manifest, if the kubelet runs it
+        unit               the systemd service that runs it, if the kubelet does not
+        sources            all files that contribute to its settings
 
     Its settings:
-    `flags`         etcd's flags by name without dashes; their paths are as etcd sees them
-    `paths`         the files and directories that `flags` name, as this process sees them
-    `unmounted`     the flags whose paths exist only inside the container
-    `mounted`       the paths inside a container that docker runs, at which directories of the host are mounted
-    `typed`         the flags that are on the command line
-    `set_twice`     the flags that are on the command line and also set by a variable
-    `strays`        words among the flags that are neither flags nor their values
-    `settings_problem`  why the file of --config-file cannot be read
-    `data_dir`      the data directory; None if etcd runs on another host
-    `told_in`       the file that contains the path of the data directory; None if no file has it literally
+
+        flags              etcd's flags by name, without leading dashes; paths are as etcd sees them
+        paths              the files and directories in `flags`, as this process sees them
+        unmounted          the flags whose paths exist only inside the container
+        mounted            the paths in a Docker container at which host directories are mounted
+        typed              the flags given on the command line
+        set_twice          the flags given both on the command line and as environment variables
+        strays             arguments that are neither flags nor flag values
+        settings_problem   why the --config-file cannot be read
+        data_dir           the data directory, or None if etcd runs on another host
+        told_in            the file that specifies the data directory, or None if no file contains the literal path
 
     How it runs:
-    `image`, `version`  empty if they are not known
-    `user`, `group`     name or number that the unit or the manifest sets, else empty
-    `container`         the name of its container, if docker runs it without a unit
-    `start_problem`     the reason why docker could not start that container
-    `stop_problem`      why that container or its volume would be gone after a stop
-    `lasting_url`       what backstay.toml must have in place of `endpoint`, if that changes when the container starts
-    `run_again`         the arguments of `docker run` that create the same container
-    `process`           the id of its process, if somebody has started it by hand
-    `start_command`     the line with which a shell starts such an etcd again
-    `is_store`          whether such an etcd, or that of a unit, is `backstay serve`
-    `store_keys`        the --encryption-config of a store that was started by hand
-    `has_own_network`   whether that container cannot use the addresses of the host
-    `liveness_url`      the address that the kubelet asks to see whether a static pod is alive
-    `is_enabled`        whether systemd starts its unit at boot
-    `program`, `working_directory`, `open_files` (LimitNOFILE=), `service_type` (Type=), `output` (the log, if it is a file)
-                        only for a unit
 
-    `problem` says why this user cannot read a file of `credentials`.
+        image, version     empty if unknown
+        user, group        the name or ID set by the unit or manifest, otherwise empty
+        container          the container name, if Docker runs it without a unit
+        start_problem      why Docker could not start the container
+        stop_problem       why stopping the container would remove it or its volume
+        lasting_url        the stable URL to use in backstay.toml, if `endpoint` changes when the container starts
+        run_again          the `docker run` arguments that re-create the container
+        process            the PID, if etcd was started manually
+        start_command      the shell command that restarts a manually started etcd
+        is_store           whether a manually started process or a unit runs `backstay serve`
+        store_keys         the --encryption-config of a manually started `backstay serve`
+        has_own_network    whether the container does not use the host network
+        liveness_url       the URL of the static pod's liveness probe
+        is_enabled         whether systemd starts the unit at boot
+
+    The following are set only for a unit: `program`, `working_directory`, `open_files` (LimitNOFILE=), `service_type`
+    (Type=) and `output` (the log file, if any).
+
+    `problem` explains why the current user cannot read one of the files in `credentials`.
     """
 
     kind: InstallationKind
@@ -117,23 +121,23 @@ class Installation:
 
     @property
     def endpoint(self) -> str:
-        """The best address to use from this host. For an etcd on this host, all `client_urls` are addresses of the same member."""
+        """The preferred client URL from this host. For a local etcd, all `client_urls` refer to the same member."""
         return self.client_urls[0]
 
     @property
     def wal_dir(self) -> Path | None:
-        """The directory of the write-ahead log if --wal-dir is set; None if the log is in the data directory."""
+        """The WAL directory if `--wal-dir` is set, or None if the WAL is in the data directory."""
         return self.paths.get("wal-dir")
 
     @property
     def uses_host_network(self) -> bool:
-        """Whether etcd is known to have the addresses and the DNS of this process."""
+        """Whether etcd is known to share this process's network addresses and DNS configuration."""
         is_in_container = self.image and self.manifest is None and not self.container
         return not (self.has_own_network or is_in_container or self.kind is InstallationKind.STATEFULSET)
 
     @property
     def member_count(self) -> int:
-        """The number of members with which etcd would start if it had no data. The cluster may have grown since."""
+        """The number of members in `--initial-cluster`. The cluster may have grown since it was bootstrapped."""
         return max(1, self.flags.get("initial-cluster", "").count("="))
 
     def __str__(self) -> str:
@@ -142,7 +146,7 @@ class Installation:
 
 @dataclass(frozen=True, slots=True)
 class StaticPod:
-    """A manifest that the kubelet runs as a pod. `programs` are the names of its containers and of the programs in them."""
+    """A static pod manifest. `programs` contains the names of its containers and of the binaries that they run."""
 
     path: Path
     name: str
@@ -153,10 +157,10 @@ class StaticPod:
 class KubernetesServer:
     """A k3s or RKE2 server on this host.
 
-    `directory` is its `server` directory, which has tls/ and db/. `datastore` is where it keeps Kubernetes' objects: `etcd`,
-    `SQLite` (then `database` is the file), or a description of another database. `configuration` is its settings file, which
-    may not exist. `told_in` is the file that sets --data-dir, or None. `joins` is the address of the server whose
-    cluster it joins, empty if it starts a new cluster.
+    `directory` is its `server` directory, which contains tls/ and db/. `datastore` is where it stores Kubernetes
+    objects: `etcd`, `SQLite` (with `database` as the file) or a description of another database. `configuration` is its
+    configuration file, which may not exist. `configured_in` is the file that sets `--data-dir`, if any. `joins` is the
+    address of the server that it joins, or empty if it starts a new cluster.
     """
 
     kind: InstallationKind
@@ -171,21 +175,22 @@ class KubernetesServer:
 
     @property
     def program(self) -> str:
-        """The name of the command: `k3s` or `rke2`."""
+        """The command name: `k3s` or `rke2`."""
         return "k3s" if self.kind is InstallationKind.K3S else "rke2"
 
     @property
     def has_etcd(self) -> bool:
-        """Whether it runs its own etcd."""
+        """Whether the server runs its own etcd."""
         return self.datastore == ETCD_DATASTORE
 
 
 @dataclass(frozen=True, slots=True)
 class K0sController:
-    """A k0s controller on this host. Unlike the other results, it has its paths as the host sees them.
+    """A k0s controller on this host. Unlike other discovery results, it contains paths as seen on the host.
 
-    `configuration` may not exist. `arguments` are those of `k0s controller`, and `sources` the files of its unit or script.
-    `peer_address` is empty if it is not known. `has_etcd` is also true if the data of its etcd is gone.
+    The `configuration` file may not exist. `arguments` are the arguments of `k0s controller`, and `sources` are the
+    files of its unit or init script. `peer_address` is empty if unknown. `has_etcd` remains true if etcd's data has
+    been deleted.
     """
 
     data_dir: str
@@ -196,11 +201,11 @@ class K0sController:
     has_etcd: bool = True
     has_unit: bool = False
     variables: tuple[tuple[str, str], ...] = ()
-    """The environment that its unit sets."""
+    """The environment variables set by the controller's systemd unit."""
 
     @property
     def programs(self) -> str:
-        """The directory into which k0s unpacks etcd and the programs of Kubernetes."""
+        """The directory into which k0s extracts the etcd and Kubernetes binaries."""
         return f"{self.data_dir}/bin"
 
 
@@ -210,13 +215,15 @@ CONTROL_PLANE = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-sche
 
 @dataclass(frozen=True, slots=True)
 class EtcdHost:
-    """Everything that was found on one host about its etcd.
+    """The result of discovering etcd on one host.
 
-    `found` are all installations, and `chosen` is the one that commands use, None if there is none. `reasons` are sentences for
-    the user: which one was chosen, why, and what else was found. `looked_at` are the paths that were searched, and `findings`
-    the files that could not be read or understood. `manifests` is the directory of the kubelet's static pods, and `static_pods`
-    are all of them, including forgotten copies. `server` is the k3s or RKE2 server, and `k0s` the k0s controller, if one is
-    installed. `has_dqlite` is true for MicroK8s with its default database. `is_selected` is true if the user has named `chosen`.
+    `found` lists all installations, and `chosen` is the one that commands use, if any. `is_selected` is true if the
+    user specified it. `reasons` explains to the user which installation was chosen, why, and what else was found.
+    `looked_at` lists the paths that were searched, and `findings` reports the files that could not be read or parsed.
+
+    `manifests` is the kubelet's static pod directory, and `static_pods` lists every pod in it, including leftover
+    copies. `server` is the k3s or RKE2 server and `k0s` is the k0s controller, if installed. `has_dqlite` is true for
+    MicroK8s with its default datastore.
     """
 
     found: tuple[Installation, ...]
@@ -230,20 +237,24 @@ class EtcdHost:
     k0s: K0sController | None = None
     has_dqlite: bool = False
     cluster_node: str = ""
-    """On a host without an etcd: a container that is a control-plane node."""
+    """The name of a container that is a kind or minikube control-plane node. Set only if the host itself has no etcd."""
     is_selected: bool = False
     neighbours: frozenset[Path] = frozenset()
-    """Beside an etcd that was started by hand: the data directories of other etcds, which are not in `found`."""
+    """The data directories of other etcd instances that are not in `found`. Set only for a manually started etcd."""
 
     def others_than(self, etcd: Installation) -> tuple[Installation, ...]:
-        """The other etcds that this host runs. Old settings for the same endpoint, such as a copy of a manifest, do not count."""
+        """Return the other etcd instances on this host, ignoring stale configurations for the same endpoint, such as a
+        copy of a manifest.
+        """
         local = (other for other in self.found if other.data_dir not in (None, etcd.data_dir))
         return tuple(
             other for other in local if other.container or etcd.container or other.endpoint not in etcd.client_urls
         )
 
     def directories_of_others(self, etcd: Installation | None) -> frozenset[Path]:
-        """The data directories of the other etcds that this host starts. Even while those are down, they are not for `etcd`."""
+        """Return the data directories of the other etcd instances that this host starts. `etcd` must not use them even
+        while those instances are down.
+        """
         others = self.others_than(etcd) if etcd is not None else ()
         return self.neighbours.union(
             other.data_dir for other in others if other.data_dir and other.is_enabled and other.flags
@@ -251,21 +262,25 @@ class EtcdHost:
 
     @property
     def selector(self) -> str:
-        """The value of --data-dir with which other commands get `chosen`; "" if this host has no other etcd."""
+        """The `--data-dir` value that makes other commands select `chosen`, or an empty string if it is the only etcd
+        on this host.
+        """
         return str(self.chosen.data_dir or "") if self.chosen is not None and self.others_than(self.chosen) else ""
 
     @property
     def is_standalone(self) -> bool:
-        """Whether the user has named an etcd that neither the kubelet nor a distribution of Kubernetes runs."""
+        """Whether the user selected an etcd that is not managed by the kubelet or a Kubernetes distribution."""
         kinds = (InstallationKind.SYSTEMD, InstallationKind.CONTAINER, InstallationKind.MANUAL)
         return self.is_selected and self.chosen is not None and self.chosen.kind in kinds and self.k0s is None
 
     def pods_running(self, program: str) -> tuple[StaticPod, ...]:
-        """The static pods that run `program`. A pod whose manifest has the usual file name comes first."""
+        """Return the static pods that run `program`, starting with any whose manifest has the standard file name."""
         return tuple(pod for pod in self.static_pods if program in pod.programs)
 
     def copies(self) -> tuple[StaticPod, ...]:
-        """The manifests that run a second instance of a control plane program, such as backup copies in the directory."""
+        """Return the manifests that run a second instance of a control-plane component, such as backup copies left in
+        the manifests directory.
+        """
         copies: dict[StaticPod, None] = {}
         for program in CONTROL_PLANE:
             if pods := self.pods_running(program):
@@ -275,13 +290,13 @@ class EtcdHost:
 
     @property
     def unread_manifest(self) -> Finding | None:
-        """The finding about a file that has the name of etcd's manifest but cannot be understood; None if there is none."""
+        """The finding for a file that is named like etcd's manifest but cannot be parsed, or None."""
         return next((finding for finding in self.findings if finding.subject.startswith(f"{self.manifests}/")), None)
 
     def rivals_of(self, manifest: Path, program: str) -> tuple[StaticPod, ...]:
-        """The copies and backups of `manifest` that the kubelet runs in addition to `manifest`, or in its place.
+        """Return the copies of `manifest` that the kubelet runs in addition to it or instead of it.
 
-        A second etcd with its own name and its own data is not a copy.
+        A second etcd with its own name and data is not treated as a copy.
         """
         names = {pod.name for pod in self.static_pods if pod.path == manifest} or {program}
         of_their_own = {installation.manifest for installation in self.found if installation.manifest != manifest}
@@ -290,4 +305,4 @@ class EtcdHost:
 
 
 Discovery = EtcdHost
-"""The name of `EtcdHost` in the first release."""
+"""An alias for `EtcdHost`, which had this name in the first release."""

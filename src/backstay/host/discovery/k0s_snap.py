@@ -1,6 +1,6 @@
-"""The settings of an etcd that another program starts (k0s, snap). In this case, the unit does not contain etcd's flags.
+"""Determines the settings of an etcd started by k0s or snap, whose systemd units do not contain etcd's flags.
 
-k0s always uses the same flags, with paths below its own --data-dir; the snap `etcd` uses a settings file.
+k0s uses a fixed set of flags with paths under its own `--data-dir`. The `etcd` snap uses a configuration file.
 """
 
 import contextlib
@@ -23,16 +23,18 @@ lazy from backstay.formats.go_yaml import load_yaml
 K0S_UNIT = "k0scontroller.service"
 OPENRC_SCRIPT = "/etc/init.d/k0scontroller"
 USUAL_CONTROLLER = K0sController("/var/lib/k0s", "/etc/k0s/k0s.yaml")
-"""A controller with the default paths."""
+"""A k0s controller with the default paths."""
 
 _RUN_DIRECTORY = "/run/k0s"
 _SKIPPED_INTERFACES = ("vxlan.calico", "kube-bridge", "dummyvip0", "veth", "cali")
-"""k0s takes no address of its networks for pods, nor that of its load balancer."""
+"""The interfaces that k0s ignores when choosing an address: pod networks and its load balancer."""
 _SETTINGS_OF_SNAP = "/var/snap/etcd/common/etcd.conf.yml"
 
 
 def settings_from_command(files: HostFiles, words: Sequence[str]) -> Mapping[str, str] | None:
-    """The settings of the etcd that the command `words` starts; None if it is not k0s or snap, or starts no etcd."""
+    """Return the settings of the etcd that a k0s or snap command starts, or None for any other command or if it does
+    not start etcd.
+    """
     program = posixpath.basename(words[0]) if words else ""
     if program == "snap" and words[-2:] == ["run", "etcd"]:
         return {"config-file": _SETTINGS_OF_SNAP}
@@ -42,9 +44,10 @@ def settings_from_command(files: HostFiles, words: Sequence[str]) -> Mapping[str
 
 
 def find_controller(files: HostFiles) -> K0sController | None:
-    """The controller of this host; None if there is none, or if its unit cannot be read.
+    """Find this host's k0s controller. Return None if there is none or its systemd unit cannot be read.
 
-    Without a unit, its flags are those of the running process or of OpenRC's script. Without these too, it has the default paths.
+    Without a unit, the flags are taken from the running process or the OpenRC script. If neither exists, the default
+    paths are assumed.
     """
     if (unit := systemd_unit.find_unit(files, K0S_UNIT)) is not None:
         with contextlib.suppress(OSError, ValueError):
@@ -63,12 +66,12 @@ def find_controller(files: HostFiles) -> K0sController | None:
 
 
 def is_of_k0s(etcd: Installation) -> bool:
-    """Whether a controller of k0s starts this etcd."""
+    """Check whether this etcd is started by a k0s controller."""
     return etcd.unit == K0S_UNIT or etcd.kind is InstallationKind.K0S
 
 
 def etcd_settings(files: HostFiles, controller: K0sController) -> Mapping[str, str] | None:
-    """The flags with which `controller` starts etcd; None if it has never started one."""
+    """Return the flags with which `controller` starts etcd, or None if it has never started etcd."""
     path, address = controller.data_dir, controller.peer_address
     certificates = f"{path}/pki/etcd"
     if not (files.may_exist(f"{path}/etcd") or (controller.has_etcd and files.is_present(f"{certificates}/ca.crt"))):
@@ -91,7 +94,7 @@ def etcd_settings(files: HostFiles, controller: K0sController) -> Mapping[str, s
 
 
 def api_server_flags(files: HostFiles, controller: K0sController) -> Mapping[str, str]:
-    """The flags that set the address of the controller's API server."""
+    """Return the flags that determine the address of the k0s controller's API server."""
     api = _setting(_configuration(files, controller.configuration), "spec", "api")
     flags = {"secure-port": str(_setting(api, "port") or "")}
     if _setting(api, "onlyBindToAddress") is True:
@@ -100,7 +103,9 @@ def api_server_flags(files: HostFiles, controller: K0sController) -> Mapping[str
 
 
 def _words_of_process(files: HostFiles) -> list[str]:
-    """The command line of the running controller. k0s writes the ids of its children to files, but not its own."""
+    """Return the command line of the running k0s controller. k0s writes PID files only for its children, so it is found
+    as their parent.
+    """
     for pid_file in files.names(_RUN_DIRECTORY, "*.pid"):
         with contextlib.suppress(OSError, ValueError, IndexError):
             parent = files.read(f"/proc/{int(files.read(pid_file))}/stat").rpartition(")")[2].split()[1]
@@ -111,7 +116,7 @@ def _words_of_process(files: HostFiles) -> list[str]:
 
 
 def _words_of_script(files: HostFiles) -> list[str]:
-    """The arguments in the script that `k0s install controller` writes for OpenRC."""
+    """Return the arguments in the OpenRC script written by `k0s install controller`."""
     with contextlib.suppress(OSError, ValueError):
         if found := re.search(r'(?m)^command_args="(.*)"$', files.read(OPENRC_SCRIPT)):
             words = shlex.split(found[1])
@@ -139,9 +144,10 @@ def _controller(files: HostFiles, words: Sequence[str], sources: Sequence[str] =
 
 
 def _default_peer_address(files: HostFiles, data_dir: str) -> str:
-    """The address that k0s takes without `peerAddress`: that of the first interface.
+    """Return the peer address that k0s uses if `peerAddress` is not set, which is the first interface's address.
 
-    k0s writes its choice into the peer certificate at each start. That is better evidence, as long as this host has the address.
+    k0s writes the address to the peer certificate on every start, so the certificate is preferred as long as this host
+    still has that address.
     """
     with contextlib.suppress(OSError, ValueError, x509.ExtensionNotFound):
         certificate = x509.load_pem_x509_certificate(files.read_bytes(f"{data_dir}/pki/etcd/peer.crt"))
@@ -153,7 +159,10 @@ def _default_peer_address(files: HostFiles, data_dir: str) -> str:
 
 
 def _host_name(files: HostFiles) -> str:
-    """k0s asks the kernel, whose answer may differ from /etc/hostname. A container that has mounted the host gets its own."""
+    """Return the hostname that k0s uses, which comes from the kernel and may differ from `/etc/hostname`.
+
+    Under an alternative root, read `/etc/hostname` instead, because the kernel would return the container's hostname.
+    """
     try:
         return files.read("/proc/sys/kernel/hostname" if files.root == Path("/") else "/etc/hostname").strip()
     except OSError, ValueError:
@@ -168,7 +177,7 @@ def _configuration(files: HostFiles, path: str) -> object:
 
 
 def _extra_flags(files: HostFiles, controller: K0sController, *section: str) -> dict[str, str]:
-    """The flags in `extraArgs`, which replace those of k0s."""
+    """Return the flags in `extraArgs`, which override the k0s defaults."""
     flags = _setting(_configuration(files, controller.configuration), "spec", *section, "extraArgs")
     return {str(name): str(value) for name, value in flags.items()} if isinstance(flags, Mapping) else {}
 

@@ -1,7 +1,7 @@
-"""Finds a k3s or RKE2 server, where it keeps Kubernetes' objects, and its etcd if it has one.
+"""Discovers a k3s or RKE2 server, its datastore, and its etcd if it has one.
 
-By default k3s keeps the objects in SQLite. It makes certificates for etcd even then, so only the directory `db/etcd` proves that
-there is an etcd. RKE2 runs etcd as a static pod, and k3s runs etcd inside its own process. Both write etcd's settings to a file in
+k3s uses SQLite by default but still generates etcd certificates, so only the `db/etcd` directory shows that etcd is in
+use. RKE2 runs etcd as a static pod, and k3s embeds it in its own process. Both write etcd's settings to a file in
 etcd's data directory.
 """
 
@@ -19,11 +19,11 @@ DEFAULT_ENDPOINT = "https://127.0.0.1:2379"
 
 _SQLITE = "SQLite"
 _DATABASES = {"mysql": "MySQL", "postgres": "PostgreSQL", "nats": "NATS", "sqlite": _SQLITE}
-"""The database by the first letters of --datastore-endpoint."""
+"""Database names, keyed by the prefix of `--datastore-endpoint`."""
 
 
 class Distribution(NamedTuple):
-    """The names and default paths of k3s or of RKE2."""
+    """The names and default paths of a distribution (k3s or RKE2)."""
 
     kind: InstallationKind
     program: str
@@ -31,7 +31,7 @@ class Distribution(NamedTuple):
 
     @property
     def usual_directory(self) -> str:
-        """The default of --data-dir."""
+        """The default value of `--data-dir`."""
         return f"/var/lib/rancher/{self.program}"
 
 
@@ -40,12 +40,12 @@ RKE2 = Distribution(InstallationKind.RKE2, "rke2", "rke2-server.service")
 
 
 class Server(NamedTuple):
-    """A server with its settings, by the names of its flags. All paths are as the host sees them.
+    """A k3s or RKE2 server and its settings, keyed by flag name. All paths are as seen on the host.
 
-    `sources` are the files that can hold settings: first the configuration files, then the unit and its environment files.
-    `joined_in` are the configuration files that set `server:`. `unreadable` has the configuration files that exist but could not be
-    read, each with its error; their settings are missing from `settings`. `arguments` are the words after `server` in the unit, and
-    `variables` are the settings in its environment.
+    `sources` lists the files that can contain settings: the configuration files, followed by the unit and its
+    environment files. `joined_in` lists the configuration files that set `server:`. `unreadable` maps each
+    configuration file that could not be read to its error; its settings are not in `settings`. `arguments` are the
+    arguments after `server` in the unit, and `variables` are the settings from the unit's environment.
     """
 
     distribution: Distribution
@@ -58,16 +58,16 @@ class Server(NamedTuple):
     arguments: Sequence[str]
     variables: Mapping[str, str]
     is_installed: bool
-    """Whether a unit runs it."""
+    """Whether a systemd unit runs the server."""
 
     @property
     def joins(self) -> str:
-        """The address of the server whose cluster it joins when its disk is empty; "" if it starts a new cluster."""
+        """The address of the server that this server joins if its disk is empty, or an empty string if it starts a new cluster."""
         return next((url for name in ("server", "s", "url") if (url := self.settings.get(name))), "")
 
     @property
     def directory(self) -> str:
-        """The directory that has db/ and tls/."""
+        """The server directory, which contains `db/` and `tls/`."""
         return f"{self.data_dir}/server"
 
     @property
@@ -76,23 +76,23 @@ class Server(NamedTuple):
 
     @property
     def etcd_manifest(self) -> str:
-        """The manifest of etcd's static pod; only RKE2 has one."""
+        """The path of etcd's static pod manifest, which exists only on RKE2."""
         return f"{self.data_dir}/agent/pod-manifests/etcd.yaml"
 
 
 def find_servers(files: HostFiles) -> list[Server]:
-    """The servers of this host: at most one, unless files of an earlier installation are left."""
+    """Return the k3s and RKE2 servers on this host. There is at most one, unless files remain from an earlier installation."""
     return [server for distribution in (RKE2, K3S) if (server := find_server(files, distribution)) is not None]
 
 
 def find_server(files: HostFiles, distribution: Distribution) -> Server | None:
-    """The server of `distribution` on this host; None if the host has no such server, or only an agent."""
+    """Return this host's server for `distribution`, or None if it is not installed or the host is only an agent."""
     server = read_server(files, distribution)
     return server if files.may_exist(server.directory) or server.is_installed else None
 
 
 def read_server(files: HostFiles, distribution: Distribution) -> Server:
-    """The server that the unit and the configuration files of this host describe. Without them, it has the default settings."""
+    """Read the server's settings from its systemd unit and configuration files, using the defaults if there are none."""
     unit, service = _started_as(files, distribution)
     words = (service.arguments_of(distribution.program) if service is not None else None) or []
     variables = _variables(distribution, service.variables if service is not None else {})
@@ -100,7 +100,7 @@ def read_server(files: HostFiles, distribution: Distribution) -> Server:
     configured, unreadable = _read_configurations(files, configurations)
     given = {
         name: value for settings in configured.values() for name, value in settings.items()
-    }  # the last file counts
+    }  # Later files override earlier ones.
     given |= variables | etcd_flags.of_words(words)
     data_dir = posixpath.normpath(given.get("data-dir") or given.get("d") or distribution.usual_directory)
     sources = [*configurations, *(service.files if service is not None else ())]
@@ -112,7 +112,7 @@ def read_server(files: HostFiles, distribution: Distribution) -> Server:
 
 
 def describe(files: HostFiles, server: Server) -> KubernetesServer:
-    """Describe the server for other packages, including where it keeps Kubernetes' objects."""
+    """Build the description of the server that other packages use, including its datastore."""
     datastore = _datastore(files, server)
     database = f"{server.directory}/db/state.db" if datastore == _SQLITE else ""
     return KubernetesServer(
@@ -131,7 +131,7 @@ def describe(files: HostFiles, server: Server) -> KubernetesServer:
 
 
 def read_etcd(files: HostFiles, server: Server) -> Installation:
-    """The server's own etcd, from its settings file. Raises `ValueError` if that file cannot be understood."""
+    """Read the server's own etcd installation from etcd's configuration file. Raises `ValueError` if the file cannot be parsed."""
     tls, data = f"{server.directory}/tls/etcd", server.etcd_directory
     settings = (
         etcd_flags.of_yaml(files.read_bytes(f"{data}/config")) if files.why_unreadable(f"{data}/config") is None else {}
@@ -153,7 +153,7 @@ def read_etcd(files: HostFiles, server: Server) -> Installation:
 
 
 def read_external_etcd(files: HostFiles, server: Server) -> Installation:
-    """The external etcd that --datastore-endpoint names."""
+    """Return the external etcd specified by `--datastore-endpoint`."""
     configured = server.settings
     pair = Pair(configured.get("datastore-certfile", ""), configured.get("datastore-keyfile", ""))
     choice = credentials.choose(
@@ -171,7 +171,7 @@ def read_external_etcd(files: HostFiles, server: Server) -> Installation:
 
 
 def uses_external_etcd(server: Server) -> bool:
-    """Whether --datastore-endpoint names an etcd."""
+    """Check whether `--datastore-endpoint` points to an etcd cluster."""
     return server.settings.get("datastore-endpoint", "").startswith(("http://", "https://"))
 
 
@@ -190,7 +190,9 @@ def _datastore(files: HostFiles, server: Server) -> str:
 
 
 def _started_as(files: HostFiles, distribution: Distribution) -> tuple[str, systemd_unit.UnitService | None]:
-    """The unit that runs the server, with its contents; the default unit's name and None if no unit runs it."""
+    """Return the name and contents of the systemd unit that runs the server, or the default unit name and None if there
+    is no such unit.
+    """
     for name in sorted(
         systemd_unit.unit_names(files, f"{distribution.program}*.service"),
         key=lambda unit_name: unit_name != distribution.unit,
@@ -207,7 +209,7 @@ def _started_as(files: HostFiles, distribution: Distribution) -> tuple[str, syst
 
 
 def _configurations(files: HostFiles, distribution: Distribution, given: Mapping[str, str]) -> list[str]:
-    """The configuration file, and the files in its drop-in directory `config.yaml.d`."""
+    """Return the paths of the main configuration file and the files in its `config.yaml.d` drop-in directory."""
     named = (given.get(name) for name in ("config", "c", "config-file"))
     main = next(filter(None, named), f"/etc/rancher/{distribution.program}/config.yaml")
     return [main, *(path for path in files.names(f"{main}.d") if path.lower().endswith((".yaml", ".yml")))]
@@ -216,7 +218,9 @@ def _configurations(files: HostFiles, distribution: Distribution, given: Mapping
 def _read_configurations(
     files: HostFiles, paths: Sequence[str]
 ) -> tuple[dict[str, dict[str, str]], dict[str, OSError | ValueError]]:
-    """The settings of each configuration file, and the error of each file that cannot be read. A file may be missing or empty."""
+    """Return the settings in each configuration file, and the error for each file that cannot be read. Missing or empty
+    files are not errors.
+    """
     configured: dict[str, dict[str, str]] = {}
     unreadable: dict[str, OSError | ValueError] = {}
     for path in paths:
@@ -231,7 +235,7 @@ def _read_configurations(
 
 
 def _variables(distribution: Distribution, variables: Mapping[str, str]) -> dict[str, str]:
-    """The settings in environment variables: `K3S_DATA_DIR` sets --data-dir."""
+    """Convert environment variables to settings. For example, `K3S_DATA_DIR` sets `--data-dir`."""
     prefix = f"{distribution.program.upper()}_"
     return {
         name.removeprefix(prefix).lower().replace("_", "-"): value

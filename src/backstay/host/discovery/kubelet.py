@@ -1,7 +1,7 @@
-"""Finds the files that this host's kubelet runs as static pods.
+"""Finds the static pod manifests that this host's kubelet runs.
 
-The kubelet runs every regular file in its manifest directory whose name has no leading dot, whatever the extension: so it also
-runs copies and backups. The kubelet's flags or its configuration file set the directory.
+The kubelet runs every regular file in its manifest directory whose name does not start with a dot, regardless of its
+extension, so it also runs backup copies. The directory is set by the kubelet's flags or configuration file.
 """
 
 import posixpath
@@ -18,7 +18,7 @@ _DIRECTORY_OF_OKD_3 = "/etc/origin/node/pods"
 
 
 def manifests_path(files: HostFiles) -> str:
-    """The directory (or the one file) that the kubelet reads manifests from."""
+    """Return the directory or single file from which the kubelet reads static pod manifests."""
     settings = read_kubelet_settings(files.root, flags_in_unit(files))
     if named := settings.get("staticPodPath", "pod-manifest-path"):
         return posixpath.normpath(named)
@@ -27,14 +27,14 @@ def manifests_path(files: HostFiles) -> str:
 
 
 def manifests_in(files: HostFiles, directory: str) -> list[str]:
-    """The files in the directory `directory` that a kubelet reads as manifests, sorted; `directory` itself if it is a file."""
+    """Return the sorted files in `directory` that the kubelet reads as manifests, or `directory` itself if it is a file."""
     if files.is_file(directory):
         return [directory]
     return [path for path in files.names(directory, "[!.]*") if files.is_file(path)]
 
 
 def static_pods(files: HostFiles, paths: list[str]) -> Iterator[StaticPod]:
-    """The pods in the files `paths`. Files that are not a pod's manifest are skipped, as the kubelet does."""
+    """Yield the static pods defined in `paths`. As in the kubelet, files that are not pod manifests are skipped."""
     for path in paths:
         try:
             pod = read_pod(files.read_bytes(path))
@@ -44,7 +44,7 @@ def static_pods(files: HostFiles, paths: list[str]) -> Iterator[StaticPod]:
 
 
 def flags_in_unit(files: HostFiles) -> Mapping[str, str]:
-    """The flags with which systemd starts the kubelet; none if it has no readable unit."""
+    """Return the flags with which systemd starts the kubelet, or an empty mapping if there is no readable unit."""
     unit = systemd_unit.find_unit(files, "kubelet.service")
     try:
         words = systemd_unit.read_service(files, unit).arguments_of("kubelet") if unit is not None else None

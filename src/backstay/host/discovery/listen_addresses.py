@@ -1,4 +1,4 @@
-"""Finds the addresses of this host at which a server listens, in the kernel's own table."""
+"""Finds the local addresses on which a server is listening, using the kernel's TCP socket tables."""
 
 import ipaddress
 from pathlib import Path
@@ -8,7 +8,9 @@ _LISTENING = "0A"
 
 
 def addresses_with_server(port: int, net: Path = Path("/proc/net")) -> tuple[str, ...]:
-    """The `HOST:PORT` of every server on `port`, with brackets around an IPv6 address. Empty without /proc."""
+    """Return `HOST:PORT` for every socket listening on `port`, with IPv6 addresses in brackets. The result is empty if
+    `/proc` is unavailable.
+    """
     found = []
     for table in _TABLES:
         try:
@@ -25,6 +27,6 @@ def addresses_with_server(port: int, net: Path = Path("/proc/net")) -> tuple[str
 
 
 def _address(text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address:
-    """The address in the kernel's hex form, in which each word of four bytes is little-endian."""
+    """Parse an IP address in the kernel's hex format, in which each four-byte word is little-endian."""
     words = [bytes.fromhex(text[start : start + 8])[::-1] for start in range(0, len(text), 8)]
     return ipaddress.ip_address(b"".join(words))

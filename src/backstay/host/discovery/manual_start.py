@@ -1,4 +1,4 @@
-"""Describes an etcd that somebody has started by hand: no unit, manifest or container names its settings."""
+"""Describes a manually started etcd, whose settings are not in any systemd unit, manifest or container."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -13,7 +13,9 @@ lazy from backstay.host.discovery.command_lines import serve_arguments
 
 
 class ManualStart(NamedTuple):
-    """How an etcd was started. `user` is empty if that is the user of backstay. `output` is the file with its log, if any."""
+    """The command line and environment of a manually started etcd. `user` is empty if it is the user running backstay.
+    `output` is its log file, if any.
+    """
 
     arguments: tuple[str, ...]
     variables: Mapping[str, str]
@@ -23,18 +25,20 @@ class ManualStart(NamedTuple):
 
     @property
     def command(self) -> str:
-        """The line with which a shell starts it again."""
+        """The shell command that starts this etcd again."""
         as_user = ("sudo", "-u", quoted(self.user)) if self.user else ()
         variables = (f"{name}={quoted(value)}" for name, value in self.variables.items())
         words = (*as_user, *variables, *map(quoted, self.arguments))
         return " ".join(("cd", quoted(self.working_directory), "&&", *words))
 
     def describe(self, pid: int = 0) -> Installation:
-        """The etcd; `pid` is its process, if it runs. Raises `OSError` and `ValueError` for an unreadable settings file."""
+        """Build the `Installation` for this etcd. `pid` is its process ID if it is running. Raises `OSError` or
+        `ValueError` if its configuration file is unreadable.
+        """
         typed = etcd_flags.of_words(self.arguments[1:])
         settings = {**etcd_flags.of_variables(self.variables), **typed}
         service = systemd_unit.UnitService([], "", self.variables, self.working_directory)
-        files = HostFiles(Path("/"))  # it sees the same files as this process
+        files = HostFiles(Path("/"))  # This etcd shares the file system of the current process.
         found = systemd.describe(files, self.working_directory, InstallationKind.MANUAL, settings, service)
         keys = typed.get("encryption-config")
         return replace(
@@ -49,7 +53,7 @@ class ManualStart(NamedTuple):
 
 
 class FilesOfManualHost(HostFiles):
-    """The files of a host on which a command works on `etcd`, which was started by hand. A search finds only that one."""
+    """A view of the host's files for commands that operate on a manually started `etcd`. Discovery returns only that etcd."""
 
     def __init__(self, root: Path, etcd: Installation, neighbours: frozenset[Path]) -> None:
         super().__init__(root)

@@ -1,7 +1,7 @@
-"""Finds out where MicroK8s keeps Kubernetes' objects: in dqlite, which is its default, or in its optional etcd.
+"""Determines whether MicroK8s stores Kubernetes objects in dqlite (the default) or in etcd.
 
-The snap has one file of flags for each of its programs. The API server's --etcd-servers decides: dqlite answers behind a socket of
-kine, which imitates only a part of etcd's API and has no snapshots.
+The snap has one flags file per component, and the datastore is determined by the API server's `--etcd-servers`. dqlite
+is served through a kine socket, which emulates only part of the etcd API and does not support snapshots.
 """
 
 from backstay.host.discovery.default_route import own_address
@@ -21,7 +21,7 @@ _OWN_ETCD = "//127.0.0.1:12379"
 
 
 def has_dqlite(files: HostFiles) -> bool:
-    """Whether this host runs MicroK8s with dqlite."""
+    """Check whether this host runs MicroK8s with dqlite."""
     try:
         return _SOCKET_OF_DQLITE in _etcd_servers(files)
     except OSError, ValueError:
@@ -29,12 +29,12 @@ def has_dqlite(files: HostFiles) -> bool:
 
 
 def may_have_etcd(files: HostFiles) -> bool:
-    """Whether this host runs MicroK8s, and its database is not known to be dqlite."""
+    """Check whether this host runs MicroK8s with a datastore that is not known to be dqlite."""
     return files.may_exist(API_SERVER_FLAGS) and not has_dqlite(files)
 
 
 def read_etcd(files: HostFiles) -> Installation:
-    """The etcd that MicroK8s uses: its own, or an external one. Raises `OSError`, and `ValueError` with the mistake in a file."""
+    """Return the bundled or external etcd that MicroK8s uses. Raises `OSError`, or `ValueError` if a flags file is invalid."""
     if _OWN_ETCD not in _etcd_servers(files):
         return describe_api_server(files, API_SERVER_FLAGS, _words(files, API_SERVER_FLAGS))
     settings = etcd_flags.of_words(_words(files, _ETCD_FLAGS))

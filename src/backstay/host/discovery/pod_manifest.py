@@ -1,7 +1,8 @@
-"""Reads the parts of a pod's manifest that decide how etcd and the API server run.
+"""Parses the parts of a pod manifest that determine how etcd and the API server run.
 
-Pure. `static_pod` and `kubelet` call it. The flags hold paths inside the container; the volume mounts say where these are on the
-host. The two paths often differ after a restore, because many guides restore to a new directory and change only the mount.
+Flags contain container paths, which the volume mounts map to host paths. The two often differ after a restore, because
+many guides restore to a new directory and change only the mount. This module does no I/O and is used by `static_pod`
+and `kubelet`.
 """
 
 import posixpath
@@ -20,7 +21,9 @@ _VERSION_IN_TAG = re.compile(r"v?(\d+\.\d+\.\d+)")
 
 
 class Mount(NamedTuple):
-    """A path `inside` the container and the host's path `outside` that is mounted there, "" if the volume is not from the host."""
+    """A volume mount. `inside` is the container path, and `outside` is the host path, or empty if the volume is not
+    from the host.
+    """
 
     inside: str
     outside: str
@@ -28,9 +31,10 @@ class Mount(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Container:
-    """One container of a pod, or of `docker run`.
+    """A container in a pod or in a `docker run` command.
 
-    `mounts` are sorted, the longest path first. `user` and `group` are numbers, "" if only the image sets them.
+    `mounts` is sorted by path length, longest first. `user` and `group` are numeric IDs, or empty if only the image
+    sets them.
     """
 
     name: str
@@ -41,27 +45,27 @@ class Container:
     user: str = ""
     group: str = ""
     liveness_url: str = ""
-    """The address of its liveness probe, if that uses HTTP. Without a host, the kubelet asks the pod's address."""
+    """The URL of the container's HTTP liveness probe, if any. If the URL has no host, the kubelet uses the pod's address."""
 
     @property
     def program(self) -> str:
-        """The name of the program that the container starts, without the directory."""
+        """The base name of the binary that the container runs."""
         return posixpath.basename(self.words[0]) if self.words else ""
 
     def arguments_of(self, program: str) -> list[str] | None:
-        """The arguments of `program`; None if this container does not start it."""
+        """Return the arguments passed to `program`, or None if this container does not run it."""
         found = command_lines.arguments_of(program, self.words)
         return command_lines.expand_variables(found, self.variables) if found is not None else None
 
     def on_host(self, path: str) -> str | None:
-        """The path on the host of the container's `path`; None if it exists only inside the container."""
+        """Translate a container path to a host path. Return None if the path exists only inside the container."""
         for inside, outside in self.mounts:
             if f"{path}/".startswith(f"{inside.rstrip('/')}/"):
                 return posixpath.normpath(f"{outside}/{path[len(inside.rstrip('/')) :]}") if outside else None
         return None
 
     def inside(self, host_path: str) -> str | None:
-        """The path under which the container sees a file of the host; None if it does not see that file."""
+        """Translate a host path to a container path. Return None if the file is not mounted in the container."""
         if not self.sees_host:
             return host_path
         relative = ((inside, posixpath.relpath(host_path, outside)) for inside, outside in self.mounts if outside)
@@ -70,13 +74,13 @@ class Container:
 
     @property
     def sees_host(self) -> bool:
-        """Whether anything from the host is mounted. If not, the paths in the flags are taken as paths of the host."""
+        """Whether the container mounts any host paths. If not, the paths in its flags are treated as host paths."""
         return any(mount.outside for mount in self.mounts)
 
 
 @dataclass(frozen=True, slots=True)
 class Pod:
-    """One pod."""
+    """The metadata and containers parsed from a pod manifest."""
 
     name: str
     namespace: str
@@ -84,7 +88,7 @@ class Pod:
     containers: Sequence[Container]
 
     def container_of(self, program: str) -> Container:
-        """The container with the name `program`, or else the first container that starts `program`.
+        """Return the container named `program` or, failing that, the first container that runs it.
 
         Raises `ValueError` if there is no such container.
         """
@@ -96,14 +100,14 @@ class Pod:
 
     @property
     def programs(self) -> frozenset[str]:
-        """The names of the containers and of the programs that they start, also through a shell."""
+        """The names of the containers and of the binaries that they run, including those started through a shell."""
         containers = (container for container in self.containers if not is_proxy(container.words))
         names = {name for container in containers for name in (container.name, container.program) if name}
         return frozenset(names.union(name for name in CONTROL_PLANE if any(map(_starts(name), self.containers))))
 
 
 def read_pod(content: bytes | str) -> Pod:
-    """The pod of a manifest in YAML or JSON. Raises `ValueError` if `content` is not a pod's manifest."""
+    """Parse a pod manifest in YAML or JSON. Raises `ValueError` if `content` is not a pod manifest."""
     pod = load_yaml(content)
     if pod is None:
         raise ValueError(EMPTY)
@@ -126,7 +130,7 @@ def read_pod(content: bytes | str) -> Pod:
 
 
 def version_of(image: str) -> str:
-    """The version in the tag of an image; "" if the tag has none."""
+    """Extract the version from an image tag. Return an empty string if the tag does not contain one."""
     found = _VERSION_IN_TAG.search(posixpath.basename(image).partition(":")[2])
     return found[1] if found else ""
 
@@ -159,7 +163,7 @@ def _container(
 
 
 def liveness_url(container: Mapping[str, object]) -> str:
-    """The address of a container's liveness probe; empty unless that uses HTTP."""
+    """Return the URL of a container's HTTP liveness probe, or an empty string if it has none."""
     request = mapping_of(mapping_of(container.get("livenessProbe")).get("httpGet"))
     named = {port.get("name"): port.get("containerPort") for port in _mappings(container.get("ports"))}
     port = request.get("port")
@@ -170,12 +174,12 @@ def liveness_url(container: Mapping[str, object]) -> str:
 
 
 def mapping_of(value: object) -> Mapping[str, object]:
-    """`value` if it is a mapping, else an empty mapping."""
+    """Return `value` if it is a mapping, otherwise an empty mapping."""
     return value if isinstance(value, Mapping) else {}
 
 
 def list_of(value: object) -> list[object]:
-    """`value` if it is a list, else an empty list."""
+    """Return `value` if it is a list, otherwise an empty list."""
     return value if isinstance(value, list) else []
 
 

@@ -1,7 +1,7 @@
-"""Searches all places that can describe an etcd of this host, chooses one installation and gives the reasons for the choice.
+"""Searches the known locations for etcd installations on this host, chooses one and records the reasons for the choice.
 
-A file that exists but cannot be understood becomes a finding, and the search goes on. An etcd whose data directory exists is
-preferred; among several, the order of `InstallationKind` decides.
+A file that cannot be parsed is reported as a finding, and the search continues. Installations whose data directory
+exists are preferred, with ties broken by the order of `InstallationKind`.
 """
 
 import posixpath
@@ -37,7 +37,9 @@ lazy from backstay.host.discovery.client_address import with_working_address
 lazy from backstay.host.discovery.manual_start import FilesOfManualHost
 
 ETCD_MANIFESTS = ("etcd.yaml", "etcd.yml", "etcd.json", "etcd.manifest", "etcd-pod.yaml")
-"""Usual names of etcd's manifest, kubeadm's first, OpenShift's last. If such a file cannot be understood, that is a finding."""
+"""The standard file names of etcd's manifest, from kubeadm's to OpenShift's. A file with one of these names is reported
+if it cannot be parsed.
+"""
 API_SERVER_MANIFEST = "kube-apiserver.yaml"
 
 Reader = Callable[[], Installation]
@@ -50,9 +52,9 @@ def discover(
     data_dir: Path | None = None,
     endpoints: Sequence[str] = (),
 ) -> EtcdHost:
-    """Find the etcd of the host below `root`. If it has several, `data_dir` or one of the `endpoints` selects one.
+    """Discover the etcd on the host mounted at `root`. If there are several, `data_dir` or `endpoints` selects one.
 
-    Raises no error: files that cannot be read are in the `findings` of the result.
+    Unreadable files do not raise an exception, but are reported in the result's `findings`.
     """
     if isinstance(files, FilesOfManualHost):
         return files.found
@@ -121,14 +123,16 @@ def _unreadable(files: HostFiles, path: str, problem: OSError | ValueError) -> F
 
 
 def _manifests(files: HostFiles, servers: Sequence[k3s_rke2.Server]) -> list[str]:
-    """All manifests that a kubelet of this host reads. Files with the usual names come first."""
+    """Return all manifests that a kubelet on this host reads, with standard file names first."""
     directories = [kubelet.manifests_path(files), *(posixpath.dirname(server.etcd_manifest) for server in servers)]
     paths = [path for directory in dict.fromkeys(directories) for path in kubelet.manifests_in(files, directory)]
     return sorted(paths, key=lambda path: _rank_of_name(posixpath.basename(path)))
 
 
 def _rank_of_name(name: str) -> tuple[int, bool]:
-    """The sort key: first etcd's usual names in their order, then kubeadm's names of the other control plane programs."""
+    """Return a sort key that puts etcd's standard manifest names first, followed by kubeadm's names for the other
+    control-plane components.
+    """
     rank = ETCD_MANIFESTS.index(name) if name in ETCD_MANIFESTS else len(ETCD_MANIFESTS)
     return rank, name.removesuffix(".yaml") not in CONTROL_PLANE
 
@@ -140,7 +144,7 @@ def _readers(
     pods: Sequence[StaticPod],
     controller: K0sController | None,
 ) -> Iterator[tuple[str, Reader | None]]:
-    """Every place to search, with the function that reads it, or with None if the place does not exist."""
+    """Yield each location to search with the function that reads it, or with None if the location does not exist."""
     if files.is_file(statefulset_pod.FILE):
         yield statefulset_pod.FILE, partial(statefulset_pod.read_pod, files)
         return
@@ -187,16 +191,16 @@ def _of_server(
 
 
 def _is_known(path: str, found: list[Installation]) -> bool:
-    """Whether an earlier place has already described the etcd that `path` describes."""
+    """Check whether the etcd described by `path` has already been found in another location."""
     kinds = {installation.kind for installation in found}
     if path in systemd.SETTINGS_FILES:
-        # The search has read this file already, together with the unit of that etcd.
+        # This file was already read together with etcd's systemd unit.
         return not kinds.isdisjoint({InstallationKind.SYSTEMD, InstallationKind.SETTINGS_FILE})
     return path == MARK and InstallationKind.STATIC_POD in kinds
 
 
 def _without_repetitions(found: list[Installation]) -> list[Installation]:
-    """The installations without duplicates: two are the same if they share the data directory, or an external address."""
+    """Remove duplicate installations, which are those that share a data directory or an external address."""
     kept: list[Installation] = []
     for installation in (candidate for candidate in found if not _is_wrong_guess(candidate, found)):
         is_same_data = installation.data_dir is not None and any(
@@ -211,7 +215,9 @@ def _without_repetitions(found: list[Installation]) -> list[Installation]:
 
 
 def _is_wrong_guess(installation: Installation, found: Sequence[Installation]) -> bool:
-    """Whether only kubeadm's certificates suggest this etcd, and they belong to an etcd that a unit or a container runs."""
+    """Check whether this installation was inferred only from kubeadm certificates that actually belong to an etcd run
+    by a unit or container.
+    """
     if installation.kind is not InstallationKind.KUBEADM_FILES:
         return False
     started = (other for other in found if other.kind in (InstallationKind.SYSTEMD, InstallationKind.CONTAINER))
@@ -221,9 +227,9 @@ def _is_wrong_guess(installation: Installation, found: Sequence[Installation]) -
 
 
 def _rank(installation: Installation) -> tuple[bool, int, bool]:
-    """The sort key: the installation with the lowest key is chosen.
+    """Return the sort key for choosing an installation. The lowest key wins.
 
-    A unit that does not start at boot is often left over from an earlier installation, so containers come before such a unit.
+    A unit that is not enabled at boot is often left over from an earlier installation, so it ranks after containers.
     """
     kinds = list(InstallationKind)
     kind = (
@@ -235,7 +241,7 @@ def _rank(installation: Installation) -> tuple[bool, int, bool]:
 
 
 def _lacks_data(installation: Installation) -> bool:
-    """Whether the data directory certainly does not exist."""
+    """Check whether the data directory is known not to exist."""
     if installation.data_dir is None:
         return False
     try:
@@ -268,8 +274,8 @@ def _reasons(found: list[Installation], chosen: Installation | None, findings: l
 
 
 # --- kubeadm without a manifest ---
-#
-# Finds kubeadm's etcd by its usual paths when its manifest is missing, for example moved away during a repair.
+# Find kubeadm's etcd by its standard paths if its manifest is missing, for example because it was moved during a
+# repair.
 
 
 MARK = "/etc/kubernetes/pki/etcd/ca.crt"
@@ -280,7 +286,7 @@ _SERVER = "/etc/kubernetes/pki/etcd/server"
 
 
 def read_files(files: HostFiles, mark: str = MARK) -> Installation:
-    """The etcd whose certificates kubeadm has made."""
+    """Return the etcd installation inferred from kubeadm's certificates and default paths."""
     choice = credentials.choose(files, mark, credentials.pairs_near(f"{_SERVER}.crt", f"{_SERVER}.key"))
     return Installation(
         kind=InstallationKind.KUBEADM_FILES,

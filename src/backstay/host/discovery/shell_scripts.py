@@ -1,11 +1,12 @@
-"""Finds the command that starts etcd in a shell script: a wrapper in ExecStart=, or an init script.
+"""Finds the command that starts etcd in a shell script, such as an `ExecStart=` wrapper or an init script.
 
     #!/bin/bash
     . /etc/default/etcd
     exec /usr/bin/docker run -v $ETCD_DATA_DIR:/data quay.io/coreos/etcd:v3.5.9 etcd --data-dir=/data "$@"
 
-This module executes nothing. It ignores conditions, and reads every line. It replaces `"$@"` by the arguments of the service, and
-variables by their values. The values come from the script, and from the files that the script reads. `systemd` calls this module.
+The script is never executed. Every line is read, regardless of conditionals. `"$@"` is replaced with the service's
+arguments, and variables are expanded using the values from the script and the files that it sources. Used by the
+`systemd` module.
 """
 
 import posixpath
@@ -22,14 +23,18 @@ _SHELL = re.compile(r"#!.*\b(?:sh|bash|dash|ksh|openrc-run)\b")
 _SOURCED = re.compile(r"(?:^|[\s;])(?:source|\.)\s+(/\S+)")
 _ASSIGNMENT = re.compile(r"\s*(?:export\s+|readonly\s+|local\s+)?([A-Za-z_]\w*)=(.*)", re.ASCII)
 _OWN_NAME = re.compile(r'(?:\$\(|`)basename "?\$0"?[)`]|\$\{0##\*/\}')
-"""Init scripts often derive the names of their program and their settings from their own name."""
+"""Matches a reference to the script's own name, from which init scripts often derive the names of their binary and
+configuration file.
+"""
 _ALL_ARGUMENTS = ("$@", "$*", "${@}", "${*}")
 _BEFORE_PROGRAM = frozenset({"exec", "nohup", "env", "setsid", "sudo", "nice", "daemon"})
 _STARTERS = frozenset({"start-stop-daemon", "daemonize"})
 
 
 def unwrapped(files: HostFiles, service: UnitService) -> UnitService:
-    """`service` with the command that its script runs; `service` itself if it starts no readable script."""
+    """Return `service` with its wrapper script replaced by the command that the script runs, or unchanged if it does
+    not start a readable script.
+    """
     words = service.words
     script = words[0] if words else ""
     text = script_text(files, script)
@@ -44,7 +49,7 @@ def unwrapped(files: HostFiles, service: UnitService) -> UnitService:
 
 
 def init_script(files: HostFiles, path: str) -> UnitService:
-    """An init script as a service. Raises `ValueError` if it starts no etcd."""
+    """Parse an init script as a service. Raises `ValueError` if it does not start etcd."""
     service = unwrapped(files, UnitService([], f"{path} start", {}, "/"))
     if not service.files:
         raise ValueError("the init script does not start etcd")
@@ -52,7 +57,7 @@ def init_script(files: HostFiles, path: str) -> UnitService:
 
 
 def script_text(files: HostFiles, path: str) -> str:
-    """The text of a shell script; "" if the file is something else or cannot be read."""
+    """Read a shell script. Return an empty string if the file is not a shell script or cannot be read."""
     try:
         text = files.read(path) if path.startswith("/") else ""
     except OSError, ValueError:
@@ -63,7 +68,7 @@ def script_text(files: HostFiles, path: str) -> str:
 def _read(
     files: HostFiles, text: str, arguments: Sequence[str], variables: Mapping[str, str]
 ) -> tuple[list[str], dict[str, str], list[str]]:
-    """The words that start etcd, the variables at the end of the script, and the files that it has read."""
+    """Parse a script and return the command that starts etcd, the final variable values and the files that it sources."""
     known, sources, found = dict(variables), [], list[tuple[int, list[str]]]()
     for line in command_lines.without_redirections(text.replace("\\\n", " ")).splitlines():
         if line.lstrip().startswith("#"):
@@ -75,15 +80,17 @@ def _read(
         if (assignment := _ASSIGNMENT.fullmatch(line)) is not None:
             known[assignment[1]] = _value(assignment[2], known)
         found += _starts(line, arguments, known)
-    if not found and (program := known.get("command", "")):  # OpenRC's scripts set this variable
+    # OpenRC scripts specify the binary in the `command` variable.
+    if not found and (program := known.get("command", "")):
         found += _starts(f"{program} {known.get('command_args', '')}", arguments, known)
     return max(found, key=lambda candidate: candidate[0], default=(0, []))[1], known, sources
 
 
 def _starts(line: str, arguments: Sequence[str], variables: Mapping[str, str]) -> Iterator[tuple[int, list[str]]]:
-    """The command of `line` if it starts etcd, and its rank: 2 if it has flags or runs a container, else 1.
+    """Yield (rank, command) for each command in `line` that starts etcd. The rank is 2 if it has flags or runs a
+    container, otherwise 1.
 
-    `docker stop etcd`, for example, does not start etcd.
+    Commands that only mention etcd, such as `docker stop etcd`, are ignored.
     """
     for part in re.split(r"&&|\|\||[;|]", line):
         try:
@@ -97,7 +104,8 @@ def _starts(line: str, arguments: Sequence[str], variables: Mapping[str, str]) -
             words = [program, *words[words.index("--") + 1 :]]
         while words and (words[0] in _BEFORE_PROGRAM or _ASSIGNMENT.fullmatch(words[0]) or words[0] == "&"):
             words = words[1:]
-        for script in (word for word in words if " " in word and "etcd" in word):  # such as the argument of `sh -c`
+        # Recurse into nested scripts, such as the argument of `sh -c`.
+        for script in (word for word in words if " " in word and "etcd" in word):
             yield from _starts(script, arguments, variables)
         if container_of(words) is not None:
             yield 2, words
@@ -106,7 +114,7 @@ def _starts(line: str, arguments: Sequence[str], variables: Mapping[str, str]) -
 
 
 def _value(text: str, variables: Mapping[str, str]) -> str:
-    """The value of an assignment; "" if the script gets the value from a command."""
+    """Return the value of a shell assignment, or an empty string if it uses command substitution."""
     text = _OWN_NAME.sub(lambda _: posixpath.basename(variables.get("0", "")), text)
     if "$(" in text or "`" in text:
         return ""
@@ -118,5 +126,5 @@ def _value(text: str, variables: Mapping[str, str]) -> str:
 
 
 def _quoted(words: Sequence[str]) -> str:
-    """Join the words to a value of ExecStart=, quoted by systemd's rules."""
+    """Join `words` into an `ExecStart=` value using systemd's quoting rules."""
     return " ".join('"' + word.replace("\\", "\\\\").replace('"', '\\"') + '"' for word in words)

@@ -1,4 +1,6 @@
-"""Reads the etcd of a StatefulSet's pod, inside a pod of backstay with the same volumes. The session there writes `FILE` first."""
+"""Discovers the etcd of a StatefulSet pod from inside a backstay pod that mounts the same volumes. The session must
+write `FILE` first.
+"""
 
 import json
 from collections.abc import Mapping
@@ -20,9 +22,10 @@ FILE = POD_SETTINGS
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PodSettings:
-    """`address` is the pod's name in the DNS of the cluster, if it has one.
+    """The settings of an etcd pod in a StatefulSet.
 
-    `aliases` are the endpoints by which backstay.toml knows its etcd.
+    `address` is the pod's cluster DNS name, if it has one. `aliases` are the endpoints under which this etcd appears in
+    backstay.toml.
     """
 
     address: str
@@ -32,7 +35,9 @@ class PodSettings:
 
 
 def read_pod(files: HostFiles) -> Installation:
-    """Raises `OSError` and `ValueError`."""
+    """Read the etcd installation from the pod settings file. Raises `OSError` or `ValueError` if the file is unreadable
+    or invalid.
+    """
     pod = from_json(PodSettings, json.loads(files.read(FILE)))
     service = systemd_unit.UnitService([FILE], "", {}, "/")
     found = systemd.describe(files, FILE, InstallationKind.STATEFULSET, pod.flags, service)
@@ -41,7 +46,9 @@ def read_pod(files: HostFiles) -> Installation:
 
 
 def _with_certified_name(etcd: Installation, endpoint: Endpoint) -> Installation:
-    """Return `etcd` at `endpoint`. Clients use the advertised name, so the certificate does not need the name of the pod."""
+    """Return `etcd` at `endpoint`, using a name that its certificate is valid for. The certificate may cover only the
+    advertised name and not the pod's name.
+    """
     at_pod = replace(etcd, client_urls=(str(endpoint),))
     if not endpoint.is_tls:
         return at_pod
@@ -56,7 +63,9 @@ def _with_certified_name(etcd: Installation, endpoint: Endpoint) -> Installation
 
 
 def _own_endpoint(etcd: Installation, address: str) -> Endpoint:
-    """A pod often advertises its Service too, which leads to any member. Its peer URL always leads to the pod itself."""
+    """Return an endpoint that reaches this specific pod. It uses the peer URL's host, because the advertised client URL
+    is often a Service that routes to any member.
+    """
     peer = urlsplit(etcd.flags.get("initial-advertise-peer-urls", "").partition(",")[0]).hostname or ""
     host = address if peer in (*etcd_flags.LOOPBACK, *etcd_flags.EVERYWHERE) else peer
     if not host:

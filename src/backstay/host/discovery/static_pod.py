@@ -1,4 +1,4 @@
-"""Reads etcd's static pod (kubeadm, RKE2, OpenShift), and the address of etcd in the static pod of the API server."""
+"""Parses etcd's static pod manifest (kubeadm, RKE2, OpenShift), and reads etcd's address from the API server's manifest."""
 
 import re
 from collections.abc import Callable, Mapping, Sequence
@@ -21,7 +21,9 @@ _SERVING_FILES = ("tls-cert-file", "tls-private-key-file", "client-ca-file")
 
 
 def read_etcd(files: HostFiles, host_path: str, kind: InstallationKind) -> Installation:
-    """The etcd of the static pod in `host_path`. Raises `OSError`, and `ValueError` with the mistake in the file."""
+    """Read the etcd installation from the static pod manifest at `host_path`. Raises `OSError`, or `ValueError` if the
+    manifest is invalid.
+    """
     pod = read_pod(files.read_bytes(host_path))
     container = pod.container_of("etcd")
     settings, settings_problem = _etcd_settings(files, pod, container)
@@ -59,9 +61,11 @@ def read_etcd(files: HostFiles, host_path: str, kind: InstallationKind) -> Insta
 
 
 def _unmounted(outside: Mapping[str, str | None], container: Container, files: HostFiles) -> tuple[str, ...]:
-    """A container without any mount has its certificates in its image, and its data ends with it.
+    """Return the flags whose paths are not mounted from the host.
 
-    That holds once a kubelet has run it. Before, a manifest may only describe an etcd that runs without a container.
+    If the container has no host mounts, its certificates are assumed to be in the image, and only the data and WAL
+    directories are reported. They are reported only after a kubelet has run the pod, because until then the manifest
+    may merely describe an etcd that runs outside a container.
     """
     names = [name for name, path in outside.items() if path is None]
     if container.sees_host:
@@ -71,7 +75,9 @@ def _unmounted(outside: Mapping[str, str | None], container: Container, files: H
 
 
 def read_api_server(files: HostFiles, host_path: str) -> Installation:
-    """The etcd that an API server uses. Raises the same errors as `read_etcd`."""
+    """Read the etcd that an API server uses from its static pod manifest. Raises `OSError`, or `ValueError` if the
+    manifest is invalid.
+    """
     container = read_pod(files.read_bytes(host_path)).container_of("kube-apiserver")
     return describe_api_server(files, host_path, container.arguments_of("kube-apiserver") or (), container.on_host)
 
@@ -79,7 +85,7 @@ def read_api_server(files: HostFiles, host_path: str) -> Installation:
 def describe_api_server(
     files: HostFiles, host_path: str, words: Sequence[str], on_host: Callable[[str], str | None] = lambda path: path
 ) -> Installation:
-    """The etcd that an API server with the arguments `words` uses. Raises `ValueError` if they name none."""
+    """Return the etcd that an API server with the arguments `words` uses. Raises `ValueError` if `--etcd-servers` is not set."""
     settings = etcd_flags.of_words(words)
     servers = tuple(url for part in settings.get("etcd-servers", "").split(",") if (url := part.strip()))
     if not servers:
@@ -101,29 +107,31 @@ def describe_api_server(
 
 
 def read_flags(files: HostFiles, host_path: str, program: str) -> Mapping[str, str]:
-    """The flags of `program` in a static pod. Raises the same errors as `read_etcd`."""
+    """Read the flags of `program` from a static pod manifest. Raises `OSError`, or `ValueError` if the manifest is invalid."""
     container = read_pod(files.read_bytes(host_path)).container_of(program)
     return etcd_flags.of_words(container.arguments_of(program) or ())
 
 
 def _sourced(files: HostFiles, container: Container) -> dict[str, str]:
-    """The variables of the files that the container's shell reads before it starts etcd, as in OKD 3."""
+    """Return the environment variables from the files that the container's shell sources before starting etcd, as in OKD 3."""
     variables: dict[str, str] = {}
     for path in _SOURCED.findall("\n".join(container.words)):
-        # These files may contain `export NAME=...`, which `systemd_syntax.variables` ignores.
+        # Strip `export` prefixes, because `systemd_syntax.variables` ignores lines of the form `export NAME=...`.
         text = _EXPORT.sub(b"", files.read_bytes(container.on_host(path) or path))
         variables.update(systemd_syntax.variables(text))
     return variables
 
 
 def _exported(container: Container, variables: Mapping[str, str]) -> dict[str, str]:
-    """The variables that the container's shell exports, as OpenShift does with etcd's name. The output of commands is unknown."""
+    """Return the `ETCD_*` variables that the container's shell exports, as OpenShift does for the member name. Command
+    substitutions are skipped.
+    """
     found = _EXPORTED.findall("\n".join(container.words))
     return {name: value for name, _, text in found if (value := command_lines.expand_text(text, variables))}
 
 
 def _etcd_settings(files: HostFiles, pod: Pod, container: Container) -> etcd_flags.SettingsFile:
-    """etcd's settings. If --config-file is set, they come only from that file; otherwise from variables and flags."""
+    """Return etcd's settings from `--config-file` if it is set, and otherwise from environment variables and flags."""
     variables = {**container.variables, **_sourced(files, container)}
     variables |= _exported(container, variables)
     settings = etcd_flags.of_variables(variables) | etcd_flags.of_words(container.arguments_of("etcd") or ())

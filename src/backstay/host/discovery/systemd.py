@@ -1,4 +1,6 @@
-"""Reads an etcd that systemd runs: its unit, and the settings files that guides and packages create."""
+"""Discovers an etcd managed by systemd, using its unit and the configuration files that packages and installation
+guides create.
+"""
 
 import posixpath
 from collections.abc import Mapping, Sequence
@@ -23,7 +25,7 @@ lazy from backstay.host.interface import is_proxy
 
 UNIT = "etcd.service"
 _STORE_UNIT = "backstay.service"
-"""The name that `backstay serve --print-systemd-unit` proposes."""
+"""The unit name suggested by `backstay serve --print-systemd-unit`."""
 SETTINGS_FILES = (
     "/etc/default/etcd",
     "/etc/sysconfig/etcd",
@@ -32,18 +34,20 @@ SETTINGS_FILES = (
     "/etc/etcd/etcd.conf.yml",
     "/etc/etcd/etcd.conf.yaml",
 )
-"""The usual settings files of guides and packages. They hold variables or the YAML of --config-file."""
+"""The configuration files that packages and installation guides commonly create. Each contains environment variables or
+YAML for `--config-file`.
+"""
 
 INIT_SCRIPT = "/etc/init.d/etcd"
 _RUNNING = "/run/systemd/system"
-"""This directory exists only while systemd runs."""
+"""A directory that exists only while systemd is running."""
 _USUAL_PLACE = "/var/lib/etcd"
 _ROOT = "/"
-"""The working directory of a service that sets none."""
+"""The default working directory of a systemd service."""
 
 
 def units_of_etcd(files: HostFiles) -> list[str]:
-    """The unit files that run an etcd: `etcd.service`, even if it has a mistake, and all other units that certainly run etcd."""
+    """Return the unit files that run etcd: `etcd.service`, even if it is invalid, and any other unit that is known to run etcd."""
     found = [path] if (path := systemd_unit.find_unit(files, UNIT)) is not None else []
     for name in [*systemd_unit.unit_names(files, "*etcd*.service"), _STORE_UNIT, k0s_snap.K0S_UNIT]:
         if name != UNIT and (path := systemd_unit.find_unit(files, name)) is not None and _runs_etcd(files, path):
@@ -54,7 +58,7 @@ def units_of_etcd(files: HostFiles) -> list[str]:
 
 
 def read_unit(files: HostFiles, host_path: str) -> Installation:
-    """The etcd of a unit. Raises `OSError`, and `ValueError` with the mistake in the unit."""
+    """Read the etcd installation from a systemd unit. Raises `OSError`, or `ValueError` if the unit is invalid."""
     is_unit = host_path != INIT_SCRIPT
     unit_itself = (
         systemd_unit.read_service(files, host_path) if is_unit else shell_scripts.init_script(files, host_path)
@@ -73,7 +77,7 @@ def read_unit(files: HostFiles, host_path: str) -> Installation:
             variables = {**variables_of(files.read(path)), **variables}
         service = replace(service, variables=variables, files=[*service.files, *environment_files(service.words)])
     typed, from_environment = etcd_flags.of_words(words or ()), etcd_flags.of_variables(service.variables)
-    unit = posixpath.basename(host_path) if is_unit else UNIT  # systemd generates a unit for each init script
+    unit = posixpath.basename(host_path) if is_unit else UNIT  # systemd generates a unit for each init script.
     has_systemd = is_unit or files.is_present(_RUNNING)
     kind = InstallationKind.SYSTEMD if has_systemd else InstallationKind.SETTINGS_FILE
     found = describe(files, host_path, kind, configured or {**from_environment, **typed}, service, unit, container)
@@ -98,7 +102,9 @@ def read_unit(files: HostFiles, host_path: str) -> Installation:
 
 
 def read_settings(files: HostFiles, host_path: str) -> Installation:
-    """The etcd of a settings file for which no unit was found. Raises the same errors as `read_unit`."""
+    """Read the etcd installation from a configuration file that has no systemd unit. Raises `OSError`, or `ValueError`
+    if the file is invalid.
+    """
     variables = systemd_syntax.variables(files.read_bytes(host_path))
     settings = etcd_flags.of_variables(variables) or (
         {} if variables else etcd_flags.of_yaml(files.read_bytes(host_path))
@@ -110,13 +116,13 @@ def read_settings(files: HostFiles, host_path: str) -> Installation:
 
 
 def read_k0s(files: HostFiles, controller: K0sController, settings: Mapping[str, str]) -> Installation:
-    """The etcd of a k0s controller that systemd does not run."""
+    """Return the etcd installation of a k0s controller that is not managed by systemd."""
     service = systemd_unit.UnitService(list(controller.sources), "", {}, controller.data_dir)
     return describe(files, controller.data_dir, InstallationKind.K0S, settings, service)
 
 
 def read_api_server_unit(files: HostFiles, host_path: str) -> Installation:
-    """The etcd that the API server of a unit uses. Raises the same errors as `read_unit`."""
+    """Read the etcd that an API server uses from its systemd unit. Raises `OSError`, or `ValueError` if the unit is invalid."""
     service = systemd_unit.read_service(files, host_path)
     found = describe_api_server(files, host_path, service.arguments_of("kube-apiserver") or ())
     return replace(found, sources=tuple(map(files.path, service.files)))
@@ -151,7 +157,7 @@ def describe(
     unit: str = "",
     container: Container | None = None,
 ) -> Installation:
-    """The etcd that `service` or `container` starts with `settings`."""
+    """Build the `Installation` for the etcd that `service` or `container` starts with `settings`."""
     started_in = service.working_directory or _ROOT
     sources = list(service.files)
 
@@ -161,7 +167,7 @@ def describe(
 
     settings = dict(settings)
     settings_problem = ""
-    if "config-file" in settings:  # etcd then ignores its variables and other flags
+    if "config-file" in settings:  # With a config file, etcd ignores environment variables and all other flags.
         path = on_host(settings["config-file"]) or settings["config-file"]
         read, settings_problem = etcd_flags.of_file(files.read_bytes(path))
         settings = {"config-file": settings["config-file"], **read}

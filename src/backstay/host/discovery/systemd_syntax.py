@@ -1,11 +1,12 @@
-"""The syntax of systemd's files, by systemd's own rules: unit files, environment files and quoted words.
+"""Parses unit files, environment files and quoted strings according to systemd's syntax rules.
 
-    settings(content)     the assignments of a unit file, as (section, name, value)
-    variables(content)    the variables of an EnvironmentFile=
+    settings(content)     the assignments in a unit file, as (section, name, value)
+    variables(content)    the environment variables in an EnvironmentFile=
     words(text)           the words of ExecStart= and Environment=
 
-Pure. This module ignores what systemd ignores with a warning: `export NAME=...` in an environment file, a line without `=`,
-and a line of a unit that is not UTF-8. Called by `systemd_unit`, which merges files.
+Input that systemd ignores with a warning is ignored here too: `export NAME=...` in an environment file, lines without
+`=`, and unit file lines that are not valid UTF-8. This module does no I/O. It is used by `systemd_unit`, which merges
+the files.
 """
 
 import re
@@ -23,7 +24,7 @@ _NUMBER = re.compile(r"x([0-9a-fA-F]{2})|u([0-9a-fA-F]{4})|U([0-9a-fA-F]{8})|([0
 
 
 class Setting(NamedTuple):
-    """One assignment of a unit file."""
+    """An assignment in a systemd unit file."""
 
     section: str
     name: str
@@ -31,7 +32,7 @@ class Setting(NamedTuple):
 
 
 def settings(content: bytes) -> Iterator[Setting]:
-    """The assignments of a unit file. A comment between the parts of a continued line is ignored, and does not end the line."""
+    """Yield the assignments in a unit file. A comment in the middle of a continued line is skipped and does not end the line."""
     section, begun = "", ""
     text = content.decode("utf-8", "surrogateescape").removeprefix("\ufeff")
     for line in _LINE_END.split(text):
@@ -50,9 +51,9 @@ def settings(content: bytes) -> Iterator[Setting]:
 
 
 def variables(content: bytes) -> dict[str, str]:
-    """The variables of an environment file.
+    """Parse a systemd environment file.
 
-    Spaces around `=` are ignored, a quoted value may have several lines, and a backslash escapes the next character.
+    Whitespace around `=` is ignored, a quoted value may span several lines, and a backslash escapes the next character.
     """
     found: dict[str, str] = {}
     text = content.decode("utf-8", "surrogateescape").partition("\0")[0]
@@ -73,7 +74,9 @@ def variables(content: bytes) -> dict[str, str]:
 
 
 def words(text: str) -> list[str]:
-    """The words of a command line or of Environment=, without quotes and escapes. Raises `ValueError` for an open quote."""
+    """Split a command line or `Environment=` value into words, resolving quotes and escapes. Raises `ValueError` if a
+    quote is not closed.
+    """
     found: list[str] = []
     word, quote, is_word, position = "", "", False, 0
     while position < len(text):
@@ -97,7 +100,9 @@ def words(text: str) -> list[str]:
 
 
 def _value(text: str, position: int) -> tuple[str, int]:
-    """The value that begins at `position`, and the position of the next line. Quotes count only at the beginning of the value."""
+    """Parse the value at `position` and return it with the position of the next line. Quotes are recognised only at the
+    start of the value.
+    """
     quoted, position = "", _after_blanks(text, position)
     while position < len(text) and (quote := text[position]) in "'\"":
         part, position = _quoted(text, position + 1, quote)
@@ -115,7 +120,7 @@ def _value(text: str, position: int) -> tuple[str, int]:
 
 
 def _quoted(text: str, position: int, quote: str) -> tuple[str, int]:
-    """The quoted text that begins at `position`, and the position behind the closing quote."""
+    """Parse the quoted text at `position` and return it with the position after the closing quote."""
     value = ""
     while position < len(text) and text[position] != quote:
         letter = text[position]
@@ -135,7 +140,9 @@ def _after_blanks(text: str, position: int) -> int:
 
 
 def _unescaped(text: str, position: int) -> tuple[str, int]:
-    """The character for the escape whose backslash is before `position`, and the position after it. An unknown escape stays."""
+    """Decode the escape sequence whose backslash precedes `position`, and return the character and the next position.
+    Unknown escapes are left unchanged.
+    """
     if number := _NUMBER.match(text, position):
         digits, base = (number[4], 8) if number[4] else (number[1] or number[2] or number[3], 16)
         return chr(min(int(digits, base), 0x10FFFF)), number.end()
@@ -149,7 +156,7 @@ def _end_of_line(text: str, position: int) -> int:
 
 
 def _ends_in_backslash(line: str) -> bool:
-    """Whether the line ends in a backslash that is not itself escaped."""
+    """Check whether the line ends with an unescaped backslash."""
     return (len(line) - len(line.rstrip("\\"))) % 2 == 1
 
 

@@ -1,11 +1,12 @@
-"""Reads a systemd service: the unit file merged with its drop-ins, as systemd.unit(5) describes.
+"""Reads a systemd service by merging its unit file with its drop-ins, as described in systemd.unit(5).
 
     /etc/systemd/system/etcd.service                  the unit file: the first directory that has one wins
-    /usr/lib/systemd/system/etcd.service.d/10-a.conf  drop-ins: those of all directories, sorted by name;
+    /usr/lib/systemd/system/etcd.service.d/10-a.conf  drop-ins: collected from all directories and sorted by name;
     /etc/systemd/system/etcd.service.d/10-a.conf      if two have the same name, the first directory wins
 
-It reads only the settings that matter for etcd and the kubelet: ExecStart, Environment=, EnvironmentFile=, UnsetEnvironment=,
-WorkingDirectory=, User=, Group=, LimitNOFILE=, StandardOutput= and Type=. It expands only the common specifiers, such as %i.
+Only the settings relevant to etcd and the kubelet are read: ExecStart=, Environment=, EnvironmentFile=,
+UnsetEnvironment=, WorkingDirectory=, User=, Group=, LimitNOFILE=, StandardOutput= and Type=. Only common specifiers
+such as %i are expanded.
 """
 
 import posixpath
@@ -24,9 +25,10 @@ DIRECTORIES = (
     "/usr/lib/systemd/system",
     "/lib/systemd/system",
 )
-"""The directories of unit files, in the order of their precedence. On most hosts, the last two are the same directory.
+"""The systemd unit directories, in order of precedence. On most hosts, the last two are the same directory.
 
-Programs such as Podman's Quadlet write the units in `generator`, again at each reload. `SourcePath=` names the file to edit.
+Generators such as Podman's Quadlet rewrite the units in `generator` on every reload. For those units, `SourcePath=`
+specifies the file to edit.
 """
 
 _ASSIGNMENT = re.compile(r"([A-Za-z_]\w*)=(.*)", re.ASCII | re.DOTALL)
@@ -36,9 +38,10 @@ _TO_FILES = ("file", "append", "truncate")
 
 @dataclass(frozen=True, slots=True)
 class UnitService:
-    """The merged settings of a service. A setting that is missing is "".
+    """The merged settings of a systemd service. Missing settings are empty strings.
 
-    `files` are all files that were read: the unit, the drop-ins, then the environment files. `command` is the last ExecStart.
+    `files` lists the files that were read: the unit, its drop-ins and then the environment files. `command` is the last
+    `ExecStart=`.
     """
 
     files: Sequence[str]
@@ -50,26 +53,26 @@ class UnitService:
     open_files: str = ""
     type: str = ""
     output: str = ""
-    """The file to which the service writes its output, "" for the journal."""
+    """The file to which the service writes its output, or an empty string if it logs to the journal."""
     environment_files: Sequence[str] = ()
-    """The files of EnvironmentFile=. A later file overrides an earlier one."""
+    """The files listed in `EnvironmentFile=`. Later files override earlier ones."""
 
     @property
     def words(self) -> list[str]:
-        """All words of the command, variables filled in."""
+        """The command split into words, with environment variables expanded."""
         return command_lines.expand_variables(systemd_syntax.words(self.command.lstrip(_PREFIXES)), self.variables)
 
     def arguments_of(self, program: str) -> list[str] | None:
-        """The words that `program` is started with, variables filled in; None if the service does not run it."""
+        """Return the arguments passed to `program` with environment variables expanded, or None if the service does not run it."""
         found = command_lines.arguments_of(program, systemd_syntax.words(self.command.lstrip(_PREFIXES)))
         return command_lines.expand_variables(found, self.variables) if found is not None else None
 
 
 @dataclass(slots=True)
 class _Lines:
-    """The values of the settings in [Service], in the order in which systemd reads them.
+    """The values of each `[Service]` setting, in the order in which systemd reads them.
 
-    A drop-in adds values. An empty value removes all earlier values of the setting.
+    Drop-ins append values, and an empty value resets the setting.
     """
 
     commands: list[str] = field(default_factory=list)
@@ -104,10 +107,10 @@ class _Lines:
 
 
 def find_unit(files: HostFiles, name: str) -> str | None:
-    """The file of the unit `name`; None if no directory has such a file, or if the unit is masked.
+    """Return the path of the unit file for `name`, or None if it does not exist or the unit is masked.
 
-    An instance such as `etcd@main.service` usually has no file of its own. The answer is then the path that it would have in the
-    directory of its template, `etcd@.service`.
+    An instance such as `etcd@main.service` usually has no file of its own. In that case, return the path that it would
+    have next to its template, `etcd@.service`.
     """
     for unit_name in dict.fromkeys([name, _template_of(name)]):
         for directory in DIRECTORIES:
@@ -117,12 +120,14 @@ def find_unit(files: HostFiles, name: str) -> str | None:
 
 
 def _template_of(path: str) -> str:
-    """`etcd@.service` for `etcd@main.service`; the name itself if it is not an instance."""
+    """Return the template for a unit instance, such as `etcd@.service` for `etcd@main.service`. Other names are
+    returned unchanged.
+    """
     return re.sub(r"@[^/]*(\.\w+)$", r"@\1", path)
 
 
 def unit_names(files: HostFiles, pattern: str) -> list[str]:
-    """The sorted names of all units that match a shell `pattern`, including the enabled instances of templates."""
+    """Return the sorted names of all units that match the glob `pattern`, including enabled template instances."""
     wanted = [name for directory in DIRECTORIES for name in files.names(directory, "*.wants")]
     names = {
         posixpath.basename(path) for directory in (*DIRECTORIES, *wanted) for path in files.names(directory, pattern)
@@ -131,13 +136,15 @@ def unit_names(files: HostFiles, pattern: str) -> list[str]:
 
 
 def is_enabled(files: HostFiles, name: str) -> bool:
-    """Whether systemd starts the unit at boot."""
+    """Check whether the unit is enabled to start at boot."""
     wanted = (link for directory in DIRECTORIES for link in files.names(directory, "*.wants"))
     return any(files.names(directory, name) for directory in wanted)
 
 
 def read_service(files: HostFiles, path: str) -> UnitService:
-    """The service whose unit file is `path`. Raises `OSError`, and `ValueError` with the mistake in a file."""
+    """Read the service defined by the unit file at `path` and its drop-ins. Raises `OSError`, or `ValueError` if a file
+    is invalid.
+    """
     unit = posixpath.basename(path)
     lines = _Lines()
     own = path if files.presence(path) is not Presence.ABSENT else _template_of(path)
@@ -149,7 +156,8 @@ def read_service(files: HostFiles, path: str) -> UnitService:
             elif name == "SourcePath" and files.is_file(value):
                 sources[0] = value
     if not lines.commands:
-        files.read(own)  # raises a more specific error if the unit is not UTF-8, which systemd cannot read either
+        # Raise a more specific error if the unit is not valid UTF-8, which systemd cannot read either.
+        files.read(own)
         raise ValueError("the systemd unit does not define ExecStart=")
     variables: dict[str, str] = {}
     for line in lines.assignments:
@@ -182,10 +190,10 @@ def read_service(files: HostFiles, path: str) -> UnitService:
 
 
 def _drop_ins(files: HostFiles, unit: str) -> list[str]:
-    """The drop-ins of `unit`, of its template and of all services, in the order in which systemd reads them."""
+    """Return the drop-ins for `unit`, its template and all services, in the order in which systemd reads them."""
     stem, dot, kind = unit.rpartition(".")
     template, at, _ = stem.partition("@")
-    parts = stem.split("-")[:-1]  # `etcd-main.service` also has the drop-ins in `etcd-.service.d`
+    parts = stem.split("-")[:-1]  # The drop-ins in `etcd-.service.d` also apply to `etcd-main.service`.
     truncated = ["-".join(parts[:length]) + f"-.{kind}.d" for length in range(len(parts), 0, -1)]
     folders = [f"{unit}.d", *([f"{template}@{dot}{kind}.d"] if at else []), *truncated, f"{kind}.d"]
     found: dict[str, str] = {}
@@ -197,12 +205,12 @@ def _drop_ins(files: HostFiles, unit: str) -> list[str]:
 
 
 def _is_masked(files: HostFiles, path: str) -> bool:
-    """Whether the file is a link to /dev/null, which disables a unit or a drop-in."""
+    """Check whether a unit or drop-in is masked, which means that it is a symlink to `/dev/null`."""
     return files.presence(path) is Presence.PRESENT and not files.is_file(path)
 
 
 def _environment_files(files: HostFiles, line: str) -> list[str]:
-    """The files of one EnvironmentFile=, which may be a shell pattern. With a leading `-` the file may be missing."""
+    """Return the files that match one `EnvironmentFile=` value, which may be a glob. A leading `-` makes the file optional."""
     path = line.lstrip("-")
     folder, name = posixpath.split(path)
     if any(letter in name for letter in "*?["):
@@ -211,7 +219,7 @@ def _environment_files(files: HostFiles, line: str) -> list[str]:
 
 
 def _specified(text: str, unit: str, files: HostFiles) -> str:
-    """Replace systemd's specifiers in `text`, such as %i, for a unit of this name."""
+    """Expand systemd specifiers such as `%i` in `text` for the given unit."""
     if "%" not in text:
         return text
     host, machine = _first_line(files, "/etc/hostname", "%H"), _first_line(files, "/etc/machine-id", "%m")

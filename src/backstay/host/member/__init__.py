@@ -1,15 +1,16 @@
-"""One interface for a member of etcd on this host. `doctor`, its repairs and `recover` inspect and control etcd through it.
+"""A common interface for inspecting and controlling an etcd member on this host, used by `doctor`, its repairs and
+`recover`.
 
-interface      `HostMember`: inspect, stop, start, read the log, exchange the data
-find           returns the member for an installation, or for the components of a plan
-static_pod     a member that the kubelet runs; `kubelet` says whether it can start pods
-unit           a member that systemd runs
-k0s            a member that a controller of k0s runs
-container      a member that docker runs
-pod            a member of a StatefulSet
-hold_file      keeps the etcd of a container or a pod from starting
-manual         a member that a person stops and starts
-unmanaged      a member that backstay can only inspect
-processes      decides whether a process has a member's data directory
-data_dir_swap  exchanges two directories, so that any interruption can be finished or undone
+    interface      `HostMember`: inspect, stop, start, read the log output, replace the data
+    find           returns the member for an installation, or for the components in a plan
+    static_pod     a member run by the kubelet; `kubelet` checks whether it can start pods
+    unit           a member run by systemd
+    k0s            a member run by a k0s controller
+    container      a member run by Docker
+    pod            a member in a StatefulSet
+    hold_file      prevents etcd from starting in a container or pod
+    manual         a member that the operator stops and starts manually
+    unmanaged      a member that backstay can only inspect
+    processes      determines whether a process uses a member's data directory
+    data_dir_swap  swaps two directories so that an interrupted swap can be completed or undone
 """

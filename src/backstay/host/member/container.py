@@ -1,4 +1,6 @@
-"""A member in a container that a person or compose has created. backstay stops and starts it, but never creates it again."""
+"""Controls a member in a Docker container that was created manually or by Compose. backstay stops and starts the
+container, but never re-creates it.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -19,7 +21,7 @@ from backstay.runtime import file_status
 
 @dataclass(frozen=True, kw_only=True)
 class ContainerMember(HostMember):
-    """The methods that call docker raise `HostRefused` if it fails."""
+    """A member that runs in a Docker container. Methods that call Docker raise `HostRefused` if the command fails."""
 
     name: str
 
@@ -27,7 +29,7 @@ class ContainerMember(HostMember):
         return super().is_running() is True or is_container_running(self.host, self.name)
 
     def connection(self, url: str, credentials: Credentials) -> ConnectionOptions:
-        """docker may give the container another address at each start."""
+        """Return connection options for the container's current address, which may change every time the container starts."""
         etcd = self._installation()
         if etcd is None:
             return super().connection(url, credentials)
@@ -83,14 +85,16 @@ class ContainerMember(HostMember):
         return unknown_owner(process, f"it may be running in container {self.name}")
 
     def _supervisor_logs(self, etcd: Installation, lines: int) -> Iterator[LogTail]:
-        return iter(())  # discovery has found docker's file
+        return iter(())  # Discovery has already found Docker's log file.
 
     def _installation(self) -> Installation | None:
         return docker.find_container(HostFiles(self.host.root), self.name)
 
 
 def _missing_files(etcd: Installation) -> Iterator[Obstacle]:
-    """A running container keeps a mounted file that somebody has deleted on the host."""
+    """Yield an obstacle for each mounted file that has been deleted on the host. The running container can still read
+    the file, but would lose it on restart.
+    """
     for flag, path in etcd.paths.items():
         if flag.endswith("-file") and flag not in etcd.unmounted and not file_status.is_file(path):
             yield Obstacle(why=f"the file specified by --{flag} is missing: {path}", remedy=f"restore {path}")

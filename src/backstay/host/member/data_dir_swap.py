@@ -1,16 +1,17 @@
-"""Replaces etcd's old data by the new under the same path, so that no setting has to change.
+"""Replaces etcd's data with restored data at the same path, so that no configuration has to change.
 
     DATA                          the directory that etcd uses
-    DATA.recover-ID               the restored data, until it is in DATA
+    DATA.recover-ID               the restored data, until it is moved into DATA
     DATA.before-recover-ID        the old data, which is kept
     DATA.recovered-ID             the restored data, after a rollback
 
-Only what etcd owns moves between these directories, usually `member`. People keep other files in DATA, even their backups, and
-they are told to remove the old data later. If DATA is a mount point, the names are those of `member`, such as
-`DATA/member.before-recover-ID`. What an etcd has created at boot, between two moves, is kept with the ending `-boot`.
+Only etcd's own files are moved, usually the `member` directory. Users keep other files in DATA, even backups, and are
+later advised to delete the old data. If DATA is a mount point, the names are derived from `member` instead, such as
+`DATA/member.before-recover-ID`. Any directory that etcd creates at boot between two moves is kept with the suffix
+`-boot`.
 
-The names show the progress: while the restored data has its own name, the exchange is not done. Each move is one rename, so an
-interrupted exchange can be finished or undone from any state.
+The directory names record the progress: the swap is incomplete as long as the restored data has its temporary name.
+Each move is a single rename, so an interrupted swap can be completed or undone at any stage.
 """
 
 import contextlib
@@ -28,18 +29,22 @@ from backstay.host.member import removal_note
 from backstay.runtime import file_status
 
 _MEMBER_NOTES = ("member_id", removal_note.NAME)
-"""Bitnami's scripts describe the member in these files, and would harm another member by them."""
+"""Files in which Bitnami's scripts describe the member. They must move with its data, or the scripts would apply them
+to a different member.
+"""
 _PROXY = "proxy"
-"""etcd 2 kept the data of a proxy in this directory, beside which no member starts. A file of that name is a `hold_file`."""
+"""The directory in which etcd 2 stored proxy data. A member does not start while it exists. A regular file with this
+name is a `hold_file`.
+"""
 _MODE = 0o700
 
 
 class RestoredDataLost(errors.SourceNotFound):
-    """Somebody has removed the new directory, so the exchange cannot be finished."""
+    """Raised if the restored data directory has been removed, so the swap cannot be completed."""
 
     @classmethod
     def of(cls, exchange: DirectoryExchange) -> RestoredDataLost:
-        """The error for `exchange`."""
+        """Create the error for `exchange`."""
         return cls(
             "the restored data is missing from both its temporary directory and the etcd data directory",
             where=f"{exchange.restored}, {exchange.live}",
@@ -49,9 +54,9 @@ class RestoredDataLost(errors.SourceNotFound):
 
 @dataclass(frozen=True, slots=True)
 class DirectoryExchange:
-    """The paths for replacing the content of one directory, all on the same file system.
+    """The paths involved in replacing the contents of a directory, all on the same file system.
 
-    Only the `parts` of the directory are replaced, in their order. Without any, the directory itself is.
+    If `parts` is set, only those entries are replaced, in order. Otherwise the whole directory is replaced.
     """
 
     live: Path
@@ -64,7 +69,7 @@ class DirectoryExchange:
     def of(
         cls, live: Path, identifier: str, restored: Path | None = None, *, parts: tuple[str, ...] = ()
     ) -> DirectoryExchange:
-        """The paths for replacing `live`. If `restored` is None, the restored directory is beside `live`."""
+        """Build the paths for replacing `live`. By default, the restored directory is next to `live`."""
         name = live.name
         return cls(
             live=live,
@@ -76,7 +81,7 @@ class DirectoryExchange:
 
     @property
     def renames(self) -> tuple[DirectoryExchange, ...]:
-        """An exchange for each directory that is renamed."""
+        """The individual swaps, one for each directory that is renamed."""
         if not self.parts:
             return (self,)
         return tuple(
@@ -86,12 +91,12 @@ class DirectoryExchange:
 
     @property
     def is_occupied(self) -> bool:
-        """Whether any data is in etcd's place."""
+        """Whether any data exists at the paths that etcd uses."""
         return any(file_status.exists(one.live) for one in self.renames)
 
     @property
     def is_done(self) -> bool:
-        """Whether the restored data is in place."""
+        """Whether the restored data has been moved into place."""
         return not any(os.path.lexists(one.restored) for one in self.renames)
 
     @property
@@ -101,7 +106,7 @@ class DirectoryExchange:
 
 
 def put_in_place(exchange: DirectoryExchange, disk: Disk) -> None:
-    """Move the old data aside, if there is any. Then move the restored data into its place."""
+    """Move any existing data aside, then move the restored data into its place."""
     if exchange.parts and not exchange.is_done:
         _move_member_notes(exchange.live, exchange.kept, disk)
     for one in exchange.renames:
@@ -117,10 +122,10 @@ def put_in_place(exchange: DirectoryExchange, disk: Disk) -> None:
 
 
 def take_out(exchange: DirectoryExchange, disk: Disk, *, only: Collection[DirectoryExchange] | None = None) -> None:
-    """Move the restored data aside, and move the old data back; with `only`, for these of its renames.
+    """Undo a swap by moving the restored data aside and the old data back. If `only` is given, undo only those renames.
 
-    Call this only if the old or the restored data may have moved. Nothing is deleted: if a rollback is killed, the names of the
-    directories show the next attempt which moves are done.
+    Call this only if the old or restored data may have been moved. No data is deleted, so if a rollback is interrupted,
+    the next attempt can determine from the directory names which moves have completed.
     """
     renames = [one for one in reversed(exchange.renames) if only is None or one in only]
     if exchange.parts and exchange.renames[-1] in renames and _is_restored_in_place(exchange.renames[-1]):
@@ -144,7 +149,7 @@ def _is_restored_in_place(rename: DirectoryExchange) -> bool:
 
 
 def _move(source: Path, target: Path, disk: Disk) -> None:
-    """Rename `source`. A directory that is created for `target` gets the owner of the one that `source` leaves."""
+    """Rename `source` to `target`. Missing parent directories are created with the same owner as the parent of `source`."""
     for parent in reversed(target.parents):
         if not file_status.exists(parent):
             with translated(parent):
@@ -156,10 +161,10 @@ def _move(source: Path, target: Path, disk: Disk) -> None:
 
 
 def _move_member_notes(source: Path, target: Path, disk: Disk) -> None:
-    """Move the files that belong to a member, but lie beside its data. None is replaced."""
+    """Move the member-specific files that are stored next to etcd's data, without overwriting existing files."""
     for note in _member_notes(source):
         place = target / note.name
-        while os.path.lexists(place):  # a script has written it again after an interruption
+        while os.path.lexists(place):  # A script may have re-created the file after an interruption.
             place = place.with_name(f"{place.name}-again")
         _move(note, place, disk)
 
@@ -171,7 +176,7 @@ def _member_notes(directory: Path) -> Iterator[Path]:
 
 
 def _remove_emptied(directory: Path, parts: Collection[str]) -> None:
-    """Remove a directory of the exchange if its `parts` have left it, and nothing else is there."""
+    """Remove the parent directories of `parts` within `directory` if the swap has left them empty."""
     for part in parts:
         for parent in Path(part).parents:
             with contextlib.suppress(OSError):
@@ -179,7 +184,7 @@ def _remove_emptied(directory: Path, parts: Collection[str]) -> None:
 
 
 def _move_boot_directory_aside(exchange: DirectoryExchange, disk: Disk) -> None:
-    """If etcd has created a directory at the path `live` after the old directory was moved away, move the new one aside."""
+    """Move aside any directory that etcd created at the `live` path after the old directory was moved away."""
     if not (os.path.lexists(exchange.kept) and os.path.lexists(exchange.live)):
         return
     aside = exchange.kept.with_name(f"{exchange.kept.name}-boot")
@@ -189,7 +194,7 @@ def _move_boot_directory_aside(exchange: DirectoryExchange, disk: Disk) -> None:
 
 
 def remove_tree(directory: Path, disk: Disk) -> None:
-    """Remove a directory that only backstay has used, if it exists."""
+    """Recursively remove a directory if it exists. Use this only for directories that are private to backstay."""
     if not os.path.lexists(directory):
         return
     shutil.rmtree(directory)

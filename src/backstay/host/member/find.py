@@ -1,4 +1,4 @@
-"""Finds the members of a host. Only this module chooses between the implementations of `HostMember`."""
+"""Finds the members on a host. This is the only module that selects a `HostMember` implementation."""
 
 import time
 from dataclasses import replace
@@ -38,7 +38,7 @@ from backstay.runtime.clock import Clock, SystemClock
 
 
 class Members:
-    """The members of one host. Static pods that are stopped keep their manifests in the directory `aside`."""
+    """A factory for the members on one host. The manifests of stopped static pods are kept in the `aside` directory."""
 
     def __init__(
         self, host: Host, *, disk: Disk | None = None, clock: Clock | None = None, aside: Path | None = None
@@ -50,7 +50,7 @@ class Members:
         self._kubelet = Kubelet(host, self._clock)
 
     def of_installation(self, etcd: Installation) -> HostMember:
-        """The etcd that discovery has found."""
+        """Return the member for a discovered etcd installation."""
         directories = data_directories_of(etcd)
         if etcd.kind is InstallationKind.STATEFULSET:
             return self._pod(directories)
@@ -65,7 +65,7 @@ class Members:
         return self.unmanaged(directories)
 
     def of_component(self, component: Component) -> HostMember:
-        """The program that a plan has recorded."""
+        """Return the member for a component recorded in a recovery plan."""
         if component.supervisor is Supervisor.STATIC_POD:
             return self.static_pod(component.name, Path(component.place), component.data_directories)
         if component.supervisor is Supervisor.CONTAINER:
@@ -77,7 +77,7 @@ class Members:
         return self.unit(component.name, component.place, component.data_directories)
 
     def static_pod(self, program: str, manifest: Path, data_directories: tuple[str, ...] = ()) -> StaticPodMember:
-        """The pod of `manifest`."""
+        """Return the member for the static pod defined by `manifest`."""
         return StaticPodMember(
             host=self._host,
             disk=self._disk,
@@ -90,7 +90,7 @@ class Members:
         )
 
     def unit(self, program: str, unit: str, data_directories: tuple[str, ...] = ()) -> UnitMember:
-        """The service `unit`."""
+        """Return the member for the systemd service `unit`."""
         return (K0sMember if unit == K0S_UNIT else UnitMember)(
             host=self._host,
             disk=self._disk,
@@ -101,7 +101,7 @@ class Members:
         )
 
     def container(self, name: str, data_directories: tuple[str, ...] = (), program: str = ETCD) -> ContainerMember:
-        """docker's container `name`."""
+        """Return the member for the Docker container `name`."""
         return ContainerMember(
             host=self._host,
             disk=self._disk,
@@ -112,7 +112,7 @@ class Members:
         )
 
     def unmanaged(self, data_directories: tuple[str, ...]) -> UnmanagedMember:
-        """An etcd of which only the data directory is known."""
+        """Return a member for an etcd for which only the data directory is known."""
         return UnmanagedMember(host=self._host, disk=self._disk, clock=self._clock, data_directories=data_directories)
 
     def _manual(self, data_directories: tuple[str, ...]) -> ManualMember:
@@ -125,25 +125,33 @@ class Members:
 
 
 def data_directories_of(etcd: Installation) -> tuple[str, ...]:
-    """The names of etcd's data directory, for `HostMember.data_directories`."""
+    """Return the paths of etcd's data directory, as given in its flags and as seen on the host, for
+    `HostMember.data_directories`.
+    """
     names = (etcd.flags.get("data-dir"), str(etcd.data_dir or ""))
     return tuple(dict.fromkeys(name for name in names if name))
 
 
 def read_log(host: Host, etcd: Installation) -> Log | None:
-    """The end of etcd's log; None if it is in none of the usual places. This can hang, so call it in a `Probe`."""
+    """Read the tail of etcd's log output, or return None if it is not in any standard location. This can block, so call
+    it in a `Probe`.
+    """
     tail = Members(host).of_installation(etcd).read_log(etcd)
     return parse_log(tail.place, tail.lines, tail.modified, tail.restarts) if tail is not None else None
 
 
 def read_log_in_time(host: Host, etcd: Installation) -> Log | None:
-    """As `read_log`. A log that does not answer, such as one on a dead NFS mount, counts as one that cannot be read."""
+    """Read the tail of etcd's log output with a timeout. Return None if the read times out, for example on an
+    unresponsive NFS mount.
+    """
     log = Probe("the etcd log", lambda: read_log(host, etcd), time.monotonic() + PROGRAM_SECONDS, NO_COMMAND).result()
     return None if isinstance(log, Unknown) else log
 
 
 def last_error(host: Host, data_directory: Path, since: datetime) -> str:
-    """The last error that the etcd with this directory has logged `since` a start; "" if there is none, or no log."""
+    """Return the last error that the etcd using `data_directory` logged after `since`, or an empty string if there is
+    no error or no log.
+    """
     found = discover(host.root, data_dir=data_directory)
     if found.chosen is None or not found.is_selected:
         return ""
@@ -154,7 +162,9 @@ def last_error(host: Host, data_directory: Path, since: datetime) -> str:
 def find_components(
     host: Host, discovery: EtcdHost, etcd: Installation, *, with_kubernetes: bool = True
 ) -> tuple[Component, ...]:
-    """`etcd`, and `with_kubernetes` the other programs of the control plane on this host, in the order of `STOP_ORDER`."""
+    """Return the components to stop on this host, in `STOP_ORDER`: etcd and, if `with_kubernetes` is set, the other
+    control-plane components.
+    """
     if etcd.unit == K0S_UNIT:
         return _components_of_k0s(host, etcd)
     if etcd.kind is InstallationKind.MANUAL:
@@ -188,7 +198,9 @@ def find_components(
 
 
 def _components_of_k0s(host: Host, etcd: Installation) -> tuple[Component, ...]:
-    """Kubernetes' controllers stop and start with these two, and nothing waits for them."""
+    """Return the API server and etcd components of a k0s controller. The Kubernetes controllers are omitted because
+    they stop and start with these two, and nothing waits for them.
+    """
     if not _has_unit(host, K0S_UNIT):
         return ()
     was_running = Members(host).of_installation(etcd).is_running() is not False

@@ -1,7 +1,8 @@
-"""A file in the data directory that keeps every etcd from starting on it.
+"""Manages a marker file that prevents etcd from starting on a data directory.
 
-Anybody may start a container or a pod during a recovery, and neither has a setting that forbids it. But etcd 3.4 to 3.7 exits
-before it opens any data if the directory has a file called `proxy`, which etcd 2 used as the name of a directory.
+A container or pod can be started at any time during a recovery, and neither has a setting to prevent that. However,
+etcd 3.4 to 3.7 exits before opening any data if the directory contains a file named `proxy`, a name that etcd 2 used
+for a directory.
 """
 
 from collections.abc import Iterator, Sequence
@@ -19,18 +20,18 @@ _TEXT = (
 
 
 def is_held(data_directory: Path) -> bool:
-    """Whether the directory has the file."""
+    """Check whether the data directory contains the marker file that prevents etcd from starting."""
     return file_status.is_file(data_directory / NAME)
 
 
 def create(data_directory: Path, disk: Disk) -> None:
-    """Create the file, unless the directory is missing."""
+    """Create the marker file that prevents etcd from starting, unless the data directory does not exist."""
     if file_status.is_dir(data_directory) and not file_status.exists(data_directory / NAME):
         write_durable(disk, data_directory / NAME, _TEXT, mode=0o644)
 
 
 def remove(data_directory: Path, disk: Disk) -> None:
-    """Remove the file, if it exists."""
+    """Remove the marker file that prevents etcd from starting, if it exists."""
     if is_held(data_directory):
         with translated(data_directory):
             (data_directory / NAME).unlink()
@@ -39,7 +40,9 @@ def remove(data_directory: Path, disk: Disk) -> None:
 
 @contextmanager
 def carried_over(data_directory: Path, exchanges: Sequence[DirectoryExchange], disk: Disk) -> Iterator[None]:
-    """Around an exchange: the data directory has the file all the time, and the old data is kept without it."""
+    """Keep etcd blocked during a directory swap. The data directory contains the marker file throughout, and the marker
+    is removed from the old data afterwards.
+    """
     whole = [exchange for exchange in exchanges if exchange.live == data_directory and not exchange.parts]
     for directory in [exchange.restored for exchange in whole] or [data_directory]:
         create(directory, disk)

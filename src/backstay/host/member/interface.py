@@ -1,7 +1,8 @@
-"""A member of etcd on this host, whatever keeps it running. The other programs of a control plane stop and start in the same way.
+"""The interface to an etcd member on this host, independent of its supervisor. Other control-plane components are
+stopped and started in the same way.
 
-An answer that could not be found out is `Unknown`, and never "no". Only a process that is known to be the member's gets a signal.
-Every method that changes something may be called again after an interruption.
+A query whose result cannot be determined returns `Unknown` rather than False. Signals are sent only to processes that
+are known to belong to the member. Every method that makes changes can safely be called again after an interruption.
 """
 
 # ruff: noqa: B027 (not every supervisor needs every step)
@@ -33,32 +34,38 @@ from backstay.runtime.wait import poll, wait_until
 _log = logging.getLogger(__name__)
 
 UNLOCK_SECONDS = 30.0
-"""A killed program may lock its files for this long while it waits for a slow disk, even if no list of processes shows it."""
+"""How long to wait for the database lock to be released. A killed process that is blocked on a slow disk can hold its
+locks even after it disappears from the process list.
+"""
 
 _LINE_BYTES = 512
 _LOG_STREAMS = ("", "default", "stderr", "stdout", "systemd/journal")
 
 
 class Obstacle(NamedTuple):
-    """Why a program could not start, and what a person can do about it."""
+    """A reason why a component would fail to start, and how the operator can fix it."""
 
     why: str
     remedy: str
 
 
 class LogTail(NamedTuple):
-    """The last lines of a log. `place` is its file, or the command that shows it."""
+    """The last lines of a component's log output. `place` is the log file or the command that displays it."""
 
     place: str
     lines: Sequence[str]
     modified: datetime | None = None
     restarts: int = 0
-    """How often the supervisor has started etcd again, if the log shows that."""
+    """The number of times that the supervisor has restarted etcd, if the log files show it."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class HostMember(ABC):
-    """`data_directories` name etcd's data directory: first in its container, if it has one, and last on the host."""
+    """An etcd member or other control-plane component on this host.
+
+    `data_directories` lists the paths of etcd's data directory: first the container path, if any, and last the host
+    path.
+    """
 
     host: Host
     disk: Disk
@@ -67,12 +74,14 @@ class HostMember(ABC):
     data_directories: tuple[str, ...] = ()
 
     may_hide_from_clients: ClassVar[bool] = False
-    """Whether a start script may run etcd on other client URLs for a while."""
+    """Whether a startup script may temporarily run etcd on different client URLs."""
 
-    # Inspecting
+    # Inspection
 
     def owns(self, process: Process) -> Maybe[bool]:
-        """Whether `process` is this member's: it belongs to the member's pod or unit, or has the member's data directory."""
+        """Check whether `process` belongs to this member, because it runs in the member's pod or unit or uses the
+        member's data directory.
+        """
         if not process.runs(self.program):
             return False
         is_supervised = self._supervises(process)
@@ -84,31 +93,33 @@ class HostMember(ABC):
         return has_data
 
     def processes(self) -> tuple[Process, ...]:
-        """The processes that are known to be this member's."""
+        """Return the processes that are known to belong to this member."""
         return tuple(process for process in self.host.processes() if self.owns(process) is True)
 
     def removed_file(self) -> RemovedFile | None:
-        """A file that this etcd has open, but will not find at its next start."""
+        """Return a file that etcd has open but will not find when it restarts, if any."""
         found = (removed_file(self.host, process, self.data_directories) for process in self.processes())
         return next(filter(None, found), None)
 
     def is_running(self) -> Maybe[bool]:
-        """Whether a process of this member runs."""
+        """Check whether any process of this member is running."""
         answers = [self.owns(process) for process in self.host.processes()]
         if True in answers:
             return True
         return next((answer for answer in answers if isinstance(answer, Unknown)), False)
 
     def connection(self, url: str, credentials: Credentials) -> ConnectionOptions:
-        """How to reach this member now. A plan has found it at `url`."""
+        """Return the options for connecting to this member now. `url` is the address recorded in the recovery plan."""
         return ConnectionOptions.of([url], credentials)
 
     def admin_certificate(self) -> Path | None:
-        """The client certificate with which to ask this API server whether it is ready; None to ask without one."""
+        """Return the client certificate for this API server's readiness check, or None to check anonymously."""
         return None
 
     def read_log(self, etcd: Installation, lines: int = LOG_LINES) -> LogTail | None:
-        """The end of etcd's log, from a file that its settings name, or else from its supervisor. None if there is none."""
+        """Read the tail of etcd's log output from the configured log file or, failing that, from its supervisor. Return
+        None if there is none.
+        """
         outputs = [output.strip() for output in etcd.flags.get("log-outputs", "").split(",")]
         paths = [self.host.path(output) for output in outputs if output not in _LOG_STREAMS]
         for path in (*paths, etcd.output):
@@ -118,16 +129,16 @@ class HostMember(ABC):
         for tail in self._supervisor_logs(etcd, lines):
             if tail.lines:
                 return tail
-            if tail.modified is not None:  # a program that crashes at once writes nothing
+            if tail.modified is not None:  # A process that crashes immediately leaves an empty log file.
                 empty_file = tail
         return empty_file
 
     @abstractmethod
     def start_obstacles(self) -> Maybe[tuple[Obstacle, ...]]:
-        """What would keep this member from starting, if it stopped now."""
+        """Return the problems that would prevent this member from starting again if it stopped now."""
 
     def require_restartable(self) -> None:
-        """Raise `StartPrevented` if this member may be running, and is not known to be able to start again."""
+        """Raise `StartPrevented` unless this member is already stopped or is known to be able to start again."""
         if self.is_running() is False:
             return
         obstacles = self.start_obstacles()
@@ -144,14 +155,18 @@ class HostMember(ABC):
 
     @abstractmethod
     def stop(self) -> None:
-        """Tell the supervisor to stop this member. Its processes may still run afterwards: see `wait_stopped`."""
+        """Ask the supervisor to stop this member. Its processes may still be running afterwards; see `wait_stopped`."""
 
     def terminate(self) -> bool:
-        """After `stop`, end the processes that the supervisor may leave running. Returns False if they are left to it."""
+        """After `stop`, terminate any processes that the supervisor may leave running. Return False if stopping them is
+        left to the supervisor.
+        """
         return False
 
     def wait_stopped(self, *, timeout: float, kill_after: float = math.inf) -> None:
-        """Wait until nothing of this member runs, and kill it after `kill_after` seconds. Raises `ComponentStuck`."""
+        """Wait until all of this member's processes have exited, killing them after `kill_after` seconds. Raises
+        `ComponentStuck` on timeout.
+        """
         is_running: Maybe[bool] = True
         for elapsed in poll(self.clock, timeout=timeout):
             is_running = self.is_running()
@@ -171,38 +186,38 @@ class HostMember(ABC):
         )
 
     def hold(self) -> None:
-        """Keep the stopped member from starting when the host boots, until `start` or `release`."""
+        """Prevent the stopped member from starting when the host boots, until `start` or `release` is called."""
 
     def release(self) -> None:
-        """Undo `hold`, without starting the member."""
+        """Undo `hold` without starting the member."""
 
     # Starting
 
     @abstractmethod
     def start(self) -> None:
-        """Tell the supervisor to run this member. It may not serve yet afterwards."""
+        """Ask the supervisor to start this member. It may not be ready yet when this method returns."""
 
     @abstractmethod
     def start_learner(self, wait_until_copied: Callable[[], None]) -> None:
-        """Start a new member, without the supervisor's time limits until it has copied the data of its cluster."""
+        """Start a new member as a learner, suspending the supervisor's timeouts until it has copied the cluster's data."""
 
     def restore_start_limits(self) -> None:
-        """Put back the time limits that an interrupted `start_learner` has lifted, unless `start` does so."""
+        """Restore the timeouts that an interrupted `start_learner` suspended, unless `start` already does so."""
 
     @abstractmethod
     def restart(self, *, is_changed: bool = False) -> None:
-        """Let the member start with its present files. `is_changed` says that its manifest or unit has changed.
+        """Restart the member with its current files. Set `is_changed` if its manifest or unit has been modified.
 
         Raises `StartPrevented` instead of stopping a member that might not start again.
         """
 
     def reload(self) -> None:
-        """Let the supervisor read the member's manifest or unit again, unless it does so by itself."""
+        """Make the supervisor reload the member's manifest or unit, unless it does so automatically."""
 
-    # The data
+    # Data directory
 
     def wait_unlocked(self, data_directory: Path) -> None:
-        """Wait until no process locks the database. Raises `DirectoryInUse`."""
+        """Wait until no process holds a lock on the database. Raises `DirectoryInUse` on timeout."""
         database = data_directory / "member" / "snap" / "db"
         if not wait_until(lambda: not is_locked(database), self.clock, timeout=UNLOCK_SECONDS):
             raise errors.DirectoryInUse(
@@ -213,27 +228,27 @@ class HostMember(ABC):
             )
 
     def exchange_data(self, data_directory: Path, exchanges: Sequence[DirectoryExchange]) -> None:
-        """Give the stopped member its new directories, and keep the old ones.
+        """Replace the stopped member's directories with the new ones, keeping the old ones.
 
-        The log goes first: etcd creates a new cluster if it finds a database without a log.
+        The WAL is replaced first, because etcd creates a new cluster if it finds a database without a WAL.
         """
         self.wait_unlocked(data_directory)
         for exchange in reversed(exchanges):
             _log.info("replacing %s; the old directory is kept as %s", exchange.live, exchange.kept)
             put_in_place(exchange, self.disk)
 
-    # For the implementations
+    # Hooks for subclasses
 
     @abstractmethod
     def _supervises(self, process: Process) -> Maybe[bool]:
-        """Whether `process`, which runs this member's program, belongs to the member's pod or unit."""
+        """Check whether `process`, which runs this member's binary, belongs to the member's pod or unit."""
 
     @abstractmethod
     def _supervisor_logs(self, etcd: Installation, lines: int) -> Iterator[LogTail]:
-        """The places where the supervisor may keep etcd's output, the best one first."""
+        """Yield etcd's log output from each location where the supervisor may store it, in order of preference."""
 
     def _force_stop(self, *, kill: bool) -> None:
-        """Stop what the supervisor has not stopped in time."""
+        """Forcibly stop any processes that the supervisor has not stopped in time."""
 
     def _why_not_stopped(self) -> Obstacle:
         return Obstacle(
@@ -242,7 +257,7 @@ class HostMember(ABC):
 
 
 def obstacle_of(unknown: Unknown) -> Obstacle:
-    """The obstacle for an action that must not be taken while something is unknown."""
+    """Convert an `Unknown` result into an obstacle that blocks the action."""
     return Obstacle(
         why=f"could not determine {unknown.what}: {unknown.why}",
         remedy=f"check with `{unknown.inspect_command}`" if unknown.inspect_command else "check this manually",
@@ -250,7 +265,7 @@ def obstacle_of(unknown: Unknown) -> Obstacle:
 
 
 def read_tail(path: Path, most_lines: int) -> LogTail:
-    """The end of a log file; no lines if it cannot be read."""
+    """Read the last lines of a log file. The result has no lines if the file cannot be read."""
     try:
         with path.open("rb") as file:
             file.seek(max(0, path.stat().st_size - most_lines * _LINE_BYTES))

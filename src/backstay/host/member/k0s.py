@@ -1,6 +1,7 @@
-"""A program that a controller of k0s runs: etcd or the API server. They stop and start together, with the controller's unit.
+"""Controls etcd or the API server when run by a k0s controller. Both stop and start with the controller's systemd unit.
 
-At each start, k0s gives etcd's directory to etcd's user, and issues new certificates. So a recovery exchanges only that directory.
+On every start, k0s sets the owner of etcd's data directory and issues new certificates, so a recovery only has to
+replace that directory.
 """
 
 import os
@@ -21,26 +22,29 @@ from backstay.runtime import file_status
 
 @dataclass(frozen=True, kw_only=True)
 class K0sMember(UnitMember):
-    """The pods of a controller that is also a worker keep running while it is stopped."""
+    """A component run by a k0s controller. If the controller is also a worker, its pods keep running while it is stopped."""
 
     def admin_certificate(self) -> Path | None:
-        """The API server of k0s answers no request without credentials."""
+        """Return the k0s admin certificate, because the k0s API server rejects all anonymous requests."""
         controller = find_controller(self._files)
         return self._files.path(f"{controller.data_dir}/pki/admin.crt") if controller is not None else None
 
     def terminate(self) -> bool:
-        """The unit has KillMode=process, so the children of a k0s that was killed outlive it."""
+        """Send SIGTERM to the remaining processes. The unit uses `KillMode=process`, so the children of a killed k0s
+        keep running.
+        """
         self._signal(signal.SIGTERM)
         return True
 
     def start_learner(self, wait_until_copied: Callable[[], None]) -> None:
-        """systemd does not wait for k0s, so it has no time limit to lift."""
+        """Start the member normally. systemd does not wait for k0s to become ready, so there is no timeout to suspend."""
         self.start()
 
     def exchange_data(self, data_directory: Path, exchanges: Sequence[DirectoryExchange]) -> None:
-        """A controller that finds no database joins with the token of its installation, which has expired long ago.
+        """Replace the data directories, adding an empty database file for a joining member.
 
-        So a joining member gets an empty file, which etcd turns into an empty database.
+        Without a database, the k0s controller would try to join with its original token, which has long expired. etcd
+        initialises the empty file as a new database.
         """
         for snap in _snapshot_directories(exchanges):
             if not file_status.exists(snap / "db"):
@@ -51,7 +55,9 @@ class K0sMember(UnitMember):
         super().exchange_data(data_directory, exchanges)
 
     def _supervises(self, process: Process) -> Maybe[bool]:
-        """The program proves nothing about an etcd, because a drill runs the same one."""
+        """Check whether `process` belongs to the k0s controller. The binary path cannot identify etcd, because a
+        restore drill runs the same binary.
+        """
         if self.program == ETCD:
             return super()._supervises(process)
         controller = find_controller(self._files)
@@ -59,7 +65,9 @@ class K0sMember(UnitMember):
         return process.unit == self.unit or (is_unpacked and process.container_root is None)
 
     def _is_from_etcd(self, line: str) -> bool:
-        """k0s writes the logs of all programs into one journal, and its own last message."""
+        """Check whether a journal line is etcd output or k0s's own fatal error. k0s writes the output of all components
+        to one journal.
+        """
         return "component=etcd" in line or "Error: failed to start " in line
 
     def _force_stop(self, *, kill: bool) -> None:
@@ -72,6 +80,8 @@ class K0sMember(UnitMember):
 
 
 def _snapshot_directories(exchanges: Sequence[DirectoryExchange]) -> Iterator[Path]:
-    """The new `member/snap`. If the data directory is a mount point, only `member` is exchanged."""
+    """Return the restored `member/snap` directories. If the data directory is a mount point, the restored directory is
+    `member` itself.
+    """
     places = (exchange.restored / name for exchange in exchanges for name in ("member/snap", "snap"))
     return filter(file_status.is_dir, places)

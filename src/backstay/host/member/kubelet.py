@@ -1,4 +1,6 @@
-"""The kubelet and its container runtime: whether they can start a static pod, and how the kubelet is made to notice a change."""
+"""Checks whether the kubelet and its container runtime can start static pods, and restarts the kubelet so that it picks
+up changes.
+"""
 
 import base64
 import contextlib
@@ -25,11 +27,13 @@ _log = logging.getLogger(__name__)
 
 KUBECONFIG = "/etc/kubernetes/kubelet.conf"
 ACTIVATING_SECONDS = 3.0
-"""A kubelet whose unit is activating for longer has failed, and systemd waits before it tries again."""
+"""How long to wait for the kubelet's unit to finish activating. If it takes longer, the kubelet has failed and systemd
+is waiting to restart it.
+"""
 STARTUP_SECONDS = 10.0
-"""A kubelet that refuses its settings is active for a moment too. So a new kubelet is watched until it has this age."""
+"""How long a new kubelet must stay active to count as running. A kubelet with an invalid configuration is also active briefly."""
 LEAST_ROOM_BYTES = 16 << 20
-"""With less room, a runtime cannot even record a new container."""
+"""The minimum free disk space that a container runtime needs to create a container."""
 
 _BOOTSTRAP_KUBECONFIG = "/etc/kubernetes/bootstrap-kubelet.conf"
 _CERTIFICATE_FILE = re.compile(r"^\s*client-certificate:\s*(/\S+)\s*$", re.MULTILINE)
@@ -37,14 +41,14 @@ _CERTIFICATE_DATA = re.compile(r"^\s*client-certificate-data:\s*(\S+)\s*$", re.M
 
 
 class ClientCertificate(NamedTuple):
-    """The certificate with which the kubelet logs in at the API server. `path` is as the host sees it."""
+    """The client certificate with which the kubelet authenticates to the API server. `path` is the path on the host."""
 
     path: str
     certificate: x509.Certificate
 
 
 class Kubelet:
-    """The kubelet of a host. Pods that stop together share one object, so that the kubelet restarts only once."""
+    """A host's kubelet. Pods that are stopped together share one instance, so that the kubelet is restarted only once."""
 
     def __init__(self, host: Host, clock: Clock) -> None:
         self._host = host
@@ -52,7 +56,7 @@ class Kubelet:
         self._has_restarted = False
 
     def obstacles(self) -> Maybe[tuple[Obstacle, ...]]:
-        """Why the kubelet would not start a pod."""
+        """Return the problems that would prevent the kubelet from starting a pod."""
         if obstacles := certificate_obstacles(self._host, self._clock.now()):
             return obstacles
         if self._host.units is None:
@@ -69,7 +73,7 @@ class Kubelet:
         return ()
 
     def restart(self) -> None:
-        """Let the kubelet start with new settings or a new certificate, whether it runs or not. Raises `HostRefused`."""
+        """Start or restart the kubelet so that it picks up a new configuration or certificate. Raises `HostRefused` on failure."""
         if self._host.units is not None:
             self._host.units.reload()
             self._host.units.restart(KUBELET)
@@ -79,11 +83,13 @@ class Kubelet:
         self._has_restarted = False
 
     def forget_old_pods(self) -> bool:
-        """Restart the kubelet, once after each change. Returns False if it cannot be restarted. Containers continue to run.
+        """Restart the kubelet, at most once per manifest change. Return False if it cannot be restarted. Containers
+        keep running.
 
-        A kubelet that has not reached an API server since its start deletes no pod, because it has not heard from all its sources.
-        Until it is restarted, it does not start the successor of such a pod either. That is the state of every dead control plane
-        after a reboot. A restart also ends the kubelet's pauses between the starts of a failing container.
+        A kubelet that has not reached an API server since it started does not delete pods, because it has not yet
+        synced all of its pod sources. It does not start their replacements either until it is restarted. This happens
+        after every reboot of a host whose control plane is down. A restart also resets the kubelet's back-off for
+        failing containers.
         """
         if self._has_restarted:
             return True
@@ -111,13 +117,17 @@ class Kubelet:
 
 
 def certificate_path(files: HostFiles) -> str | None:
-    """The file that the kubelet's kubeconfig names as its certificate; None if it names none. Raises as `HostFiles.read` does."""
+    """Return the client certificate path in the kubelet's kubeconfig, or None if there is none. Raises `OSError` or
+    `ValueError` if the kubeconfig is unreadable.
+    """
     named = _CERTIFICATE_FILE.search(files.read(KUBECONFIG))
     return named[1] if named else None
 
 
 def expired_certificate(files: HostFiles, now: datetime) -> ClientCertificate | None:
-    """The kubelet's certificate, if it has expired and the kubelet cannot get a new one. Such a kubelet exits when it starts."""
+    """Return the kubelet's client certificate if it has expired and the kubelet cannot renew it. In that case the
+    kubelet exits at startup.
+    """
     if files.is_present(_BOOTSTRAP_KUBECONFIG):
         return None
     with contextlib.suppress(OSError, ValueError):
@@ -135,7 +145,9 @@ def expired_certificate(files: HostFiles, now: datetime) -> ClientCertificate | 
 
 
 def certificate_obstacles(host: Host, now: datetime) -> tuple[Obstacle, ...]:
-    """An expired certificate of the kubelet. A kubelet that still runs with it exits within minutes."""
+    """Return an obstacle if the kubelet's certificate has expired. A kubelet that is still running with an expired
+    certificate exits within minutes.
+    """
     expired = expired_certificate(HostFiles(host.root), now)
     if expired is None:
         return ()
@@ -149,7 +161,10 @@ def certificate_obstacles(host: Host, now: datetime) -> tuple[Obstacle, ...]:
 
 
 def runtime_obstacles(state: ImageState) -> Iterator[Obstacle]:
-    """A runtime that is down or has no room, and missing images. We cannot know whether the kubelet could download them."""
+    """Yield obstacles for a container runtime that is down or out of disk space, and for missing images.
+
+    Missing images count because there is no way to know whether the kubelet could pull them.
+    """
     if state.answers is False:
         yield Obstacle(
             why=f"the container runtime at {state.endpoint} is not working: {state.why}",

@@ -1,4 +1,6 @@
-"""A member that a person stops and starts. backstay never ends its process, because it could not start it again."""
+"""Handles a member that the operator stops and starts manually. backstay never terminates its process, because it could
+not restart it.
+"""
 
 from dataclasses import dataclass
 
@@ -11,12 +13,14 @@ from backstay.host.member.unmanaged import UnmanagedMember
 from backstay.runtime.wait import wait_until
 
 _ENDING_SECONDS = 6.0
-"""After SIGTERM, a store closes its ports, and gives running calls five seconds."""
+"""How long to wait for a process that is shutting down. After SIGTERM, the embedded server closes its ports and gives
+in-flight requests five seconds to finish.
+"""
 
 
 @dataclass(frozen=True, kw_only=True)
 class ManualMember(UnmanagedMember):
-    """`stop` only checks that a person has stopped it."""
+    """A manually started member. `stop` only verifies that the operator has stopped it."""
 
     def start_obstacles(self) -> Maybe[tuple[Obstacle, ...]]:
         return ()
@@ -40,7 +44,11 @@ class ManualMember(UnmanagedMember):
 
 
 def stop_advice(pids: list[int], *, has_lost_files: bool) -> Sentence:
-    """How a person stops an etcd. If its files were deleted, the process has the only copy of the newest writes."""
+    """Return instructions for stopping a manually started etcd.
+
+    If its files have been deleted, advise taking a backup first, because the process holds the only copy of the latest
+    writes.
+    """
     stop = advice("stop etcd with Ctrl-C in its terminal or with `{}`", suggest(ROUTINE, "kill {}", arguments(pids)))
     if not has_lost_files:
         return stop

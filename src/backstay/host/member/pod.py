@@ -1,4 +1,6 @@
-"""A member in a pod of a StatefulSet. Kubernetes may create that pod again at any time, so it is stopped only while it is held."""
+"""Controls a member in a StatefulSet pod. Kubernetes can re-create the pod at any time, so the member counts as stopped
+only while a marker file blocks etcd from starting.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
@@ -18,7 +20,7 @@ from backstay.runtime import file_status
 
 @dataclass(frozen=True, kw_only=True)
 class PodMember(HostMember):
-    """Its processes and its log are in another pod, and cannot be read here."""
+    """A member in a StatefulSet pod. Its processes and log output are in another pod and are not accessible from here."""
 
     host: PodHost
 
@@ -31,7 +33,9 @@ class PodMember(HostMember):
         return not hold_file.is_held(self._directory) or is_locked(self._directory / "member/snap/db")
 
     def start_obstacles(self) -> Maybe[tuple[Obstacle, ...]]:
-        """None: backstay's own pod has started on the same node, with the same image, volumes and Secrets."""
+        """Report no obstacles, because backstay's own pod has already started on the same node with the same image,
+        volumes and Secrets.
+        """
         return ()
 
     def stop(self) -> None:
@@ -59,13 +63,13 @@ class PodMember(HostMember):
         self.start()
 
     def exchange_data(self, data_directory: Path, exchanges: Sequence[DirectoryExchange]) -> None:
-        self._stop_pod()  # the start script of a new pod might work on the files
+        self._stop_pod()  # Stop the pod again, because the startup script of a re-created pod might modify the files.
         with hold_file.carried_over(data_directory, exchanges, self.disk):
             super().exchange_data(data_directory, exchanges)
 
     def _stop_pod(self) -> None:
         self.host.request(PodRequest.STOP)
-        if file_status.is_dir(self._directory):  # an interrupted exchange may have moved it
+        if file_status.is_dir(self._directory):  # An interrupted swap may have moved the directory.
             removal_note.put_inside(self._directory, self.disk)
 
     def _supervises(self, process: Process) -> Maybe[bool]:

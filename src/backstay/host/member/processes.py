@@ -1,4 +1,6 @@
-"""Decides whether a process of etcd has a certain data directory. A host may run other etcds, which backstay must leave alone."""
+"""Determines whether an etcd process uses a given data directory. A host may run other etcd instances, which backstay
+must not touch.
+"""
 
 import os
 import posixpath
@@ -15,13 +17,13 @@ from backstay.runtime import file_status
 
 _DELETED = " (deleted)"
 _OUTSIDE_OF_MOUNT = PurePosixPath("/")
-"""The name that Linux shows for an open file after somebody has moved it out of the volume of a container."""
+"""The path that Linux reports for an open file that has been moved out of a container's volume."""
 _LOCK_OF_DESCRIPTOR = -1
-"""The holder that Linux shows for the locks on etcd's log. The lock on the database has the id of the process."""
+"""The PID that Linux reports as the holder of etcd's WAL locks. The database lock is reported with the real PID."""
 
 
 class FileRole(StrEnum):
-    """What an open file is to etcd."""
+    """The role of a file that etcd has open."""
 
     DATABASE = "database"
     LOG = "write-ahead log"
@@ -29,14 +31,14 @@ class FileRole(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class RemovedFile:
-    """A file that somebody has deleted, moved or replaced while etcd has it open. `link` still leads to it."""
+    """A file that was deleted, moved or replaced while etcd had it open. It is still accessible through `link`."""
 
     role: FileRole
     link: Path
 
 
 def unknown_owner(process: Process, why: str) -> Unknown:
-    """The answer for a process that may or may not be the member's."""
+    """Return the `Unknown` result for a process that may or may not belong to the member."""
     return Unknown(
         what=f"whether process {process.pid} is part of this host's control plane",
         why=why,
@@ -60,7 +62,9 @@ def _settings_of(process: Process) -> Maybe[Mapping[str, str]]:
 
 
 def data_directory_of(process: Process) -> Maybe[str]:
-    """The data directory as `process` names it: in its file of settings, its flags or its variables, or by etcd's default."""
+    """Return the data directory of `process`, as set by its configuration file, flags or environment variables, or
+    etcd's default.
+    """
     settings = _settings_of(process)
     if isinstance(settings, Unknown):
         return settings
@@ -72,7 +76,7 @@ def data_directory_of(process: Process) -> Maybe[str]:
 
 
 def has_data_directory(host: Host, process: Process, names: Sequence[str]) -> Maybe[bool]:
-    """Whether `process` uses the directory with these `names`, of which the last one is the path on the host."""
+    """Check whether `process` uses the given data directory. `names` lists the directory's paths, with the host path last."""
     if not names:
         return unknown_owner(process, "the etcd data directory is unknown")
     ours = Path(names[-1])
@@ -87,7 +91,7 @@ def has_data_directory(host: Host, process: Process, names: Sequence[str]) -> Ma
     if named not in map(posixpath.normpath, names):
         return False
     if process.container_root is None and process.working_directory:
-        return False  # it runs on the host, where the path of our container means another directory
+        return False  # The process runs on the host, where the container path refers to a different directory.
     if process.container_root is None:
         return unknown_owner(process, "the current user does not have permission to inspect its files")
     try:
@@ -97,9 +101,10 @@ def has_data_directory(host: Host, process: Process, names: Sequence[str]) -> Ma
 
 
 def removed_file(host: Host, process: Process, names: Sequence[str]) -> RemovedFile | None:
-    """The database or a segment of the log, if `process` has it open but will not find it at its next start.
+    """Return the database or WAL segment that `process` has open but will not find when it restarts.
 
-    None without proof: a start script may have given the process another directory than the one with `names`.
+    Return None if this cannot be confirmed, because a startup script may have given the process a different directory
+    from the one in `names`.
     """
     if not names:
         return None
@@ -114,11 +119,11 @@ def removed_file(host: Host, process: Process, names: Sequence[str]) -> RemovedF
         directory = directories.get(role)
         return directory is not None and _is_elsewhere(link, directory / paths[link].name)
 
-    # After a snapshot from the leader, etcd has the old and the new database open for a while.
+    # After receiving a snapshot from the leader, etcd briefly has both the old and the new database open.
     databases = [link for link, role in roles.items() if role is FileRole.DATABASE]
     if databases and all(is_removed(link, FileRole.DATABASE) for link in databases):
         return RemovedFile(FileRole.DATABASE, databases[0])
-    # etcd keeps a segment open for as long as a start needs it.
+    # etcd keeps a WAL segment open for as long as it would be needed for a restart.
     segments = (link for link, role in roles.items() if role is FileRole.LOG)
     return next((RemovedFile(FileRole.LOG, link) for link in segments if is_removed(link, FileRole.LOG)), None)
 
@@ -131,12 +136,12 @@ def _role_of(host: Host, link: Path, path: PurePosixPath) -> FileRole | None:
         return FileRole.LOG if lock.pid == _LOCK_OF_DESCRIPTOR else FileRole.DATABASE
     if path.name == "db":
         return FileRole.DATABASE
-    # etcd writes its very first segment in a temporary directory.
+    # etcd creates its first WAL segment in a temporary directory.
     return FileRole.LOG if path.suffix == ".wal" and path.parent.suffix != ".tmp" else None
 
 
 def _directories_of_files(process: Process, names: Sequence[str]) -> dict[FileRole, Path | None]:
-    """Where `process` will look for its database and for its log, as far as that is known."""
+    """Return the directories in which `process` will look for its database and WAL, where these are known."""
     settings, named = _settings_of(process), data_directory_of(process)
     if isinstance(settings, Unknown) or isinstance(named, Unknown) or named not in map(posixpath.normpath, names):
         return {}
@@ -145,7 +150,7 @@ def _directories_of_files(process: Process, names: Sequence[str]) -> dict[FileRo
     if process.container_root is None:
         log = log if settings.get("wal-dir") else data / "member/wal"
         return {FileRole.DATABASE: data / "member/snap", FileRole.LOG: log if log.is_absolute() else None}
-    # In a container, the log may be on a volume of its own, which the host's data directory does not show.
+    # In a container, the WAL may be on a separate volume that is not visible under the host's data directory.
     return {
         FileRole.DATABASE: _without_links(data, ("member", "snap")),
         FileRole.LOG: _without_links(process.container_root, log.parts[1:]) if log.is_absolute() else None,
@@ -153,7 +158,9 @@ def _directories_of_files(process: Process, names: Sequence[str]) -> dict[FileRo
 
 
 def _without_links(directory: Path, parts: Sequence[str]) -> Path | None:
-    """The path below `directory`; None if it has a symbolic link, whose target means another place in a container."""
+    """Join `parts` to `directory`. Return None if the path contains a symlink, because it would resolve differently
+    inside a container.
+    """
     for part in parts:
         directory /= part
         if os.path.islink(directory):
@@ -165,4 +172,4 @@ def _is_elsewhere(link: Path, expected: Path) -> bool:
     try:
         return not (file_status.exists(expected) and expected.samefile(link))
     except OSError:
-        return False  # the descriptor was closed in the meantime, or this user may not look
+        return False  # The descriptor has since been closed, or permission was denied.

@@ -1,8 +1,9 @@
-"""The note in which the preStop hook of Bitnami's chart, up to version 10, records that it has removed its member.
+"""Handles the file in which the preStop hook of Bitnami's etcd chart (up to version 10) records that it has removed its
+member.
 
-The note lies beside the data directory. If the start script finds it and a healthy cluster, the script deletes the data, even
-that of a newer member. So while a pod is stopped, the note is inside the directory that it describes. It then moves aside with the
-old data, and a rollback brings it back.
+The file is stored next to the data directory. If the startup script finds it and the cluster is healthy, the script
+deletes the data, even if it belongs to a newer member. While a pod is stopped, the file is therefore kept inside the
+data directory that it describes, so that it moves aside with the old data and is restored by a rollback.
 """
 
 from pathlib import Path
@@ -15,17 +16,19 @@ NAME = "member_removal.log"
 
 
 def put_inside(data_directory: Path, disk: Disk) -> None:
-    """Call this after the pod has stopped, because its hook may write the note."""
+    """Move the member removal file into the data directory. Call this after the pod has stopped, because its preStop
+    hook may write the file.
+    """
     _move(data_directory.parent / NAME, data_directory / NAME, disk)
 
 
 def put_beside(data_directory: Path, disk: Disk) -> None:
-    """Put the note of this directory back, if it has one."""
+    """Move the member removal file, if any, back out of the data directory to its original location."""
     _move(data_directory / NAME, data_directory.parent / NAME, disk)
 
 
 def _move(source: Path, target: Path, disk: Disk) -> None:
-    """A hook that fails leaves an empty note, which must not replace a real one."""
+    """Move the member removal file. A failed preStop hook leaves an empty file, which must not overwrite a valid one."""
     if not file_status.is_file(source):
         return
     with translated(source):

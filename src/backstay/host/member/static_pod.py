@@ -1,7 +1,9 @@
-"""A member that the kubelet runs. It stops when its manifest is moved out of the kubelet's directory, and starts when it is back.
+"""Controls a member that runs as a static pod, by moving its manifest out of the kubelet's directory to stop it and
+back to start it.
 
-The kubelet runs every file in that directory, including copies and backups. So a stopped manifest waits beside the directory, and
-its copies are moved first: otherwise the kubelet would start a copy as soon as the manifest is gone. A move is one rename.
+The kubelet runs every file in that directory, including backup copies, so the manifest of a stopped pod is kept outside
+it. Copies are moved first, or the kubelet would start one as soon as the manifest was removed. Each move is a single
+rename.
 """
 
 import logging
@@ -32,12 +34,14 @@ from backstay.runtime.wait import wait_until
 _log = logging.getLogger(__name__)
 
 GRACE_SECONDS = 30
-"""The time that the kubelet gives a pod to end."""
+"""The kubelet's termination grace period for a pod."""
 REPLACE_SECONDS = 90.0
-"""For the kubelet to end a pod by itself. It may need 20 seconds to notice a changed manifest, before the grace period begins."""
+"""How long to wait for the kubelet to stop a pod on its own. It may take 20 seconds to notice a changed manifest before
+the grace period starts.
+"""
 
 POD_LOGS = "/var/log/pods"
-"""It has a directory NAMESPACE_NAME-NODE_UID for each pod, and below that a file for each start of a container."""
+"""The kubelet's log directory. It contains a NAMESPACE_NAME-NODE_UID directory for each pod, with one file per container start."""
 _MOST_LOGS = 5
 ETCD_LOGS = {
     InstallationKind.OPENSHIFT: "openshift-etcd_etcd-*/etcd/*.log",
@@ -49,7 +53,9 @@ ETCD_LOGS = {
 
 @dataclass(frozen=True, kw_only=True)
 class StaticPodMember(HostMember):
-    """While the pod is stopped, its `manifest` is in the directory `aside`. Without `aside`, the pod can only be restarted."""
+    """A member that runs as a static pod. While it is stopped, its `manifest` is kept in the `aside` directory. If
+    `aside` is None, the pod can only be restarted.
+    """
 
     kubelet: Kubelet
     manifest: Path
@@ -69,7 +75,7 @@ class StaticPodMember(HostMember):
         return (*of_kubelet, *runtime_obstacles(check_images(self.host, [manifest])))
 
     def stop(self) -> None:
-        """Raises `ManifestLost`."""
+        """Stop the pod by moving its manifest aside. Raises `ManifestLost` if the manifest is missing or there are two of them."""
         parked = self._parked_manifest
         if not file_status.exists(parked.parent):
             with translated(parked.parent):
@@ -91,7 +97,9 @@ class StaticPodMember(HostMember):
         return self._terminate_old_pod(self.processes())
 
     def start(self) -> None:
-        """Raises `ManifestLost`."""
+        """Start the pod by moving its manifest back. Raises `ManifestLost` if the manifest is missing or there are two
+        different ones.
+        """
         parked = self._parked_manifest
         if not file_status.exists(parked):
             if not file_status.exists(self.manifest):
@@ -99,16 +107,20 @@ class StaticPodMember(HostMember):
         elif not file_status.exists(self.manifest):
             move(parked, self.manifest)
         elif is_without_probes(self.manifest):
-            os.replace(parked, self.manifest)  # in one step, so that the kubelet always finds exactly one manifest
+            # Replace it atomically so that the kubelet always sees exactly one manifest.
+            os.replace(parked, self.manifest)
             self.disk.sync_directory(self.manifest.parent)
         elif parked.read_bytes() == self.manifest.read_bytes():
-            parked.unlink()  # somebody has put an identical copy back
+            parked.unlink()  # An identical copy has already been put back.
         else:
             raise self._two_manifests()
         self.kubelet.note_change()
 
     def start_learner(self, wait_until_copied: Callable[[], None]) -> None:
-        """etcd first runs from a manifest without probes. The restart at the end is harmless, because a learner has no vote."""
+        """Start etcd from a manifest without probes, then switch to the real manifest once the data has been copied.
+
+        The final restart is harmless because a learner does not vote.
+        """
         if not self._start_without_probes():
             self.start()
             return
@@ -147,20 +159,23 @@ class StaticPodMember(HostMember):
             for name in ("kubepods.slice", "kubepods", "cpu/kubepods.slice", "cpu/kubepods")
         ):
             return False
-        # This kubelet gives its pods no control groups. Only etcd can prove itself in another way: by its data.
+        # This kubelet does not create cgroups for its pods. Only etcd can be identified by other means, namely its data
+        # directory.
         namesakes = [other for other in self.host.processes() if other.runs(self.program)]
         if self.program != ETCD and len(namesakes) == 1:
             return True
         return unknown_owner(process, "its cgroup does not identify a pod")
 
     def _is_own_pod(self, name: str) -> bool:
-        """Whether the pod NAME-NODE is this member's, unless it comes from another manifest, such as that of `etcd-events`."""
+        """Check whether the pod named NAME-NODE belongs to this member rather than to another manifest, such as one for
+        `etcd-events`.
+        """
         directory = self._files.host_path(self.manifest.parent)
         pods = list(static_pods(self._files, manifests_in(self._files, directory)))
         own = {pod.name for pod in pods if pod.path == self.manifest or not file_status.exists(pod.path)}
         matching = [pod.name for pod in pods if name.startswith(f"{pod.name}-")]
         if not matching:
-            return name.startswith(f"{self.program}-")  # its manifest is gone, or cannot be read
+            return name.startswith(f"{self.program}-")  # The pod's manifest is missing or unreadable.
         return max(matching, key=len) in own
 
     def _supervisor_logs(self, etcd: Installation, lines: int) -> Iterator[LogTail]:
@@ -205,7 +220,9 @@ class StaticPodMember(HostMember):
         return tuple(process for process in self.processes() if (process.started_seconds_ago or 0.0) > manifest_age)
 
     def _start_without_probes(self) -> bool:
-        """Returns False, and changes nothing, if the stopped manifest has no probes."""
+        """Start the pod from a copy of its manifest without probes. Return False without making changes if the manifest
+        has no probes.
+        """
         if is_without_probes(self.manifest):
             return True
         parked = self._parked_manifest
@@ -244,9 +261,10 @@ class StaticPodMember(HostMember):
 
 
 def read_pod_logs(host: Host, pattern: str, lines: int = LOG_LINES) -> LogTail | None:
-    """The end of the logs of a container, which match `pattern` below `POD_LOGS`; None if there is none.
+    """Read the tail of the container log files that match `pattern` under `POD_LOGS`, or return None if there are none.
 
-    A program that has just restarted has written little, so earlier logs count too. Their names count the restarts.
+    Earlier log files are included because a process that has just restarted has written little. The restart count is
+    taken from the file name.
     """
     paths = sorted(file_status.glob(host.path(POD_LOGS), pattern), key=_modified)
     starts = 2 if lines <= LOG_LINES else _MOST_LOGS
@@ -258,7 +276,7 @@ def read_pod_logs(host: Host, pattern: str, lines: int = LOG_LINES) -> LogTail |
 
 
 def put_copies_back(aside: Path, manifests: Path, *, exclude: Collection[str] = ()) -> None:
-    """Move the files that are still in `aside` back into the kubelet's directory, except those with a name in `exclude`."""
+    """Move the files that remain in `aside` back to the kubelet's manifest directory, except those named in `exclude`."""
     if file_status.is_dir(aside):
         for path in sorted(aside.iterdir()):
             if path.name not in exclude:
@@ -269,4 +287,4 @@ def _modified(path: Path) -> int:
     try:
         return path.stat().st_mtime_ns
     except OSError:
-        return 0  # the kubelet has just deleted it
+        return 0  # The kubelet has just deleted the file.

@@ -1,7 +1,8 @@
-"""A member that systemd runs.
+"""An etcd member that is managed by systemd.
 
-A stopped unit starts again when the host boots. The etcd of a host that stands by must not start then, because another host may
-have recovered the cluster in the meantime. So a drop-in holds the unit until backstay starts it.
+A stopped unit starts again when the host boots. On a host that is standing by, etcd must not start at boot, because
+another host may have recovered the cluster in the meantime. A drop-in file therefore blocks the unit until backstay
+starts it.
 """
 
 import contextlib
@@ -37,12 +38,15 @@ _USUAL_LOGS = {InstallationKind.K3S: "/var/log/k3s.log", InstallationKind.SYSTEM
 
 @dataclass(frozen=True, kw_only=True)
 class UnitMember(HostMember):
-    """The methods that call systemd raise `HostRefused` if it fails or does not run."""
+    """An etcd member that runs as a systemd unit.
+
+    Methods that call systemd raise `HostRefused` if the call fails or systemd is not running.
+    """
 
     unit: str
 
     def is_running(self) -> Maybe[bool]:
-        """A unit that systemd is about to start again counts as running."""
+        """Check whether etcd is running. A unit that systemd is about to restart is treated as running."""
         state = self._state()
         if state in (UnitState.ACTIVE, UnitState.CHANGING):
             return True
@@ -65,7 +69,7 @@ class UnitMember(HostMember):
         return ()
 
     def stop(self) -> None:
-        """A failed unit is stopped too: systemd may be about to start it again."""
+        """Stop the unit, even if it has failed, because systemd may be about to restart it."""
         if self._systemd.state(self.unit) is not UnitState.INACTIVE:
             self._systemd.stop(self.unit)
 
@@ -81,17 +85,17 @@ class UnitMember(HostMember):
             self._systemd.reload()
 
     def start(self) -> None:
-        """Waits until systemd reports success."""
+        """Start the unit and wait until systemd reports success."""
         self.release()
         if self._systemd.state(self.unit) is not UnitState.ACTIVE:
             self._systemd.start(self.unit)
 
     def start_in_background(self) -> None:
-        """Start the unit, but wait only briefly: systemctl waits until etcd has a quorum, which may never come."""
+        """Start the unit but wait only briefly, because systemctl blocks until etcd has a quorum, which may never happen."""
         systemd = self._systemd
 
         def start() -> None:
-            with contextlib.suppress(errors.BackstayError):  # the caller examines the member afterwards
+            with contextlib.suppress(errors.BackstayError):  # The caller checks the member's status afterwards.
                 systemd.start(self.unit)
 
         thread = threading.Thread(target=start, daemon=True)
@@ -99,7 +103,9 @@ class UnitMember(HostMember):
         thread.join(_BACKGROUND_START_SECONDS)
 
     def start_learner(self, wait_until_copied: Callable[[], None]) -> None:
-        """systemd does the waiting: etcd reports its start only when it has copied everything."""
+        """Start the learner with no start timeout. systemd blocks until the learner has copied the database, because
+        etcd does not report readiness before then.
+        """
         lift_timeout(self._files, self.unit, self.disk)
         self.reload()
         try:
@@ -112,7 +118,7 @@ class UnitMember(HostMember):
             self.reload()
 
     def restart(self, *, is_changed: bool = False) -> None:
-        """Does nothing if systemd does not run, or does not have the unit."""
+        """Restart the unit. Do nothing if systemd is not running or the unit does not exist."""
         self.reload()
         if self._state() is UnitState.ABSENT:
             return
@@ -141,14 +147,14 @@ class UnitMember(HostMember):
             yield LogTail(file, list(filter(self._is_from_etcd, tail.lines)), tail.modified)
 
     def _is_from_etcd(self, line: str) -> bool:
-        """k3s writes the logs of several programs into one journal."""
+        """Check whether a log line comes from etcd, because k3s logs several components to the same journal."""
         return not self.unit.startswith("k3s") or KLOG.search(line) is None
 
     def _state(self) -> Maybe[UnitState]:
         return UnitState.ABSENT if self.host.units is None else self.host.units.state(self.unit)
 
     def _missing_program(self) -> str:
-        """The program in ExecStart=, if somebody has removed it since the unit has started; otherwise ""."""
+        """Return the path in `ExecStart=` if that binary is missing or not executable, or "" otherwise."""
         with contextlib.suppress(OSError, ValueError):
             file = systemd_unit.find_unit(self._files, self.unit)
             words = systemd_unit.read_service(self._files, file).words if file else ()

@@ -1,4 +1,4 @@
-"""A member that has no known supervisor. A person must stop and start it."""
+"""An etcd member without a known supervisor, which the operator must stop and start manually."""
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -15,7 +15,9 @@ _WHY = "this etcd is not managed by the kubelet, systemd or Docker"
 
 @dataclass(frozen=True, kw_only=True)
 class UnmanagedMember(HostMember):
-    """It can be inspected, and its data can be exchanged. Stopping and starting raise `LayoutUnsupported`."""
+    """An unsupervised member that can be inspected and have its data replaced. Stopping or starting it raises
+    `LayoutUnsupported`.
+    """
 
     def start_obstacles(self) -> Maybe[tuple[Obstacle, ...]]:
         return (Obstacle(why=_WHY, remedy="stop and start etcd manually"),)

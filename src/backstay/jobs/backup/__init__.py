@@ -1,1 +1,3 @@
-"""The work of `backup`, `archive` and `run` around a backup: what to save first, and what to check and clean up afterwards."""
+"""The steps that `backup`, `archive` and `run` perform before and after a backup: saving data first, then checking and
+cleaning up.
+"""

@@ -1,6 +1,9 @@
-"""Accepts a loss that `status` shows, in all its places. Holds that a person has made are no part of an event, so they stay.
+"""Acknowledges a data loss event reported by `status`, in all affected destinations.
 
-STATE/clusters/<cluster>/accepted-losses      for the places that are away; each repository that answers has them too
+Retention holds that were created manually are not part of the event and are kept. Acknowledgements are stored in each
+reachable repository, and also in a local file for destinations that are unreachable:
+
+    STATE/clusters/<cluster>/accepted-losses
 """
 
 import os
@@ -29,9 +32,10 @@ from backstay.telemetry import SilentReporter
 
 
 def choose_event(statuses: Sequence[ClusterStatus], at: datetime | None) -> tuple[ClusterStatus, Event]:
-    """The only event with a warning, or the one whose backup was made `at` that time. Raises `Usage`.
+    """Return the data loss event whose backup was taken at `at`, or the only unresolved event if `at` is None.
 
-    A person who accepts one loss may not have seen another, so nothing is guessed.
+    Raises `Usage` unless exactly one event matches, because an operator who acknowledges one loss may be unaware of
+    another.
     """
     events = [(status, event) for status in statuses for event in status.events]
     if at is None:
@@ -57,13 +61,19 @@ def choose_event(statuses: Sequence[ClusterStatus], at: datetime | None) -> tupl
 
 
 def note_for_other_places(status: ClusterStatus, event: Event) -> Acceptance | None:
-    """The note that `event` is accepted. None if an earlier event is still open, and no numbers of keys tell the two apart."""
+    """Return the acknowledgement of `event` to pass on to other destinations.
+
+    Return None if an earlier event is still open and there are no key counts to distinguish the two events.
+    """
     is_ambiguous = not event.backup.is_deletion and any(one.backup.since < event.backup.since for one in status.events)
     return None if is_ambiguous else acceptance_of(status.cluster, event.backup)
 
 
 def remember_on_host(access: Access, cluster: str, note: Acceptance) -> None:
-    """Keep the `note` of an acceptance. After an error, a place that was away may only ask again."""
+    """Save a data loss acknowledgement on this host.
+
+    Errors are ignored because, at worst, a destination that was unreachable will need to be acknowledged again.
+    """
     file, disk = _notes_file(access, cluster), LocalDisk()
     with suppress(OSError, errors.BackstayError):
         make_directories(disk, file.parent, 0o700)
@@ -71,7 +81,7 @@ def remember_on_host(access: Access, cluster: str, note: Acceptance) -> None:
 
 
 def noted_on_host(access: Access, cluster: str) -> list[str]:
-    """The notes of `remember_on_host`."""
+    """Return the data loss acknowledgements saved by `remember_on_host`."""
     with suppress(OSError, ValueError):
         return _notes_file(access, cluster).read_text(encoding="ascii").splitlines()
     return []
@@ -91,9 +101,11 @@ def give_up(
     note: Acceptance | None = None,
     keys: Sequence[SigningKey] = (),
 ) -> None:
-    """Let the backup before a loss expire in one place. Raises the errors of the storage, and `SigningKeyInvalid`.
+    """Allow the last backup before a data loss to expire in one destination. Raises `SigningKeyInvalid` or a storage
+    error.
 
-    A repository passes the `note` on to other hosts. `keys` may sign if the state directory has no key.
+    In a repository, the acknowledgement `note` is also stored so that other hosts see it. `keys` are fallback signing
+    keys, used if the state directory does not contain one.
     """
     if kept.is_plain:
         with opened_store(location, access) as store:

@@ -1,4 +1,6 @@
-"""Opens the places that an everyday command works on: the one that the user has named, or else all of backstay.toml."""
+"""Opens the backup destinations that a command operates on: either the one specified by the user or all destinations in
+backstay.toml.
+"""
 
 import os
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -44,15 +46,18 @@ lazy from backstay.repository.points.selection import choose_point
 lazy from backstay.resolve.change_lock import opened_for_change
 
 _WAIT_SECONDS = 120.0
-"""How long a further place may take to list its backups. A share that hangs must not hide the other places."""
+"""The timeout for each additional destination to list its backups, so that a hung network share does not block the
+results from the others.
+"""
 _FEW_RETRIES = RetryPolicy(attempts=2, total_seconds=10)
 
 
 class AllCopies:
-    """The place at `location`, or all places if that is empty. `cluster` narrows them, and their backups.
+    """The destination at `location`, or all configured destinations if `location` is empty. `cluster` filters the
+    destinations and their backups.
 
-    If one of several places fails, it is left out from then on, and its error is in `failures`.
-    If all fail, the first error is raised.
+    A destination that fails is skipped in later operations, and its error is recorded in `failures`. If all
+    destinations fail, the first error is raised.
     """
 
     def __init__(
@@ -68,34 +73,36 @@ class AllCopies:
 
     @property
     def names(self) -> list[str]:
-        """The places. The first one is that which a command reads if it reads only one."""
+        """The destination names. The first is the default for commands that read only one destination."""
         return list(self._accesses)
 
     def access_to(self, name: str) -> Access:
-        """The access to one place, with its entry in backstay.toml if the user has not typed a location."""
+        """Return the `Access` for a destination. It includes the backstay.toml entry unless the user specified a
+        location directly.
+        """
         return self._accesses[name]
 
     def location_of(self, name: str) -> str:
-        """The directory or the address of a place."""
+        """Return the directory or URL of a destination."""
         named = self._accesses[name].named
         return self._location if named is None else named.entry.location
 
     def full_location_of(self, name: str) -> str:
-        """The same, as it can be typed on any machine."""
+        """Return the location of a destination in a fully qualified form that can be used on any machine."""
         return full_location(self.location_of(name), self._accesses[name])
 
     @property
     def repository_names(self) -> list[str]:
-        """The places that are repositories, and so have keys."""
+        """The names of the destinations that are repositories. Unlike plain-file destinations, repositories have keys."""
         return [name for name in self.names if not self.is_plain(name)]
 
     def is_plain(self, name: str) -> bool:
-        """Whether a place has plain files."""
+        """Check whether a destination stores backups as plain files."""
         named = self._accesses[name].named
         return named is not None and named.entry.form is Form.PLAIN
 
     def configured_cluster(self, name: str, cluster: str) -> Cluster | None:
-        """`cluster` in backstay.toml, if it uses the place `name`."""
+        """Return the backstay.toml entry for `cluster` if that cluster uses the destination `name`, or None."""
         return next((one for one in self._clusters_using(name) if one.name == cluster), None)
 
     def _clusters_using(self, name: str) -> Sequence[Cluster]:
@@ -104,7 +111,7 @@ class AllCopies:
 
     @cached_property
     def backups(self) -> list[Backup]:
-        """The backups in all states, oldest first. A repository whose list of backups is damaged has failed."""
+        """All backups regardless of status, oldest first. A repository with a corrupt catalogue is recorded in `failures`."""
 
         def intact_copies(place: Place) -> list[BackupCopy]:
             if isinstance(place, RepositoryPlace):
@@ -114,11 +121,11 @@ class AllCopies:
         return self.match(self.read(intact_copies).values())
 
     def match(self, places: Iterable[Sequence[BackupCopy]]) -> list[Backup]:
-        """The backups of the chosen cluster, given the copies in each place."""
+        """Merge the per-destination backup listings into one list of backups, filtered by the selected cluster."""
         return match_copies([[copy for copy in copies if self._cluster in ("", copy.cluster)] for copies in places])
 
     def choose(self, wanted: str) -> Backup:
-        """The kept backup that `wanted` means as the value of --at. Raises `PointNotFound`, `Usage`, `KeyUnavailable`."""
+        """Resolve the `--at` value `wanted` to a retained backup. Raises `PointNotFound`, `Usage` or `KeyUnavailable`."""
         found = in_state((backup for backup in self.backups if backup.has_id(wanted)), State.KEPT)
         if found:
             return found[0]
@@ -145,27 +152,33 @@ class AllCopies:
             return refusal
 
     def add_tag(self, backup: Backup, tag: str) -> list[str]:
-        """Tag each copy of `backup`. Returns the places that have the tag now."""
+        """Tag `backup` in every destination that contains it. Return the names of the destinations that now have the tag."""
         return list(self.run_on([backup], lambda place, copies: place.add_tag(copies[0], tag)))
 
     def add_hold(self, backup: Backup, reason: str, until: datetime | None) -> tuple[dict[str, Hold], list[Finding]]:
-        """Hold each copy of `backup`. Returns the stored hold by place, and the findings about locks."""
+        """Place a retention hold on `backup` in every destination that contains it. Return the holds by destination and
+        any findings about object locks.
+        """
         hold = Hold(os.urandom(8).hex(), SystemClock().now(), reason, until, ())
 
         def add(place: Place, copies: list[BackupCopy]) -> tuple[Hold, Sequence[Finding]]:
-            """A command that is repeated for a place that was away must not add a second hold in the others."""
+            """Reuse an identical hold, so that rerunning the command for a previously unreachable destination does not
+            add duplicate holds to the others.
+            """
             existing = () if self._location else place.holds()
             wanted = (copies[0].id,), reason, until, None
             same = (one for one in existing if (one.points, one.reason, one.until, one.release) == wanted)
             stored = next(same, None) or place.add_hold(copies[0], hold)
-            return stored, place.protect_holds()  # which may have failed the first time
+            return stored, place.protect_holds()  # Always apply the locks, because an earlier attempt may have failed.
 
         results = self.run_on([backup], add)
         holds = {name: stored for name, (stored, _) in results.items()}
         return holds, [finding for _, findings in results.values() for finding in findings]
 
     def not_found(self, wanted: str) -> errors.BackstayError:
-        """The error for a word that names no backup. As with --at, an unknown tag counts as a mistyped line."""
+        """Return the error for an ID, tag or time that does not match any backup. As with `--at`, an unknown tag is a
+        usage error.
+        """
         kind = errors.Usage if is_tag(wanted) else errors.PointNotFound
         return kind(
             f"no backup matches the ID, tag or time `{wanted}`",
@@ -177,7 +190,7 @@ class AllCopies:
         )
 
     def read[Result](self, work: Callable[[Place], Result], *, accepts_remains: bool = False) -> dict[str, Result]:
-        """The result of quick `work` in each place that answers."""
+        """Run the short operation `work` on each reachable destination and return the results by name."""
         first, *others = self._answering()
         jobs = {name: partial(self.work_in, name, work) for name in others}
         results = self._attempt(first, partial(self.work_in, first, work, accepts_remains=accepts_remains))
@@ -189,7 +202,9 @@ class AllCopies:
         return self._unless_all_failed(results, [first])
 
     def run[Result](self, work: Callable[[Place], Result], names: Iterable[str] | None = None) -> dict[str, Result]:
-        """The result of `work` in each place that has answered so far, or in those of them with these `names`."""
+        """Run `work` on each destination that has not failed so far, optionally limited to `names`, and return the
+        results by name.
+        """
         wanted = set(self.names if names is None else names)
         chosen = [name for name in self._answering() if name in wanted]
         results: dict[str, Result] = {}
@@ -198,7 +213,7 @@ class AllCopies:
         return self._unless_all_failed(results, chosen)
 
     def run_in_repositories[Result](self, work: Callable[[RepositoryPlace], Result]) -> dict[str, Result]:
-        """The result of `work` in each repository that has answered so far. Raises `Usage` if there are only plain files."""
+        """Run `work` on each repository that has not failed so far. Raises `Usage` if all destinations store plain files."""
         if not self.repository_names:
             raise errors.Usage(
                 f"this command requires a repository, but `{self.names[0]}` stores backups as plain files",
@@ -209,7 +224,7 @@ class AllCopies:
     def run_on[Result](
         self, backups: Sequence[Backup], work: Callable[[Place, list[BackupCopy]], Result]
     ) -> dict[str, Result]:
-        """The result of `work` in each place that has copies of `backups`, with these copies."""
+        """Run `work` on each destination that contains any of `backups`, passing it the matching backups stored there."""
         names = {name for backup in backups for name in backup.places}
         return self.run(lambda place: work(place, copies_in(place.name, backups)), names)
 
@@ -229,7 +244,9 @@ class AllCopies:
         return results
 
     def work_in[Result](self, name: str, work: Callable[[Place], Result], *, accepts_remains: bool = False) -> Result:
-        """The result of `work` in one place. Raises its errors. `accepts_remains` is as in `opened_repository`."""
+        """Open one destination and return the result of `work`, propagating any error. See `opened_repository` for
+        `accepts_remains`.
+        """
         with self._open_plain(name) if self.is_plain(name) else self._open_repository(name, accepts_remains) as place:
             return work(place)
 
@@ -310,9 +327,11 @@ def _named_access(location: str, access: Access) -> dict[str, Access]:
 
 
 def _configured_accesses(access: Access, cluster: str) -> dict[str, Access]:
-    """The default repository, then the other repositories that the clusters use, then their plain files.
+    """Return the configured destinations in order: the default repository, the clusters' other repositories, then their
+    plain-file destinations.
 
-    A repository that no cluster uses may be a replica of `backstay copy`, which must get its changes from its original.
+    A repository that no cluster uses is skipped, because it may be a replica created by `backstay copy`, which must
+    only be updated from its source.
     """
     file = access.configuration_file()
     configuration = load(file)

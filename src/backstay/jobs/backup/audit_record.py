@@ -1,4 +1,6 @@
-"""Records an operator's action in the audit log of a cluster. The record is not encrypted, so it gets no names from etcd."""
+"""Records an operator's action in a cluster's audit log. The log is not encrypted, so entries do not include names read
+from etcd.
+"""
 
 import getpass
 from collections.abc import Collection, Mapping, Sequence
@@ -25,20 +27,23 @@ _SECONDS = 20.0
 
 
 def operator_name(environment: Mapping[str, str]) -> str:
-    """Return the user who has run this command, which is the one who called sudo if there is one."""
+    """Return the name of the user who ran this command. Under sudo, this is the invoking user."""
     with suppress(OSError):
         return environment.get("SUDO_USER") or getpass.getuser()
     return "unknown"
 
 
 def repositories_of(cluster: Cluster, access: Access) -> list[RepositoryCopy]:
-    """Return the repositories of `cluster`, without its plain files. Opening them does not print warnings."""
+    """Return the repositories of `cluster`, excluding plain-file destinations. Opening them does not print warnings."""
     wiring = replace(Wiring.of(access, SilentReporter()), keys=signing_keys((), access.environment))
     return [copy for copy in wiring.copies(cluster, promised_to(cluster)) if isinstance(copy, RepositoryCopy)]
 
 
 def clusters_of_etcd(options: ConnectionOptions, access: Access) -> list[Cluster]:
-    """Return the clusters in backstay.toml that are this etcd. The user may have specified another of its members."""
+    """Return the clusters in backstay.toml that correspond to this etcd.
+
+    All member URLs are compared, because the user may have specified a different member than the configuration does.
+    """
     urls = [str(endpoint) for endpoint in options.endpoints]
     with suppress(errors.BackstayError):
         if (configuration := access.find_configuration()) is None:
@@ -53,9 +58,10 @@ def clusters_of_etcd(options: ConnectionOptions, access: Access) -> list[Cluster
 def record_action(
     entry: Entry, clusters: Sequence[Cluster], access: Access, reporter: Reporter, skipped: Collection[str] = ()
 ) -> None:
-    """Add `entry`, with the name of the user, to every repository of `clusters` except the `skipped` ones.
+    """Add `entry` and the current user's name to the audit log in each repository of `clusters`, except those in
+    `skipped`.
 
-    A failure is reported instead of raised, because the action has been carried out.
+    Failures are reported instead of raised, because the action has already been performed.
     """
     if not clusters:
         reporter.note(f"Note: {NOT_RECORDED} because the cluster is not defined in any backstay.toml on this host")

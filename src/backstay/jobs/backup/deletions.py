@@ -1,4 +1,6 @@
-"""The deleted namespaces and definitions of a cluster in backstay.toml, up to its running etcd. This needs no key."""
+"""Tracks the namespaces and CRDs deleted from a configured cluster, up to the current state of its etcd. No decryption
+key is required.
+"""
 
 import logging
 from collections.abc import Callable, Sequence
@@ -35,7 +37,10 @@ Connect = Callable[[], ConnectionOptions]
 
 
 def scan_for_deletions(watch: DeletionWatch, cluster: Cluster, state: Path, connect: Connect) -> str:
-    """Bring `watch` up to date. Returns why that has failed, or nothing: no failure here may cost a backup or a status."""
+    """Check etcd for new deletions and update `watch`. Return the error message, or "" on success.
+
+    Errors are not raised, because they must not cause a backup or `status` to fail.
+    """
 
     def scan() -> None:
         memory = RunJournal(state, cluster.name, LocalDisk(), cluster.places).load()
@@ -51,7 +56,9 @@ def scan_for_deletions(watch: DeletionWatch, cluster: Cluster, state: Path, conn
 
 
 def note_deletions(cluster: Cluster, state: Path, connect: Connect) -> None:
-    """Look before a manual backup, after which this host no longer knows the keys of the previous one."""
+    """Check for deletions before a manual backup, because afterwards this host no longer knows which etcd keys the
+    previous backup contained.
+    """
     if not cluster.notice_deletions:
         return
     try:
@@ -66,7 +73,9 @@ def note_deletions(cluster: Cluster, state: Path, connect: Connect) -> None:
 def reach_configured(
     cluster: Cluster, access: Access, connection: ConnectionSettings | None = None
 ) -> ConnectionOptions:
-    """The connection that the timer has to `cluster`, unless the user's `connection` names an etcd. It asks for no password."""
+    """Return the connection options that scheduled runs use for `cluster`, unless `connection` specifies an etcd. Does
+    not prompt for a password.
+    """
     given = connection or replace(resolve({}, {}), password=access.environment.get("BACKSTAY_PASSWORD"))
     return reach(password_required(configured_connection(cluster, given, access.environment)), root=access.root).options
 
@@ -74,7 +83,10 @@ def reach_configured(
 def deletion_summary(
     cluster: Cluster, access: Access, connection: ConnectionSettings | None = None
 ) -> DeletionSummary | None:
-    """What this host has noticed, and what etcd shows now. It writes nothing. None if this host does not follow the cluster."""
+    """Summarise the deletions recorded by this host and those visible in etcd now, without writing anything.
+
+    Return None if this host does not track deletions for the cluster.
+    """
     watch = DeletionWatch(access.state_directory, cluster.name)
     if not cluster.notice_deletions or watch.inventory is None:
         return None
@@ -90,7 +102,7 @@ def deletion_summary(
 def listed_in(
     deletions: Sequence[Deletion], cluster: Cluster, access: Access, now: datetime, *, with_undone: bool = False
 ) -> tuple[ListedDeletion, ...]:
-    """Those of the `deletions` about which people are told."""
+    """Return the deletions that should be reported to the user."""
     repositories = (entry.name for entry in cluster.repositories if entry.form is Form.REPOSITORY)
     has_others = access.configuration is not None and len(access.configuration.clusters) > 1
     return list_deletions(

@@ -1,4 +1,6 @@
-"""Creates an object for each copy of a cluster that backstay.toml lists. Every backup gets its settings from here."""
+"""Creates an object for each of a cluster's backup destinations in backstay.toml. All backups get their settings from
+this module.
+"""
 
 import math
 import os
@@ -55,7 +57,7 @@ _ACCEPTED = "a person has accepted this loss while the repository was away"
 
 @dataclass(frozen=True, slots=True)
 class Wiring:
-    """The common settings of all copies in a run.
+    """The settings shared by all backup destinations during one run.
 
     If the state directory has no signing key, backups are signed with the key in `keys` that the repository trusts.
     """
@@ -65,20 +67,19 @@ class Wiring:
     tools: Tools
     keys: tuple[SigningKey, ...] = ()
     documents: dict[str, Documents] = field(default_factory=dict)
-    """What the run has read, by the location of the repository. The next run reads and checks everything again."""
+    """The documents read during this run, cached by repository location. The next run reads and verifies them again."""
     reads_only_new: bool = False
-    """For `status`: see `opened_repository`."""
+    """Set by `status` and passed to `opened_repository`."""
     config: str = ""
-    """As in `ClusterStatus`."""
 
     @classmethod
     def of(cls, access: Access, reporter: Reporter, scratch: Path | None = None) -> Wiring:
-        """With the usual `Tools`: the system clock, the machine's entropy, and the progress display."""
+        """Create a `Wiring` with the default `Tools`: the system clock, `os.urandom` and the progress display."""
         tools = Tools(clock=SystemClock(), entropy=os.urandom, spill=access.scratch(scratch), progress=reporter.watch())
         return cls(access, reporter, tools)
 
     def settings(self, cluster: Cluster, entry: RepositoryEntry) -> BackupSettings:
-        """The settings of the backups of `cluster` in one repository."""
+        """Return the settings for backing up `cluster` to one repository."""
         configuration = self.access.configuration
         return BackupSettings(
             cluster=cluster.name,
@@ -103,14 +104,15 @@ class Wiring:
         )
 
     def copies(self, cluster: Cluster, promise: Promised) -> list[ConfiguredCopy]:
-        """Every copy of `cluster`, in the order of the configuration."""
+        """Return the backup destinations of `cluster` in configuration order."""
         storages = {copy.name: copy.place for copy in promise_of(cluster).copies}
         return [self._copy(cluster, entry, storages[entry.name], promise) for entry in cluster.repositories]
 
     def _copy(
         self, cluster: Cluster, entry: RepositoryEntry, storage: CopyStorage, promise: Promised
     ) -> ConfiguredCopy:
-        # Limit the time that a run waits for one storage. Otherwise the next run, and with it all copies, would be late.
+        # Limit the time spent waiting for one storage backend, because it would otherwise delay the next scheduled run
+        # for all destinations.
         seconds = min(MAX_TIMEOUT_SECONDS, promise.copy_timeout.total_seconds() / 4)
         retry_policy = RetryPolicy(attempts=ATTEMPTS, total_seconds=seconds)
         if entry.form is Form.PLAIN:
@@ -175,17 +177,20 @@ class Wiring:
             return None
         policy = last_policy(state.directory, cluster.name)
         if policy is None and self._has_checked(cluster, entry):
-            # 0.8.0 stored no policy, and did not know `keep_changes`.
+            # Version 0.8.0 did not store the retention policy and did not support `keep_changes`.
             policy = entry.retention(replace(cluster.tier, changes=None))
         return None if policy is None else PreviousPolicy(policy, until=configuration.modified)
 
     def _has_checked(self, cluster: Cluster, entry: RepositoryEntry) -> bool:
-        """Whether an earlier run on this host has checked the repository, as an agent or as a maintainer."""
+        """Check whether an earlier run on this host has examined the repository, in either the agent or the maintenance role."""
         memory = RunJournal(self.access.state_directory, cluster.name, LocalDisk(), cluster.places).load()
         return memory.of(entry.name).points is not None
 
     def _counts_elsewhere(self, cluster: Cluster, promise: Promised, own: str, since: datetime) -> Iterator[KeyCount]:
-        """The counts of keys in the other copies that answer soon. Without them, a gradual change may be reported as a loss."""
+        """Yield the etcd key counts recorded in the other destinations that respond in time.
+
+        Without these counts, a gradual decrease may be reported as data loss.
+        """
 
         def read(copy: ConfiguredCopy) -> list[KeyCount]:
             with copy.open() as opened:
@@ -200,13 +205,14 @@ class Wiring:
         accepted, settled = self._acceptances(cluster, entry.name) if losses else set(), set[Finding]()
         for finding, kept in losses.items():
             if is_accepted_elsewhere(kept, accepted, cluster.max_key_loss):
-                with suppress(errors.BackstayError):  # the warning stays, for a person or the next backup
+                # On failure, keep the warning so that the operator or the next backup can resolve it.
+                with suppress(errors.BackstayError):
                     give_up(kept, entry.location, self.access, _ACCEPTED, self.tools.clock.now(), keys=self.keys)
                     settled.add(finding)
         return [finding for finding in findings if finding not in settled]
 
     def _acceptances(self, cluster: Cluster, own: str) -> set[Acceptance]:
-        """Those that this host remembers, and those in the other repositories that answer soon."""
+        """Return the data loss acknowledgements stored on this host and in the other repositories that respond in time."""
 
         def read(copy: RepositoryCopy) -> list[Acceptance]:
             with copy.opened() as repository:
@@ -230,14 +236,20 @@ class Wiring:
 def opened_plain_destination(
     location: str, access: Access, retry_policy: RetryPolicy | None = None
 ) -> Iterator[Destination]:
-    """The directory or bucket for the plain backups of `run` or `snapshot rotate`. Raises as `opened_destination` does."""
+    """Open the directory or bucket that stores the plain-file backups of `run` or `snapshot rotate`. Raises the same
+    errors as `opened_destination`.
+    """
     where = parse_location(location)
     with opened_destination(location, access, retry_policy) as store:
         yield Destination(store, Path(where.path) if where.scheme == "file" else None)
 
 
 def plain_retention(cluster: Cluster, entry: RepositoryEntry) -> Retention:
-    """Plain files stay for the time `keep`, unless the tier has rules or counts."""
+    """Return the retention for plain-file backups.
+
+    Files are kept for the `keep` duration, unless the tier defines retention rules or counts and the destination does
+    not override `keep`.
+    """
     if entry.keep is not None or cluster.tier.thinning is None:
         return Retention(entry.keeps(cluster.tier).length)
     policy = cluster.tier.retention
@@ -245,12 +257,14 @@ def plain_retention(cluster: Cluster, entry: RepositoryEntry) -> Retention:
 
 
 def promised_to(cluster: Cluster, times: float = 1) -> Promised:
-    """The promise to `cluster`. For a demonstration, its intervals are divided by `times`; the retention does not change."""
+    """Return the backup objectives of `cluster`. For demonstrations, the intervals are divided by `times`; retention is
+    not affected.
+    """
     return promised(cluster.name, cluster.site, cluster.tier, times, cluster.paces, maintains=cluster.maintain)
 
 
 def recorded_promise(cluster: Cluster, promise: Promised) -> Promise:
-    """The `promise` to `cluster`, as the record keeps it."""
+    """Convert the RPO, RTO and retention of `cluster` to the form stored in the audit log."""
     exceptions = (f"{entry.keep} in {entry.name}" for entry in cluster.repositories if entry.keep is not None)
     return Promise(
         rpo=_whole_seconds(promise.rpo),

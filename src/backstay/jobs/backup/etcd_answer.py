@@ -1,4 +1,4 @@
-"""The question of every run: does etcd serve this host, and if not, does any member serve at all?"""
+"""Checks, on every scheduled run, whether etcd is available from this host and, if not, whether any member is healthy."""
 
 import logging
 from collections.abc import Callable, Sequence
@@ -26,18 +26,18 @@ _NO_ANSWER = (errors.EndpointUnreachable, errors.DeadlineExceeded, errors.Cluste
 
 
 class Health(Enum):
-    """What one member has shown."""
+    """The observed health of one etcd member."""
 
     SERVES = auto()
     HAS_ALARM = auto()
     HIDDEN = auto()
-    """It runs, but refuses this host, or only its peer port is open to it."""
+    """The member is running, but it rejects this host's requests or only its peer port is reachable."""
     NO_LEADER = auto()
     SILENT = auto()
 
 
 class MemberAnswer(NamedTuple):
-    """`why` has the words of the failure."""
+    """The result of a health check on one member. `why` contains the error message, if any."""
 
     member: str
     health: Health
@@ -46,31 +46,37 @@ class MemberAnswer(NamedTuple):
 
     @property
     def serves(self) -> bool:
-        """Whether it answers, and has a leader."""
+        """Whether the member responds and has a leader."""
         return self.health in (Health.SERVES, Health.HAS_ALARM)
 
 
 class EtcdAnswer(NamedTuple):
-    """The answers at the `own` endpoints of backstay.toml. If none of them serves, and there are several `members`, also theirs."""
+    """The health check results for a cluster.
+
+    `own` covers the endpoints in backstay.toml. If none of them is available and the cluster has several voting
+    members, `members` covers each member.
+    """
 
     own: Sequence[MemberAnswer]
     members: Sequence[MemberAnswer] = ()
     failed_runs: int = 0
-    """How many runs in a row have found an outage, with this one."""
+    """The number of consecutive scheduled runs, including this one, that have detected an outage."""
 
     @property
     def is_intact(self) -> bool:
-        """Whether each endpoint serves, and has no alarm."""
+        """Whether every configured endpoint is healthy and has no active alarm."""
         return all(answer.health is Health.SERVES for answer in self.own)
 
     @property
     def serves_here(self) -> bool:
-        """Whether this host can read etcd."""
+        """Whether at least one configured endpoint responds and has a leader."""
         return any(answer.serves for answer in self.own)
 
     @property
     def is_outage(self) -> bool:
-        """Whether no member serves. Members that hide their state may do so, if there are enough of them for a quorum."""
+        """Whether no member is available. Members whose health cannot be determined are assumed to be available if they
+        could form a quorum.
+        """
         answers = self.members or self.own
         if any(answer.serves for answer in answers):
             return False
@@ -79,7 +85,7 @@ class EtcdAnswer(NamedTuple):
 
     @property
     def is_lasting_outage(self) -> bool:
-        """Whether it is too long for a restart."""
+        """Whether the outage has lasted too long to be explained by a restart."""
         return self.failed_runs >= RUNS_BEFORE_ALERT
 
     @property
@@ -89,16 +95,18 @@ class EtcdAnswer(NamedTuple):
 
     @property
     def evidence(self) -> str:
-        """The words of each failure."""
+        """The error messages of the failed members, joined into one string."""
         failed = (answer for answer in self.members or self.own if answer.why)
         return "; ".join(f"{answer.member}: {answer.why}" for answer in failed)
 
 
 def ask_etcd(cluster: Cluster, state: Path, connect: Callable[[], ConnectionOptions]) -> EtcdAnswer:
-    """What the members of `cluster` answer now. The last backup in the `state` directory names those on other hosts."""
+    """Check the health of the members of `cluster`. Members on other hosts are looked up in the last backup recorded in
+    the state directory.
+    """
     try:
         options = connect()
-    except errors.BackstayError as problem:  # a reset removes the certificates together with etcd
+    except errors.BackstayError as problem:  # A cluster reset deletes the certificates along with etcd.
         _log.info("querying etcd without credentials: %s", problem)
         options = ConnectionOptions.of(cluster.endpoints)
     options = replace(options, dial_timeout_seconds=_ASK_SECONDS, command_timeout_seconds=_ASK_SECONDS)
@@ -131,10 +139,13 @@ def _ask_endpoint(options: ConnectionOptions, endpoint: Endpoint) -> MemberAnswe
 
 
 def _ask_member(options: ConnectionOptions, member: Member) -> MemberAnswer:
-    """With k0s, and behind some firewalls, a member's client port is open only to its own host."""
+    """Check a member's client port, then its peer port. With k0s or some firewalls, the client port is only reachable
+    from the member's own host.
+    """
     answer = MemberAnswer(member.name, Health.SILENT, "its peer port is not accepting connections")
     scheme = (
-        f"{options.endpoints[0].scheme}://"  # a password that backstay.toml protects with TLS never goes without it
+        # Keep the configured scheme so that a password protected by TLS is never sent in plaintext.
+        f"{options.endpoints[0].scheme}://"
     )
     urls = [url for url in own_urls_first(member.client_urls, member.peer_urls) if url.startswith(scheme)]
     if urls:

@@ -1,4 +1,4 @@
-"""Removes what must not stay on a host: plain data of killed commands, and the expired files of `kube restore`."""
+"""Removes data that must not remain on a host: unencrypted files left by killed commands, and expired `kube restore` files."""
 
 import time
 from contextlib import suppress
@@ -12,11 +12,15 @@ from backstay.resolve.repositories import Access
 from backstay.runtime import file_status
 
 UNDO_KEPT_FOR = timedelta(days=30)
-"""An undo file has plain Secrets. But it may be their only copy, so a person gets time to notice a wrong restore."""
+"""How long undo files are kept. They contain unencrypted Secrets, but may be the only copy, so the operator needs time
+to notice an incorrect restore.
+"""
 
 
 def clean_host(access: Access, scratch: Path) -> None:
-    """The cleanup of every run. A killed command of a person may have used another directory than `scratch`."""
+    """Clean up leftover files, as part of every scheduled run. Directories other than `scratch` are included because a
+    killed manual command may have used them.
+    """
     restores = StateDirectory(access.state_directory).kube_restore
     for directory in dict.fromkeys((scratch, scratch_place(access.environment), restores)):
         remove_leftovers(directory)
@@ -24,7 +28,7 @@ def clean_host(access: Access, scratch: Path) -> None:
 
 
 def remove_old_restore_files(directory: Path) -> None:
-    """Remove the undo files that are older than `UNDO_KEPT_FOR`, and the expired snapshots of 0.7.0."""
+    """Remove undo files older than `UNDO_KEPT_FOR` and expired snapshots left by version 0.7.0."""
     remove_expired(directory)
     with suppress(OSError):
         for file in file_status.glob(directory, "[0-9]*T*Z.db"):

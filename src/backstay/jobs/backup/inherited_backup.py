@@ -1,7 +1,8 @@
-"""Compares the backups that other hosts, or an earlier installation of this one, have left.
+"""Compares backups that were taken by other hosts or by an earlier installation on this host.
 
-A new host remembers no backup, so it would see no break, and the last backup of the earlier host would stay for ever. The recovery
-kit is at hand only during `admit`, so these backups are read then.
+A new host has no record of previous backups, so it could not detect a history break, and the previous host's last
+backup would be retained forever. These backups are read during `admit`, because the recovery kit is only available
+then.
 """
 
 import os
@@ -38,14 +39,15 @@ from backstay.telemetry import Progress, Reporter, SilentReporter
 def inherit_backups(
     location: str, access: Access, kit: KitFile, clock: Clock, reporter: Reporter, progress: Progress
 ) -> tuple[str, ...]:
-    """Remember the newest backup, and release the earlier ones that the cluster continues. Returns the ids of these.
+    """Record the newest backup on this host, and allow earlier backups to expire if no history break follows them.
+    Return the IDs of those earlier backups.
 
-    A failure is only a warning, because the host is admitted.
+    A failure only produces a warning, because the host has already been admitted.
     """
     access = with_entry_of(location, access)
     with_kit = replace(access, identity_files=(*access.identity_files, str(kit.path)))
     try:
-        # An unencrypted repository has no identity in its kit.
+        # The recovery kit of an unencrypted repository does not contain a private key for decryption.
         with opened_repository(location, access, SilentReporter(), read_only=True) as repository:
             if not listed_manifests(repository):
                 return ()
@@ -62,7 +64,9 @@ def inherit_backups(
 
 
 def _remember_newest(repository: Repository, access: Access, progress: Progress) -> None:
-    """For each configured cluster, or for the only one, unless the host remembers a backup already."""
+    """Record the newest backup of each configured cluster, or of the repository's only cluster, unless this host has
+    already recorded one.
+    """
     named = access.named
     clusters = named.configuration.clusters_of(named.entry.name) if named is not None else ()
     endpoints = {cluster.name: set(cluster.endpoints) for cluster in clusters}
@@ -81,7 +85,8 @@ def _remember_newest(repository: Repository, access: Access, progress: Progress)
         urls = {facts_of(repository, newest[cluster]).source.get("endpoint")}
         urls.update(url for member in backup.members for url in member.client_urls)
         is_member = any((member.name, member.peer_urls) in own for member in backup.members)
-        # Every control plane has its etcd at 127.0.0.1, so an endpoint decides only on a host without an etcd.
+        # etcd listens on 127.0.0.1 on every control-plane node, so match by endpoint only if this host does not run
+        # etcd.
         if is_member or (not own and urls & endpoints.get(cluster, set())):
             state.last_backups(cluster).add(backup, None)
         else:
@@ -91,9 +96,11 @@ def _remember_newest(repository: Repository, access: Access, progress: Progress)
 def release_continued(
     repository: Repository, access: Access, key: SigningKey, clock: Clock, progress: Progress
 ) -> tuple[str, ...]:
-    """Compare each backup that lacks a proof with the next one, and with the newest. Returns the ids of those without a break.
+    """Compare each backup that has not been checked for a history break with the next and the newest backup, and allow
+    it to expire if there is no break.
 
-    A backup that is held for a break, or that cannot be read, stays as it is. Raises the errors of the storage.
+    Return the IDs of the released backups. Backups that are unreadable or already held because of a history break are
+    left unchanged. Storage errors are propagated.
     """
     catalogue = read_catalogue(repository).require_intact()
     held = {point for hold in open_breaks(repository) for point in hold.points}

@@ -1,4 +1,4 @@
-"""A backup that a person asks for, with `backup`, `repair` or `archive`: which settings of backstay.toml hold for it."""
+"""Determines which backstay.toml settings apply to a manual backup started with `backup`, `repair` or `archive`."""
 
 import os
 from collections.abc import Callable, Iterator
@@ -41,12 +41,12 @@ lazy from backstay.resolve.buckets import local_snapshot
 lazy from backstay.resolve.login import configured_connection
 
 _NEW_STATE = 3
-"""The state of a host is new for so many backups."""
+"""The number of backups during which a host's local state is considered new."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BackupRequest:
-    """The words of the command line. They take precedence over backstay.toml."""
+    """The command-line options of a manual backup. They take precedence over backstay.toml."""
 
     location: str
     cluster: str
@@ -61,7 +61,9 @@ class BackupRequest:
 
 
 class ManualBackup:
-    """One request, with the `settings` that hold for it. Raises `Usage` and `CompanionUnreadable` before etcd is read."""
+    """A manual backup request with its effective settings. The constructor raises `Usage` or `CompanionUnreadable`
+    before etcd is read.
+    """
 
     def __init__(self, request: BackupRequest, access: Access, reporter: Reporter) -> None:
         if request.cluster:
@@ -102,13 +104,13 @@ class ManualBackup:
                 where="--companion-recipient",
                 next_step="use --with-companions to specify the files to encrypt, or omit --companion-recipient",
             )
-        companion_recipients(recipients)  # refuses a bad one
+        companion_recipients(recipients)  # Validate the recipients.
         if request.companions:
-            collect(self.settings.root, wanted, recipients)  # refuses a mistyped path
+            collect(self.settings.root, wanted, recipients)  # Fail early on a mistyped path.
         self.settings = replace(self.settings, companions=wanted, companion_recipients=recipients)
 
     def reach(self) -> ConnectionOptions:
-        """The connection to the running etcd."""
+        """Return the options for connecting to the running etcd, prompting for a password if necessary."""
         self._connection = self._request.ask_password(self._connection)
         options = reach_and_report(self._connection, self._reporter, root=self._access.root).options
         if not self._request.is_dry_run:
@@ -118,7 +120,7 @@ class ManualBackup:
 
     @contextmanager
     def open_source(self, progress: Progress) -> Iterator[BackupSource]:
-        """Read the running etcd, or open the file or directory."""
+        """Open the backup source: the running etcd, a snapshot file or a data directory."""
         request, access = self._request, self._access
         parent = access.scratch(request.scratch)
         if request.source == LIVE:
@@ -140,17 +142,20 @@ class ManualBackup:
             yield NamedStore(store, scratch, computing)
 
     def create(self, repository: Repository, options: BackupOptions, progress: Progress) -> BackupReport:
-        """Make the backup, or add its failure to the record. Raises the errors of the source and of `create_backup`."""
+        """Take the backup, recording a failure in the audit log. Errors from the source and from `create_backup` are
+        propagated.
+        """
         state, began = state_of(self._access, repository), self._clock.now()
         state.pin(repository.description.root)
-        key = trusted_key(repository, state)  # fail now, and not after minutes of reading
+        key = trusted_key(repository, state)  # Fail now rather than after minutes of reading.
         target = BackupTarget(repository, state, self.settings, self._clock, os.urandom)
         try:
             with self.open_source(progress) as source:
                 self._note_deletions()
                 return create_backup(target, source, replace(options, began=began), progress)
         except errors.BackstayError as problem:
-            # A mistake on the command line is no attempt, and a failing storage would fail again.
+            # Do not record usage errors, which are not backup attempts, or storage errors, because writing the entry
+            # would also fail.
             if not isinstance(problem, errors.Usage) and problem.kind.side is not errors.Side.STORAGE:
                 failure = Entry(kind=Kind.BACKUP, time=began, result=problem.kind.code)
                 record(repository, self.settings.cluster, [failure], key)
@@ -164,11 +169,15 @@ class ManualBackup:
             )
 
     def gaps(self, repository: Repository) -> tuple[Finding, ...]:
-        """The backups that nothing was compared with. That takes all manifests, so a host soon leaves it to `status`."""
+        """Return findings for backups that have not been checked for a history break.
+
+        This requires reading all manifests, so it is only done for a host's first few backups. After that, `status`
+        reports them.
+        """
         cluster, name = self.settings.cluster, name_of(repository, self._access)
         remembered = state_of(self._access, repository).last_backups(cluster).read()
         if not remembered or remembered[-1].number <= _NEW_STATE:
-            with suppress(errors.BackstayError):  # the backup exists, and `status` reports the error
+            with suppress(errors.BackstayError):  # The backup has succeeded, and `status` will report this error.
                 return gap_findings(
                     repository, read_catalogue(repository), name, cluster, remembered, self.settings.max_key_loss
                 )
@@ -176,7 +185,9 @@ class ManualBackup:
 
 
 def scheduled_cluster(request: BackupRequest, access: Access) -> Cluster | None:
-    """The cluster of backstay.toml, if `request` asks for the very backup that a run makes. It names no repository."""
+    """Return the configured cluster if `request`, which does not specify a repository, describes the same backup as a
+    scheduled run. Otherwise, return None.
+    """
     clusters = load(access.configuration_file()).clusters
     only = next(iter(clusters)) if len(clusters) == 1 else ""
     cluster = clusters.get(request.cluster or only)
@@ -186,7 +197,7 @@ def scheduled_cluster(request: BackupRequest, access: Access) -> Cluster | None:
 
 
 def _find_configured(request: BackupRequest, access: Access) -> tuple[Cluster, RepositoryEntry] | None:
-    """The cluster and the repository in backstay.toml, whether the user has typed the repository's name or its location."""
+    """Look up the request's cluster and repository in backstay.toml. The repository may be specified by name or by location."""
     if access.named is not None:
         cluster = configured_cluster(access.named, request.cluster)
         return None if cluster is None else (cluster, access.named.entry)
@@ -198,7 +209,10 @@ def _find_configured(request: BackupRequest, access: Access) -> tuple[Cluster, R
 
 
 def _why_foreign(request: BackupRequest, cluster: Cluster, entry: RepositoryEntry) -> str:
-    """Why the backup must not get the private keys of this host: they belong to no other data, and to no other readers."""
+    """Return the reason why this host's private keys must not be included in the backup, or "" if they may be.
+
+    The keys must not be stored with another cluster's data or in a repository that may have different recipients.
+    """
     named = request.connection
     is_listed = all(share_an_endpoint([endpoint], cluster.endpoints) for endpoint in named.endpoints or ())
     if request.source != LIVE or named.discovery_srv is not None or not is_listed:

@@ -1,4 +1,4 @@
-"""Records a defragmentation that an operator has started, and resolves this host's alert about a failed scheduled one."""
+"""Records a manual defragmentation and resolves this host's alert for a failed scheduled defragmentation."""
 
 from collections.abc import Iterator, Mapping, Sized
 from contextlib import contextmanager
@@ -21,7 +21,10 @@ lazy from backstay.config.parser import load
 def recorded_defragmentation(
     options: ConnectionOptions, done: Sized, environment: Mapping[str, str], reporter: Reporter, clock: Clock
 ) -> Iterator[None]:
-    """Record the round of the block, which adds each finished member to `done`. A round that changed nothing is not recorded."""
+    """Record the defragmentation performed in the `with` block in the audit log.
+
+    The block adds each completed member to `done`. An attempt that fails without changing anything is not recorded.
+    """
     access = Access.from_arguments((), environment)
     clusters = clusters_of_etcd(options, access)
     begun = clock.now()
@@ -44,4 +47,4 @@ def recorded_defragmentation(
             None, alert_file(state, cluster.name, DEFRAGMENTATION), cluster.name, LocalDisk(), DEFRAGMENTATION
         )
         if alarm.last.present.problems:
-            alarm.note(ProblemSet(), clock.now())  # the next run sends the message
+            alarm.note(ProblemSet(), clock.now())  # The next scheduled run sends the notification.

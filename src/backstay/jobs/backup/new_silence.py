@@ -1,4 +1,4 @@
-"""Sets or ends the silence of a cluster: in its repositories, in the audit log, and in this host's metrics."""
+"""Starts or ends an alert silence for a cluster, updating its repositories, its audit log and this host's metrics."""
 
 from collections.abc import Mapping, Sequence
 from functools import partial
@@ -26,7 +26,7 @@ _SECONDS = 30.0
 
 
 class SilenceResult(NamedTuple):
-    """The note, the repositories that have `stored` it, and the error of each other one."""
+    """The result of setting a silence: the silence itself, the repositories that stored it, and the errors from the others."""
 
     silence: Silence
     stored: Sequence[str]
@@ -34,7 +34,7 @@ class SilenceResult(NamedTuple):
     is_published: bool = True
     """False if this host has metrics that could not be updated."""
     misdated_in: Sequence[str] = ()
-    """The repositories whose clock contradicts the time in the note."""
+    """The repositories whose clock disagrees with the silence's timestamp."""
 
 
 class _Stored(NamedTuple):
@@ -43,7 +43,7 @@ class _Stored(NamedTuple):
 
 
 def silenced_repositories(cluster: Cluster, access: Access) -> list[RepositoryCopy]:
-    """Return the repositories that get the note. Raises `Usage` if there is none."""
+    """Return the repositories in which a silence for `cluster` is stored. Raises `Usage` if there are none."""
     if copies := repositories_of(cluster, access):
         return copies
     raise errors.Usage(
@@ -56,7 +56,7 @@ def silenced_repositories(cluster: Cluster, access: Access) -> list[RepositoryCo
 def set_silence(
     configuration: Configuration, cluster: Cluster, silence: Silence, access: Access, reporter: Reporter
 ) -> SilenceResult:
-    """Store `silence` in every repository that accepts it. Raises the error of the first one if none does."""
+    """Store `silence` in every repository that accepts it. If all repositories fail, raise the first error."""
     jobs = {copy.name: partial(_put, copy, silence) for copy in silenced_repositories(cluster, access)}
     answers = ThreadedWorkers().work(jobs, _SECONDS)
     stored = {name: answer for name, answer in answers.items() if isinstance(answer, _Stored)}
@@ -67,7 +67,7 @@ def set_silence(
     is_published = _publish(configuration, cluster.name, silence, access, reporter)
     current_silence(
         cluster, access, silence.time
-    )  # so that the note applies here even if the storage becomes unreachable
+    )  # Cache the silence locally so that it applies even if the storage becomes unreachable.
     until = silence.until if silence.until > silence.time else None
     entry = Entry(kind=Kind.SILENCE, time=silence.time, until=until, reason=silence.reason)
     record_action(entry, [cluster], access, reporter, skipped=failures)
@@ -82,7 +82,9 @@ def _put(copy: RepositoryCopy, silence: Silence) -> _Stored:
 
 
 def _publish(configuration: Configuration, cluster: str, silence: Silence, access: Access, reporter: Reporter) -> bool:
-    """Add the silence to the metrics of the last run, because the host may be switched off before the next one."""
+    """Add the silence to the metrics published by the last scheduled run, because the host may be shut down before the
+    next run.
+    """
     samples = silence_samples(cluster, silence)
 
     def with_silence(text: str) -> str:

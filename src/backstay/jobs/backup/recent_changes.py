@@ -1,4 +1,4 @@
-"""Saves the changes since the timer's last run, for a command that needs them or that is about to compact them."""
+"""Archives the changes made since the last scheduled run, for commands that need them or are about to compact them."""
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -26,14 +26,15 @@ lazy from backstay.runtime.workers import ThreadedWorkers
 
 Connect = Callable[[], ConnectionOptions]
 ALLOWED_BY_OPTION = "--allow-unsaved was specified"
-"""The `override` of `save_before_compaction` for a command with that option."""
+"""The `override` reason that commands pass to `save_before_compaction` when `--allow-unsaved` is set."""
 
 
 def save_recent_changes(cluster: Cluster, access: Access, connect: Connect) -> Mapping[str, ArchiveReport]:
-    """Let the archive catch up, as a run of the timer does. This makes no backup, and raises nothing.
+    """Bring the change archive up to date, as a scheduled run does. This does not take a backup or raise errors.
 
-    Returns the report of each repository; none without `keep_changes`. A repository has every change up to the `revision` of its
-    report. That is 0 while another host keeps the archive. `paused` says why a repository lacks later changes.
+    Return a report per repository, or an empty mapping if `keep_changes` is not set. A repository contains every change
+    up to its report's `revision`, which is 0 while another host maintains the archive. `paused` explains why later
+    changes are missing.
     """
     if cluster.tier.changes is None:
         return {}
@@ -48,10 +49,11 @@ def save_before_compaction(
     *,
     override: str = "",
 ) -> None:
-    """Save the history of this etcd, if backstay.toml archives its changes. Every compaction by backstay begins with this.
+    """Save etcd's revision history if change archiving is enabled in backstay.toml. backstay calls this before every
+    compaction.
 
-    Raises `CompactionRefused` if no repository has the changes up to `revision`. That is only a warning if etcd is running out of
-    space, or if the caller gives another reason in `override`.
+    Raises `CompactionRefused` if no repository contains the changes up to `revision`. If etcd is running out of space
+    or the caller gives a reason in `override`, a warning is reported instead.
     """
     access = Access.from_arguments((), environment)
     configuration = access.find_configuration()
@@ -78,7 +80,9 @@ def save_before_compaction(
 
 
 def _was_saved_before(cluster: Cluster, access: Access, options: ConnectionOptions, revision: int) -> bool:
-    """Check whether an earlier run of this host has saved `revision`, so that the compaction drops no unsaved change."""
+    """Check whether an earlier run on this host has already saved `revision`, in which case compaction does not discard
+    unsaved changes.
+    """
     state = access.state_directory
     return is_history_saved(state, cluster.name, options, revision, clock=SystemClock(), scratch=access.scratch())
 
@@ -88,7 +92,10 @@ def _is_archived(cluster: Cluster) -> bool:
 
 
 def _archived_clusters(configuration: Configuration, options: ConnectionOptions) -> list[Cluster]:
-    """The clusters with an archive that may be this etcd. The user may have named another of its members."""
+    """Return the clusters with change archiving that may correspond to this etcd.
+
+    All member URLs are compared, because the user may have specified a different member than the configuration does.
+    """
     if not any(map(_is_archived, configuration.clusters.values())):
         return []
     urls = [str(endpoint) for endpoint in options.endpoints]
@@ -100,11 +107,15 @@ def _archived_clusters(configuration: Configuration, options: ConnectionOptions)
 def _save_history(
     cluster: Cluster, access: Access, options: ConnectionOptions, reporter: Reporter
 ) -> tuple[Mapping[str, str], bool]:
-    """Return the repositories that are missing changes, each with the reason, and whether another repository has them all."""
+    """Save the revision history. Return the reason for each repository that is still missing changes, and whether at
+    least one repository is up to date.
+    """
 
     @cache
     def connect() -> ConnectionOptions:
-        """Only an endpoint of backstay.toml is read. Another etcd may advertise that address too, and have the same id."""
+        """Return options for an endpoint listed in backstay.toml, because a different etcd may advertise the same
+        address and have the same ID.
+        """
         if share_an_endpoint(map(str, options.endpoints), cluster.endpoints):
             return options
         return reach_configured(cluster, access)
@@ -118,7 +129,8 @@ def _save_history(
         with read_cluster(connect(), access.scratch(), state=state, clock=archive.clock, progress=progress) as source:
             yield source
 
-    note_deletions(cluster, state, connect)  # only the history tells when a namespace was deleted
+    # The time at which a namespace was deleted can only be determined from the uncompacted history.
+    note_deletions(cluster, state, connect)
     if cluster.tier.changes is not None:
         reasons = archive.save_history(open_source)
     else:

@@ -1,4 +1,4 @@
-"""Asks the running etcd whether it can still have the history of this host's last backups. If not, a backup is due at once."""
+"""Checks whether the running etcd is consistent with this host's last backups. If it is not, a backup is due immediately."""
 
 import logging
 from collections.abc import Callable
@@ -17,7 +17,9 @@ _log = logging.getLogger(__name__)
 
 
 def has_other_history(state_directory: Path, cluster: str, connect: Callable[[], ConnectionOptions]) -> bool:
-    """Whether etcd's revision and raft index prove that it does not continue the last backup. False if etcd does not answer."""
+    """Check whether etcd's revision and Raft index show that its history has diverged from the last backup. Return
+    False if etcd is unreachable.
+    """
     newest = [backups[-1] for backups in all_last_backups(state_directory) if backups[-1].cluster == cluster]
     if not newest:
         return False
@@ -29,6 +31,6 @@ def has_other_history(state_directory: Path, cluster: str, connect: Callable[[],
         _log.info("etcd was not compared with the last backup: %s", problem)
         return False
     if not status.leader:
-        return False  # a member that is cut off may be behind the one that was saved
+        return False  # A partitioned member may lag behind the member that was backed up.
     running = Fingerprint(revision=status.header.revision, raft_index=status.raft_index)
     return not any(may_continue(running, backup.state) for backup in newest)

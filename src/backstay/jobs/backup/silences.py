@@ -1,6 +1,6 @@
-"""Reads the silence of a cluster from all of its repositories.
+"""Reads a cluster's alert silence from all of its repositories.
 
-The host keeps the last note that it has verified, which applies while a repository is unreachable.
+The host caches the last silence that it verified and uses it while a repository is unreachable.
 """
 
 import contextlib
@@ -29,7 +29,10 @@ _RETRIES = RetryPolicy(attempts=2, total_seconds=_SECONDS / 2)
 
 
 def current_silence(cluster: Cluster, access: Access, now: datetime) -> Silence | None:
-    """Return the newest note of `cluster`, which may have expired. This takes one request per repository, unless it is new."""
+    """Return the most recent alert silence of `cluster`, which may have expired.
+
+    This takes one request per repository, unless the silence is new or still active and must be verified.
+    """
     known = _load(cluster, access)
     jobs = {
         entry.name: partial(_read, entry.location, entry.name, cluster.name, access, known, now)
@@ -47,7 +50,7 @@ def current_silence(cluster: Cluster, access: Access, now: datetime) -> Silence 
 
 
 class _Reading(NamedTuple):
-    """The note of one repository: the SHA-256 of its file, and its verified contents."""
+    """The alert silence read from one repository: the SHA-256 of the file and its verified contents."""
 
     sha256: str = ""
     silence: Silence | None = None
@@ -62,7 +65,7 @@ def _read(
         return _Reading()
     sha256 = hashlib.sha256(data).hexdigest()
     last = known.get(name, _Reading())
-    # An active note is verified every time, because its host may have been revoked.
+    # An active silence is verified every time, because the host that signed it may have been revoked.
     if last.sha256 == sha256 and (last.silence is None or last.silence.until <= now):
         return last
     with opened_repository(

@@ -1,1 +1,1 @@
-"""The work of `deploy`: turns backstay.toml into a deployment, and saves the credentials that it needs."""
+"""Implements `deploy`, which creates a deployment from backstay.toml and saves the credentials that it needs."""

@@ -1,4 +1,4 @@
-"""Moves the secret alert receivers of a backstay.toml into files that only their owner can read."""
+"""Moves alert receivers that contain secrets from backstay.toml into files that only their owner can read."""
 
 import itertools
 import os
@@ -20,22 +20,23 @@ from backstay.text.file_references import reference_to, referenced_file
 
 
 class AlertFiles(NamedTuple):
-    """The values of `alert` without secrets, and the files that must be created for them, with their contents."""
+    """The `alert` values with secrets replaced by file references, and the path and contents of each file to create."""
 
     settings: tuple[str, ...]
     new: Mapping[Path, str]
 
     def save(self, state: Path, reporter: Reporter) -> None:
-        """Create the files. Call this before backstay.toml refers to them."""
+        """Create the secret files. This must be called before backstay.toml refers to them."""
         for file, receiver in self.new.items():
             save_secret(file, f"{receiver}\n", state)
             reporter.note(f"saved the alert receiver to {file}, which is not readable by other users")
 
 
 def plan_alert_files(settings: Iterable[str], directory: Path) -> AlertFiles:
-    """Choose a file in `directory` for each secret receiver. A file that already contains the receiver is used again.
+    """Choose a file in `directory` for each alert receiver that contains a secret, reusing a file that already contains
+    the receiver.
 
-    The files are numbered, because a name derived from the URL would let other users test guesses.
+    The files are numbered, because a name derived from the URL would let other users confirm a guess of the URL.
     """
     result = []
     new: dict[Path, str] = {}
@@ -55,7 +56,9 @@ def plan_alert_files(settings: Iterable[str], directory: Path) -> AlertFiles:
 
 
 def with_known_values(settings: Iterable[str], values: Mapping[str, str]) -> list[str]:
-    """Replace each reference by its receiver in `values`, which is keyed by path, unless the file already contains it."""
+    """Replace each file reference with the alert receiver given for its path in `values`, unless the file already
+    contains that receiver.
+    """
     result = []
     for setting in settings:
         file = referenced_file(setting)
@@ -66,14 +69,14 @@ def with_known_values(settings: Iterable[str], values: Mapping[str, str]) -> lis
 
 
 def referenced_values(settings: Iterable[str]) -> dict[str, str]:
-    """Return the receivers in the referenced files that this user can read, keyed by path."""
+    """Return the alert receivers stored in the referenced files, keyed by path. Unreadable files are skipped."""
     files = filter(None, map(referenced_file, settings))
     values = {str(file): read_reference(file) for file in files}
     return {path: value for path, value in values.items() if not isinstance(value, Unresolved)}
 
 
 def require_resolved(settings: Sequence[str]) -> None:
-    """Raise `ConfigurationInvalid` if a reference cannot be resolved, unless this user merely lacks the permission."""
+    """Raise `ConfigurationInvalid` if a file reference in `alert` cannot be resolved. Permission errors are ignored."""
     for problem in resolve_receivers(settings).unresolved:
         if not problem.is_denied:
             raise errors.ConfigurationInvalid(
@@ -85,13 +88,13 @@ def require_resolved(settings: Sequence[str]) -> None:
 
 
 def replace_receivers(text: str, settings: Sequence[str]) -> str:
-    """Return the configuration `text` with these values of `alert`. The text is unchanged if it already has them."""
+    """Return the configuration `text` with `alert` set to `settings`. The text is unchanged if the values already match."""
     configuration = read(text.encode()).require("backstay.toml")
     return text if tuple(settings) == configuration.receivers else with_receivers(text, settings)
 
 
 def protect_receivers(file: Path, state: Path, reporter: Reporter) -> None:
-    """Move the secret receivers of the configuration `file` into separate files. Raises the errors of writing."""
+    """Move alert receivers that contain secrets from the configuration `file` into separate files. Write errors are propagated."""
     with locked_directory(file.resolve().parent):
         text = file.read_bytes().decode("utf-8-sig")
         settings = read(text.encode()).require(str(file)).receivers

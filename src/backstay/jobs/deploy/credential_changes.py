@@ -1,7 +1,8 @@
-"""Decides which variables `deploy` saves for the units of a host. All functions are pure.
+"""Decides which environment variables `deploy` saves for a host's systemd units. All functions are pure.
 
-A shell may contain an operator's personal key, which has more rights than a host should get. A general variable such as
-AWS_ACCESS_KEY_ID therefore never replaces a working credential, but a repository's own variable (NAME_FOR_REPO) does.
+An operator's shell may contain a personal access key with more permissions than the host should have. A generic
+variable such as AWS_ACCESS_KEY_ID therefore never replaces a working credential, but a repository-specific variable
+(NAME_FOR_REPO) does.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -23,11 +24,11 @@ from backstay.resolve.storage_credentials import general_variables, has_login
 from backstay.runtime.variables import OWN_VARIABLE
 
 _PROVIDERS = {"aws-kms": "s3"}
-"""The key services that use the credentials of a storage provider."""
+"""Maps each key management service to the storage provider whose credentials it uses."""
 
 
 class Storage(NamedTuple):
-    """A repository of the cluster. `is_locked_out` is set if the host has never used its location and cannot open it."""
+    """One of the cluster's repositories. `is_locked_out` is true if the host has never used this location and cannot open it."""
 
     name: str
     scheme: str
@@ -41,18 +42,20 @@ class CredentialRequest:
     saved: Mapping[str, str] = field(repr=False)
     given: Mapping[str, str] = field(repr=False)
     fallback: Mapping[str, str] = field(default_factory=dict, repr=False)
-    """The variables that `config init` or `copy --switch` has saved on the administrator's machine. They may be outdated."""
+    """The environment variables saved by `config init` or `copy --switch` on the administrator's machine. They may be
+    out of date.
+    """
     storages: Sequence[Storage]
     configured: Collection[str]
     """The names of all repositories in backstay.toml, including those of other clusters."""
     key_services: Collection[str] = ()
     dropped_schemes: Collection[str] = ()
-    """The schemes of the repositories that the host has used, but backstay.toml no longer names."""
+    """The URL schemes of repositories that the host has used but that are no longer in backstay.toml."""
     is_first: bool = False
 
 
 class CredentialPlan(NamedTuple):
-    """The new content of the file, the given variables that contradict it, and those that the units do not get."""
+    """The new contents of the credentials file, and the supplied environment variables that conflict with it or are ignored."""
 
     variables: dict[str, str]
     conflicts: tuple[str, ...] = ()
@@ -60,13 +63,13 @@ class CredentialPlan(NamedTuple):
 
 
 def of_repositories(variables: Mapping[str, str], names: Collection[str]) -> dict[str, str]:
-    """Return `variables` without the own variables of repositories other than `names`."""
+    """Return `variables` without the repository-specific variables of any repository that is not in `names`."""
     suffixes = tuple(own_variable("", name) for name in names)
     return {name: text for name, text in variables.items() if not _is_own(name) or name.endswith(suffixes)}
 
 
 def plan_credentials(request: CredentialRequest) -> CredentialPlan:
-    """Decide what the file of the units contains after `deploy`."""
+    """Compute the contents of the systemd units' credentials file after `deploy`."""
     names = [storage.name for storage in request.storages]
     given = of_repositories(request.given, names)
     saved = _without_dropped(request)
@@ -94,7 +97,7 @@ def plan_credentials(request: CredentialRequest) -> CredentialPlan:
 
 
 def changed_storages(storages: Sequence[Storage], old: Mapping[str, str], new: Mapping[str, str]) -> list[str]:
-    """Return the names of the repositories that get other credentials or settings."""
+    """Return the names of the repositories whose credentials or settings differ between `old` and `new`."""
 
     def used(variables: Mapping[str, str], storage: Storage) -> dict[str, str]:
         return general_variables(storage.scheme, for_storage(variables, storage.name))
@@ -103,7 +106,7 @@ def changed_storages(storages: Sequence[Storage], old: Mapping[str, str], new: M
 
 
 def conflict_error(conflicts: Sequence[str], storages: Sequence[Storage], file: Path) -> errors.BackstayError:
-    """Return the error for general variables that differ from the saved ones."""
+    """Return the error for generic environment variables that conflict with the saved credentials."""
     own = [
         own_variable(name, storage.name)
         for name in conflicts
@@ -125,7 +128,7 @@ def conflict_error(conflicts: Sequence[str], storages: Sequence[Storage], file: 
 
 
 def _with_settings(saved: dict[str, str], general: Mapping[str, str], conflicts: Sequence[str]) -> CredentialPlan:
-    """Add the remaining general variables that the file may gain, and report the others."""
+    """Add the remaining generic environment variables that may be saved, and report the others as conflicting or ignored."""
     variables = saved | additions(saved, general)
     differing = [name for name, text in general.items() if variables.get(name, text) != text]
     ignored = [name for name in general if name not in variables and name not in TEMPORARY]
@@ -133,7 +136,7 @@ def _with_settings(saved: dict[str, str], general: Mapping[str, str], conflicts:
 
 
 def _without_dropped(request: CredentialRequest) -> dict[str, str]:
-    """Return the saved variables without the credentials of repositories that backstay.toml no longer names."""
+    """Return the saved environment variables without the credentials of repositories that have been removed from backstay.toml."""
     variables = of_repositories(request.saved, request.configured)
     for scheme in request.dropped_schemes:
         if all(storage.scheme != scheme for storage in request.storages) and not _serves_keys(scheme, request):
@@ -142,7 +145,7 @@ def _without_dropped(request: CredentialRequest) -> dict[str, str]:
 
 
 def _with_own(variables: Mapping[str, str], storage: Storage, own: Mapping[str, str]) -> dict[str, str]:
-    """Add the `own` variables of a repository. A new credential replaces all parts of the old one."""
+    """Add the repository-specific environment variables in `own`. A new credential replaces all parts of the old one."""
     if has_login(storage.scheme, own):
         old = [own_variable(name, storage.name) for name in _login_names(storage.scheme)]
         variables = _without(variables, [name for name in old if variables.get(name)])
@@ -152,7 +155,7 @@ def _with_own(variables: Mapping[str, str], storage: Storage, own: Mapping[str, 
 def _with_locked_out(
     variables: dict[str, str], scheme: str, offered: Mapping[str, str], request: CredentialRequest
 ) -> dict[str, str]:
-    """Give the `offered` general credential to the repositories that the saved one does not open, and to no others."""
+    """Assign the generic credential `offered` only to the repositories that cannot be opened with the saved credential."""
     storages = [storage for storage in request.storages if storage.scheme == scheme]
     locked_out = [
         storage
@@ -168,7 +171,7 @@ def _with_locked_out(
         new = offered if has_login(scheme, offered) else fallback
         if has_login(scheme, new):
             old = general_variables(scheme, for_storage(variables, storage.name))
-            hidden = dict.fromkeys(old, "")  # such as the region of the former provider
+            hidden = dict.fromkeys(old, "")  # Mask old settings, such as the previous provider's region.
             variables = _with_own(variables, storage, {**hidden, **new})
     return variables
 
@@ -180,7 +183,9 @@ def _is_irrelevant(
     given: Mapping[str, str],
     request: CredentialRequest,
 ) -> bool:
-    """Check whether a general credential is already saved for a repository, or each repository was given its own."""
+    """Check whether a generic credential is redundant because it is already saved for a repository or every repository
+    was given its own.
+    """
     names = [storage.name for storage in request.storages if storage.scheme == scheme]
     has_own = [has_login(scheme, own_variables(given, name)) for name in names]
     if all(has_own) and not _serves_keys(scheme, request):

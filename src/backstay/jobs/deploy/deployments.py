@@ -1,4 +1,4 @@
-"""The `Deployment` of a cluster of backstay.toml, from which `deploy` makes manifests and units."""
+"""Builds the `Deployment` of a cluster in backstay.toml, from which `deploy` generates manifests and systemd units."""
 
 from pathlib import Path, PurePosixPath
 
@@ -20,7 +20,11 @@ from backstay.runtime import machine
 
 
 def deployment_of(path: Path, cluster: str, *, state: str, metrics: str, default_state: Path) -> Deployment:
-    """The deployment of `cluster` in the file `path`, or of its only cluster. Raises `Usage`, and the errors of `load`."""
+    """Load the configuration file `path` and return the deployment for `cluster`, or for the only cluster if none is
+    specified.
+
+    Raises `Usage` or any error from `load`.
+    """
     configuration = load(path)
     chosen = named_cluster(configuration, cluster, path)
     return deployment_from(
@@ -42,7 +46,7 @@ def deployment_from(
     metrics: str = "",
     default_state: Path | None = None,
 ) -> Deployment:
-    """The deployment of a cluster of the `configuration` with this `text`. Raises `Usage`."""
+    """Return the deployment for the cluster `chosen`. `text` is the source text of `configuration`. Raises `Usage`."""
     promise = promise_of(chosen)
     state = state or str(configuration.state_dir or default_state or machine.system_state())
     configured_metrics = PurePosixPath(configuration.metrics_dir) if configuration.metrics_dir else None
@@ -78,7 +82,7 @@ def deployment_from(
 
 
 def host_path(text: str, option: str) -> PurePosixPath:
-    """A path of the host. Raises `Usage` when it is relative."""
+    """Parse a path on the host. Raises `Usage` if it is relative or contains `..`."""
     path = PurePosixPath(text)
     if not path.is_absolute() or ".." in path.parts:
         raise errors.Usage(

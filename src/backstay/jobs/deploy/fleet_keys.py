@@ -1,7 +1,8 @@
-"""The keys with which `deploy` admits hosts and creates repositories, on the administrator's machine.
+"""The keys that `deploy` uses on the administrator's machine to admit hosts and create repositories.
 
-A new repository gets the readers of the repositories that the same recovery kit has signed. They are read from the current trust
-documents, because a list in the kit or on this machine could still contain a key that has been removed since.
+A new repository inherits its recipients from the repositories signed by the same recovery kit. The recipients are read
+from the current trust documents, because a list in the kit or on this machine could contain a key that has since been
+removed.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -27,14 +28,14 @@ _FEW_RETRIES = RetryPolicy(attempts=2, total_seconds=10)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FleetKeys:
-    """The recovery kits at hand. Only the first one that the user has specified, `founder`, creates repositories."""
+    """The available recovery kits. Only `founder`, the first kit specified by the user, is used to create repositories."""
 
     kits: Sequence[RecoveryKit] = field(repr=False)
     founder: RecoveryKit | None = field(default=None, repr=False)
     served: Sequence[str] = ()
-    """The locations that the text of `founder` lists."""
+    """The repository locations listed in the `founder` recovery kit."""
     recipients: Sequence[TrustedRecipient] = ()
-    """The readers that the user has specified for new repositories."""
+    """The recipients that the user has specified for new repositories."""
     access: Access | None = None
 
     def kit_for(self, name: str, roots: Sequence[str]) -> RecoveryKit:
@@ -67,7 +68,8 @@ class FleetKeys:
     ) -> tuple[TrustedRecipient, ...]:
         """Return the recipients for a new repository of a cluster. Raises `RecipientsTooFew`.
 
-        `documents` belong to the cluster's existing repositories, and `places` has the locations of all its repositories.
+        `documents` come from the cluster's existing repositories, and `places` contains the locations of all its
+        repositories.
         """
         readers = tuple(self.recipients)
         if not readers:
@@ -95,7 +97,9 @@ class FleetKeys:
     def _read_model(
         self, location: str, kit: RecoveryKit, places: Mapping[str, str]
     ) -> list[Sequence[TrustedRecipient]]:
-        """Read a repository from this machine, with the credentials of a configured repository in the same bucket."""
+        """Read a repository's recipients from this machine, using the credentials of a configured repository in the
+        same bucket.
+        """
         if self.access is None:
             return []
         where = parse_location(location)
@@ -106,6 +110,8 @@ class FleetKeys:
 
 
 def _recipients_if_signed(repository: Repository, kit: RecoveryKit) -> list[Sequence[TrustedRecipient]]:
-    """Ignore a repository of another kit, because anyone who controls a storage could have put it there."""
+    """Return the repository's recipients only if `kit` has signed it, because anyone who controls the storage could
+    plant a repository signed by another kit.
+    """
     is_model = repository.is_sealed and kit.root.public in repository.roots and repository.is_signed_by(kit.root.public)
     return [repository.trust.recipients] if is_model else []

@@ -1,4 +1,6 @@
-"""The repositories of one cluster as one host sees them during `deploy`, with the credentials that its units will have."""
+"""Accesses a cluster's repositories from one host during `deploy`, using the credentials that the host's systemd units
+will have.
+"""
 
 import os
 import random
@@ -51,9 +53,9 @@ _FEW_RETRIES = RetryPolicy(attempts=3, total_seconds=10)
 
 
 def remembered_locations(access: Access, cluster: Cluster) -> dict[str, str]:
-    """Return the location at which this host has last used each repository of `cluster`, by name.
+    """Return the location that this host last used for each repository of `cluster`, keyed by name.
 
-    The journal of the runs covers hosts that an earlier release has deployed, and moves that `copy --switch` has finished.
+    The run journal is also read, to cover hosts deployed by an earlier release and moves completed by `copy --switch`.
     """
     state = access.state_directory
     files = file_status.glob(StateDirectory(state).cluster(cluster.name).repositories, "*")
@@ -65,12 +67,14 @@ def remembered_locations(access: Access, cluster: Cluster) -> dict[str, str]:
 
 
 def new_marker() -> str:
-    """Return the name for a temporary test object."""
+    """Return a random name for a temporary test object."""
     return f"{NAME_PREFIX}{os.urandom(8).hex()}"
 
 
 class HostRepositories:
-    """The repositories of `cluster` on this host. `remembered` has their former locations by name."""
+    """The repositories of `cluster` as accessed from this host. `remembered` maps repository names to their last known
+    locations.
+    """
 
     def __init__(self, cluster: Cluster, access: Access, remembered: Mapping[str, str], reporter: Reporter) -> None:
         self._cluster = cluster
@@ -79,7 +83,7 @@ class HostRepositories:
         self._reporter = reporter
 
     def facts(self, name: str) -> RepositoryFacts:
-        """Examine the repository `name` without changing anything. Raises the errors of the storage."""
+        """Inspect the repository `name` without modifying it. Storage errors are propagated."""
         location = self._cluster.places[name]
         try:
             return self._facts_of_existing(name)
@@ -99,7 +103,7 @@ class HostRepositories:
         )
 
     def require_write_access(self, name: str) -> None:
-        """Write a test object and read it back. Raises the errors of the storage."""
+        """Verify write access by writing a test object and reading it back. Storage errors are propagated."""
         marker = new_marker()
         try:
             with self._store(name) as store:
@@ -110,7 +114,7 @@ class HostRepositories:
                     _delete_if_allowed(store, marker)
         except errors.StorageAbsent:
             if name in self._remembered:
-                raise  # otherwise the directory is created with the repository
+                raise  # For a new repository, the directory is created later.
         except errors.StorageDenied as problem:
             raise problem.restated(
                 f"the new credentials for {name} were not saved because they do not give this host read and write access",
@@ -120,9 +124,10 @@ class HostRepositories:
             ) from problem
 
     def put_marker(self, name: str, marker: str) -> bool:
-        """Check that the storage can hold a repository, and store a test object that the other hosts must find.
+        """Check that the storage is suitable for a repository, and write a test object that the other hosts must be
+        able to find.
 
-        Returns whether a local directory was created for it.
+        Return whether a local directory had to be created.
         """
         location = self._cluster.places[name]
         where = parse_location(location)
@@ -134,14 +139,14 @@ class HostRepositories:
         return is_new_directory
 
     def finds_marker(self, name: str, marker: str) -> bool:
-        """Check whether this host sees the test object of another host."""
+        """Check whether the test object written by another host is visible from this host."""
         with suppress(errors.BlobNotFound, errors.StorageAbsent), self._store(name) as store:
             store.stat(marker)
             return True
         return False
 
     def remove_marker(self, name: str, marker: str, *, with_directory: bool) -> None:
-        """Undo `put_marker`."""
+        """Delete the test object written by `put_marker`, and optionally its directory."""
         with self._store(name) as store:
             _delete_if_allowed(store, marker)
         if with_directory:
@@ -149,12 +154,13 @@ class HostRepositories:
                 os.rmdir(parse_location(self._cluster.places[name]).path)
 
     def create(self, name: str, documents: Mapping[str, bytes]) -> None:
-        """Store the documents of a new repository, which the administrator's machine has signed. Raises `RepositoryExists`."""
+        """Create a repository from documents that were signed on the administrator's machine. Raises `RepositoryExists`."""
         location = self._cluster.places[name]
         make_directory(location, self._access, self._reporter)
         with opened_destination(location, self._access) as store:
             refuse_occupied(store)
-            for document in (object_names.trust(1), object_names.DESCRIPTION):  # the description completes it
+            # Write the description last, because it marks the repository as complete.
+            for document in (object_names.trust(1), object_names.DESCRIPTION):
                 if not put_once(store, document, documents[document]):
                     raise errors.RepositoryExists(
                         "another process is creating a repository at this location", where=store.location
@@ -162,7 +168,9 @@ class HostRepositories:
             keep_room(store)
 
     def create_key(self, name: str) -> tuple[str, Mapping[str, bytes]]:
-        """Create the key that this host uses once it is admitted. Returns its public half and the repository's documents."""
+        """Generate the signing key that this host will use once it is admitted. Return the public key and the
+        repository's documents.
+        """
         with self._opened(name) as (repository, state):
             key = SigningKey(os.urandom(SEED_SIZE))
             state.prepare(key)
@@ -180,17 +188,17 @@ class HostRepositories:
             remember_trust(self._access, repository)
 
     def hold_newest(self, name: str, now: datetime) -> None:
-        """Hold the newest backup of the cluster, if there is one."""
+        """Place a retention hold on the cluster's newest backup, if there is one."""
         with self._opened(name) as (repository, state):
             if points := [point for point in read_catalogue(repository).points if point.cluster == self._cluster.name]:
                 key = state.signing_key()
                 put_break_hold(repository, points[-1:], BreakKind.NEW_HOSTS, key, now=now, entropy=os.urandom)
 
     def leave_forwarding(self, name: str, former_access: Access, now: datetime) -> None:
-        """Leave the forwarding note at the former location of `name`, if this host is moving to a copy of that repository.
+        """Write a forwarding note at the old location of `name` if this host is switching to a copy of that repository.
 
-        `copy --switch` cannot sign the note on a machine that is not admitted. A failure is only reported, because the former
-        storage may no longer exist.
+        This is done here because `copy --switch` cannot sign the note on a machine that has not been admitted. Failures
+        are reported but not raised, because the old storage may no longer exist.
         """
         if not self._has_moved(name):
             return
@@ -203,7 +211,7 @@ class HostRepositories:
                 if old.id != new.id or not state.has_signing_key() or read_forwarding(old) is not None:
                     return
                 put_forwarding(old, full_location(self._cluster.places[name], self._access), state.signing_key(), now)
-                if read_forwarding(new) == read_forwarding(old):  # both locations are addresses of the same storage
+                if read_forwarding(new) == read_forwarding(old):  # Both locations refer to the same storage.
                     remove_forwarding(old)
         except errors.BackstayError as problem:
             self._reporter.note(
@@ -211,7 +219,9 @@ class HostRepositories:
             )
 
     def remember(self, found: list[str]) -> None:
-        """Record the locations of the `found` repositories, and forget the names that the cluster no longer uses."""
+        """Record the locations of the repositories in `found`, and remove the entries of repositories that are no
+        longer configured.
+        """
         directory = StateDirectory(self._access.state_directory).cluster(self._cluster.name).repositories
         for name in found:
             self._adopt_if_moved(name)
@@ -225,12 +235,13 @@ class HostRepositories:
                 file.unlink()
 
     def _has_moved(self, name: str) -> bool:
-        """Check whether this host has last used the repository `name` at another location."""
+        """Check whether this host last used the repository `name` at a different location."""
         return self._remembered.get(name) not in (None, self._cluster.places[name])
 
     def _facts_of_existing(self, name: str) -> RepositoryFacts:
         location = self._cluster.places[name]
-        if self._has_moved(name):  # the copy may lack this host's last backups, which is not a rollback
+        # The new location may be missing this host's latest backups, which must not be treated as a rollback.
+        if self._has_moved(name):
             with self._store(name) as store:
                 repository = open_repository(store, ())
             state_of(self._access, repository).require_same_trust(repository)
@@ -255,7 +266,10 @@ class HostRepositories:
         )
 
     def _forwarding(self, name: str, repository: Repository) -> str:
-        """Describe the forwarding note. An unverified note only prevents a move, because anyone with write access can forge it."""
+        """Describe the repository's forwarding note, or return "" if none applies.
+
+        An unverified note only blocks a move to this location, because anyone with write access can forge a note.
+        """
         note = read_forwarding(repository)
         if note is None or (note.time is None and not self._has_moved(name)):
             return ""
@@ -291,11 +305,15 @@ class HostRepositories:
 
 
 def _can_create_directory(location: str) -> bool:
-    """A bucket is never created, and neither is a parent directory, whose absence suggests an unmounted disk."""
+    """Check whether the repository's directory may be created.
+
+    Buckets are never created. Neither are local parent directories, because a missing parent suggests an unmounted
+    disk.
+    """
     where = parse_location(location)
     return where.scheme == "sftp" or (where.scheme == "file" and os.path.isdir(os.path.dirname(where.path.rstrip("/"))))
 
 
 def _delete_if_allowed(store: BlobStore, name: str) -> None:
-    with suppress(errors.BackstayError):  # the key of a host may lack the right to delete
+    with suppress(errors.BackstayError):  # The host's access key may not have delete permission.
         store.delete(name)

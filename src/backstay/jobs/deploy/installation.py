@@ -1,4 +1,4 @@
-"""What `deploy systemd --start` installs on one host: backstay.toml, the credentials and the units."""
+"""Installs backstay.toml, the credentials and the systemd units on one host for `deploy systemd --start`."""
 
 import difflib
 import sys
@@ -48,7 +48,7 @@ from backstay.telemetry import Reporter
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InPlace:
-    """The settings of a deployment on this machine, whose units read the configuration `file` where it is."""
+    """The settings of a local deployment whose systemd units read the configuration `file` from its original path."""
 
     file: Path
     installed_file: Path
@@ -59,10 +59,10 @@ class InPlace:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Setup:
-    """What each host gets. `configuration` is the text of backstay.toml.
+    """The data that `deploy` installs on each host. `configuration` is the text of backstay.toml.
 
-    `variables` and `fallback` have the credentials (see `CredentialRequest`). `receivers` has the contents of the files that
-    `alert` refers to, keyed by path.
+    `variables` and `fallback` contain the credentials (see `CredentialRequest`). `receivers` contains the contents of
+    the files that `alert` refers to, keyed by path.
     """
 
     configuration: str = field(repr=False)
@@ -75,12 +75,14 @@ class Setup:
     in_place: InPlace | None = None
 
     def parsed(self, text: str = "") -> tuple[Configuration, Cluster]:
-        """Return the configuration and its cluster, from `text` if a host has adapted it."""
+        """Parse the configuration and return it with the selected cluster. If given, the host-specific `text` is parsed
+        instead.
+        """
         configuration = read((text or self.configuration).encode()).require(SYSTEM_CONFIGURATION.name)
         return configuration, named_cluster(configuration, self.cluster, SYSTEM_CONFIGURATION)
 
     def deployment(self, text: str = "", *, state: str = "") -> Deployment:
-        """Return the deployment of the cluster, including the key services that it needs credentials for."""
+        """Return the cluster's deployment, including the key management services for which it needs credentials."""
         deployment = deployment_from(
             *self.parsed(text),
             text or self.configuration,
@@ -92,11 +94,12 @@ class Setup:
 
 
 class Installation:
-    """A `Setup` on this host. `text` is what its backstay.toml will contain."""
+    """A `Setup` applied to this host. `text` is the content that the host's backstay.toml will have."""
 
     def __init__(self, setup: Setup, environment: Mapping[str, str], reporter: Reporter) -> None:
         self._setup = setup
-        self._environment = without_storage_variables(environment)  # the units do not inherit them
+        # The systemd units do not inherit the shell's storage variables.
+        self._environment = without_storage_variables(environment)
         self._reporter = reporter
         in_place = setup.in_place
         self.root = host_root(environment)
@@ -117,7 +120,7 @@ class Installation:
 
     @cached_property
     def storages(self) -> list[Storage]:
-        """The repositories of the cluster, and whether the saved credentials lock this host out of each."""
+        """The cluster's repositories, each with a flag for whether the saved credentials fail to open it."""
         return [
             Storage(name, parse_location(location).scheme, self._is_locked_out(name))
             for name, location in self.cluster.places.items()
@@ -125,7 +128,7 @@ class Installation:
 
     @cached_property
     def credentials(self) -> CredentialPlan:
-        """The variables that the units will have."""
+        """The planned environment variables for the systemd units."""
         deployment = self._setup.deployment(self.text)
         dropped = (place for name, place in self._remembered.items() if name not in self._configuration.repositories)
         request = CredentialRequest(
@@ -142,16 +145,16 @@ class Installation:
 
     @cached_property
     def access(self) -> Access:
-        """The access that the units will have."""
+        """The `Access` that the systemd units will have with the planned credentials."""
         return self._access(self.credentials.variables)
 
     @cached_property
     def repositories(self) -> HostRepositories:
-        """The repositories, opened with `access`."""
+        """The cluster's repositories, accessed with the planned credentials."""
         return HostRepositories(self.cluster, self.access, self._remembered, self._reporter)
 
     def units(self, reporter: Reporter) -> Mapping[str, str]:
-        """Return the units. They keep the options of the installed ones, which `reporter` reports."""
+        """Generate the systemd units. Options of the installed units are preserved and reported through `reporter`."""
         if self._setup.in_place is not None:
             return self._setup.in_place.units
         program = tuple(program_of(sys.argv, sys.executable))
@@ -179,7 +182,9 @@ class Installation:
         return files
 
     def move_to(self, found: list[str], now: datetime) -> None:
-        """Record the locations of the `found` repositories, and leave a forwarding note at each former location."""
+        """Record the locations of the repositories in `found`, and write a forwarding note at the old location of each
+        one that has moved.
+        """
         saved = self.variables_file.read()
         for name in found:
             self.repositories.leave_forwarding(name, self._access(for_storage(saved, name)), now)
@@ -187,18 +192,20 @@ class Installation:
 
     @property
     def is_unfinished(self) -> bool:
-        """Whether an earlier `deploy` may have written files without starting the units with them."""
+        """Whether an earlier `deploy` may have been interrupted after writing files but before starting the units."""
         return file_status.exists(self._unfinished_marker)
 
     @contextmanager
     def changing(self) -> Iterator[None]:
-        """Set `is_unfinished` until the block has started the units, so that the next `deploy` finishes a killed one."""
+        """Mark the deployment as unfinished until the `with` block has started the units, so that the next `deploy` can
+        complete an interrupted one.
+        """
         self.state.mkdir(mode=0o700, parents=True, exist_ok=True)
         self._unfinished_marker.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         rewrite(LocalDisk(), self._unfinished_marker, b"", mode=0o600)
         try:
             yield
-        except errors.FirstBackupFailed:  # raised after the units have started
+        except errors.FirstBackupFailed:  # This error is raised after the units have started.
             self._unfinished_marker.unlink(missing_ok=True)
             raise
         self._unfinished_marker.unlink(missing_ok=True)
@@ -209,7 +216,8 @@ class Installation:
 
     def write_settings(self) -> None:
         """Write backstay.toml, the alert receivers and the credentials."""
-        credentials = self.credentials  # the decision depends on the files that are about to change
+        # Compute the credentials first, because they depend on files that are about to change.
+        credentials = self.credentials
         if self._setup.in_place is not None:
             protect_receivers(self._file, self.state, self._reporter)
             link_configuration(self._setup.in_place.installed_file, self._system_file, self._reporter)
@@ -234,7 +242,7 @@ class Installation:
 
     @property
     def _deployed_copy(self) -> Path:
-        """The configuration as it was last deployed, which reveals an edit of a file that the units read in place."""
+        """The path of a copy of the last deployed configuration, used to detect edits to a file that the units read in place."""
         return StateDirectory(self.state).installed_units / f"{deployment_name(self.cluster.name)}.toml"
 
     @cached_property
@@ -249,7 +257,9 @@ class Installation:
 
     @cached_property
     def _remembered(self) -> dict[str, str]:
-        """The former locations. A copied backstay.toml counts too, because an earlier release has left no other record."""
+        """The previous repository locations. The installed backstay.toml is also used as a source, because earlier
+        releases did not record them elsewhere.
+        """
         is_copied = self._is_deployed and self._setup.in_place is None
         installed = self._installed.clusters.get(self.cluster.name) if is_copied and self._installed else None
         return {**(installed.places if installed else {}), **remembered_locations(self._access({}), self.cluster)}
@@ -284,14 +294,16 @@ class Installation:
         return replace_receivers(text, ["file:/secrets-not-shown"])
 
     def _adapted_text(self) -> str | None:
-        """Return the given backstay.toml with the certificates of this host, or None if the host must keep its own file."""
+        """Return the supplied backstay.toml adapted to this host's certificates, or None if the host must keep its
+        existing file.
+        """
         text = self._setup.configuration
         new, _ = self._setup.parsed()
         installed = self._installed.clusters if self._installed is not None else {}
         if installed.keys() - new.clusters.keys():
             return None
         own = {name: own_connection(each, installed.get(name), self.root) for name, each in new.clusters.items()}
-        with suppress(ValueError):  # if the text cannot be edited, the missing files are reported below
+        with suppress(ValueError):  # If the text cannot be edited, the missing files are reported below.
             text = with_values(text, own)
         missing = missing_files(self._setup.parsed(text)[1])
         if missing and not installed:

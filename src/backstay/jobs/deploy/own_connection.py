@@ -1,6 +1,6 @@
-"""The settings with which this host reaches etcd, if its backstay.toml was written on another host of the cluster.
+"""Adapts the etcd connection settings to this host when backstay.toml was written on another host of the cluster.
 
-kubespray and OpenShift name the certificates of a host after that host.
+This is needed because kubespray and OpenShift include the host name in certificate file names.
 """
 
 from collections.abc import Sequence
@@ -14,7 +14,7 @@ from backstay.runtime import file_status
 
 
 def missing_files(cluster: Cluster) -> list[Path]:
-    """The certificates and keys of `cluster` that this host does not have."""
+    """Return the certificate and key files of `cluster` that do not exist on this host."""
     return [
         file
         for file in (cluster.cacert, cluster.cert, cluster.key)
@@ -23,9 +23,11 @@ def missing_files(cluster: Cluster) -> list[Path]:
 
 
 def own_connection(cluster: Cluster, installed: Cluster | None, root: Path) -> dict[str, str | Sequence[str]]:
-    """The settings that replace those of `cluster` here; empty if none are needed, or none were found.
+    """Return the connection settings that override those of `cluster` on this host, or an empty dict if none are needed
+    or found.
 
-    The `installed` ones come first, because a person may have chosen them. A single endpoint belongs to the other host too.
+    The `installed` settings are preferred to discovered ones, because the operator may have chosen them. If `cluster`
+    has a single endpoint, it is assumed to belong to the other host and is replaced too.
     """
     missing = missing_files(cluster)
     if not missing:
@@ -43,7 +45,9 @@ def own_connection(cluster: Cluster, installed: Cluster | None, root: Path) -> d
 
 
 def _discovered(cluster: Cluster, root: Path) -> Cluster | None:
-    """`cluster` with the address and the certificates of this host's etcd, if the endpoints belong to that etcd's cluster."""
+    """Return `cluster` with the endpoint and certificates of the local etcd, if the configured endpoints belong to that
+    etcd's cluster.
+    """
     etcd = reach(replace(resolve({}, {}), endpoints=cluster.endpoints), root=root).installation
     if etcd is None:
         return None

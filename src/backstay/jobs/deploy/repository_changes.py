@@ -12,7 +12,7 @@ from backstay.repository.trust.documents import TrustedRecipient
 
 
 class Presence(StrEnum):
-    """What a host finds at the location of a repository."""
+    """The result of checking a repository's location from one host."""
 
     FOUND = "found"
     EMPTY = "empty"
@@ -21,16 +21,16 @@ class Presence(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RepositoryFacts:
-    """What one host knows about one repository of backstay.toml."""
+    """The information that one host has about a repository in backstay.toml."""
 
     location: str
     presence: Presence
     remembered_at: str = ""
-    """The location at which the host has used a repository with this name; empty if it never has."""
+    """The location at which the host last used a repository with this name, or "" if it has never used one."""
     loss_advice: str = ""
-    """How to rebuild the repository, if it is missing although the host has stored backups in it."""
+    """Instructions for rebuilding the repository, set if it is missing although the host has stored backups in it."""
     forwarding: str = ""
-    """The description of a forwarding note that forbids this location; empty if there is none."""
+    """A description of the forwarding note that marks this location as obsolete, or "" if there is none."""
     roots: tuple[str, ...] = ()
     is_admitted: bool = False
     has_revoked_key: bool = False
@@ -38,13 +38,14 @@ class RepositoryFacts:
     """The label of each writer and whether it is revoked, oldest first."""
     key_services: tuple[str, ...] = ()
     documents: Mapping[str, bytes] = field(default_factory=dict, repr=False)
-    """The description and the trust documents."""
+    """The repository's description and trust documents."""
 
 
 def is_to_be_created(name: str, facts: Mapping[str, RepositoryFacts]) -> bool:
-    """Check whether the repository `name` is new, given the `facts` of each host.
+    """Check whether the repository `name` needs to be created, given the `facts` from each host.
 
-    Raises `RepositoryMissing` if it is lost, has moved without its backups, or is visible to only some hosts.
+    Raises `RepositoryMissing` if the repository has been lost, was moved without its backups, or is visible to only
+    some hosts.
     """
     empty = {host: one for host, one in facts.items() if one.presence is Presence.EMPTY}
     if not empty:
@@ -60,7 +61,9 @@ def is_to_be_created(name: str, facts: Mapping[str, RepositoryFacts]) -> bool:
 
 
 def require_current_location(name: str, facts: RepositoryFacts) -> None:
-    """Raise `RepositoryMissing` if the repository `name` has left its location in backstay.toml, as in a stale checkout."""
+    """Raise `RepositoryMissing` if the repository `name` has moved from the location in backstay.toml, for example
+    because the checkout is stale.
+    """
     if not facts.forwarding:
         return
     raise errors.RepositoryMissing(
@@ -76,7 +79,7 @@ def require_current_location(name: str, facts: RepositoryFacts) -> None:
 
 
 def not_shared(name: str, host: str, location: str) -> errors.BackstayError:
-    """Return the error for a host that sees another storage at `location` than the other hosts."""
+    """Return the error for a host on which `location` refers to different storage than on the other hosts."""
     return errors.RepositoryMissing(
         f"{host} cannot find repository {name} at the location that the other hosts use",
         where=location,
@@ -111,10 +114,11 @@ def _lost(name: str, host: str, facts: RepositoryFacts) -> errors.BackstayError:
 
 
 def needs_admission(name: str, host: str, label: str, facts: RepositoryFacts, *, is_recovered: bool = False) -> bool:
-    """Check whether `host` must be admitted to the repository `name`. Raises `HostRefused` if it has been revoked.
+    """Check whether `host` needs to be admitted to the repository `name`. Raises `HostRefused` if the host has been
+    revoked.
 
-    A host without a key is recognised by its `label`, because an attacker could delete the revoked key. A recovery admits its new
-    machines even under the name of a revoked one.
+    A host without a signing key is identified by its `label`, because an attacker could delete the revoked key. During
+    a recovery, a new machine is admitted even if it has the name of a revoked host.
     """
     if facts.is_admitted or facts.presence is Presence.UNREACHABLE:
         return False
@@ -135,8 +139,8 @@ def needs_admission(name: str, host: str, label: str, facts: RepositoryFacts, *,
 def _is_revoked(label: str, writers: Sequence[tuple[str, bool]]) -> bool:
     """Check whether the newest writer with this label, or its newest possible successor, has been revoked.
 
-    A replaced host gets the label of its predecessor with a number. But `cp-2` may also be a different host from `cp`, so an active
-    writer with such a label does not cancel a revocation.
+    A replacement host gets its predecessor's label with a numeric suffix. However, `cp-2` may also be unrelated to
+    `cp`, so an active writer with a suffixed label does not cancel a revocation.
     """
     exact = [is_revoked for name, is_revoked in writers if name == label]
     if not exact:
@@ -147,9 +151,9 @@ def _is_revoked(label: str, writers: Sequence[tuple[str, bool]]) -> bool:
 
 
 def common_recipients(models: Sequence[Sequence[TrustedRecipient]]) -> tuple[TrustedRecipient, ...]:
-    """Return the recipients that can read all `models`, except for recovery kits.
+    """Return the recipients that appear in every list in `models`, excluding recovery kits.
 
-    A key that opens only some repositories of a fleet is not meant to open a new one.
+    A key that can decrypt only some of a fleet's repositories should not get access to a new repository.
     """
     readers = [{recipient.public for recipient in model} for model in models]
     return tuple(

@@ -1,4 +1,6 @@
-"""Signs documents for the hosts with the recovery kit, on the administrator's machine, so that the kit never leaves it."""
+"""Signs the hosts' repository documents with the recovery kit on the administrator's machine, so that the kit is never
+sent to a host.
+"""
 
 import os
 import tempfile
@@ -21,7 +23,9 @@ from backstay.repository.trust.update import put_trust
 
 @contextmanager
 def verified(documents: Mapping[str, bytes]) -> Iterator[Repository]:
-    """Yield a temporary repository with these documents of a host. Raises the errors of `open_repository`."""
+    """Verify the documents received from a host and yield a temporary repository that contains them. Raises the same
+    errors as `open_repository`.
+    """
     with _temporary_store() as store:
         for name, content in documents.items():
             store.put(name, content)
@@ -31,7 +35,10 @@ def verified(documents: Mapping[str, bytes]) -> Iterator[Repository]:
 def sign_admission(
     documents: Mapping[str, bytes], key: str, label: str, root: SigningKey, now: datetime
 ) -> tuple[int, bytes]:
-    """Return the next trust document and its number. It is built from verified documents, so a host can add only its own key."""
+    """Sign a trust document that admits a host, and return its number and content.
+
+    The document is built from verified documents, so a host can only add its own key.
+    """
     with verified(documents) as repository:
         writer = new_writer(repository, key, label, may_number=True, is_maintainer=False)
         number = put_trust(repository, root, now=now, writers=(*repository.trust.writers, writer)).number
@@ -39,7 +46,9 @@ def sign_admission(
 
 
 def recipients_with_kit(readers: Sequence[TrustedRecipient], kit: RecoveryKit) -> tuple[TrustedRecipient, ...]:
-    """Return the recipients of a new repository. A kit without an identity relies on an offline key among `readers`."""
+    """Return the recipients for a new repository. If the kit does not contain a decryption key, `readers` is expected
+    to include an offline key.
+    """
     if not kit.identities:
         return tuple(readers)
     recipients, _ = planned_recipients(InitOptions("deploy", inherited=tuple(readers), kit=kit), os.urandom)
@@ -47,7 +56,7 @@ def recipients_with_kit(readers: Sequence[TrustedRecipient], kit: RecoveryKit) -
 
 
 def sign_repository(recipients: Sequence[TrustedRecipient], kit: RecoveryKit, now: datetime) -> Mapping[str, bytes]:
-    """Return the documents of a new encrypted repository, which does not trust any host yet."""
+    """Return the signed documents for a new encrypted repository that does not trust any hosts yet."""
     founding = Founding(
         Encryption.SEALED, tuple(recipients), (), kit.root, single_writer=False, has_replaced_root=kit.is_replacement
     )

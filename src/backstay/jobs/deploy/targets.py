@@ -1,4 +1,4 @@
-"""The clusters that one `deploy systemd` sets up, and the hosts of each."""
+"""Determines the clusters that `deploy systemd` sets up and the hosts of each cluster."""
 
 from collections.abc import Sequence
 from pathlib import Path
@@ -16,7 +16,9 @@ class Target(NamedTuple):
 
 
 def targets_in(files: Sequence[Path]) -> list[Target]:
-    """Return all clusters of these configurations. Raises `Usage` if two have the same name, and the errors of `load`."""
+    """Return all clusters defined in the configuration files. Raises `Usage` if two have the same name, or any error
+    from `load`.
+    """
     found: dict[str, Target] = {}
     for file in files:
         for cluster in load(file).clusters:
@@ -31,7 +33,9 @@ def targets_in(files: Sequence[Path]) -> list[Target]:
 
 
 def require_distinct_endpoints(targets: Sequence[Target]) -> None:
-    """Raise `Usage` if one host would back up the same etcd under several names, as with a fleet that uses 127.0.0.1."""
+    """Raise `Usage` if one host would back up the same etcd under several cluster names, for example if every cluster
+    uses 127.0.0.1.
+    """
     owners: dict[str, str] = {}
     for target in targets:
         for endpoint in load(target.file).clusters[target.cluster].endpoints:
@@ -44,7 +48,7 @@ def require_distinct_endpoints(targets: Sequence[Target]) -> None:
 
 
 def assign_hosts(entries: Sequence[str], targets: Sequence[Target]) -> dict[Target, list[str]]:
-    """Return the hosts of each cluster that has any. An entry is CLUSTER=HOST, or HOST if there is only one cluster."""
+    """Group the `--hosts` entries by cluster. Each entry is CLUSTER=HOST, or just HOST if there is only one cluster."""
     by_name = {target.cluster: target for target in targets}
     assigned: dict[Target, list[str]] = {}
     files: dict[str, Path] = {}

@@ -1,4 +1,4 @@
-"""Hands the credentials with which `config init` and `config add` have reached the storages over to the timer."""
+"""Saves the storage credentials used by `config init` and `config add` so that scheduled backups can use them."""
 
 import os
 from collections.abc import Mapping
@@ -23,7 +23,9 @@ from backstay.telemetry import Reporter
 
 
 def access_to_new_location(access: Access, configuration: Configuration, cluster: Cluster, name: str) -> Access:
-    """The access of a command that puts the repository `name` into backstay.toml, whose new content is `configuration`."""
+    """Return the `Access` for a command that adds the repository `name` to backstay.toml. `configuration` is the
+    updated configuration.
+    """
     access = access.of(configuration)
     saved = replace(access, environment={}, recovered_root=access.root).unit_environment(cluster.name)
     access = with_own_credentials(access, name, cluster.places[name], saved)
@@ -31,9 +33,11 @@ def access_to_new_location(access: Access, configuration: Configuration, cluster
 
 
 class TimerCredentials:
-    """The variables of this command that the timer of `cluster` needs. `configuration` is the new content of `config`.
+    """The environment variables of this command that scheduled backups of `cluster` need. `configuration` is the new
+    content of `config`.
 
-    Only a command that `sets_up` backups saves them on a machine that does not take any yet, which may be an operator's laptop.
+    On a machine that does not take backups yet, they are saved only if `sets_up` is true, because the machine may be an
+    operator's laptop.
     """
 
     def __init__(
@@ -45,7 +49,7 @@ class TimerCredentials:
         self._given = needed_variables(deployment, access.environment)
         self._file = VariablesFile(access.root, cluster.name)
         in_use = _configuration_in_use(cluster.name, access.root)
-        if in_use:  # a trial must not change the real backups
+        if in_use:  # A trial configuration must not affect the production backups.
             is_own = os.path.realpath(in_use) == os.path.realpath(config)
         else:
             journal = RunJournal(self._access.state_directory, cluster.name, LocalDisk())
@@ -54,11 +58,13 @@ class TimerCredentials:
 
     @property
     def unsaved(self) -> tuple[str, ...]:
-        """The variables that the next command must pass through sudo, because this one cannot save them."""
+        """The environment variables that this command cannot save, and that the next command must therefore pass through sudo."""
         return () if self._may_save else tuple(self._given)
 
     def conflict(self) -> errors.BackstayError | None:
-        """The error for a storage that works with this shell's variables or with the saved ones, but not with the result."""
+        """Return an error if a repository is accessible with the current or the saved credentials, but would not be
+        after they are merged.
+        """
         if not self._may_save:
             return None
         saved = self._file.read()
@@ -80,7 +86,7 @@ class TimerCredentials:
         return None
 
     def save(self, reporter: Reporter) -> None:
-        """Save them if this user may, and tell where they are."""
+        """Save the credentials if permitted, and report where they are stored."""
         if not self._may_save:
             return
         if self._file.after_extending(self._given) == self._file.read():
@@ -93,7 +99,9 @@ class TimerCredentials:
 
 
 def _configuration_in_use(cluster: str, root: Path) -> str:
-    """The backstay.toml of the units, or else that of the host, with which `run` may be running; empty if there is neither."""
+    """Return the path of the backstay.toml that the installed units use, or else the system-wide file that `run` may be
+    using. Return "" if there is neither.
+    """
     system = root / SYSTEM_CONFIGURATION.relative_to("/")
     return installed_options(cluster, root / UNITS).config or (str(system) if os.path.exists(system) else "")
 

@@ -1,8 +1,8 @@
-"""Saves the variables of the user's shell for the units, in /etc/backstay/backstay-CLUSTER.env.
+"""Saves environment variables from the user's shell for the systemd units, in /etc/backstay/backstay-CLUSTER.env.
 
-`config init` and `config add` only add the credentials that the file lacks, because the shell may have an operator's personal key.
-`credential_changes` decides what `deploy` saves. Operators create a repository with their own key and then deploy with the key of
-the host, so a file that `config init` has written and nobody has edited counts as not yet deployed.
+`config init` and `config add` only add credentials that are missing from the file, because the shell may contain an
+operator's personal key. `credential_changes` decides what `deploy` saves. Operators create a repository with their own
+key and then deploy with the host's key, so an unedited file written by `config init` is treated as not yet deployed.
 """
 
 import hashlib
@@ -33,7 +33,7 @@ _MODE = 0o600
 
 
 class VariablesFile:
-    """The `EnvironmentFile=` of a cluster's units, on the host at `root`. It need not exist."""
+    """The `EnvironmentFile=` of a cluster's systemd units on the host at `root`. The file does not have to exist."""
 
     def __init__(self, root: Path, cluster: str) -> None:
         self.path = root / f"etc/backstay/{deployment_name(cluster)}.env"
@@ -46,31 +46,31 @@ class VariablesFile:
         return os.access(nearest, os.R_OK | os.W_OK)
 
     def read(self) -> dict[str, str]:
-        """The saved variables. Raises `Usage`."""
+        """Return the saved environment variables. Raises `Usage` if systemd could not parse the file correctly."""
         if not file_status.exists(self.path):
             return {}
         _check_variables(self.path)
         return systemd_syntax.variables(self.path.read_bytes())
 
     def after_extending(self, given: Mapping[str, str]) -> dict[str, str]:
-        """The variables that `extend` would leave."""
+        """Return the environment variables that the file would contain after `extend`."""
         saved = self.read()
         return saved | additions(saved, given) if file_status.exists(self.path) else dict(given)
 
     def extend(self, given: Mapping[str, str], reporter: Reporter) -> None:
-        """Save what `config init` or `config add` has used."""
+        """Add the environment variables used by `config init` or `config add` to the file."""
         is_initial = not file_status.exists(self.path) or self.is_initial
         self._write(self.after_extending(given), reporter)
         if is_initial and file_status.exists(self.path):
             rewrite(LocalDisk(), self._initial_digest, self._digest(), mode=_MODE)
 
     def deploy(self, variables: Mapping[str, str], reporter: Reporter) -> None:
-        """Save exactly these variables."""
+        """Replace the saved environment variables with `variables`."""
         self._write(variables, reporter)
         self._initial_digest.unlink(missing_ok=True)
 
     def _write(self, variables: Mapping[str, str], reporter: Reporter) -> None:
-        """A person's lines and comments stay as they are."""
+        """Write `variables` to the file, preserving the user's other lines and comments where possible."""
         saved = self.read()
         new = {name: text for name, text in variables.items() if saved.get(name) != text}
         removed = [name for name in saved if name not in variables]
@@ -95,14 +95,16 @@ class VariablesFile:
             )
 
     def _link_to_state_directory(self) -> None:
-        """Keep the credentials out of a git working tree in /etc. The units follow the symbolic link."""
+        """Make the file a symlink into the state directory, to keep credentials out of a git working tree in /etc.
+        systemd follows the link.
+        """
         directory = StateDirectory(self._state).secrets
         prepare_secret_directory(directory, self._state)
         self.path.symlink_to(directory / self.path.name)
 
     @property
     def is_initial(self) -> bool:
-        """Whether `config init` has written the file, and nobody has deployed or edited it since."""
+        """Whether the file was written by `config init` and has not been deployed or edited since."""
         try:
             return self._initial_digest.read_bytes() == self._digest()
         except FileNotFoundError:
@@ -113,10 +115,11 @@ class VariablesFile:
 
 
 def additions(saved: Mapping[str, str], given: Mapping[str, str]) -> dict[str, str]:
-    """Those of the `given` variables that a file with the `saved` ones may gain. Pure.
+    """Return the environment variables in `given` that may be added to a file that contains `saved`. This is a pure
+    function.
 
-    A region, an endpoint, a token or a proxy fits only the credentials that it came with. A repository's own variables always
-    replace the saved ones: nobody has them in a shell by chance.
+    A region, endpoint, token or proxy only applies to the credentials that it was supplied with. Repository-specific
+    variables always replace the saved values, because they are not set by accident.
     """
     wanted = set(_LOGINS)
     for scheme, credentials in CREDENTIALS.items():
@@ -131,18 +134,18 @@ def additions(saved: Mapping[str, str], given: Mapping[str, str]) -> dict[str, s
 
 
 def _is_complete_edit(edited: bytes, variables: Mapping[str, str], old_values: Iterable[str]) -> bool:
-    """Check that editing single lines has worked, because a value may span several lines."""
+    """Check that the line-based edit produced the expected variables. It can fail because a value may span several lines."""
     return not any("\n" in text for text in old_values) and systemd_syntax.variables(edited) == variables
 
 
 def _without_lines(content: bytes, names: Collection[str]) -> bytes:
-    """Return `content` without the assignments of these variables, so that no replaced secret stays in the file."""
+    """Return `content` without the assignments to `names`, so that replaced secrets do not remain in the file."""
     kept = (line for line in content.splitlines() if line.partition(b"=")[0].strip().decode() not in names)
     return b"".join(line + b"\n" for line in kept)
 
 
 def _check_variables(file: Path) -> None:
-    """Refuse a file that systemd would not read completely, because it reports no error. Raises `Usage`."""
+    """Raise `Usage` if systemd would silently ignore or misread part of the file."""
     try:
         text = file.read_bytes().decode()
     except UnicodeDecodeError as problem:

@@ -1,11 +1,13 @@
-"""Prepares `doctor` and `recover` with what this host and its backstay.toml know.
+"""Prepares the inputs of `doctor` and `recover` from this host's state and its backstay.toml.
 
-doctor_search       where `doctor` looks
-own_backups         the backups that this host remembers of its own etcd
-sources             everything from which `recover` could restore
-choice              the source of the plan, from the options
-host                the recovery of one host, for a person and for --hosts
-jobs                what `recover` checks and does on one host; `later_pki` brings only the saved keys back
-executor            carries any recovery out, records it, and backs up; `backup` makes that backup
-repair              `doctor` and `doctor --fix` on one host, for a person and for --hosts
+doctor_search   the locations that `doctor` searches
+own_backups     the backups of the local etcd that this host has recorded
+sources         all sources from which `recover` could restore
+choice          selects the source for the plan, based on the options
+host            recovers one host, either directly or through --hosts
+jobs            the checks and actions of `recover` on one host
+later_pki       restores only the saved keys
+executor        performs a recovery, records it and takes a backup
+backup          takes the backup that follows a recovery
+repair          runs `doctor` and `doctor --fix` on one host, either directly or through --hosts
 """

@@ -1,4 +1,8 @@
-"""Ends a recovery with a backup. The new log continues no older backup, so a second accident would lose all later writes."""
+"""Takes a backup at the end of a recovery.
+
+The new WAL cannot be replayed onto any older backup, so without a new backup a second failure would lose all later
+writes.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -36,20 +40,23 @@ _RECORDING_SECONDS = 5.0
 
 @dataclass(frozen=True, slots=True)
 class RecoveryBackup:
-    """The new backups, each as REPO@BACKUP, and a line for each one that failed."""
+    """The backups taken after a recovery, each as REPO@BACKUP, and an error message for each one that failed."""
 
     saved: tuple[str, ...] = ()
     problems: tuple[str, ...] = ()
 
 
 def back_up_recovered(sources: Sources, host: Host, reporter: Reporter, data_dir: Path | None = None) -> RecoveryBackup:
-    """Save this host's etcd to each repository that backstay.toml has for it. Raises nothing: the cluster is recovered anyway."""
+    """Back up this host's etcd to each of its repositories in backstay.toml.
+
+    Errors are returned instead of raised, because the recovery itself has succeeded.
+    """
     result = outcome(partial(_back_up, sources, host, reporter, data_dir))
     return RecoveryBackup(problems=(str(result),)) if isinstance(result, errors.BackstayError) else result
 
 
 def backup_commands(sources: Sources, host: Host) -> list[Command]:
-    """The commands that make these backups later, for an etcd that does not run yet."""
+    """Return the commands for taking the post-recovery backups later, if etcd is not running yet."""
     configured = outcome(partial(_configured, sources, host, None))
     if isinstance(configured, errors.BackstayError):
         return []
@@ -60,7 +67,7 @@ def backup_commands(sources: Sources, host: Host) -> list[Command]:
 
 
 def record_recovery(sources: Sources, host: Host, entry: Entry, data_dir: Path | None = None) -> None:
-    """Add `entry` to the record in each repository that backstay.toml has for this host's etcd. Raises nothing."""
+    """Add `entry` to the audit log of each repository configured for this host's etcd. Errors are ignored."""
 
     def send() -> None:
         access, clusters = _configured(sources, host, data_dir)
@@ -87,7 +94,7 @@ def _back_up(sources: Sources, host: Host, reporter: Reporter, data_dir: Path | 
 
 
 def _configured(sources: Sources, host: Host, data_dir: Path | None) -> tuple[Access, Sequence[Cluster]]:
-    """The clusters that backstay.toml has for this host's etcd, and the access for writing to their repositories."""
+    """Return the `Access` for writing to the repositories, and the clusters in backstay.toml that match this host's etcd."""
     access = sources.access.for_recovery(host.root)
     located = host_configuration(access.config, access.environment, host)
     if located is None:
@@ -97,7 +104,8 @@ def _configured(sources: Sources, host: Host, data_dir: Path | None) -> tuple[Ac
     urls = (*etcd.client_urls, etcd.lasting_url) if etcd is not None else ()
     is_only = len(configuration.clusters) == 1
     clusters = possible_clusters(configuration, urls, host, access) if is_only else clusters_at(configuration, urls)
-    # A backup needs no identity, and the user's may have come through a pipe.
+    # Taking a backup does not require a private key, and the user's key may have come from a pipe that cannot be read
+    # again.
     return replace(access.of(configuration), identity_files=(), passphrase=""), clusters
 
 

@@ -1,6 +1,8 @@
-"""The commands with which a new machine makes backups again. A backup has backstay.toml, but no signing key and no timer.
+"""Builds the commands that resume backups on a new machine. A backup contains backstay.toml, but not the signing key or
+the systemd timer.
 
-`recover` does not run them: the machine may be a spare for a rehearsal, which must not write to the repositories of production.
+`recover` does not run these commands, because the machine may be a spare used for a rehearsal and must then not write
+to the production repositories.
 """
 
 import os
@@ -30,7 +32,9 @@ _ANSWER_SECONDS = 5.0
 
 
 def setup_reminders(access: Access, host: Host, *, is_new: bool) -> list[str]:
-    """What a person has to run on a rebuilt `host`, a line for each command. `is_new`: `recover` has installed its files."""
+    """Return a reminder for each command that the operator must run on a rebuilt `host`. `is_new` is true if `recover`
+    installed the host's files.
+    """
     located = outcome(lambda: host_configuration(access.config, access.environment, host))
     if located is None or isinstance(located, errors.BackstayError):
         task = (
@@ -48,7 +52,7 @@ def setup_reminders(access: Access, host: Host, *, is_new: bool) -> list[str]:
         commands = setup_commands(cluster, own, as_service=as_service)
         if has_all_keys(cluster, own) and not _lost_repositories(
             cluster
-        ):  # `kubeadm reset` does not touch backstay's files
+        ):  # `kubeadm reset` does not remove backstay's files.
             commands = commands[-1:] if as_service and not has_timer(cluster, own) else []
         reminders += filter(None, [mount_first(cluster)])
         reminders += (f"to resume backups, run `{command}`" for command in commands)
@@ -56,19 +60,22 @@ def setup_reminders(access: Access, host: Host, *, is_new: bool) -> list[str]:
 
 
 def lacks_all_keys(cluster: Cluster, access: Access) -> bool:
-    """Whether this host has no signing key for `cluster`, as after a person has put its files on a new machine."""
+    """Check whether this host has no signing key for `cluster`, for example because the operator copied the
+    configuration to a new machine.
+    """
     return bool(_repositories(cluster)) and not _count_keys(access)
 
 
 def has_all_keys(cluster: Cluster, access: Access) -> bool:
-    """Whether this host has as many signing keys as `cluster` has repositories."""
+    """Check whether this host has at least as many signing keys as `cluster` has repositories."""
     return _count_keys(access) >= len(_repositories(cluster))
 
 
 def setup_commands(cluster: Cluster, access: Access, *, as_service: bool = True) -> list[Command]:
-    """`admit` for the repositories, `init` for each that was lost with the old machine, then `deploy systemd` `as_service`.
+    """Return the setup commands: `admit` for existing repositories, `init` for those lost with the old machine, and
+    `deploy systemd` if `as_service` is true.
 
-    The kits are looked for beside the identities of `access`. `init` refuses a location that is not empty.
+    Recovery kits are searched for next to the identity files in `access`. `init` rejects a location that is not empty.
     """
     schemes = {entry.location.partition("://")[0] for entry in cluster.repositories}
     variables = sorted(name for scheme in schemes for name in storage_variables(scheme, access.environment))
@@ -80,7 +87,7 @@ def setup_commands(cluster: Cluster, access: Access, *, as_service: bool = True)
     commands = _admissions(kits, are_all=is_only_cluster and not lost)
     keys = SYSTEM_CONFIGURATION.parent if as_service else Path()
     for name in lost:
-        has_model = bool(commands)  # `init` takes over the keys of a repository that this host writes to
+        has_model = bool(commands)  # `init` reuses the keys of a repository that this host already writes to.
         identity = options("--new-identity", [] if has_model else [keys / "operator.key"])
         same_kit = options("--root-key", [kit for kit in kits.values() if file_status.is_file(kit)][:1])
         kit = keys / kit_file_name(name)
@@ -92,20 +99,22 @@ def setup_commands(cluster: Cluster, access: Access, *, as_service: bool = True)
 
 
 def _admissions(kits: Mapping[str, Path], *, are_all: bool) -> list[Command]:
-    """`admit` for the repositories with these kits: once, if they `are_all` that backstay.toml has."""
+    """Return the `admit` commands for the repositories in `kits`. If `are_all` is true, a single command covers all
+    repositories in backstay.toml.
+    """
     if are_all and len(kits) > 1:
         return [suggest(OWN, "backstay admit{}", options("--root-key", list(dict.fromkeys(kits.values()))))]
     return [suggest(OWN, "backstay admit {} --root-key {}", name, kit) for name, kit in kits.items()]
 
 
 def mount_first(cluster: Cluster) -> str:
-    """The warning that goes with `init`; empty if no repository is missing."""
+    """Return a warning to mount missing repositories instead of recreating them with `init`, or "" if none is missing."""
     names = " and ".join(_lost_repositories(cluster))
     return names and f"{names} will be recreated. If the original disk or share still exists, mount it instead"
 
 
 def _lost_repositories(cluster: Cluster) -> list[str]:
-    """The repositories whose directory does not exist. One on a share that does not answer is not among them."""
+    """Return the repositories whose directory does not exist. Repositories on an unresponsive share are not included."""
     locations = {entry.name: parse_location(entry.location) for entry in _repositories(cluster)}
     checks = {name: partial(os.path.lexists, at.path) for name, at in locations.items() if at.scheme == "file"}
     return [name for name, exists in ThreadedWorkers().work(checks, _ANSWER_SECONDS).items() if exists is False]
@@ -120,7 +129,7 @@ def _count_keys(access: Access) -> int:
 
 
 def _kit(repository: str, identities: Sequence[Path]) -> Path:
-    """The file with the kit of `repository`, as far as the given identities show it."""
+    """Return the most likely path of the recovery kit for `repository`, based on the given identity files."""
     usual = Path(kit_file_name(repository))
     kits = [kit.path for kit in readable_kits(identities)]
     replacements = [kit.path for kit in readable_kits(identities) if kit.keys.is_replacement]

@@ -1,4 +1,6 @@
-"""Turns the options of `backstay recover` into the source of its plan: on any host, on a new host, or for a distribution."""
+"""Selects the source for a recovery plan from the options of `backstay recover`, for an existing host, a new host or a
+Kubernetes distribution's own restore.
+"""
 
 import contextlib
 import os
@@ -84,7 +86,9 @@ _INCOMPLETE = (
 
 @dataclass(frozen=True, slots=True)
 class SourceRequest:
-    """The source that the user wants: `text` is the value of --from, empty for the best source. `sources` has --at and the keys."""
+    """The recovery source requested by the user. `text` is the value of `--from`, or "" to select the best source.
+    `sources` contains `--at` and the keys.
+    """
 
     text: str
     sources: Sources
@@ -94,18 +98,19 @@ class SourceRequest:
     command_for: CommandFor = command_on_this_host
     elsewhere: OtherHostSources = NO_OTHER_HOSTS
     defers: bool = False
-    """Whether the choice may be an `UnreadBackup`."""
+    """Whether reading the chosen backup may be deferred, in which case the choice is an `UnreadBackup`."""
     keeps_served_data: bool = False
-    """Whether the data of this host's member is wanted as it was served; see `Candidate.keeps_database`."""
+    """Whether to keep the local member's data exactly as etcd was serving it. See `Candidate.keeps_database`."""
     api_servers: Mapping[str, HostKeys] = field(default_factory=dict)
-    """For the preview of `recover --hosts`, which installs missing keys itself: the keys of each host that is not new.
+    """The API server encryption keys of other hosts, by host name.
 
-    For a join: those of the hosts that serve.
+    For the preview of `recover --hosts`, which installs missing keys itself, this covers each host that is not new. For
+    a join, it covers the running hosts.
     """
 
 
 class SourceChooser(Closing):
-    """Chooses the source for one recovery. Whatever was fetched is removed by `close`, unless the recovery has taken it over."""
+    """Selects the source for one recovery. `close` deletes any downloaded data unless the recovery has taken ownership of it."""
 
     def __init__(
         self, request: SourceRequest, host: Host, clock: Clock, reporter: Reporter, progress: Progress
@@ -116,11 +121,13 @@ class SourceChooser(Closing):
         self._named: Found | None = None
 
     def close(self) -> None:
-        """Close the sources, and remove the temporary files."""
+        """Close the sources and remove the temporary files."""
         self._cleanup.close()
 
     def for_host(self, options: RecoverOptions, stopped: HostPlan | None, gather: GatherHost) -> RecoverOptions:
-        """`options` with the facts of this host and the chosen source. Raises as `gather_host` and `find_best` do."""
+        """Return `options` updated with this host's details and the selected source. Raises the same errors as
+        `gather_host` and `find_best`.
+        """
         host, options = self._host, replace(options, unpacking=self._search.unpacking)
         files = files_of(host, stopped)
         found = discover(host.root, files=files)
@@ -131,7 +138,8 @@ class SourceChooser(Closing):
         member = local_member(facts.etcd, found, files)
         assert member.files is not None
         api_servers = self._api_servers(facts, files, found)
-        if any(keys.path for keys in api_servers.values()):  # only the records show which keys they need
+        # The data must be read now to determine which encryption keys the API servers need.
+        if any(keys.path for keys in api_servers.values()):
             self._request = replace(self._request, defers=False)
         comparison, reading, choice = self._choose(
             found,
@@ -188,7 +196,9 @@ class SourceChooser(Closing):
         return api_servers
 
     def _stage_for(self, choice: SourceChoice, staged: FilesOfNewHost) -> FilesOfNewHost | None:
-        """Stage the files of the chosen backup if the `staged` files, from the newest backup, belong to a later installation."""
+        """Stage the chosen backup's control-plane files if the `staged` files, taken from the newest backup, belong to
+        a later installation.
+        """
         companions = caught(choice.companions)
         if isinstance(companions, errors.BackstayError) or choice.local.files is not None:
             return None
@@ -205,12 +215,14 @@ class SourceChooser(Closing):
         files: HostFiles,
         name: str,
     ) -> RecoverOptions:
-        """Return `options` with the difference between the keys of the host and the backup, and with the operator's decision."""
+        """Return `options` updated with the differences between the host's PKI keys and the backup's, and with the
+        operator's decision about them.
+        """
         now = self._clock.now()
         lockout = options.lockout
         if not choice.local.reads_log_of(comparison.member.files):
             members = [member for member in choice.facts.members if name_of(member) not in options.gone]
-            # With --hosts, the preview refuses a plan that omits a member.
+            # With `--hosts`, the preview already rejects a plan that omits a member.
             others = {name_of(member) for member in (*members, *comparison.member.members) if member.name}
             absent = [] if options.is_stopped_first else sorted(others.difference(options.gone, [name]))
             lockout = find_lockout(
@@ -226,7 +238,11 @@ class SourceChooser(Closing):
     def _plan_keys(
         self, api_servers: Mapping[str, HostKeys], reading: Reading, choice: SourceChoice
     ) -> dict[str, KeyPlan]:
-        """What each of the `api_servers` needs to decrypt the source. Without any, a notice names the keys of older data."""
+        """Determine the encryption keys that each API server needs to decrypt the source.
+
+        If `api_servers` is empty and the source is older data, return a notice that lists the keys it is encrypted
+        with.
+        """
         if reading.unread is not None or not (
             api_servers or (choice.why_incomplete and choice.facts.kubernetes_prefix)
         ):
@@ -245,7 +261,9 @@ class SourceChooser(Closing):
         return beside_each_other({name: plans[keys] for name, keys in api_servers.items()}, api_servers)
 
     def keys_to_join(self, facts: JoinFacts, stopped: HostPlan | None) -> tuple[KeyPlan, FilesOfNewHost | None]:
-        """The keys that this host's API server needs in the cluster that it joins, and all files that the join installs."""
+        """Return the encryption keys that this host's API server needs in the cluster it is joining, and all files to
+        install for the join.
+        """
         staged, credentials = facts.new_files, facts.etcd.credentials
         files = staged or files_of(self._host, stopped)
         found = discover(self._host.root, files=files)
@@ -272,19 +290,19 @@ class SourceChooser(Closing):
         return stage_keys(keys, files, staged.staged.root, LocalDisk()), staged
 
     def saved_keys(self, found: EtcdHost, etcd: Installation | None) -> Iterator[str]:
-        """The EncryptionConfigurations in the backups of `etcd`. Nothing is read before the first is needed."""
+        """Yield the EncryptionConfigurations stored in the backups of `etcd`. The backups are read lazily."""
         self._search.recall(etcd)
         self._search.known(found, etcd.client_urls if etcd else (), None)
         yield from self._search.saved_keys()
 
     def compare(self, facts: HostFacts, stopped: HostPlan | None) -> SourceComparison:
-        """All sources of this host, for a choice among several hosts."""
+        """Gather all recovery sources on this host, so that they can be compared with those of other hosts."""
         files = files_of(self._host, stopped)
         found = discover(self._host.root, files=files)
         return self._gather(found, local_member(facts.etcd, found, files), facts.etcd, _beside(facts))
 
     def for_distribution(self, options: RecoverOptions) -> RecoverOptions:
-        """`options` with a file or a data directory that a distribution's restore can be prepared from."""
+        """Return `options` updated with a snapshot file or data directory from which to prepare the distribution's own restore."""
         host, unpacking = self._host, self._search.unpacking
         options = replace(options, unpacking=unpacking)
         found = discover(host.root)
@@ -315,7 +333,10 @@ class SourceChooser(Closing):
         options: RecoverOptions,
         refuse_running: Callable[[], None] = lambda: None,
     ) -> tuple[SourceComparison, Reading, SourceChoice]:
-        """All sources are gathered; --from and --at only narrow the choice. `refuse_running` guards the member's own files."""
+        """Gather all sources and select one; `--from` and `--at` only narrow the selection.
+
+        `refuse_running` is called before the member's own files are used as the source.
+        """
         comparison = self._gather(found, member, etcd, beside, skip_hash_check=options.skip_hash_check)
         reader, named = comparison.reader, self._named
         if named is None:
@@ -351,7 +372,7 @@ class SourceChooser(Closing):
         search = self._search
         urls = etcd.client_urls if etcd is not None else ()
         search.recall(etcd)
-        if member.members:  # after an emptied disk, only the backups may name the other hosts
+        if member.members:  # If the disk was wiped, the other hosts may only be listed in the backups.
             former = former_members(search.own_backups)
             others = (other for other in remembered_members(search.own_backups) if other.name not in former)
             member = replace(member, members=(*member.members, *others))
@@ -376,7 +397,7 @@ class SourceChooser(Closing):
         )
 
     def _read_named(self, comparison: SourceComparison, named: Found) -> Reading:
-        """Raises the errors of reading the source, and `RollForwardUnproven`."""
+        """Open the source that the user specified. Raises `RollForwardUnproven` or any error from reading the source."""
         reader, request, candidate = comparison.reader, self._request, named.candidates[0]
         if not named.is_exact:
             candidate = self._best_in_repository(comparison, named.candidates)
@@ -398,7 +419,9 @@ class SourceChooser(Closing):
         return comparison.open(candidate)
 
     def _best_in_repository(self, comparison: SourceComparison, candidates: Sequence[Candidate]) -> Candidate:
-        """The user has named the repository, so it counts even if it is of another cluster, or has only an empty one."""
+        """Select the best backup in the repository that the user specified, even if it belongs to another cluster or
+        only contains an empty cluster.
+        """
         as_on_new_host = SourceComparison(comparison.reader, LocalMember(), (), comparison.max_key_loss)
         for attempt in (comparison, as_on_new_host):
             with contextlib.suppress(errors.SourceNotFound):
@@ -406,7 +429,7 @@ class SourceChooser(Closing):
         return next(candidate for candidate in candidates if candidate.kind is not Kind.LOCATION)
 
     def _is_plain_path(self) -> bool:
-        """Whether --from names a file or directory of this host, to be taken as it is."""
+        """Check whether `--from` specifies a local file or directory that is used as is, without `--at` or `--roll-forward`."""
         request = self._request
         return (
             bool(request.text)
@@ -415,7 +438,7 @@ class SourceChooser(Closing):
         )
 
     def _found(self, urls: Sequence[str], *, skip_hash_check: bool) -> Found | None:
-        """What --from and --at name; None without them."""
+        """Return the sources selected by `--from` and `--at`, or None if neither option was given."""
         if self._named is None and self._request.text:
             self._named = self._search.named(self._request.text, skip_hash_check=skip_hash_check)
         elif self._named is None and self._request.sources.at:
@@ -428,7 +451,7 @@ class SourceChooser(Closing):
         )
 
     def saved_files(self) -> Sequence[CompanionFile] | None:
-        """The certificates and manifests in the backup; None if the source is not a repository."""
+        """Return the certificates and manifests stored in the backup, or None if the source is not a repository."""
         if self._request.text and not self._search.is_repository(self._request.text):
             refuse_new_host(Path(self._request.text))
             return None
@@ -439,10 +462,10 @@ class SourceChooser(Closing):
         return next(filter(None, (backup.companions() for backup in backups)), ()) if backups else None
 
     def stage(self, companions: Sequence[CompanionFile] | None) -> FilesOfNewHost | None:
-        """The files that this new host gets. A recovery may take over the directory above them."""
+        """Stage the control-plane files for this new host. The recovery may take ownership of their parent directory."""
         if companions is None:
             return None
-        # Without files, `stage` only explains that, which needs no root.
+        # If there are no files, `stage` only reports that fact, so use a directory that does not require root.
         beside = _existing(self._host.path("/var/lib")) if companions else self._request.sources.access.scratch()
         scratch = self._new_directory(beside)
         return new_host.stage(companions, scratch, self._host, LocalDisk(), self._clock.now())
@@ -455,7 +478,9 @@ class SourceChooser(Closing):
 
 
 def _once_each(candidates: Sequence[Candidate], named: Found | None) -> list[Candidate]:
-    """`candidates` without those that the user has named too. The named one gets what the search has found out about it."""
+    """Remove discovered candidates that duplicate the source specified by the user, merging their ID and hold status
+    into that source.
+    """
     if named is None:
         return list(candidates)
     first: dict[object, Candidate] = {}
@@ -471,7 +496,7 @@ def _once_each(candidates: Sequence[Candidate], named: Found | None) -> list[Can
 
 def _beside(facts: HostFacts) -> Path:
     if facts.etcd.kind is InstallationKind.STATEFULSET and not hold_file.is_held(facts.data_directory):
-        return Path(tempfile.gettempdir())  # a claim has little room to spare, and its etcd may be serving
+        return Path(tempfile.gettempdir())  # A PVC has little free space, and its etcd may still be running.
     return facts.data_directory if facts.is_mount_point else _existing(facts.data_directory.parent)
 
 

@@ -1,4 +1,6 @@
-"""Where `doctor` looks: at the given files, or at the etcd of this host and the backups that backstay.toml names for it."""
+"""Determines what `doctor` examines: either the specified files, or this host's etcd and the backups that backstay.toml
+lists for it.
+"""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
@@ -52,7 +54,9 @@ _BREAKS_SECONDS = 6.0
 
 
 def host_to_examine(connection: ConnectionSettings, environment: Mapping[str, str]) -> LocalHost:
-    """As `host_for`, but within a deadline: the checks report a file system that hangs."""
+    """Call `host_for` with a deadline and fall back to the local host on timeout. A hung file system is reported later
+    by the checks.
+    """
     access = Access.from_arguments((), environment)
     find = partial(host_for, access, endpoints=connection.endpoints or (), only_examines=True)
     try:
@@ -76,10 +80,10 @@ def search_for(
     selects: bool = False,
     identities: tuple[str, ...] = (),
 ) -> Search:
-    """Where to search; `looked_at` explains the choice.
+    """Build the `Search` that defines what `doctor` examines. Its `looked_at` field explains the choice.
 
-    On a host with several etcds, and always if it `selects`, `data_dir` selects one of them. Otherwise only its files are examined.
-    `identities` are the values of --identity, which decrypt the control-plane files in the backups.
+    `data_dir` selects an etcd if the host has several or `selects` is true. Otherwise, only the files in `data_dir` are
+    examined. `identities` are the `--identity` values, which decrypt the control-plane files in the backups.
     """
     if data_dir is not None and snapshot is not None:
         raise errors.Usage(
@@ -127,7 +131,7 @@ def search_for(
     remembered = own_backups(etcd, access, host, cluster.name if cluster else "")
     last_backups = tuple(backups[-1] for backups in remembered) or _before_upgrade(cluster, access)
     if connection.names_etcd and discovery.chosen is not None and not _reaches(options, discovery.chosen):
-        last_backups = ()  # the user has named another etcd
+        last_backups = ()  # The user specified a different etcd.
     search = Search(
         discovery,
         options=options,
@@ -160,7 +164,11 @@ def search_for(
 def _backups_of(
     etcd: Installation | None, urls: tuple[str, ...], environment: Mapping[str, str], host: Host
 ) -> ConfiguredBackups:
-    """Without its manifest, the address of etcd is only kubeadm's default, so the only cluster of backstay.toml is used too."""
+    """Find the configured backups of `etcd`.
+
+    If its manifest is missing, etcd's address is only assumed to be kubeadm's default, so fall back to the only cluster
+    in backstay.toml.
+    """
     places = find_configured_backups(urls, environment, host) if etcd or urls else ConfiguredBackups()
     if places.cluster is None and etcd is not None and etcd.kind is InstallationKind.KUBEADM_FILES:
         return find_configured_backups((), environment, host)
@@ -168,7 +176,9 @@ def _backups_of(
 
 
 def _reach(connection: ConnectionSettings, discovery: EtcdHost, host: Host, environment: Mapping[str, str]) -> Reached:
-    """As `reach`. On a host without an etcd, the only cluster of backstay.toml comes before etcd's default address."""
+    """Resolve the connection to etcd with `reach`. On a host without etcd, the only cluster in backstay.toml takes
+    precedence over etcd's default address.
+    """
     if discovery.chosen is None and discovery.server is None and not discovery.findings:
         clusters = configured_clusters(Access.from_arguments((), environment))
         if len(clusters) == 1:
@@ -179,7 +189,9 @@ def _reach(connection: ConnectionSettings, discovery: EtcdHost, host: Host, envi
 def _examined(
     discovery: EtcdHost, connection: ConnectionSettings, options: ConnectionOptions | None, host: Host
 ) -> tuple[Installation | None, tuple[str, ...]]:
-    """The etcd that `doctor` examines, and all its addresses, however it was found. This host may back up a remote one."""
+    """Return the etcd installation that `doctor` examines and all of its addresses. The installation may be None,
+    because this host may back up a remote etcd.
+    """
     if etcd := discovery.chosen or unmanaged_etcd(discovery, options, host):
         return etcd, etcd.client_urls
     asked = connection.endpoints or (tuple(map(str, options.endpoints)) if options is not None else ())
@@ -210,7 +222,9 @@ def _counts_since(cluster: Cluster | None, access: Access, host: Host, time: dat
 def _read_problems(
     places: ConfiguredBackups, last_backups: Iterable[LastBackup], access: Access, host: Host
 ) -> tuple[Finding, ...]:
-    """With a configuration, a place that it no longer names was given up."""
+    """Return findings about problems with the backups. If the cluster is configured, destinations that have been
+    removed from the configuration are ignored.
+    """
     if (cluster := places.cluster) is None:
         return remembered_problems(last_backups, access, host)
     wiring = replace(Wiring.of(access, SilentReporter()), reads_only_new=True)
@@ -220,7 +234,7 @@ def _read_problems(
 
 
 def _before_upgrade(cluster: Cluster | None, access: Access) -> tuple[LastBackup, ...]:
-    """Up to backstay 0.3.0, a host remembered no fingerprint."""
+    """Reconstruct the last backup on a host upgraded from backstay 0.3.0 or earlier, which did not store fingerprints."""
     point = furthest_point(access.state_directory, cluster.name) if cluster else None
     if cluster is None or point is None:
         return ()
@@ -237,7 +251,9 @@ def _before_upgrade(cluster: Cluster | None, access: Access) -> tuple[LastBackup
 
 
 def _ask_copies[T](cluster: Cluster, access: Access, host: Host, ask: Callable[[object], Iterable[T]]) -> tuple[T, ...]:
-    """What `ask` finds in the repositories that answer soon. `backstay status` reports the others."""
+    """Call `ask` on each repository that responds in time and return the combined results. `backstay status` reports
+    the unreachable repositories.
+    """
 
     def read(copy: ConfiguredCopy) -> tuple[T, ...]:
         with copy.open() as opened:

@@ -1,4 +1,6 @@
-"""Executes every confirmed recovery, with and without --hosts: carries it out, records it, backs up, and looks at the result."""
+"""Runs a confirmed recovery, with or without `--hosts`: performs it, records it in the audit log, takes a backup and
+checks the cluster's health.
+"""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -21,27 +23,31 @@ from backstay.verdict.verdicts import Healthy
 
 
 class RecoverySummary(NamedTuple):
-    """What the record says about finished work. `seconds` is the time until the cluster was ready."""
+    """The result of a completed recovery, as stored in the audit log. `seconds` is the time until the cluster was ready."""
 
     result: str
     seconds: float | None = None
 
 
 class Ending(Protocol):
-    """The hosts on which a recovery ends."""
+    """The interface for the final steps of a recovery on one or more hosts."""
 
     def outcome_of(self, report: Any) -> RecoverySummary | None:
-        """None for work that is no event of the cluster."""
+        """Return the outcome to record in the audit log, or None if the operation is not a cluster-level event."""
 
     def record(self, entry: Entry) -> None:
-        """Add `entry` to the record in the repositories. Raises nothing."""
+        """Add `entry` to the repositories' audit log. Errors are ignored."""
 
     def finish[Report](self, report: Report) -> Report:
-        """Back up any new data, and ask the verdict. Returns `report` with both, and with what is left to do."""
+        """Back up any new data and check the cluster's health. Return `report` updated with both results and the
+        remaining manual steps.
+        """
 
 
 def carry_out[Report](work: Callable[[], Report], ending: Ending, clock: Clock) -> Report:
-    """Do the confirmed `work`, and return its report. A failure is recorded too, unless the work was refused."""
+    """Run the confirmed recovery `work` and return its report. Failures are also recorded in the audit log, except for
+    refusals and usage errors.
+    """
     resolve_lazy_imports()
     began = clock.now()
     try:
@@ -57,7 +63,7 @@ def carry_out[Report](work: Callable[[], Report], ending: Ending, clock: Clock) 
 
 
 def outcome_of(report: object) -> RecoverySummary | None:
-    """The outcome of the report of one host."""
+    """Convert the report from a single host to an `Outcome` for the audit log."""
     match report:
         case RecoverReport():
             return RecoverySummary(OK, report.seconds_to_ready)
@@ -69,7 +75,7 @@ def outcome_of(report: object) -> RecoverySummary | None:
 
 
 def pki_reminders(pki: PkiAction, selection: Command | None = None) -> list[str]:
-    """What is left to do about the keys. `selection` has the options that name the hosts."""
+    """Return reminders for any PKI steps that remain after a recovery. `selection` contains the options that specify the hosts."""
     if pki is PkiAction.RESTORE:
         return [
             "if ~/.kube/config is a copy of admin.conf from the new installation, replace it with the restored admin.conf"
@@ -82,27 +88,29 @@ def pki_reminders(pki: PkiAction, selection: Command | None = None) -> list[str]
 
 
 def snapshot_reminder() -> str:
-    """For a cluster without scheduled backups. Its new log continues no older backup."""
+    """Return a reminder to take a snapshot, for clusters without scheduled backups. The recovered cluster's WAL cannot
+    be replayed onto an older backup.
+    """
     return advice("take a new snapshot now: `sudo backstay snapshot save ./`")
 
 
 class HostEnding:
-    """The ending for a person at the host."""
+    """The final steps of a recovery that the operator runs directly on the host."""
 
     def __init__(self, here: RecoveryHost) -> None:
         self._here = here
         self._host = here.tools.host
 
     def outcome_of(self, report: Any) -> RecoverySummary | None:
-        """None for a host that stands by, and for a removed member."""
+        """Return the outcome to record, or None if the host only went on standby or a member was removed."""
         return outcome_of(report)
 
     def record(self, entry: Entry) -> None:
-        """Add `entry` to the record in the repositories of this host."""
+        """Add `entry` to the audit log of this host's repositories."""
         record_recovery(self._here.sources, self._host, entry, self._here.recovery.data_directory())
 
     def finish[Report](self, report: Report) -> Report:
-        """Back up a cluster that was recovered or joined, and ask the verdict."""
+        """Back up the recovered or joined cluster and check its health."""
         self._here.tools.progress.finish()
         finished: Any = report
         if isinstance(report, RecoverReport) and report.start_command:
@@ -120,21 +128,23 @@ class HostEnding:
         return replace(report, problem=self.problem(access), omissions=(*report.omissions, *access.redirects))
 
     def problem(self, access: ClientAccess = NOT_CHECKED) -> str:
-        """The verdict, unless it is "healthy". `access` is the result of checking a restored control plane."""
+        """Describe the cluster's problem, or return "" if it is healthy. `access` is the result of checking a restored
+        control plane.
+        """
         if access.problem:
             return access.problem
         verdict = replace(self._here, unrouted=access.unrouted).next_verdict()
         return "" if isinstance(verdict, Healthy) else describe(verdict)
 
     def back_up(self) -> tuple[tuple[str, ...], list[str]]:
-        """Returns the new backups, and a note for each that has failed."""
+        """Back up the recovered cluster. Return the new backups and a note for each failure."""
         here = self._here
         backup = back_up_recovered(here.sources, self._host, here.reporter, here.recovery.data_directory())
         failed = "the post-recovery backup failed; retry it with `sudo backstay run --now`: {}"
         return backup.saved, [advice(failed, why) for why in backup.problems]
 
     def _with_later_backup(self, report: RecoverReport) -> RecoverReport:
-        """An etcd that a person starts does not run yet, so that person has to back it up too."""
+        """Add reminders to take a backup later, because an etcd that must be started manually is not running yet."""
         commands = backup_commands(self._here.sources, self._host)
         later = [f"once etcd is running, take a backup: `{command}`" for command in commands] or [snapshot_reminder()]
         setup = setup_reminders(self._here.sources.access, self._host, is_new=False)
@@ -146,7 +156,7 @@ class HostEnding:
             here.reporter.note(f"{report.next_hosts[0]} can join now: {report.next_command}")
         saved, failed = self.back_up()
         setup = setup_reminders(here.sources.access, self._host, is_new=here.recovery.was_new_host())
-        # A new host has no signing key yet, so it would be of no use to repeat the backup.
+        # A new host has no signing key yet, so there is no point in suggesting a retry of the backup.
         notes = report.notes if setup else (*report.notes, *failed)
         if isinstance(report, JoinReport):
             names = tuple(f"the cluster was backed up as {name}" for name in saved)

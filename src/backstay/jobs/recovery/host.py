@@ -1,4 +1,4 @@
-"""Prepares the recovery of one host, in the same way for a person at that host and for a command with --hosts."""
+"""Prepares the recovery of one host. The same code is used for local commands and for commands with `--hosts`."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -67,11 +67,13 @@ from backstay.verdict.table import decide
 from backstay.verdict.verdicts import Healthy, Refusing, Verdict
 
 _OLD_STATE_SECONDS = 45.0
-"""The kubelet looks at its manifests every 20 s. The old state may never have worked, so a rollback does not wait much longer."""
+"""How long a rollback waits for the previous control plane. The kubelet scans its manifests every 20 s, and a much
+longer wait is pointless because the previous control plane may never have worked.
+"""
 
 
 class PlannedBootstrap(NamedTuple):
-    """A plan, and what it was made from."""
+    """A recovery plan together with the facts and options that it was built from."""
 
     plan: RecoverPlan
     facts: RecoverFacts
@@ -80,17 +82,17 @@ class PlannedBootstrap(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class RecoveryHost:
-    """`tools` and `sources` have the login for the etcd that is recovered."""
+    """The host being recovered. `tools` and `sources` contain the credentials for its etcd."""
 
     tools: RecoveryTools
     sources: Sources
     reporter: Reporter
     unrouted: str = ""
-    """An address of the API server that is already reported as not leading to the recovered cluster."""
+    """An API server address that has already been reported as not routing to the recovered cluster."""
 
     @classmethod
     def open(cls, tools: RecoveryTools, sources: Sources, reporter: Reporter) -> Self:
-        """Find the login for etcd, and ask for its password if `sources` does that."""
+        """Create a `RecoveryHost` with the etcd credentials resolved, prompting for the password if `sources` allows it."""
         etcd, access = cls(tools, sources, reporter).discover().chosen, sources.access
         urls = etcd.client_urls if etcd is not None else ()
         connection = sources.complete(
@@ -102,16 +104,16 @@ class RecoveryHost:
 
     @property
     def recovery(self) -> Recovery:
-        """Carries the plans out."""
+        """The `Recovery` that executes plans on this host."""
         return Recovery(self.tools)
 
     def discover(self) -> EtcdHost:
-        """What is installed, even if a recovery has stopped it."""
+        """Discover the etcd installations on this host, including one that a recovery has stopped."""
         host = self.tools.host
         return discover(host.root, files=files_of(host, self.recovery.stopped()), data_dir=self.tools.data_dir)
 
     def facts(self, new_files: FilesOfNewHost | None = None, *, shall_start: bool = False) -> HostFacts:
-        """Raises as `gather_host` does."""
+        """Gather the facts about this host. Raises the same errors as `gather_host`."""
         tools = self.tools
         return gather_host(
             tools.data_dir,
@@ -125,9 +127,10 @@ class RecoveryHost:
         )
 
     def observe(self, *, is_recovered: bool = False) -> ClusterState | None:
-        """The cluster as this host sees it; None if it has no member.
+        """Return the cluster's state as seen from this host, or None if the host has no etcd member.
 
-        Its last backups name members too, and the members are compared, unless it `is_recovered`: a join has just done that.
+        Members listed in the host's last backups are included, and the members' hashes are compared. Both steps are
+        skipped if `is_recovered` is true, because a join has just performed them.
         """
         if (etcd := self.discover().chosen) is None or etcd.data_dir is None:
             return None
@@ -140,7 +143,7 @@ class RecoveryHost:
         return with_hashes(state, etcd, self.tools.clock)
 
     def url_to_join(self, *, prints_steps: bool) -> str | None:
-        """The address of the other members, if the verdict is that this host joins them. Raises as `decide_join` does."""
+        """Return the URL of the other members if this host should join them, or None. Raises the same errors as `decide_join`."""
         if (state := self.observe()) is None:
             return None
         decision = decide_join(state, prints_steps=prints_steps)
@@ -149,7 +152,9 @@ class RecoveryHost:
         return decision.url
 
     def next_verdict(self) -> Verdict:
-        """The verdict after a recovery. A member that has just been restarted gets the time of an election."""
+        """Assess the cluster's health after a recovery, allowing time for a leader election because the member has just
+        restarted.
+        """
         verdict: Verdict = Healthy()
         recovered = replace(self, tools=replace(self.tools, data_dir=self.recovery.data_directory()))
         for _ in poll(self.tools.clock, timeout=ELECTION_SECONDS):
@@ -165,11 +170,13 @@ class RecoveryHost:
         return unreadable_problem(self.recovery.unreadable()) or self.wait_for_kubectl()
 
     def has_api_server(self) -> bool:
-        """Whether this host has an API server that uses the etcd which is recovered."""
+        """Check whether this host has an API server that uses the etcd being recovered."""
         return external_etcd(self.discover()) is not None or self.facts().api_server_port is not None
 
     def wait_for_kubectl(self) -> str:
-        """After a recovery: why kubectl does not work on this host; empty if it does, or if the host has no API server."""
+        """Wait for kubectl to work on this host after a recovery. Return the reason for failure, or "" if kubectl works
+        or the host has no API server.
+        """
         host, clock = self.tools.host, self.tools.clock
         if not file_status.exists(host.path(ADMIN_CONF)) or not self.has_api_server():
             return ""
@@ -181,7 +188,7 @@ class RecoveryHost:
         return why
 
     def check_client_access(self) -> ClientAccess:
-        """After the saved control plane was restored, check that the nodes and users of the saved cluster can connect."""
+        """Check that the original cluster's nodes and users can connect after its control plane has been restored."""
         host = self.tools.host
         files = HostFiles(host.root)
         found = self.discover()
@@ -198,12 +205,12 @@ class RecoveryHost:
         return access
 
     def chooser(self, request: SourceRequest) -> SourceChooser:
-        """The caller closes it."""
+        """Create a `SourceChooser`, which the caller must close."""
         tools = self.tools
         return SourceChooser(request, tools.host, tools.clock, self.reporter, tools.progress)
 
     def options(self, asked: RecoverOptions) -> RecoverOptions:
-        """`asked`, with the settings that all plans of this host share."""
+        """Return `asked` updated with the settings shared by all plans for this host."""
         tools = self.tools
         return replace(
             asked,
@@ -217,10 +224,13 @@ class RecoveryHost:
     def plan_bootstrap(
         self, request: SourceRequest, asked: RecoverOptions, program: Path | None = None
     ) -> Iterator[PlannedBootstrap]:
-        """The plan to create a cluster here, proven by the etcd `program`. The fetched source lasts as long as the `with` block."""
+        """Yield a plan to bootstrap a cluster on this host, using the etcd binary `program` for verification.
+
+        The downloaded source is only available inside the `with` block.
+        """
         tools, recovery = self.tools, self.recovery
         found = find_etcd_on(tools.host, program, self.sources.access.environment.get("PATH", ""))
-        # The time is taken first, so that any later recovery makes this plan invalid.
+        # Take the timestamp first, so that any later recovery invalidates this plan.
         began = later_than(asked.seen, recovery.moment())
         with self.chooser(request) as chooser:
             with recovery.planning(ignores_join=tools.has_driver), self._naming_other_cluster():
@@ -236,7 +246,11 @@ class RecoveryHost:
     def plan_join(
         self, request: SourceRequest, asked: JoinOptions, files: Sequence[CompanionFile] = ()
     ) -> Iterator[tuple[JoinPlan, JoinFacts]]:
-        """The plan to join. A new host gets `files`, or those in the source of `request`; they last as long as the `with` block."""
+        """Yield a plan for this host to join the cluster.
+
+        A new host receives `files`, or the control-plane files from the source in `request`. The staged files are only
+        available inside the `with` block.
+        """
         tools, recovery = self.tools, self.recovery
         began = recovery.moment()
         with self.chooser(request) as chooser:
@@ -248,20 +262,22 @@ class RecoveryHost:
             yield plan, facts
 
     def api_server_keys(self) -> HostKeys | None:
-        """The keys of this host's API server; None if it has no API server for this etcd, or if they are unknown."""
+        """Return the encryption keys of this host's API server, or None if it has no API server for this etcd or the
+        keys are unknown.
+        """
         if not self.has_api_server():
             return None
         return read_host_keys(files_of(self.tools.host, self.recovery.stopped()), self.discover())
 
     def plan_old_keys(self, plan: HostPlan, hosts: Mapping[str, HostKeys]) -> dict[str, KeyPlan] | None:
-        """`plan_old_keys` with the backups that this host knows."""
+        """Plan the encryption keys needed to read the pre-recovery data, searching the backups known to this host."""
         self.tools.progress.begin("checking encrypted values", None)
         found = self.discover()
         with self.chooser(SourceRequest("", self.sources)) as chooser:
             return plan_old_keys(plan, hosts, partial(chooser.saved_keys, found, found.chosen))
 
     def keys_to_roll_back(self, journal: RecoveryJournal) -> KeyPlan:
-        """What the API server needs after the rollback of a finished recovery."""
+        """Plan the encryption keys that the API server needs after a completed recovery is rolled back."""
         files = files_of(self.tools.host, self.recovery.stopped())
         if journal.plan.api_server_port is None or (present := read_host_keys(files, self.discover())) is None:
             return KeyPlan()
@@ -270,11 +286,11 @@ class RecoveryHost:
         own = RollbackKeyFile(HostFiles(files.root), [journal.path.parent]).read(before)
         plans = self.plan_old_keys(journal.plan, {HERE: own})
         keys = plans[HERE] if plans else unchecked(own)
-        # A host whose file the recovery did not replace keeps the present keys.
+        # Hosts whose EncryptionConfiguration was not replaced by the recovery keep their current keys.
         return beside_peers(keys, own, [before.text]) if is_of_several(journal.plan) else keys
 
     def wait_for_old_state(self, plan: HostPlan) -> bool:
-        """After the rollback of `plan`: whether etcd and the API server answer."""
+        """Wait for etcd and the API server to respond after `plan` has been rolled back. Return False on timeout."""
         tools = self.tools
         credentials = tools.credentials.with_defaults(plan.credentials)
         options = with_short_deadline([plan.client_url], credentials)
@@ -288,7 +304,7 @@ class RecoveryHost:
         return bool(wait_until(answers, tools.clock, timeout=_OLD_STATE_SECONDS))
 
     def join_facts(self, asked: JoinOptions, new_files: FilesOfNewHost | None) -> JoinFacts:
-        """This host and the cluster that it joins, as they are now. Raises as `gather_join` does."""
+        """Gather the current facts about this host and the cluster that it will join. Raises the same errors as `gather_join`."""
         tools = self.tools
         options = replace(
             asked,
@@ -300,7 +316,10 @@ class RecoveryHost:
         return gather_join(options, tools.host, tools.clock, tools.progress, self.recovery.stopped())
 
     def _check_k0s(self, facts: RecoverFacts) -> tuple[str, ...]:
-        """Raises as `refuse_new_authorities` does, and returns its warnings. The keys of a host belong to its own data."""
+        """Run `refuse_new_authorities` on a k0s controller and return its warnings.
+
+        The check is skipped if the source is the host's own data, which matches the host's keys.
+        """
         files = HostFiles(self.tools.host.root)
         controller = find_controller(files) if is_of_k0s(facts.etcd) else None
         if controller is None or facts.is_source_in_use:
@@ -308,7 +327,9 @@ class RecoveryHost:
         return refuse_new_authorities(facts.choice, controller, files)
 
     def _about_deleted_keys(self) -> str:
-        """The first advice for a healthy store that was started by hand. Whoever wants to recover it probably misses some keys."""
+        """Return advice on restoring deleted keys for a healthy, manually started etcd, because a user who tries to
+        recover it is probably missing some keys.
+        """
         host = self.tools.host
         if not isinstance(host, ManualHost):
             return ""
@@ -335,7 +356,9 @@ class RecoveryHost:
 
     @contextmanager
     def _naming_other_cluster(self) -> Iterator[None]:
-        """This host may serve the wanted data already. That is no healthy cluster while other members serve without it."""
+        """Amend a `ClusterHealthy` error if this host already serves the requested data but other members serve
+        different data, in which case the cluster is not healthy.
+        """
         try:
             yield
         except errors.ClusterHealthy as problem:

@@ -1,4 +1,6 @@
-"""The jobs of `recover` on one host: what each checks, and what it does once a person has agreed. `cli` only shows and asks."""
+"""The checks and actions that `recover` performs on one host. The `cli` package only displays the plans and asks for
+confirmation.
+"""
 
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
@@ -34,25 +36,31 @@ from backstay.telemetry.background_task import BackgroundTask
 
 
 class BackupUnreadable(Exception):
-    """The records of a planned backup could not be read. The host is unchanged."""
+    """The data of the backup selected by the plan could not be read. The host has not been modified."""
 
 
 @dataclass(frozen=True, slots=True)
 class BootstrapJob:
-    """Founds a cluster by its plan. `build` writes the new data meanwhile."""
+    """A job that bootstraps a cluster from a plan. `build` writes the new data directory in the background."""
 
     here: RecoveryHost
     planned: PlannedBootstrap
     build: BackgroundTask[Path] | None
 
     def refuse_unasked(self, typed: str) -> None:
-        """Raise an error unless the guard and the other hosts agree, and the keys are decided. The user has `typed` a name."""
+        """Raise an error if the safety check or the other hosts block the recovery, or if the PKI choice is still open.
+        `typed` is the name that the user entered as confirmation.
+        """
         refuse_unasked(self.planned.facts, typed, self.planned.options.gone)
         if self.planned.plan.pki is PkiAction.ASK:
             raise undecided_error(self.planned.plan.pki_doubt)
 
     def run(self, typed: str, *, has_asked: bool) -> RecoverReport:
-        """Raises `BackupUnreadable`, and as `Recovery.begin` does. If the command `has_asked` a person, the facts have aged."""
+        """Run the recovery. Raises `BackupUnreadable` or any error from `Recovery.begin`.
+
+        If `has_asked` is true, the safety checks are repeated, because the situation may have changed during the
+        prompt.
+        """
         plan, facts, options = self.planned
         tools = self.here.tools
         choice = facts.choice
@@ -70,7 +78,10 @@ class BootstrapJob:
 
 @contextmanager
 def bootstrap_job(here: RecoveryHost, planned: PlannedBootstrap, *, will_ask: bool) -> Iterator[BootstrapJob]:
-    """The new data is written while a person reads the plan. Whatever no recovery has taken is removed at the end."""
+    """Yield a `BootstrapJob`, writing the new data directory in the background while the operator reviews the plan.
+
+    Data that the recovery has not used is deleted on exit.
+    """
     plan = planned.plan
     choice = planned.facts.choice
     tools = here.tools
@@ -87,7 +98,9 @@ def bootstrap_job(here: RecoveryHost, planned: PlannedBootstrap, *, will_ask: bo
 
 
 class RollbackJob:
-    """Undoes the last recovery, or the one with the id `before`. Raises as `Recovery.rollback_loss` does."""
+    """A job that rolls back the last recovery, or the recovery with the ID `before`. Raises the same errors as
+    `Recovery.rollback_loss`.
+    """
 
     def __init__(self, here: RecoveryHost, before: str, cluster_name: str) -> None:
         self._here = here
@@ -98,12 +111,12 @@ class RollbackJob:
         self.keys = KeyPlan() if self._finished is None else here.keys_to_roll_back(self._finished)
 
     def require_stopped_by_hand(self) -> None:
-        """Raise `DirectoryInUse` if etcd runs, and only a person can stop it."""
+        """Raise `DirectoryInUse` if etcd is running and must be stopped manually."""
         if self._finished is not None:
             self._here.recovery.require_stopped_by_hand(self._finished.plan)
 
     def run(self, answers: Answers, typed: str) -> RollbackReport:
-        """Put the old state back, and wait for it if it can serve."""
+        """Restore the pre-recovery data and wait for etcd to respond, if it can serve requests without other members."""
         finished = self._finished
         awaited = finished.plan if finished and not self.keys.unreadable and may_serve_alone(finished.plan) else None
         report = self._here.recovery.rollback(self._before, answers, typed, self.keys)
@@ -113,9 +126,10 @@ class RollbackJob:
 def plan_stop(
     here: RecoveryHost, leaving: str, founder: str, answers: Answers
 ) -> tuple[StandByPlan | LeavePlan, HostFacts]:
-    """The plan to stand by until `founder` has recovered the cluster.
+    """Return a plan to keep etcd stopped on this host until the founding member `founder` has recovered the cluster.
 
-    `leaving` is a member to remove from the cluster first. If this member is on another host, nothing is stopped on this host.
+    `leaving` is a member to remove from the cluster first. If that member is on another host, etcd is not stopped on
+    this host.
     """
     recovery = here.recovery
     host = here.tools.host

@@ -1,6 +1,7 @@
-"""Brings the saved keys back after a recovery that has left those of the host. etcd's data does not change.
+"""Restores the saved PKI keys after a recovery that kept the host's keys. etcd's data is not modified.
 
-The programs are restarted in place, and no manifest moves. After an interruption, the same command finishes the work.
+Components are restarted in place, without moving their manifests. If the command is interrupted, rerunning it completes
+the work.
 """
 
 from collections.abc import Sequence
@@ -25,7 +26,7 @@ from backstay.verdict.membership import name_of
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PkiPlan:
-    """The saved keys come back on these `hosts`, whose control planes restart."""
+    """A plan to restore the saved PKI keys on `hosts` and restart their control planes."""
 
     hosts: tuple[str, ...]
     omissions: tuple[str, ...] = ()
@@ -33,7 +34,9 @@ class PkiPlan:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PkiReport:
-    """The `hosts` run with the saved keys. `problem` is the verdict afterwards, unless it is "healthy"."""
+    """The result of restoring the saved PKI keys on `hosts`. `problem` describes the cluster's health afterwards, and
+    is empty if it is healthy.
+    """
 
     hosts: tuple[str, ...]
     backups: tuple[str, ...]
@@ -43,7 +46,7 @@ class PkiReport:
 
 
 class PkiJob:
-    """The work on one host, whose programs are these `components`."""
+    """A job that restores the saved PKI keys on one host and restarts its control-plane `components`."""
 
     def __init__(self, pki: SavedPki, components: Sequence[Component], tools: RecoveryTools) -> None:
         self._pki = pki
@@ -55,24 +58,25 @@ class PkiJob:
         self._members = [members.of_component(component) for component in self._components]
 
     def check(self) -> None:
-        """Raise `StartPrevented` if a program might not start again."""
+        """Raise `StartPrevented` if a component might fail to restart."""
         if not self._tools.skip_preflight:
             require_restartable(self._members)
 
     def install(self) -> None:
-        """Replace the files."""
+        """Replace the host's CAs and keys with the saved ones."""
         self._tools.progress.begin("restoring the saved CAs and keys", None)
         self._pki.install(self._tools.clock)
 
     def restart(self) -> None:
-        """Let every program read them, and wait for the API server. Raises `ComponentStuck`."""
+        """Restart each component so that it loads the restored keys, and wait for the API server. Raises `ComponentStuck`."""
         host = self._tools.host
         clock = self._tools.clock
         progress = self._tools.progress
         for member in self._members:
             progress.begin(f"restarting {member.program}", None)
             member.restart()
-        Kubelet(host, clock).forget_old_pods()  # it would wait before it starts a container that has ended
+        # The kubelet would otherwise back off before restarting an exited container.
+        Kubelet(host, clock).forget_old_pods()
         port, address = find_api_server(HostFiles(host.root), self._components)
         if port is not None:
             progress.begin(f"waiting for {API_SERVER}", None)
@@ -81,7 +85,9 @@ class PkiJob:
 
 
 def only_pki_is_missing(here: RecoveryHost) -> SavedPki | None:
-    """The keys that the recovered cluster of this host still lacks. None if there are none, or if it needs data too."""
+    """Return the saved PKI keys that this host's recovered cluster still needs, or None if there are none or its data
+    must be restored too.
+    """
     tools = here.tools
     if here.recovery.stopped() is not None or (pki := awaited_pki(tools.host, tools.disk, tools.clock.now())) is None:
         return None
@@ -91,7 +97,9 @@ def only_pki_is_missing(here: RecoveryHost) -> SavedPki | None:
 
 
 def plan_on_this_host(here: RecoveryHost, pki: SavedPki) -> tuple[PkiPlan, PkiJob]:
-    """Raises `MembersUnaccounted` for a cluster of several hosts, and `StartPrevented`."""
+    """Plan the restore of the saved PKI keys on this host. Raises `MembersUnaccounted` if the cluster has several
+    members, or `StartPrevented`.
+    """
     facts = here.facts()
     if len(members := stored(facts.data_directory).members) > 1:
         raise errors.MembersUnaccounted(
@@ -107,7 +115,9 @@ def plan_on_this_host(here: RecoveryHost, pki: SavedPki) -> tuple[PkiPlan, PkiJo
 
 
 def restore_on_this_host(here: RecoveryHost, plan: PkiPlan, job: PkiJob) -> PkiReport:
-    """Ends with a backup, because the newest one has the keys that were just replaced."""
+    """Restore the saved PKI keys on this host, then take a backup because the newest one contains the keys that were
+    just replaced.
+    """
     with exclusive(here.tools.host, here.tools.disk):
         job.install()
         job.restart()

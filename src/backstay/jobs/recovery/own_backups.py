@@ -1,4 +1,6 @@
-"""The backups that this host remembers of its own etcd. They name the other members too, and survive the loss of etcd's disk."""
+"""Reads this host's records of the backups of its etcd. The records also list the other members and survive the loss of
+etcd's disk.
+"""
 
 from collections.abc import Sequence
 from functools import cache
@@ -20,7 +22,9 @@ from backstay.runtime import machine
 
 
 def own_backups(etcd: Installation | None, access: Access, host: Host, cluster: str = "") -> list[list[LastBackup]]:
-    """For each destination, the backups that were taken from `etcd`, or are of the configured `cluster`; oldest first."""
+    """Return, for each destination, the backups that were taken from `etcd` or belong to the configured `cluster`,
+    oldest first.
+    """
     own = own_member(etcd, ()) if etcd is not None else None
 
     def is_own(backup: LastBackup) -> bool:
@@ -31,7 +35,8 @@ def own_backups(etcd: Installation | None, access: Access, host: Host, cluster: 
             return False
         if own.peer_urls != (DEFAULT_PEER_URL,):
             return True
-        # Every etcd without settings has this peer URL, so only the address from which the backup was taken tells them apart.
+        # Every etcd with default settings has this peer URL, so use the endpoint from which the backup was taken to
+        # distinguish them.
         urls = (
             [backup.endpoint] if backup.endpoint else [url for member in backup.members for url in member.client_urls]
         )
@@ -45,7 +50,10 @@ def own_backups(etcd: Installation | None, access: Access, host: Host, cluster: 
 
 
 def possible_clusters(configuration: Configuration, urls: Sequence[str], host: Host, access: Access) -> list[Cluster]:
-    """The clusters at `urls`. An address may change, so without these, all that are not known to belong to another etcd."""
+    """Return the configured clusters at `urls`.
+
+    Addresses can change, so if none matches, return all clusters that are not known to belong to another etcd.
+    """
     if at_urls := clusters_at(configuration, urls):
         return at_urls
     found = discover(host.root, endpoints=urls)
@@ -65,7 +73,7 @@ def possible_clusters(configuration: Configuration, urls: Sequence[str], host: H
             if last.cluster == cluster.name
             for one in last.members
         }
-        # With the default peer URL, an etcd has no member on another host.
+        # An etcd with the default peer URL cannot have members on other hosts.
         return own.peer_urls == (DEFAULT_PEER_URL,) or (bool(names) and own.name not in names)
 
     clusters = (cluster for cluster in configuration.clusters.values() if cluster not in taken)
@@ -73,19 +81,21 @@ def possible_clusters(configuration: Configuration, urls: Sequence[str], host: H
 
 
 def state_directory_below(root: Path, access: Access) -> Path:
-    """The state directory of the host whose files are below `root`."""
+    """Return the state directory of the host whose file system is at `root`."""
     state = access.state_directory
     return root / machine.SYSTEM_STATE.lstrip("/") if state == machine.system_state() else state
 
 
 def remembered_members(destinations: list[list[LastBackup]]) -> tuple[Member, ...]:
-    """All members that these backups list, once for each address. The newest backup decides."""
+    """Return the members listed in these backups, deduplicated by peer URL. The newest backup takes precedence."""
     members = {member.peer_urls: member for backups in destinations for backup in backups for member in backup.members}
     return tuple(members.values())
 
 
 def former_members(destinations: list[list[LastBackup]]) -> frozenset[str]:
-    """The names of the remembered members that have left: the cluster went on without them, or was recovered without them."""
+    """Return the names of members that appear in the backups but have since left, because the cluster continued or was
+    recovered without them.
+    """
     backups = [backup for backups in destinations for backup in backups]
     names = [{member.name for member in backup.members} for backup in backups]
 

@@ -1,4 +1,4 @@
-"""`doctor` on one host as a job: examine, plan a repair, carry it out. A person at the host and --hosts take the same steps."""
+"""Runs `doctor` on one host: examines it, plans a repair and applies it. The steps are the same with and without `--hosts`."""
 
 import logging
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -23,12 +23,14 @@ from backstay.telemetry import Progress, Reporter, SilentProgress
 
 _log = logging.getLogger(__name__)
 _QUOTA_REACHED = "etcd has reached its quota"
-"""The only situation in which a repair compacts etcd."""
+"""The reason for compacting even if changes are unsaved. A repair only compacts etcd when it has reached its quota."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DoctorJob:
-    """Runs the `checks` on what `search` finds. The `skipped` codes are accepted. `has_driver` is true under --hosts."""
+    """A job that runs `checks` on the targets found by `search`. Findings with a code in `skipped` are suppressed.
+    `has_driver` is true with `--hosts`.
+    """
 
     host: LocalHost
     disk: Disk
@@ -41,7 +43,7 @@ class DoctorJob:
     has_driver: bool = False
 
     def examine(self, progress: Progress) -> tuple[Facts, Diagnosis]:
-        """The facts of the host, and their cause. Changes nothing."""
+        """Gather facts about the host and diagnose them, without changing anything."""
         with owning_etcd(isinstance(self.host, ManualHost)):
             facts = self._gather(progress, takes_vitals=stalls.stalls in self.checks and not self.has_driver)
             diagnosis = diagnose_with(self.checks, facts, self.skipped)
@@ -49,7 +51,7 @@ class DoctorJob:
         return facts, diagnosis
 
     def executor(self, facts: Facts, progress: Progress) -> Executor:
-        """Plans, carries out and undoes the repairs of the etcd with these `facts`."""
+        """Return the `Executor` that plans, applies and rolls back repairs for the etcd described by `facts`."""
         save_history = partial(
             save_before_compaction, environment=self.environment, reporter=self.reporter, override=_QUOTA_REACHED
         )
@@ -59,7 +61,7 @@ class DoctorJob:
         )
 
     def _examine_during_repair(self) -> tuple[Facts, Diagnosis]:
-        """All checks judge a repair, whichever the user has selected."""
+        """Re-examine the host during a repair, running all checks regardless of the user's selection."""
         with owning_etcd(isinstance(self.host, ManualHost)):
             facts = replace(self._gather(SilentProgress(), takes_vitals=False), open_repair="")
         return facts, diagnose_with(ALL, facts)

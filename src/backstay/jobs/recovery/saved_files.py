@@ -22,7 +22,9 @@ _RETRY_POLICY = RetryPolicy(attempts=2, total_seconds=5.0)
 
 
 def last_report(cluster: Cluster, access: Access) -> AssessmentReport | None:
-    """Return this host's record of the files in its last backup, without the files that backstay.toml gives up."""
+    """Return this host's record of the files in its last backup, excluding those that backstay.toml marks as no longer
+    expected.
+    """
     report = read_newest_report(report_file(access.state_directory, cluster.name, cluster.repositories[0].name))
     if report is None:
         return None
@@ -31,9 +33,10 @@ def last_report(cluster: Cluster, access: Access) -> AssessmentReport | None:
 
 
 def read_saved_backups(cluster: Cluster, access: Access, silent: Collection[str]) -> Generator[SavedBackup]:
-    """Yield the backups of each repository, newest first, skipping the `silent` repositories, whose mounts hang.
+    """Yield the backups in each repository, newest first. Repositories in `silent` are skipped because their mounts are
+    unresponsive.
 
-    If a repository cannot be read, its error is raised after the backups of the other repositories.
+    If a repository cannot be read, its error is raised after the backups from the other repositories have been yielded.
     """
     assert access.configuration is not None
     problem: errors.BackstayError | None = None
@@ -66,7 +69,7 @@ def _backups_in(repository: Repository, name: str, cluster: str, access: Access)
         try:
             files = _files_of(repository, point, access)
         except DAMAGE:
-            continue  # `status` reports corrupt backups, and an older backup may contain the same files
+            continue  # `status` reports corrupt backups, and an older backup may contain the same files.
         yield SavedBackup(
             repository=name,
             id=point.id,

@@ -1,6 +1,7 @@
-"""The sources for `backstay recover`: the one that --from names, or all that this host and its backstay.toml know.
+"""Finds the sources for `backstay recover`: either the one specified by `--from` or all that are known to this host and
+its backstay.toml.
 
-A location that cannot be opened becomes a candidate with a problem, so that the plan names it.
+A location that cannot be opened is returned as a candidate with an error, so that the plan can mention it.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -78,29 +79,31 @@ from backstay.verdict.source_options import SourceOptions
 
 _NEVER = datetime.min.replace(tzinfo=UTC)
 _SHORT_RETRY = RetryPolicy(attempts=3, total_seconds=30.0)
-"""For a search: the control plane is down, and another source may be as good."""
+"""A short retry policy for the source search, because the control plane is down and another source may be just as good."""
 
 
 class Found(NamedTuple):
-    """What --from names. If it `is_exact`, there is one candidate; otherwise these are the candidates of a repository."""
+    """The source specified by `--from`. If `is_exact` is true, there is a single candidate; otherwise, `candidates`
+    lists the backups in a repository.
+    """
 
     candidates: Sequence[Candidate]
     is_exact: bool
     revision: int | None = None
-    """For a file or a directory: an earlier revision in its history."""
+    """An earlier revision to restore from the history of a snapshot file or data directory."""
     others: Sequence[Candidate] = ()
     """The other candidates in the same repository."""
 
 
 class _Place(NamedTuple):
-    """A location in backstay.toml, and the name of the cluster whose backups it has ("" for any)."""
+    """A destination in backstay.toml and the name of the cluster whose backups to use from it ("" for any cluster)."""
 
     named: Named
     cluster: str
 
 
 class RecoverySources(Closing):
-    """Finds candidates. The repositories stay open until `close`, because the candidates read from them."""
+    """Finds candidate recovery sources. Repositories stay open until `close` is called, because the candidates read from them."""
 
     def __init__(self, sources: Sources, host: Host, clock: Clock, reporter: Reporter, progress: Progress) -> None:
         access = sources.access.for_recovery(host.root)
@@ -111,13 +114,13 @@ class RecoverySources(Closing):
         self._listed_backups: list[Backups] = []
         self._plain_folders: list[Path] = []
         self.own_backups: list[list[LastBackup]] = []
-        """What this host remembers of the backups of its etcd, after `recall`."""
+        """This host's records of the backups of its etcd. Populated by `recall`."""
         self.state_directory = state_directory_below(host.root, sources.access)
         self.max_key_loss = MAX_KEY_LOSS
 
     @cached_property
     def unpacking(self) -> Unpacking:
-        """How to open packed and encrypted files."""
+        """The settings for opening compressed and encrypted files."""
         sources = self._sources
         return sources.access.unpacking(
             self._progress, adopt_log=sources.adopt_log, source_wal_dir=sources.source_wal_dir
@@ -125,7 +128,7 @@ class RecoverySources(Closing):
 
     @cached_property
     def silent(self) -> Sequence[silent_mounts.Mount]:
-        """The mounts whose server does not answer."""
+        """The mounts whose server is unresponsive."""
         return self._host.silent_mounts()
 
     def close(self) -> None:
@@ -133,7 +136,7 @@ class RecoverySources(Closing):
         self._opened.close()
 
     def recall(self, etcd: Installation | None) -> None:
-        """Read what this host remembers of the backups of `etcd`."""
+        """Load this host's records of the backups of `etcd`."""
         access, cluster = self._sources.access, ""
         urls = etcd.client_urls if etcd is not None else ()
         places = caught(partial(self._places, urls))
@@ -147,7 +150,7 @@ class RecoverySources(Closing):
         self.own_backups = own_backups(etcd, access, self._host, cluster)
 
     def known(self, found: EtcdHost, urls: Sequence[str], own: MemberFiles | None) -> list[Candidate]:
-        """The backups that this host knows for the etcd at `urls`, whose data is in `own`."""
+        """Return the backups known to this host for the etcd at `urls`. `own` contains that etcd's data files."""
         places = caught(partial(self._places, urls))
         candidates = [unreachable("backstay.toml", places)] if isinstance(places, BackstayError) else []
         folders = []
@@ -180,7 +183,7 @@ class RecoverySources(Closing):
         ]
 
     def attach_fingerprints(self, candidates: Sequence[Candidate]) -> None:
-        """Give each backup that this host has made of its etcd what the host remembers of it."""
+        """Attach this host's backup records, including their fingerprints, to the matching candidates."""
         remembered = [backup for backups in self.own_backups for backup in backups]
         for candidate in candidates:
             if candidate.kind in (Kind.BACKUP, Kind.FILE) and candidate.backup is None:
@@ -190,7 +193,9 @@ class RecoverySources(Closing):
                 )
 
     def vanished(self, candidates: Sequence[Candidate]) -> list[Candidate]:
-        """Stands for the newest backup of this host, if no candidate is that backup. Its fingerprint still shows what is lost."""
+        """Return a placeholder for this host's newest backup if it is not among `candidates`. Its recorded fingerprint
+        still shows which data would be lost.
+        """
         newest = max((backups[-1] for backups in self.own_backups), key=lambda backup: backup.time, default=None)
         if newest is None or any(candidate.remembered is newest for candidate in candidates):
             return []
@@ -201,7 +206,9 @@ class RecoverySources(Closing):
         return [replace(stand_in, id=newest.id, options=SourceOptions("FILE"), remembered=newest, time=newest.time)]
 
     def saved_keys(self, first: Callable[[], Sequence[CompanionFile]] = tuple) -> Iterator[str]:
-        """The EncryptionConfigurations among the files `first`, then in each readable backup at the places seen so far."""
+        """Yield the EncryptionConfigurations from the files returned by `first`, then from each readable backup in the
+        locations listed so far.
+        """
         self._progress.begin("searching the backups for encryption keys", None)
         for read in (first, *(read for backups in self._listed_backups for read in backups.saved_files())):
             if not isinstance(files := caught(read), BackstayError):
@@ -215,7 +222,9 @@ class RecoverySources(Closing):
         return None
 
     def _at_remembered(self, location: str, folders: list[Path], *, is_configured: bool) -> list[Candidate]:
-        """The backups at a location that backstay.toml does not name. A directory with plain files is added to `folders`."""
+        """Return the backups at a previously used location that is not in backstay.toml. A directory of plain files is
+        added to `folders` instead.
+        """
         folder = Path(location)
         if folder.is_absolute() and self._why_silent(folder) is None and file_status.is_dir(folder):
             if not file_status.exists(folder / DESCRIPTION):
@@ -228,7 +237,7 @@ class RecoverySources(Closing):
             "this host previously saved a backup to this location. To use that backup, specify the repository with "
             "--from or the path to backstay.toml with --config"
         )
-        # With a configuration, this is a repository that somebody has removed from it.
+        # If there is a configuration, this repository has been removed from it, so do not report it.
         return [] if is_configured else self._unreachable(location, location, problem)
 
     def _listed_at(self, location: str) -> list[Candidate]:
@@ -238,7 +247,9 @@ class RecoverySources(Closing):
         return list(self._backups(location, repository, points, self._sources.access).candidates())
 
     def _unreachable(self, name: str, location: str, problem: BackstayError) -> list[Candidate]:
-        """Stands for the backups at `location`, with the state of the last one that this host has made there and that has data."""
+        """Return a placeholder for the unreachable backups at `location`, based on this host's record of its last
+        non-empty backup there.
+        """
         candidate = replace(unreachable(name, problem), options=SourceOptions(name))
         for backups in self.own_backups:
             for backup in backups if _plain(backups[-1].location) == _plain(location) else ():
@@ -247,15 +258,17 @@ class RecoverySources(Closing):
         return [candidate]
 
     def is_repository(self, text: str) -> bool:
-        """Whether --from names a repository."""
+        """Check whether the `--from` value refers to a repository."""
         return find_repository(text, self._sources.access) is not None
 
     def is_local(self, text: str) -> bool:
-        """Whether --from names a file or a data directory of this host."""
+        """Check whether the `--from` value refers to a local file or data directory."""
         return text != LIVE and "://" not in text and not self.is_repository(text)
 
     def named(self, text: str, *, skip_hash_check: bool) -> Found:
-        """The source that --from and --at name. Raises the errors of opening a repository, and of `choose`."""
+        """Resolve the source specified by `--from` and `--at`. Errors from opening the repository and from `choose` are
+        propagated.
+        """
         sources = self._sources
         if needs_choice(text):
             file = chosen_snapshot(text, self.unpacking, self._reporter, at=sources.at, cluster=sources.cluster)
@@ -282,11 +295,13 @@ class RecoverySources(Closing):
             state = self._state(backups.without_spares(unless=at), at)
             others = replace(backups, points=_of_cluster(points, state.point.cluster)).candidates()
             return Found([backups.candidate(state)], is_exact=True, others=list(others))
-        choose_point(repository, points, LATEST)  # refuses a repository without backups, or with several clusters
+        choose_point(repository, points, LATEST)  # Reject a repository that is empty or contains several clusters.
         return Found(list(backups.candidates()), is_exact=False)
 
     def at_time(self, urls: Sequence[str]) -> Found:
-        """The state that is nearest to --at, among all repositories of backstay.toml. Raises as `named` does."""
+        """Return the restore point closest to `--at` across all repositories in backstay.toml. Raises the same errors
+        as `named`.
+        """
         places = [place for place in self._places(urls) if place.named.entry.form is Form.REPOSITORY]
         answers = {place.named.entry.name: caught(partial(self._state_in, place)) for place in places}
         problems = [answer for answer in answers.values() if isinstance(answer, BackstayError)]
@@ -296,7 +311,8 @@ class RecoverySources(Closing):
                     self._reporter.warn(
                         f"cannot read {name}, which may contain a more recent restore point that matches --at: {answer}"
                     )
-            # Each state is the last one of its repository before that time. Of equal ones, the first repository wins.
+            # Each candidate is its repository's last restore point before that time. In a tie, the first repository
+            # wins.
             return Found([max(states, key=lambda state: (state.time or _NEVER, state.revision or 0))], is_exact=True)
         raise next(iter(problems), None) or errors.Usage(
             "--at selects a backup in a repository, but no repository is configured on this host",
@@ -344,7 +360,9 @@ class RecoverySources(Closing):
         return [*found, *(unreachable(f"part of {entry.name}", problem) for problem in damage[:1])]
 
     def _clusters_in(self, place: _Place) -> tuple[list[Backups], Sequence[BackstayError]]:
-        """The backups of each cluster at `place` that may be this host's, and the damage in the list of backups."""
+        """Return the backups of each cluster in `place` that could be this host's cluster, and any corruption errors
+        from the catalogue.
+        """
         entry, access = place.named.entry, self._access(place)
         repository = self._repository(entry.location, access, _SHORT_RETRY)
         catalogue = read_catalogue(repository)
@@ -410,7 +428,9 @@ class RecoverySources(Closing):
         return backups
 
     def _state(self, backups: Backups, at: str) -> State:
-        """The state for --at. As in `kube get`, a time between two backups is found in the history of the later backup."""
+        """Resolve `--at` to a backup and revision. As in `kube get`, a time between two backups is looked up in the
+        later backup's history.
+        """
         try:
             with backups.explained():
                 state = choose(backups.repository, backups.points, at)
@@ -439,13 +459,13 @@ class RecoverySources(Closing):
             whole = of_directory(MemberFiles.of(path.resolve(), local.log))
             if (
                 not sources.at or sources.at.isdecimal()
-            ):  # only the reader can open a directory that is damaged or in use
+            ):  # Only `Reader` can open a data directory that is corrupt or in use.
                 return Found([whole], is_exact=True, revision=int(sources.at) if sources.at else None)
         elif is_address(text):
             fetch = partial(self._download, text, skip_hash_check)
             whole = replace(whole, name=text.partition("?")[0], options=SourceOptions(text), fetch=fetch)
         elif "://" in text:
-            open_direct(text).close()  # raises the error for the address of an etcd
+            open_direct(text).close()  # This raises the appropriate error if the address is an etcd endpoint.
         refuse_point(text, "", sources.cluster)
         if not sources.at:
             return Found([whole], is_exact=True)
@@ -473,15 +493,15 @@ def _plain(location: str) -> str:
 
 
 def _of_cluster(points: Sequence[Manifest], name: str) -> Sequence[Manifest]:
-    """The backups of the cluster `name`; all backups if none has this name."""
+    """Return the backups of the cluster `name`, or all backups if none matches."""
     return [point for point in points if point.cluster == name] or points
 
 
 def _refuse_other_root(repository: Repository, access: Access) -> None:
     """Raise `RepositoryRolledBack` if the given recovery kits belong to another repository.
 
-    A new host has never seen the repository, and anybody can encrypt backups to its public keys. Only the root key in the kit shows
-    that the files which root is about to install come from the right repository.
+    A new host has never seen the repository, and anyone can encrypt backups to its public keys. Only the kit's root key
+    can establish that the files about to be installed as root come from the right repository.
     """
     roots = {kit.root.public for kit in access.kits()}
     if roots and roots.isdisjoint((*repository.roots, *repository.former_roots)):

@@ -1,1 +1,1 @@
-"""The work of `repair`: plans and applies the repair or the format upgrade of a repository."""
+"""Implements `repair`, which plans and applies a repository repair or format upgrade."""

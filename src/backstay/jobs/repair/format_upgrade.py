@@ -1,7 +1,7 @@
-"""Switches a repository to the newest format (docs/decisions/0098-formats-that-can-grow.md).
+"""Upgrades a repository to the newest format (docs/decisions/0098-formats-that-can-grow.md).
 
-The switch is one new trust document. So it happens wholly or not at all, replaces no file, and works under object lock. Every
-release reads the trust documents before anything else, so a release that does not support the format stops there.
+The upgrade writes a single new trust document, so it is atomic, does not replace any files and works with object lock.
+Every release reads the trust documents first, so a release that does not support the new format stops at that step.
 """
 
 from dataclasses import dataclass
@@ -20,7 +20,7 @@ from backstay.resolve.repositories import Access, remember_trust, state_of
 
 
 class WritingHost(NamedTuple):
-    """A host that may write to the repository, and the time of its newest backup there."""
+    """A host that is authorised to write to the repository, and the time of its newest backup there."""
 
     writer: TrustedWriter
     last_backup: datetime | None
@@ -28,7 +28,7 @@ class WritingHost(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FormatUpgrade:
-    """The plan of a switch from the format `before` to the format `after`, which the `hosts` must support."""
+    """A plan to upgrade a repository from format `before` to format `after`. All `hosts` must support the new format."""
 
     location: str
     before: int
@@ -37,14 +37,16 @@ class FormatUpgrade:
 
     @property
     def is_needed(self) -> bool:
-        """Whether the repository has an older format."""
+        """Whether the repository uses an older format."""
         return self.before < self.after
 
 
 def plan_upgrade(repository: Repository, access: Access) -> FormatUpgrade:
-    """The plan for `repository`. Raises `Usage` for a copy, and the damage of the catalogue.
+    """Plan the format upgrade of `repository`. Raises `Usage` if it is a replica, or a corruption error if the
+    catalogue is corrupt.
 
-    That damage may be a lost trust document. The new one would take its number, and hide that a revocation is gone.
+    The corruption may be a missing trust document. The new document would reuse its number and could hide the loss of a
+    revocation.
     """
     last_backups = {point.writer: point.time for point in read_catalogue(repository).require_intact().points}
     writers = (writer for writer in repository.trust.writers if writer.revoked is None)
@@ -62,10 +64,11 @@ def plan_upgrade(repository: Repository, access: Access) -> FormatUpgrade:
 
 
 def upgrade_format(repository: Repository, root: SigningKey, access: Access) -> None:
-    """Upgrade the repository to the newest format. Raises the errors of `put_trust`.
+    """Upgrade the repository to the newest format. Raises the same errors as `put_trust`.
 
-    The document repeats the time of the one before it, so it has the same bytes wherever it is made. Only the host that makes a
-    copy knows it as one: if another host switches both the copy and its original, they must still be equal.
+    The new trust document reuses the previous document's timestamp, so it is byte-identical wherever it is created.
+    This keeps a replica identical to its source if both are upgraded by another host, which cannot tell that one of
+    them is a replica.
     """
     put_trust(repository, root, now=repository.trust.time)
     remember_trust(access, repository)

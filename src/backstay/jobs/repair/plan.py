@@ -1,4 +1,4 @@
-"""Plans the repair of a repository that may be too damaged to open, with everything that this host knows about it."""
+"""Plans the repair of a repository that may be too corrupt to open, using all the information that this host has about it."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
@@ -34,22 +34,28 @@ from backstay.telemetry import Progress, Reporter
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PlannedRepair:
-    """A plan, whose sources are open. `repository` is read-only, and shows the files that the plan would replace as intact."""
+    """A repair plan with its sources open. `repository` is a read-only view in which the files to be replaced already
+    appear intact.
+    """
 
     repository: Repository
     plan: RepairPlan
     transfers: tuple[Transfer, ...]
     is_copy: bool
-    """Whether `backstay copy` has made the repository, and it has not taken over. Then it must get no commit."""
+    """Whether the repository is a replica created by `backstay copy` that has not been promoted. Nothing may be
+    committed to such a replica.
+    """
     hides_versions: bool
-    """Whether the storage may have older versions of the files, which cannot be listed."""
+    """Whether the storage may contain older file versions that cannot be listed."""
 
 
 @contextmanager
 def planned_repair(
     location: str, copy_locations: Sequence[str], access: Access, reporter: Reporter, progress: Progress
 ) -> Iterator[PlannedRepair]:
-    """Plan the repair. Raises `CopyDiverged` for a copy of another repository, and the errors of opening and planning."""
+    """Yield the repair plan. Raises `CopyDiverged` if a specified replica belongs to another repository, or any error
+    from opening and planning.
+    """
     with ExitStack() as stack:
         view = OverlayStore(stack.enter_context(opened_store(location, access)))
         copies = [stack.enter_context(opened_store(copy, access, read_only=True)) for copy in copy_locations]
@@ -80,7 +86,9 @@ def planned_repair(
 
 
 def is_only_copy(state: WriterState, access: Access) -> bool:
-    """Whether `state` is that of a copy which has not taken over: it has got no backup, and backstay.toml sends none there."""
+    """Check whether `state` belongs to a replica that has not been promoted: it has not received a backup directly, and
+    no cluster in backstay.toml uses it.
+    """
     is_in_use = access.named is not None and access.named.configuration.clusters_of(access.named.entry.name)
     return isinstance(state, StateOfCopy) and not state.has_backups and not is_in_use
 
@@ -104,7 +112,7 @@ def _open_with_replacements(
         state = state_at(access, own_id, view.location)
         on_host = state.root_documents()
         overlay_documents(view, [*filter(None, [on_host]), *versions, *copies], (*ROOT_DOCUMENTS, holds.PREFIX), own_id)
-        if not is_only_copy(state, access):  # a copy that takes over may lack the last changes of the trust
+        if not is_only_copy(state, access):  # A promoted replica may be missing the latest trust documents.
             overlay_documents(view, [*filter(None, [state.original.root_documents()])], ROOT_DOCUMENTS, own_id)
     identities = access.identities()
     try:
@@ -122,7 +130,9 @@ def _open_with_replacements(
 def _transfers(
     repository: Repository, plan: RepairPlan, access: Access, reporter: Reporter, stack: ExitStack
 ) -> tuple[Transfer, ...]:
-    """The lost backups that the other repositories of backstay.toml have, oldest first. Several may have the same one."""
+    """Return the lost backups that can be copied from other repositories in backstay.toml, oldest first. A backup may
+    be listed once for each repository that has it.
+    """
     named = access.named
     lost = lost_points(repository, plan.catalogue.expired)
     earlier = [point for point in plan.catalogue.expired if point.id in lost]

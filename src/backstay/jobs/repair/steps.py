@@ -1,4 +1,4 @@
-"""The steps of `backstay repair`, which carry out the plan from `plan.py`."""
+"""The steps of `backstay repair`, which apply the plan from `plan.py`."""
 
 import os
 from collections.abc import Callable
@@ -34,7 +34,7 @@ from backstay.telemetry import Progress, Reporter
 
 @dataclass(slots=True)
 class RepairResult:
-    """The new backups, and the damage that is `left`."""
+    """The result of a repository repair: the new backups, any warnings, and the corruption that remains (`left`)."""
 
     transferred: list[Manifest] = field(default_factory=list)
     full_backup: Manifest | None = None
@@ -43,7 +43,9 @@ class RepairResult:
 
 
 class Repair:
-    """One repair. `request` describes its full backup; the source is empty if the user has named none. Raises `Usage`."""
+    """A repository repair. `request` describes the full backup to take afterwards; its source is empty if the user did
+    not specify one. Raises `Usage`.
+    """
 
     def __init__(
         self, planned: PlannedRepair, request: BackupRequest, access: Access, reporter: Reporter, progress: Progress
@@ -58,7 +60,7 @@ class Repair:
         self.result = RepairResult(left=_unrepairable(planned))
 
     def run(self, confirm_losses: Callable[[], None]) -> None:
-        """Repair the files and then the backups, and check the result."""
+        """Repair the files, then the backups, and verify the result."""
         self._repair_files(confirm_losses)
         if self._planned.is_copy:
             return
@@ -72,14 +74,14 @@ class Repair:
             self._check_next_backup(repository)
 
     def _only_cluster(self) -> str:
-        """The cluster of the repository; empty if it has several."""
+        """Return the name of the repository's cluster, or "" if it has several."""
         names = {point.cluster for point in self._planned.plan.catalogue.points}
         if (named := self._access.named) is not None:
             names = {cluster.name for cluster in named.configuration.clusters_of(named.entry.name)} or names
         return "" if len(names) > 1 else next(iter(names), USUAL_CLUSTER)
 
     def _repair_files(self, confirm_losses: Callable[[], None]) -> None:
-        """Ask, and then do everything that is needed before the repository opens in the usual way."""
+        """Confirm any data loss with the user, then repair the files that are needed to open the repository normally."""
         plan = self._planned.plan
         key = None
         if plan.loses_data or plan.new_slots or plan.bring_back:
@@ -136,7 +138,9 @@ class Repair:
                 )
 
     def _back_up(self, repository: Repository) -> None:
-        """Make the full backup. Whatever etcd runs on this host may be another cluster, so the source is never guessed."""
+        """Take a full backup if the source is specified or configured. The source is never guessed, because the local
+        etcd may belong to another cluster.
+        """
         request, cluster, warnings = self._request, self._cluster, self.result.warnings
         is_named = request.source or request.connection.names_etcd or configured_cluster(self._access.named, cluster)
         if not cluster or not is_named:
@@ -154,7 +158,9 @@ class Repair:
         warnings += [f"{found.sentence}; {found.remedy}" for found in findings if found.severity > Severity.NOTE]
 
     def _lock_new_files(self, repository: Repository) -> None:
-        """Lock the new backups, and those with a replaced file: a lock belongs to one version of a file."""
+        """Apply object locks to new backups and to backups with a replaced file, because a lock only protects one
+        version of a file.
+        """
         named = self._access.named
         if named is None or not named.entry.lock:
             return
@@ -176,13 +182,17 @@ class Repair:
         self.result.warnings += dict.fromkeys(finding.sentence for finding in findings)
 
     def _replace_lost_proofs(self, repository: Repository) -> None:
-        """A lost manifest had the proof for the backup before it. If that one can be decrypted, compare it again."""
+        """Repeat the history break checks whose results were stored in lost manifests, for the preceding backups that
+        can be decrypted.
+        """
         state = state_of(self._access, repository)
         if (self._planned.plan.losses.manifests or self._planned.transfers) and state.has_signing_key():
             release_continued(repository, self._access, state.signing_key(), self._clock, self._progress)
 
     def _check_next_backup(self, repository: Repository) -> None:
-        """The repair has succeeded only if the backups go on. A host that makes none here has nothing to check."""
+        """Warn if the next backup on this host would fail. The check is skipped if this host does not back up to the
+        repository.
+        """
         state, named = state_of(self._access, repository), self._access.named
         configured = (
             [own.name for own in named.configuration.clusters_of(named.entry.name)] if named is not None else []
@@ -196,7 +206,7 @@ class Repair:
                 )
 
     def _verify_again(self, repository: Repository) -> None:
-        """Test the new backups, and those whose last verification failed. `status` shows the stored results."""
+        """Verify the new backups and those whose last verification failed, and store the results for `status`."""
         state_of(self._access, repository).lend_epochs(repository)
         catalogue = read_catalogue(repository).require_intact()
         new = {point.id for point in filter(None, (*self.result.transferred, self.result.full_backup))}

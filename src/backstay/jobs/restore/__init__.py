@@ -1,1 +1,1 @@
-"""The work of `restore` and `snapshot restore`: restores a backup from a repository, or a snapshot file."""
+"""Implements `restore` and `snapshot restore`, which restore a backup from a repository or a snapshot file."""

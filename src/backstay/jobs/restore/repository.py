@@ -1,4 +1,6 @@
-"""The job of `restore`: chooses a state of a repository and writes it, or copies a snapshot file. `cli` only shows the result."""
+"""Implements `restore`: selects a restore point in a repository and writes it, or copies a snapshot file. The `cli`
+package only displays the result.
+"""
 
 import contextlib
 import os
@@ -38,11 +40,11 @@ lazy from backstay.snapshot.save.offline import StoredReport, save_stored
 
 
 class StateToRestore(NamedTuple):
-    """The `chosen` state with its reader, and the `backup` whose companions belong to it."""
+    """The selected restore point, its reader, and the `backup` that contains the matching control-plane files."""
 
     chosen: ChosenState
     state: State
-    """The chosen state as it is reported: a backup that has lost its history is marked as such."""
+    """The restore point as reported to the user. It indicates whether the backup has lost its revision history."""
     point: PointReader
     backup: Manifest
 
@@ -50,7 +52,9 @@ class StateToRestore(NamedTuple):
 def state_to_restore(
     repository: Repository, at: str, cluster: str, access: Access, reporter: Reporter, copies: CopyChoice | None = None
 ) -> StateToRestore:
-    """Open the state that --at names, or else the newest one. A missing key is an error, not a reason to restore older data."""
+    """Open the restore point selected by `--at`, or the newest one. If the decryption key is missing, fail instead of
+    falling back to older data.
+    """
     chosen = choose_state(
         repository, at, cluster, access, reporter, copies=copies, accepts_older=False, accepts_damage=True
     )
@@ -66,7 +70,9 @@ def state_to_restore(
 
 
 def _require_one_cluster(repository: Repository, points: Sequence[Manifest]) -> None:
-    """Raise `SourceUnclear` if two clusters share a name, because the newest state or a time could select either of them."""
+    """Raise `SourceUnclear` if two clusters share a name, because selecting by time or by newest backup could pick
+    either cluster.
+    """
     for name, clusters in name_conflicts(repository, points).items():
         raise errors.SourceUnclear(
             escaped(f"two clusters store their backups under the same name, {name}: {clusters}"),
@@ -79,10 +85,11 @@ def _require_one_cluster(repository: Repository, points: Sequence[Manifest]) -> 
 
 
 def with_bump(options: DataDirOptions, source: StateToRestore | None) -> DataDirOptions:
-    """Return `options` with a revision bump, unless the user has decided about it. `source` is None for a snapshot file.
+    """Add a default revision bump to `options` unless the user has set or disabled it. `source` is None for a snapshot
+    file.
 
-    Without a bump, a watch from before the restore receives neither the later changes nor an error. Raises `Usage` if members that
-    are restored separately might get different revisions.
+    Without a bump, a watch started before the restore would miss later changes without receiving an error. Raises
+    `Usage` if members that are restored separately might get different revisions.
     """
     if options.changes.bump is not None or options.changes.keep_revision:
         return options
@@ -102,12 +109,12 @@ def with_bump(options: DataDirOptions, source: StateToRestore | None) -> DataDir
 
 
 def _highest_known_revision(chosen: ChosenState) -> int:
-    """Return the highest revision of any backup of the cluster. The audit log has it for backups that cannot be decrypted."""
+    """Return the highest revision of any backup of the cluster, using the audit log for backups that cannot be decrypted."""
     repository, cluster = chosen.repository, chosen.state.point.cluster
     last = {(point.lineage, point.writer): point for point in chosen.points if point.cluster == cluster}
     revisions = []
     for point in last.values():
-        with contextlib.suppress(*DAMAGE):  # another backup's corruption must not prevent this restore
+        with contextlib.suppress(*DAMAGE):  # Corruption in another backup must not prevent this restore.
             if (facts := readable_facts(repository, point)) is not None:
                 revisions.append(facts.revision)
     if len(revisions) < len(last):
@@ -124,7 +131,9 @@ def restore_state(
     progress: Progress,
     then: Callable[[], None] | None = None,
 ) -> RestoredPoint:
-    """Carry out `plan`, and `then` restore the companions. No retention deletes the backup meanwhile."""
+    """Execute the restore `plan`, then call `then` to restore the control-plane files. The backup is protected from
+    deletion in the meantime.
+    """
     keep_small_blocks()
     with kept_from_deletion(
         repository,
@@ -143,7 +152,7 @@ def restore_state(
 
 
 def copy_snapshot(source: Path, target: Path, unpacking: Unpacking, progress: Progress) -> StoredReport:
-    """Unpack and verify the file `source`, and write it as the snapshot `target`. Raises as a restore of a backup does."""
+    """Unpack and verify the file `source` and write it to `target` as a snapshot. Raises the same errors as restoring a backup."""
     refuse_existing_file(target)
     unpacking = replace(unpacking, progress=progress)
     return save_stored(source, target, unpacking=unpacking, skip_hash_check=False, disk=LocalDisk(), progress=progress)
@@ -151,7 +160,9 @@ def copy_snapshot(source: Path, target: Path, unpacking: Unpacking, progress: Pr
 
 @contextlib.contextmanager
 def without_skip_hash_check(source: Path) -> Iterator[None]:
-    """The errors about a SHA-256 are those of etcdutl, and name an option that `restore` does not have."""
+    """Rewrite SHA-256 errors for `restore`, because the original messages follow etcdutl and suggest
+    `--skip-hash-check`, which `restore` does not support.
+    """
     unchecked = suggest(OWN, "backstay snapshot restore {} --skip-hash-check --data-dir NEW", source)
     try:
         yield

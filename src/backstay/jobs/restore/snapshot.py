@@ -1,4 +1,6 @@
-"""Restores a snapshot file into data directories: the job of `snapshot restore`, and of `restore` with a file or a folder."""
+"""Restores a snapshot file into data directories. Used by `snapshot restore`, and by `restore` when the source is a
+file or directory.
+"""
 
 import contextlib
 from dataclasses import dataclass, replace
@@ -19,7 +21,7 @@ lazy from backstay.snapshot.roll_forward.source import open_rolled_source
 
 @dataclass(frozen=True, slots=True)
 class RestoreOutput:
-    """The output for JSON and YAML: the plan, and the result, which is null with --dry-run; and what --roll-forward adds."""
+    """The JSON and YAML output of a restore: the plan, the result (null with `--dry-run`) and the `--roll-forward` report."""
 
     plan: RestorePlan
     result: RestoreResult | None
@@ -39,9 +41,10 @@ def restore_directories(
     skip_hash_check: bool = False,
     log_of: Path | None = None,
 ) -> RestoreOutput:
-    """Write the `targets`, all below `parent` if there is one. `log_of` is a data directory whose log continues `source`.
+    """Restore `source` into the `targets`, which are all under `parent` if it is given. `log_of` is a data directory
+    whose WAL is replayed on top of `source`.
 
-    Raises `TargetExists`, and the errors of opening, examining and writing.
+    Raises `TargetExists` or any error from opening, examining or writing the data.
     """
     refuse_occupied_targets(targets, parent)
     keep_small_blocks()
@@ -73,6 +76,6 @@ def restore_directories(
 
 
 def give_to_etcd(targets: tuple[Target, ...], parent: Path | None) -> None:
-    """Give the restored directories to the user that etcd runs as."""
+    """Change the owner of the restored directories to the user that etcd runs as."""
     first = targets[0]
     give_restored(first.directory, *((first.directory, first.wal_directory) if parent is None else (parent,)))

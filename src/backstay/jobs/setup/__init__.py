@@ -1,1 +1,1 @@
-"""The work of `init`, `config init`, `config add` and `recipient replace`: creates repositories and replaces their keys."""
+"""Implements `init`, `config init`, `config add` and `recipient replace`, which create repositories and replace their keys."""

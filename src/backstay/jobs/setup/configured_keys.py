@@ -1,4 +1,6 @@
-"""The keys of the repositories in backstay.toml: those that a further repository gets, and whether `identity` fits."""
+"""Reads the keys of the repositories in backstay.toml, to reuse them for an additional repository and to validate the
+`identity` setting.
+"""
 
 import os
 import socket
@@ -25,24 +27,28 @@ _ANSWER_SECONDS = 20.0
 
 
 def public_keys(identity_file: Path) -> list[str]:
-    """The public halves of the secret keys in a file. Raises `IdentityInvalid`."""
+    """Return the public keys that correspond to the private keys in a file. Raises `IdentityInvalid`."""
     return [identity.public for identity in read_identities(read_identity(identity_file), str(identity_file))]
 
 
 class SetupKeys(NamedTuple):
-    """The keys that a further repository takes over from the repository `model`. `kit` is its kit, if that is at hand."""
+    """The keys that a new repository inherits from the existing repository `model`. `kit` is that repository's recovery
+    kit, if available.
+    """
 
     model: RepositoryEntry
     recipients: tuple[TrustedRecipient, ...]
     roots: tuple[str, ...]
     kit: RecoveryKit | None
     served: tuple[str, ...]
-    """The locations of the other repositories that `kit` serves."""
+    """The locations of the other repositories that use the recovery kit `kit`."""
     host_label: str
-    """The name of this host in `model`. A host needs one name in all copies, or `revoke` could hit another host."""
+    """This host's label in `model`. A host must have the same label in all repositories, or `revoke` could affect the
+    wrong host.
+    """
 
     def applied_to(self, options: InitOptions) -> InitOptions:
-        """`options` with these keys."""
+        """Return `options` updated with the inherited keys."""
         inherited = tuple(as_inherited(recipient, self.model.name) for recipient in self.recipients)
         return replace(options, inherited=inherited, inherited_roots=self.roots, kit=self.kit)
 
@@ -56,11 +62,15 @@ def setup_keys(
     *,
     lost: RepositoryEntry | None = None,
 ) -> SetupKeys | None:
-    """The keys of the first encrypted repository to which this host writes. Its kit is `kit_file`, or is in `directories`.
+    """Return the keys of the first encrypted repository that this host writes to. Its recovery kit is read from
+    `kit_file` or searched for in `directories`.
 
-    Such a host remembers the root key, so somebody who controls the storage cannot slip in a recipient. If no repository of
-    `entries` qualifies, the keys are those that this host remembers of the repository `lost`, which is being created again.
-    Raises `SigningKeyInvalid` for a wrong `kit_file`, and if the kit is missing although it has replaced another one.
+    This host has pinned the root key of any repository that it writes to, so an attacker who controls the storage
+    cannot add a recipient. If no repository in `entries` qualifies, use the keys that this host has recorded for
+    `lost`, the repository being recreated.
+
+    Raises `SigningKeyInvalid` if `kit_file` is the wrong kit, or if the recovery kit has been replaced and the new kit
+    is not available.
     """
     written = dict(_written_by_host(entries, access, reporter))
     if not written and lost is not None:
@@ -110,7 +120,11 @@ def _remembered_by_host(entry: RepositoryEntry, access: Access) -> Iterator[tupl
 
 
 def check_identities(entries: Iterable[RepositoryEntry], access: Access) -> Mapping[str, bool | errors.BackstayError]:
-    """For each repository whose `identity` is on this host: whether it belongs to a recipient, or why that is unknown."""
+    """Check whether each repository's `identity` file matches one of its recipients. Return the result or error by
+    repository name.
+
+    Repositories whose identity file is not on this host are skipped.
+    """
 
     def fits(location: str, identity_file: Path) -> bool:
         keys = public_keys(identity_file)

@@ -1,6 +1,7 @@
-"""Replaces secret keys in all repositories of a set-up: the job of `backstay recipient replace`.
+"""Implements `backstay recipient replace`, which replaces private keys in all repositories of an installation.
 
-The new keys are saved before any repository knows them. A repetition finds them in the same directory, and finishes the work.
+The new keys are saved before any repository is updated. If the command is rerun, it finds them in the same directory
+and completes the replacement.
 """
 
 import os
@@ -31,13 +32,15 @@ from backstay.telemetry import Progress
 from backstay.text.plural import enumerated
 
 _MARK = "# Made by `backstay recipient replace`.\n"
-"""The last line of a new key file. Any other file with such a name may have the very key that is to be replaced."""
+"""The marker on the last line of a newly generated key file. A file with the same name but no marker may contain the
+key that is being replaced.
+"""
 _OTHER_DIRECTORY = "specify an empty directory for the new keys with --keys DIR"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NewKey:
-    """The successor of the public keys `old`. Only a kit has `kit`. A passphrase has no `file`."""
+    """A key that replaces the public keys in `old`. `kit` is only set for a recovery kit, and `file` is None for a passphrase."""
 
     recipient: TrustedRecipient
     identity: AgeIdentity
@@ -49,7 +52,9 @@ class NewKey:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReplacementPlan:
-    """The new keys, and the repositories that have answered, as they were read. `kits` are those that count there now."""
+    """A key replacement plan: the new keys, the reachable repositories as read during planning, and the currently valid
+    recovery kit for each.
+    """
 
     keys: Sequence[NewKey]
     repositories: Mapping[str, Repository]
@@ -57,16 +62,18 @@ class ReplacementPlan:
 
     @property
     def new_kit(self) -> RecoveryKit | None:
-        """The new kit, if the kit is replaced."""
+        """The new recovery kit, or None if the kit is not being replaced."""
         return next((key.kit for key in self.keys if key.kit is not None), None)
 
     @property
     def old(self) -> frozenset[str]:
-        """The public keys of all identities that are replaced."""
+        """The public keys of all identities that are being replaced."""
         return frozenset(public for key in self.keys for public in key.old)
 
     def of(self, repository: Repository) -> KeyReplacement:
-        """What changes in one repository. An identity gets access only where its predecessor has it."""
+        """Return the key changes for one repository. A new identity only gets access to repositories that the old
+        identity could read.
+        """
         present = {recipient.public for recipient in repository.trust.recipients}
         recipients = {}
         for key in self.keys:
@@ -77,19 +84,19 @@ class ReplacementPlan:
 
     @property
     def is_stored(self) -> bool:
-        """Whether all these repositories already trust the new keys."""
+        """Whether all repositories in the plan already trust the new keys."""
         return all(self.of(repository).is_stored(repository) for repository in self.repositories.values())
 
     @property
     def other_readers(self) -> list[str]:
-        """The labels of the recipients that stay."""
+        """The labels of the recipients that are not being replaced."""
         changed = self.old | {key.recipient.public for key in self.keys}
         recipients = (one for repository in self.repositories.values() for one in repository.trust.recipients)
         return sorted({recipient.label for recipient in recipients if recipient.public not in changed})
 
     @property
     def hosts(self) -> list[str]:
-        """The labels of the hosts that may write."""
+        """The labels of the hosts that have write access."""
         writers = (writer for repository in self.repositories.values() for writer in repository.trust.writers)
         return sorted({writer.label for writer in writers if writer.revoked is None})
 
@@ -97,9 +104,10 @@ class ReplacementPlan:
 def plan_replacement(
     copies: AllCopies, kits: Kits, names: Sequence[str], directory: Path, *, passphrase: str, now: datetime
 ) -> ReplacementPlan:
-    """Plan to replace the keys with these `names`; by default the kit and operator.key. `directory` is for the new ones.
+    """Plan the replacement of the keys in `names`, by default the recovery kit and operator.key. The new keys will be
+    saved in `directory`.
 
-    Raises `Usage`, `TargetExists`, and `SigningKeyInvalid` if the kit of a repository is missing.
+    Raises `Usage` or `TargetExists`, or `SigningKeyInvalid` if a repository's recovery kit is missing.
     """
     repositories = copies.run_in_repositories(lambda place: _original(place, copies))
     keys = []
@@ -122,7 +130,7 @@ def plan_replacement(
 def replace_in_all(
     copies: AllCopies, plan: ReplacementPlan, kits: Kits, progress: Progress, now: datetime
 ) -> dict[str, Replaced]:
-    """Save the new keys, and carry out `plan` in each repository. Raises the first error if all of them fail."""
+    """Save the new keys and apply `plan` to each repository. If all repositories fail, raise the first error."""
     for key in plan.keys:
         _save(key)
     if not plan.is_stored:
@@ -147,7 +155,9 @@ def replace_in_all(
 
 
 def settings_with(publics: Collection[str], configuration: Configuration | None) -> Iterator[str]:
-    """The settings in backstay.toml that name one of these public keys. Files that are encrypted so cannot get another key."""
+    """Yield the settings in backstay.toml that refer to one of these public keys. Files encrypted through these
+    settings cannot be rekeyed.
+    """
     if configuration is None:
         return
     for entry in configuration.repositories.values():
@@ -187,7 +197,7 @@ def _labels(names: Sequence[str], repositories: Collection[Repository]) -> list[
 
 
 def _all_recipients(repositories: Collection[Repository]) -> Iterator[TrustedRecipient]:
-    """Also those that were removed, whose slots may still exist."""
+    """Yield all recipients of the repositories, including removed recipients, whose key slots may still exist."""
     for repository in repositories:
         for trust in repository.trust_history:
             yield from trust.recipients
@@ -248,7 +258,9 @@ def _new_passphrase(present: Sequence[TrustedRecipient], old: frozenset[str], pa
 
 
 def _saved_text(file: Path) -> str:
-    """The text that an earlier attempt has saved; empty if there is no file. Raises `TargetExists` for any other file."""
+    """Return the contents of a key file saved by an earlier attempt, or "" if the file does not exist. Raises
+    `TargetExists` if this command did not create the file.
+    """
     if not os.path.lexists(file):
         return ""
     text = read_identity(file)
@@ -260,9 +272,11 @@ def _saved_text(file: Path) -> str:
 
 
 def _refuse_used(key: NewKey, repositories: Collection[Repository], kits: Kits, *, has_unsaved: bool) -> None:
-    """A directory may still have the keys of an earlier replacement. They must not be taken for new ones, or come back.
+    """Raise `TargetExists` if `key` is left over from an earlier replacement, so that it is not mistaken for a new key
+    or trusted again.
 
-    All keys of one attempt are saved before any is trusted. So a trusted one beside an unsaved one is from an earlier replacement.
+    Each attempt saves all of its keys before any of them is trusted. If one key is already trusted while another is
+    unsaved, the trusted key must therefore come from an earlier replacement.
     """
     is_used = key.kit is not None and all(kit.keys.root == key.kit.root for kit in kits.given)
     for repository in repositories:
@@ -280,7 +294,9 @@ def _refuse_used(key: NewKey, repositories: Collection[Repository], kits: Kits, 
 
 
 def _save(key: NewKey) -> None:
-    """Write the file, and read it again: the proof that the key opens the backups must hold for what the person has."""
+    """Write the key file and read it back, to ensure that the key used for verification is the same key that the
+    operator has on disk.
+    """
     if key.file is None:
         return
     if not file_status.exists(key.file):

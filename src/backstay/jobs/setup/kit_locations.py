@@ -1,4 +1,4 @@
-"""Keeps the list of repositories in the file of a recovery kit complete, so that a successor finds every cluster."""
+"""Keeps the list of repositories in a recovery kit file up to date, so that another operator can find every cluster."""
 
 import os
 from pathlib import Path
@@ -13,7 +13,7 @@ from backstay.telemetry import Reporter
 
 
 def add_to_kit(kit: KitFile, location: str, reporter: Reporter) -> None:
-    """Add the recovery command for `location` to the kit's file, or print it if that file cannot be changed."""
+    """Add the recovery command for `location` to the recovery kit file, or print it if the file cannot be modified."""
     if location in kit.locations:
         return
     line = recovery_line(location, has_identity=bool(kit.keys.identities))
@@ -27,7 +27,7 @@ def _rewrite(file: Path, location: str, line: str) -> bool:
     if not file.stat().st_mode & 0o200 or not os.access(file.parent, os.W_OK):
         return False
     try:
-        with locked_directory(file.parent):  # several clusters may be deployed at once
+        with locked_directory(file.parent):  # Several clusters may be deployed concurrently.
             text = file.read_bytes().decode()
             if location not in kit_locations(text):
                 rewrite(LocalDisk(), file, with_location(text, line).encode())

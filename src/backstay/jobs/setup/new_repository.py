@@ -28,7 +28,9 @@ from backstay.telemetry import Reporter
 
 @dataclass(frozen=True, slots=True)
 class Keys:
-    """The new key files. `operator` opens all backups; `recovery` has the one recovery kit under the name of each repository."""
+    """The paths of the new key files. `operator` decrypts all backups. `recovery` maps each repository name to its copy
+    of the shared recovery kit.
+    """
 
     operator: Path
     recovery: dict[str, Path]
@@ -43,9 +45,10 @@ def make_repositories(
     recipients: Sequence[tuple[str, str]] = (),
     single_writer: bool = False,
 ) -> list[str]:
-    """Create the repositories, all for the same new identity and kit. Each key is saved before its repository exists.
+    """Create the repositories with one shared new identity and recovery kit. Each key is saved before its repository is
+    created.
 
-    Returns the names of those in which the storage has refused to delete.
+    Return the names of the repositories whose storage does not allow deletion.
     """
     disk, own = LocalDisk(), identity_of(os.urandom(32))
     options = InitOptions(
@@ -54,7 +57,8 @@ def make_repositories(
         kit=new_kit(os.urandom),
         single_writer=single_writer,
     )
-    # If a later place failed, the keys and repositories of the earlier ones would prevent a second attempt.
+    # Check all locations first. If a later location failed, the keys and repositories already created would block a
+    # second attempt.
     for location in repositories.values() if len(repositories) > 1 else ():
         _prepare_storage(location, options, access, reporter)
     undeletable = []
@@ -72,13 +76,17 @@ def make_repositories(
 
 
 def remember_key_files(paths: Iterable[Path], made: Founded, access: Access) -> None:
-    """Start the grace period of the key files that were written for a new repository."""
+    """Record the key files written for a new repository, starting the grace period before `status` warns that they are
+    still on this host.
+    """
     recipients = (recipient.id for recipient in made.repository.trust.recipients)
     KeyCustody(access.state_directory).remember_new(paths, recipients, made.repository.description.created)
 
 
 def has_repositories(locations: Iterable[str], recipients: Iterable[str], access: Access) -> bool:
-    """Whether each location has a repository with these public keys among its recipients. Raises the errors of the storages."""
+    """Check whether every location contains a repository that has these public keys as recipients. Storage errors are
+    propagated.
+    """
     wanted = {new_recipient("wanted", public).id for public in recipients}
     for location in locations:
         try:
@@ -100,9 +108,10 @@ def make_repository(
     *,
     served: Sequence[str] = (),
 ) -> Founded:
-    """Create a repository. `keep` must save the new keys and the recovery kit. If `keep` fails, no repository is created.
+    """Create a repository. The `keep` callback must save the new keys and the recovery kit; if it fails, the repository
+    is not created.
 
-    The kit also names the locations in `served`.
+    The kit also lists the locations in `served`.
     """
     make_directory(location, access, reporter)
     with opened_destination(location, access) as store:
@@ -127,7 +136,7 @@ def make_repository(
 
 
 def report_findings(findings: Iterable[Finding], reporter: Reporter) -> None:
-    """Report the results of testing a storage."""
+    """Report the findings of a storage test."""
     for finding in findings:
         if finding.severity is Severity.WARNING:
             reporter.warn(f"{finding.sentence}; {finding.remedy}", code=finding.code)
@@ -136,20 +145,20 @@ def report_findings(findings: Iterable[Finding], reporter: Reporter) -> None:
 
 
 def _prepare_storage(location: str, options: InitOptions, access: Access, reporter: Reporter) -> None:
-    """Raise the error that `make_repository` would raise for this storage. Creates nothing but its directory."""
+    """Test the storage in advance, raising the same errors as `make_repository`. Only the directory is created."""
     make_directory(location, access, reporter)
     with opened_destination(location, access) as store:
         init.require_usable(store, options, SystemClock(), random.Random())
 
 
 def identity_text(made: Founded, identity: AgeIdentity) -> bytes:
-    """The text of an identity file, which age can read too."""
+    """Return the contents of an identity file in a format that age can also read."""
     head = f"# private key for the backstay repository {made.repository.id}\n# public key: {identity.public}\n"
     return f"{head}{identity.secret}\n".encode()
 
 
 def make_directory(location: str, access: Access, reporter: Reporter) -> None:
-    """Create the directory `location`, but never its parent: if the parent is missing too, a disk is probably not mounted."""
+    """Create the directory `location` but not its parent, because a missing parent usually means that a disk is not mounted."""
     parsed = parse_location(location)
     if parsed.scheme == "sftp" and create_sftp_directory(parsed, access.credentials(parsed)):
         reporter.note(f"Created the directory {parsed}")

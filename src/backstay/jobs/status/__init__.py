@@ -1,8 +1,8 @@
-"""Collects what `status`, `doctor` and `report` say about backups.
+"""Collects the backup information reported by `status`, `doctor` and `report`.
 
-configured  the clusters in backstay.toml, with their promises
+configured  the clusters in backstay.toml, checked against their objectives
 repository  the clusters in one repository
-plain       the clusters in a place with plain files
-remembered  the places to which this host has saved without a backstay.toml
-reports     the records of the clusters, for `report`
+plain       the clusters in a plain-file destination
+remembered  the destinations that this host has used without a backstay.toml
+reports     the clusters' audit logs, for `report`
 """

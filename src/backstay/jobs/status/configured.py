@@ -1,4 +1,5 @@
-"""The state of the clusters in backstay.toml. All copies of a cluster are queried at once, and two clusters at a time.
+"""Collects the status of the clusters in backstay.toml. A cluster's destinations are queried in parallel, for two
+clusters at a time.
 
 `status` imports this module only when it needs the configuration, because the imports are slow.
 """
@@ -74,7 +75,7 @@ _JOURNALS = "var/lib/backstay/recover"
 def configured_statuses(
     files: Sequence[Path], cluster: str, scale: float, access: Access, reporter: Reporter
 ) -> list[ClusterStatus]:
-    """The verdict on `cluster` in the configuration `files`, or on all their clusters if it is empty."""
+    """Return the status of `cluster`, or of all clusters in the configuration `files` if `cluster` is empty."""
 
     def status(configured: Cluster, wiring: Wiring) -> ClusterStatus:
         verdict = cluster_status(configured, promised_to(configured, scale), wiring)
@@ -86,7 +87,9 @@ def configured_statuses(
 def for_each_cluster[Result](
     files: Sequence[Path], cluster: str, access: Access, reporter: Reporter, work: Callable[[Cluster, Wiring], Result]
 ) -> list[Result]:
-    """The result of `work` for `cluster`, or for every cluster. Raises `Usage`, and the errors of reading the `files`."""
+    """Run `work` for `cluster`, or for every cluster if it is empty, and return the results. Raises `Usage` or any
+    error from reading `files`.
+    """
     jobs = []
     configurations = {file: load(file) for file in files}
     names = Counter(name for configuration in configurations.values() for name in configuration.clusters)
@@ -99,7 +102,8 @@ def for_each_cluster[Result](
             reporter.warn(f"{file} does not define any clusters; add a [clusters.NAME] section for each cluster")
         wiring = replace(Wiring.of(own, reporter), reads_only_new=True)
         shell = current_shell()
-        with typed_in(shell._replace(config=str(file) if access.config or shell.config else "")):  # not their directory
+        # Suggested commands refer to the individual configuration file, not its directory.
+        with typed_in(shell._replace(config=str(file) if access.config or shell.config else "")):
             of_cluster = with_known_values(work)
         for configured in chosen:
             config = str(file) if names[configured.name] > 1 else ""
@@ -121,10 +125,10 @@ def cluster_status(
     unreachable: Mapping[str, errors.BackstayError] | None = None,
     is_own_run: bool = False,
 ) -> ClusterStatus:
-    """Read the repositories of `cluster` and the state of this host, and judge them.
+    """Read the repositories of `cluster` and this host's local state, and evaluate the backup status.
 
-    The caller has just failed to reach the copies in `unreachable`, or knows that they would hang. With `is_own_run`, the caller
-    holds the lock of the run.
+    `unreachable` lists destinations to skip because the caller has just failed to reach them or knows that they would
+    hang. `is_own_run` means that the caller holds the run lock.
     """
     now = SystemClock().now()
     copies = wiring.copies(cluster, promise)
@@ -156,7 +160,7 @@ def cluster_status(
         next_start = None
     is_running = not is_own_run and journal.is_running
     reports = read_reports(wiring.access.state_directory, cluster.name)
-    has_backed_up = has_run or bool(reports)  # a backup by hand leaves only its report
+    has_backed_up = has_run or bool(reports)  # A manual backup leaves a report but no journal entry.
     auth = read_auth_memory(wiring.access.state_directory, cluster.name)
     is_observer = not (is_own_run or has_backed_up or unstarted or has_timer(cluster, wiring.access))
     receivers, unresolved = _receivers(wiring.access)
@@ -197,7 +201,7 @@ def _defragmentation(cluster: Cluster, state: Path, now: datetime) -> str:
 
 
 def _etcd_health(cluster: Cluster, state: Path) -> EtcdHealth | None:
-    """Without the watch, a run still notes that etcd has not answered."""
+    """Return etcd's last recorded health. If `watch` is disabled, only return outages, which scheduled runs still record."""
     health = read_etcd_health(state, cluster.name)
     return health if cluster.watch or (health is not None and health.has_outage) else None
 
@@ -209,29 +213,33 @@ def _time_of_configuration(access: Access) -> datetime | None:
 
 
 def kept_changes(cluster: Cluster, state: Path) -> dict[str, status_files.ArchiveReport]:
-    """What the runs of this host know about the changes in each repository; nothing without `keep_changes`."""
+    """Return this host's change archive report for each repository, or an empty dict if `keep_changes` is not set."""
     reports = {} if cluster.tier.changes is None else status_files.read_reports(state, cluster.name)
     return {name: reports[name] for name in cluster.places if name in reports}
 
 
 def _receivers(access: Access) -> Resolved:
-    """Return the alert receivers. The variable may be among those that `deploy systemd` has saved for the units."""
+    """Return the alert receivers. The environment variable that overrides them may have been saved for the units by
+    `deploy systemd`.
+    """
     if access.configuration is None:
         return Resolved((), ())
     variable = access.for_recovery(access.root).environment.get(VARIABLE)
     try:
         return resolve_receivers((variable,) if variable else access.configuration.receivers)
-    except ValueError:  # only the variable can be invalid
+    except ValueError:  # Only the environment variable can be invalid here.
         return Resolved((), ())
 
 
 def problems_of_host(cluster: Cluster, state: Path, memory: RunMemory, *, is_running: bool) -> tuple[Problem, ...]:
-    """The open problems in the state directory that no repository shows."""
+    """Return the unresolved problems that are recorded in this host's state directory but not visible in any repository."""
     return host_problems(state, cluster.name, cluster.plain_copies, memory.source_problem, is_running=is_running)
 
 
 def _lacking(copies: Sequence[ConfiguredCopy]) -> list[Finding]:
-    """The companions that the next backup would lack, and the keys that the archive lacks."""
+    """Return findings for control-plane files that would be missing from the next backup, and for changed encryption
+    keys that the change archive needs but that have not been backed up.
+    """
     archived = (copy.settings for copy in copies if isinstance(copy, RepositoryCopy) and copy.settings.has_archive)
     changed = {path for settings in archived for path in changed_keys(settings, (ENCRYPTION,))}
     evidence = "the file has changed, and the new version has not been backed up yet"
@@ -239,10 +247,11 @@ def _lacking(copies: Sequence[ConfiguredCopy]) -> list[Finding]:
 
 
 def _with_attempts(copy: CopyStatus, memory: CopyMemory) -> CopyStatus:
-    """`copy` with the runs of this host. Failed runs are no longer a finding when somebody has made a backup after them."""
-    own = (run for run in memory.runs if run.ended > run.started or not run.good)  # others' backups have no duration
+    """Return `copy` updated with this host's scheduled runs. Failed runs are not reported if a backup has been taken since."""
+    # Backups that were not taken by these runs have zero duration.
+    own = (run for run in memory.runs if run.ended > run.started or not run.good)
     copy = replace(copy, runs=tuple(sorted(own, key=lambda run: run.started, reverse=True)))
-    if memory.problem in (RUN_KILLED.code, CORRUPT):  # each has a finding of its own
+    if memory.problem in (RUN_KILLED.code, CORRUPT):  # These problems are reported as separate findings.
         return copy
     last = max((run.started for run in memory.runs), default=None)
     newest = copy.state.newest if copy.state is not None else None
@@ -260,7 +269,7 @@ def _asking(copy: ConfiguredCopy) -> Callable[[], CopyState]:
 
 
 def copy_status(copy: Copy, answer: CopyState | errors.BackstayError, archive_problem: str = "") -> CopyStatus:
-    """A configured copy with its state, or with the error of reading it."""
+    """Build the status of a configured destination from its state, or from the error that occurred while reading it."""
     if isinstance(answer, errors.BackstayError):
         return CopyStatus(
             name=copy.name, form=copy.form.value, location=copy.location, place=copy.place, state=None, failure=answer
@@ -276,12 +285,13 @@ def copy_status(copy: Copy, answer: CopyState | errors.BackstayError, archive_pr
 
 
 def unstarted_backups(cluster: Cluster, access: Access, newest: datetime | None, interval: timedelta) -> list[Problem]:
-    """Return the problem of a host that `recover` has rebuilt, which takes no backups until it has signing keys and a timer.
+    """Report a problem if `recover` has rebuilt this host and it still needs signing keys or a timer to take backups.
 
-    Cron or another host may take the backups instead, so the problem is also resolved if the `newest` backup is a whole
-    `interval` after the recovery.
+    Cron or another host may take the backups instead, so the problem is also resolved if the `newest` backup was taken
+    more than one `interval` after the recovery.
     """
-    if not os.path.isdir(access.root / _JOURNALS):  # most hosts, which then need not load the recovery
+    # Most hosts return here, which avoids importing the recovery modules.
+    if not os.path.isdir(access.root / _JOURNALS):
         return []
     rebuilt = _time_of_rebuild(access, is_by_hand=lacks_all_keys(cluster, access))
     if rebuilt is None or (newest is not None and newest > rebuilt + interval):
@@ -297,8 +307,11 @@ def unstarted_backups(cluster: Cluster, access: Access, newest: datetime | None,
 
 
 def _time_of_rebuild(access: Access, *, is_by_hand: bool) -> datetime | None:
-    """The time of the recovery that has installed this machine's files. If a person has done that, any recovery counts."""
-    with suppress(OSError, errors.FormatInvalid):  # only root reads journals, and `doctor` reports a damaged one
+    """Return the time of the recovery that installed this machine's files. If they were installed manually, use the
+    latest completed recovery.
+    """
+    # Only root can read the journals, and `doctor` reports corrupt ones.
+    with suppress(OSError, errors.FormatInvalid):
         for path in journal_lines.paths(access.root / _JOURNALS, newest_first=True):
             lines = journal_lines.read(path)
             is_rebuild = is_by_hand or any(line.get("step") == NEW_HOST_STEP for line in lines)
@@ -308,11 +321,11 @@ def _time_of_rebuild(access: Access, *, is_by_hand: bool) -> datetime | None:
 
 
 def lockout_findings(cluster: Cluster, access: Access, now: datetime) -> list[Finding]:
-    """Return the finding that nodes and users are locked out, if a recovery has left the keys of a new installation in place."""
+    """Return a finding that nodes and users are locked out if a recovery kept the PKI keys of a new installation."""
     journals = (access.root / top.lstrip("/") for top in (RECOVERY_JOURNALS, CLUSTER_JOURNALS))
-    if not any(map(os.path.isdir, journals)):  # most hosts, which then need not load the modules below
+    if not any(map(os.path.isdir, journals)):  # Most hosts return here, which avoids the imports below.
         return []
-    with suppress(OSError, errors.BackstayError):  # only root can read the journals
+    with suppress(OSError, errors.BackstayError):  # Only root can read the journals.
         if awaited_pki(LocalHost(access.root), LocalDisk(), now) is not None:
             finding = PKI_NOT_RESTORED.at(
                 "this host", "it is not using the CA and service account signing key from the backup"

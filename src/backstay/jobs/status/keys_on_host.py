@@ -1,4 +1,4 @@
-"""Checks that the backups of a cluster would still be readable after the loss of this host, and with it of its private keys."""
+"""Checks that a cluster's backups could still be decrypted if this host and the private keys on it were lost."""
 
 import os
 from collections.abc import Collection, Iterator, Sequence
@@ -32,9 +32,10 @@ _AFTER_TEST = (
 def keys_on_host(
     cluster: Cluster, access: Access, states: Sequence[CopyState], now: datetime, *, is_observer: bool
 ) -> Iterator[Finding]:
-    """Yield at most one finding about the key files of `cluster`, and update what this host remembers about them.
+    """Yield at most one finding about the key files of `cluster`, and update this host's records of them.
 
-    `states` describes the repositories that could be read. An observer is not backed up, so keys are safe there.
+    `states` describes the repositories that could be read. If `is_observer` is true, this host is not the one being
+    backed up, so it is safe to keep keys on it.
     """
     if access.configuration is None or access.configuration.file is None:
         return
@@ -46,7 +47,8 @@ def keys_on_host(
         yield from _note(present, configuration_file, "")
         return
     if os.path.islink(configuration_file.with_name("..data")):
-        # In a ConfigMap, so this pod cannot see whether the files that were created on its node still exist.
+        # The configuration is mounted from a ConfigMap, so this pod cannot check whether the key files created on its
+        # node still exist.
         present.update(file.path for file in known)
     has_tested_copy = _has_tested_copy(custody, encrypted, known)
     files = review(known, present, now, has_tested_copy=has_tested_copy)
@@ -61,7 +63,7 @@ def keys_on_host(
 def _key_files(
     cluster: Cluster, access: Access, configuration_file: Path, custody: KeyCustody, states: Sequence[CopyState]
 ) -> tuple[list[KeyFile], set[str]]:
-    """Return the remembered key files of `cluster`, and the paths of its key files that exist now."""
+    """Return the recorded key files of `cluster`, and the paths of its key files that currently exist."""
     recipients = {recipient for state in states for recipient in state.recipients}
     needed = _maintenance_identities(cluster, access)
     usual = _usual_paths(cluster, configuration_file, access.state_directory) - needed
@@ -72,9 +74,11 @@ def _key_files(
 
 
 def _has_tested_copy(custody: KeyCustody, states: Sequence[CopyState], files: Sequence[KeyFile]) -> bool:
-    """Check whether every repository, and every set of new key files, has a current recipient with a tested copy.
+    """Check whether every repository and every set of new key files has a current recipient whose off-host copy has
+    been tested.
 
-    The test of an older key does not show that a replaced key has a copy. Test results expire, so they are remembered.
+    Testing an old key does not show that its replacement has a copy. Test results are saved locally because they expire
+    from the repository.
     """
     elsewhere = {recipient for state in states for recipient in state.tested_elsewhere}
     custody.remember_tested(elsewhere)
@@ -85,7 +89,7 @@ def _has_tested_copy(custody: KeyCustody, states: Sequence[CopyState], files: Se
 
 
 def _usual_paths(cluster: Cluster, configuration_file: Path, state: Path) -> set[str]:
-    """Return the paths at which backstay saves keys by default, and those that backstay.toml specifies."""
+    """Return the default paths of the key files and the paths specified in backstay.toml."""
     identities = [entry.identity for entry in cluster.repositories if entry.identity is not None]
     directories = secret_directories(configuration_file, state)
     names = {OPERATOR_FILE, KIT_FILE, f"{NEW_KEYS}/{OPERATOR_FILE}", *(identity.name for identity in identities)}
@@ -95,7 +99,7 @@ def _usual_paths(cluster: Cluster, configuration_file: Path, state: Path) -> set
 
 
 def _maintenance_identities(cluster: Cluster, access: Access) -> set[str]:
-    """Return the paths of the key that this host needs as a maintenance host."""
+    """Return the paths of the private keys that this host needs in its role as a maintenance host."""
     of_unit = installed_options(cluster.name, access.root / UNITS).identity
     if of_unit:
         return {os.path.realpath(of_unit)}

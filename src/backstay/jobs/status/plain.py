@@ -1,4 +1,4 @@
-"""The state of the clusters in a place with plain files, without their promises."""
+"""Collects the status of the clusters in a plain-file destination, without checking them against configured objectives."""
 
 from dataclasses import replace
 
@@ -17,9 +17,9 @@ from backstay.runtime.clock import SystemClock
 
 
 def read_plain_status(location: str, cluster: str, access: Access) -> list[ClusterStatus]:
-    """The verdict on `cluster`, or on each cluster of which backstay has saved files there. Raises the errors of the storage.
+    """Return the status of `cluster`, or of every cluster with backups at `location`. Storage errors are propagated.
 
-    `snapshot rotate` knows no names, so its clusters are called by their ids.
+    `snapshot rotate` does not record cluster names, so its clusters are identified by ID.
     """
     now, found = SystemClock().now(), []
     configured = with_entry_of(location, access, Form.PLAIN)

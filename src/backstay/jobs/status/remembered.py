@@ -1,4 +1,4 @@
-"""The troubles of the places to which this host has saved backups without a backstay.toml, for `doctor`."""
+"""Finds problems, for `doctor`, with the destinations that this host has backed up to without a backstay.toml."""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
@@ -23,13 +23,14 @@ from backstay.telemetry import SilentReporter
 
 
 def remembered_problems(last_backups: Iterable[LastBackup], access: Access, host: Host) -> tuple[Finding, ...]:
-    """The troubles that `status` shows for the place of each of this host's `last_backups`."""
+    """Return the problems that `status` would report for the destination of each backup in `last_backups`."""
     return tuple(finding for last in last_backups for finding in _current_problems(last, access, host))
 
 
 def _current_problems(last: LastBackup, access: Access, host: Host) -> Iterator[Finding]:
     folder = Path(last.location.removeprefix("file://"))
-    if not folder.is_absolute():  # the options and the credentials of a remote storage are not remembered
+    # The options and credentials for remote storage are not recorded, so it cannot be checked.
+    if not folder.is_absolute():
         check = advice("check it with `backstay status REPO`, or add it to backstay.toml")
         finding = COPY_UNREACHABLE.at(
             last.location,

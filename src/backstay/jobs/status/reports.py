@@ -1,8 +1,8 @@
-"""Reads the records of the clusters in backstay.toml or in one repository, for `backstay report`.
+"""Reads the audit logs of the clusters in backstay.toml or in one repository, for `backstay report`.
 
-A report ends with the verdict of `status`, which reads every manifest. On a host that makes the backups, or has run `status`, these
-are in the cache. Elsewhere a remote repository would get thousands of requests, so the report repeats the last recorded verdict
-there, and says so.
+A report ends with the current `status` result, which requires reading every manifest. The manifests are cached on hosts
+that take backups or have run `status`. On other hosts, reading a remote repository would take thousands of requests, so
+the report shows the last recorded status instead and labels it accordingly.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -39,18 +39,24 @@ from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry import Reporter, SilentReporter
 
 _MOST_UNREAD = 12
-"""If more manifests of a remote repository are not in the cache, the report does not fetch them."""
+"""The maximum number of uncached manifests that a report fetches from a remote repository. Above this limit, it uses
+the last recorded status.
+"""
 
 
 class ReportPeriod(NamedTuple):
-    """The period of a report. Without `until`, it ends now."""
+    """The period covered by a report. If `until` is None, the period ends now."""
 
     since: datetime
     until: datetime | None = None
 
 
 class _Reading(NamedTuple):
-    """`glance` has only the newest backup and the record. `is_expensive` tells whether the whole state costs many requests."""
+    """The data read from one destination for a report.
+
+    `glance` is a partial state based only on the newest backup and the audit log. `is_expensive` is true if reading the
+    full state would take many requests.
+    """
 
     record: Record
     glance: CopyState
@@ -60,16 +66,17 @@ class _Reading(NamedTuple):
 def configured_reports(
     files: Sequence[Path], cluster: str, period: ReportPeriod, access: Access, reporter: Reporter
 ) -> list[Report]:
-    """The report on `cluster` in the configuration `files`, or on all their clusters if it is empty."""
+    """Return the report for `cluster`, or for all clusters in the configuration `files` if `cluster` is empty."""
     return for_each_cluster(files, cluster, access, reporter, partial(_of_cluster, period))
 
 
 def repository_reports(
     location: str, cluster: str, period: ReportPeriod, access: Access, reporter: Reporter
 ) -> list[Report]:
-    """The reports on the clusters in one repository. Those that backstay.toml has for it include their other repositories.
+    """Return reports for the clusters in one repository. For clusters defined in backstay.toml, the report also covers
+    their other repositories.
 
-    Raises `PointNotFound` for an unknown `cluster`, and the errors of reading the repository.
+    Raises `PointNotFound` for an unknown `cluster`, or any error from reading the repository.
     """
     access, now = with_entry_of(location, access), SystemClock().now()
     named = access.named
@@ -143,7 +150,9 @@ def _own_record(repository: Repository, record: Record, state: WriterState, clus
 
 
 def _glance(repository: Repository, cluster: str, record: Record, now: datetime) -> CopyState:
-    """The state by the newest backups alone. If the last one is dated in the future, the record has the time of an earlier one."""
+    """Build a partial state from the newest backups only. If the latest backup is dated in the future, use the time of
+    an earlier backup from the audit log.
+    """
     latest = latest_of(read_heads(repository, now, cluster).newest, (), now)
     own = (entry.time for entry in record.entries if entry.kind is Kind.BACKUP and entry.subject and entry.time <= now)
     if latest.newest is None and latest.future:

@@ -1,4 +1,4 @@
-"""The state of the clusters in one repository, without their promises."""
+"""Collects the status of the clusters in one repository, without checking them against configured objectives."""
 
 from collections.abc import Collection
 from typing import NamedTuple
@@ -21,7 +21,9 @@ from backstay.telemetry import Reporter
 
 
 class RepositoryStatus(NamedTuple):
-    """The clusters, the catalogue that they come from, and a notice about backups that will be deleted; it may be empty."""
+    """The status of each cluster in a repository, the repository's catalogue, and an optional notice about backups that
+    will be deleted.
+    """
 
     clusters: list[ClusterStatus]
     catalogue: Catalogue
@@ -29,7 +31,9 @@ class RepositoryStatus(NamedTuple):
 
 
 def unconfigured_copy(location: str, answer: CopyState | errors.BackstayError) -> CopyStatus:
-    """A repository that backstay.toml does not describe, with its state or with the error of reading it."""
+    """Build the status of a repository that is not in backstay.toml from its state, or from the error that occurred
+    while reading it.
+    """
     place = CopyStorage("", "", object_store=False, plain=False)
     state, failure = (None, answer) if isinstance(answer, errors.BackstayError) else (answer, None)
     return CopyStatus(name=location, form="repository", location=location, place=place, state=state, failure=failure)
@@ -38,7 +42,9 @@ def unconfigured_copy(location: str, answer: CopyState | errors.BackstayError) -
 def read_status(
     location: str, cluster: str, access: Access, reporter: Reporter, *, without: Collection[str] = ()
 ) -> RepositoryStatus:
-    """All clusters with backups in one repository, without their promises. The caller judges those in `without`."""
+    """Return the status of the clusters with backups in one repository, without checking objectives. Clusters in
+    `without` are skipped because the caller evaluates them.
+    """
     now = SystemClock().now()
     with opened_repository(location, access, reporter, reads_only_new=True) as repository:
         catalogue, facts = read_catalogue(repository).require_intact(), read_facts(repository)

@@ -1,4 +1,6 @@
-"""Notes that the systemd timer of this host was removed, or is slower than the one that `deploy` would write today."""
+"""Detects whether this host's systemd timer has been removed or runs less often than the timer that `deploy` would
+generate now.
+"""
 
 import os
 import re
@@ -20,12 +22,12 @@ _PERIOD = re.compile(r"^OnCalendar=(?:\*-\*-\* \*:(?:0/(\d+)|\*):00(?: UTC)?|(ho
 
 
 def has_timer(cluster: Cluster, access: Access) -> bool:
-    """Whether this host has a timer for `cluster`. Every user can see that."""
+    """Check whether this host has a systemd timer for `cluster`. This does not require root."""
     return any(map(os.path.lexists, _timers(cluster, access)))
 
 
 def timer_period(cluster: Cluster, access: Access, *, is_maintainer: bool) -> timedelta | None:
-    """Return the time between two starts of this host's timer, or None if it has none or the period is unknown."""
+    """Return the interval of this host's systemd timer, or None if there is no timer or its interval is unknown."""
     own, packaged = _timers(cluster, access)
     if is_maintainer:
         minutes = _minutes_of(own.with_stem(f"{own.stem}-maintain"))
@@ -38,7 +40,7 @@ def timer_period(cluster: Cluster, access: Access, *, is_maintainer: bool) -> ti
 
 
 def _timers(cluster: Cluster, access: Access) -> tuple[Path, Path]:
-    """The timer that `deploy systemd` writes, and the link that enables the one of the packages."""
+    """Return the path of the timer that `deploy systemd` writes, and of the symlink that enables the packaged timer."""
     units = access.root / UNITS
     return (
         units / f"{deployment_name(cluster.name)}.timer",
@@ -47,7 +49,11 @@ def _timers(cluster: Cluster, access: Access) -> tuple[Path, Path]:
 
 
 def timer_note(cluster: Cluster, access: Access, newest: datetime | None, interval: timedelta) -> Finding | None:
-    """Cron or another host may have taken over. So a removal is no news if the `newest` backup is a whole `interval` later."""
+    """Return a finding if the timer has been removed or runs too infrequently.
+
+    A removal is not reported if the `newest` backup was taken more than one `interval` later, because cron or another
+    host may have taken over.
+    """
     own, packaged = _timers(cluster, access)
     if os.path.lexists(packaged):
         return None
@@ -73,7 +79,7 @@ def _slowness(timer: Path, cluster: Cluster, access: Access) -> Finding | None:
 
 
 def _minutes_of(timer: Path) -> int | None:
-    """Return the period of a timer, or None if it does not exist or an operator has given it another calendar."""
+    """Return a timer's interval in minutes, or None if the timer does not exist or the operator has customised its schedule."""
     with suppress(OSError, ValueError):
         if (found := _PERIOD.search(timer.read_text())) and not os.path.exists(f"{timer}.d"):
             return 60 if found[2] else int(found[1] or 1)

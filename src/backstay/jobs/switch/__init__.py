@@ -1,1 +1,1 @@
-"""The work of `copy --switch`: moves a repository and updates its location in backstay.toml."""
+"""Implements `copy --switch`, which moves a repository and updates its location in backstay.toml."""

@@ -23,7 +23,7 @@ _BY_HAND = "copy without --switch, then update the location in the file manually
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Move:
-    """The repository `source` gets another `location`. `text` and `configuration` are the new content of `file`."""
+    """A move of the repository `source` to `location`. `text` and `configuration` are the updated contents of `file`."""
 
     source: Named
     location: str
@@ -33,7 +33,6 @@ class Move:
 
     @property
     def name(self) -> str:
-        """The name of the repository."""
         return self.source.entry.name
 
     @property
@@ -48,7 +47,7 @@ class Move:
 
 
 def plan_move(named: Named | None, target: str) -> Move:
-    """Plan the change of backstay.toml. Raises `Usage` now, before anything is copied."""
+    """Plan the change to backstay.toml. Invalid moves raise `Usage` here, before anything is copied."""
     if named is None:
         raise errors.Usage("--switch requires the name of a repository in backstay.toml", next_step=_BY_HAND)
     file = named.file.resolve()
@@ -85,7 +84,7 @@ def plan_move(named: Named | None, target: str) -> Move:
 
 
 def revalidate(move: Move) -> Move:
-    """Plan `move` again for the current backstay.toml. Raises `Usage` if an edit during the copy conflicts with it."""
+    """Re-plan `move` against the current backstay.toml. Raises `Usage` if a conflicting edit was made during the copy."""
     current = load(move.file)
     entry = current.repositories.get(move.name)
     if entry is None:
@@ -107,7 +106,9 @@ def revalidate(move: Move) -> Move:
 
 
 def timer_credentials(move: Move, access: Access) -> list[TimerCredentials]:
-    """Return the credentials in `access` that the timers need. Raises `StorageDenied` if saving them would break a storage."""
+    """Return the credentials in `access` that scheduled backups need. Raises `StorageDenied` if saving them would make
+    a repository inaccessible.
+    """
     credentials = [
         TimerCredentials(
             move.file,
@@ -124,8 +125,11 @@ def timer_credentials(move: Move, access: Access) -> list[TimerCredentials]:
 
 
 def write_location(move: Move) -> None:
-    """Change the location in the current backstay.toml. Raises the errors of `revalidate` and of writing."""
-    with locked_directory(move.file.parent):  # a switch of another cluster's repository holds other run locks
+    """Update the repository's location in the current backstay.toml. Errors from `revalidate` and from writing the file
+    are propagated.
+    """
+    # A concurrent switch of another cluster's repository holds different run locks, so lock the directory too.
+    with locked_directory(move.file.parent):
         rewrite(LocalDisk(), move.file, revalidate(move).text.encode())
 
 
@@ -152,9 +156,10 @@ def _is_inside(inner: str, outer: str) -> bool:
 
 
 def adopt_copy(location: str, access: Access) -> None:
-    """Treat the repository at `location` as a copy of the one that this host has used so far, if it is one.
+    """Register the repository at `location` as a replica of the one that this host has used so far, if it is one.
 
-    This host may have made a backup at the former location after the copy. That must not look like a rollback.
+    This host may have taken a backup at the old location after the copy was made, and its absence must not be mistaken
+    for a rollback.
     """
     with opened_store(location, access, read_only=True) as store:
         copy = open_repository(store, ())

@@ -1,12 +1,12 @@
-"""Moves a repository to another location: the job of `backstay copy --switch`.
+"""Implements `backstay copy --switch`, which moves a repository to another location.
 
-1. Copy and verify everything without a lock, so that the timer keeps running.
-2. Wait for the commands and runs on this host that are changing the repository, and make later ones wait.
-3. Copy what has arrived meanwhile, leave the forwarding note, and check once more. A command on another host checks for the note
-   after its change, so either the last check copies that change or the command reports the move.
-4. Edit the current backstay.toml, and save the credentials.
+1. Copy and verify everything without locking, so that scheduled backups continue.
+2. Wait for commands and scheduled runs on this host that are modifying the repository, and block new ones.
+3. Copy anything written in the meantime, write the forwarding note, and check once more. Commands on other hosts look
+   for the note after writing, so either the final check copies their change or they report the move.
+4. Update the current backstay.toml and save the credentials.
 
-The backups at the source are never modified. If the command is killed at any step, running it again finishes the move.
+The backups at the source are never modified. If the command is killed at any step, rerunning it completes the move.
 """
 
 from collections.abc import Iterator, Sequence
@@ -39,31 +39,33 @@ from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Progress, Reporter
 
 _UNLOCKED_UPDATES = 3
-"""A backup that arrives during the first update can take long to copy too, which must not delay the timer either."""
+"""The number of copy passes made without a lock. A backup written during the first pass can also be slow to copy, and
+must not delay scheduled runs.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SwitchReport:
-    """The result of a switch. The plan in `copy` covers all updates."""
+    """The result of moving a repository. The plan in `copy` is the total over every pass."""
 
     copy: CopyReport
     repaired: Sequence[str]
     damage: Sequence[str]
     """The objects that are corrupt or missing at both locations."""
     kept_slots: int
-    """The number of slots of removed recipients that the new storage did not delete."""
+    """The number of key slots for removed recipients that could not be deleted from the new storage."""
     note_failure: str
-    """Why the old location has no forwarding note; empty if it has one."""
+    """The reason why no forwarding note was written at the old location, or "" on success."""
     unsaved: Sequence[str]
-    """The variables that the timer needs, but that this command could not save."""
+    """The environment variables that scheduled backups need but that this command could not save."""
     backup_hosts: Sequence[str]
     """The labels of the hosts that take backups, which may include this host."""
     other_hosts: Sequence[str]
-    """The labels of all other hosts that may write to the repository."""
+    """The labels of all other hosts with write access to the repository."""
 
 
 class Switch:
-    """One move of the repository `source` to `target`. `access` has the credentials of the target."""
+    """Moves the repository `source` to `target`. `access` contains the credentials for the target."""
 
     def __init__(
         self, move: Move, source: Repository, target: BlobStore, access: Access, reporter: Reporter, progress: Progress
@@ -80,16 +82,19 @@ class Switch:
         self._journals = [RunJournal(access.state_directory, name, LocalDisk()) for name in sorted(move.clusters)]
 
     def copy(self) -> CopyReport:
-        """Copy and verify the repository without a lock. Raises the errors of `VerifiedCopy.update`."""
+        """Copy and verify the repository without locking it. Raises the same errors as `VerifiedCopy.update`."""
         note = read_forwarding(self._source)
         if note is not None and note.location != self._full_location and not self._move.is_done:
-            report_forwarding(self._source)  # not the note of an interrupted attempt, or one that this command removes
+            # Ignore a note left by an interrupted attempt, or one that this command will remove.
+            report_forwarding(self._source)
         for _ in range(_UNLOCKED_UPDATES - 1):
             self._update()
         return self._update()
 
     def commit(self) -> SwitchReport:
-        """Copy the latest changes and switch. Raises the errors of `copy`, `revalidate` and `timer_credentials`."""
+        """Copy the latest changes and switch to the new location. Errors from `copy`, `revalidate` and
+        `timer_credentials` are propagated.
+        """
         self._progress.finish()
         with self._locks():
             move = revalidate(self._move)
@@ -99,7 +104,8 @@ class Switch:
                 report = self._update()
                 kept_slots = self._prepare_target(report)
                 write_location(move)
-            # The file comes first: a repository's own credentials follow its name, and the old location would refuse them.
+            # Save the credentials only after updating backstay.toml, because they are keyed by repository name and the
+            # old location would reject them.
             self._progress.finish()
             for one in credentials:
                 one.save(self._reporter)
@@ -136,12 +142,15 @@ class Switch:
     def _update(self) -> CopyReport:
         if self._move.is_done:
             return self._copy.update(self._source)
-        # This host records the copy before it writes the first object, so that an unfinished copy does not look like a rollback.
+        # Register the replica on this host before writing the first object, so that an incomplete copy is not mistaken
+        # for a rollback.
         return self._copy.update(self._source, lambda: self._target_state.pin(self._source.description.root))
 
     @contextmanager
     def _locks(self) -> Iterator[None]:
-        """Hold all locks. The run locks are taken last, so that the timer keeps running while this command waits for the others."""
+        """Acquire all locks. The backup run locks are taken last, so that scheduled backups continue while this command
+        waits for the other locks.
+        """
         with ExitStack() as stack:
             self._lock_runs(stack, is_maintainer=True)
             stack.enter_context(blocking_changes(self._source, self._access, self._reporter))
@@ -158,7 +167,9 @@ class Switch:
 
     @contextmanager
     def _forwarding(self) -> Iterator[str]:
-        """Leave the forwarding note, and remove it if the block fails. Yields the reason if the note could not be stored."""
+        """Write the forwarding note, and remove it if the `with` block fails. Yield the error message if the note could
+        not be written.
+        """
         if self._move.is_done:
             yield ""
             return
@@ -181,7 +192,9 @@ class Switch:
         return ""
 
     def _prepare_target(self, report: CopyReport) -> int:
-        """Prepare the target and this host for backups there. Returns the number of outdated slots that could not be deleted."""
+        """Prepare the target and this host for backups at the new location. Return the number of stale key slots that
+        could not be deleted.
+        """
         kept_slots = _remove_former_slots(self._source, report.target)
         remove_forwarding(report.target)
         for name in self._copy.damage:
@@ -189,7 +202,8 @@ class Switch:
                 report.target.damage_reports.add(name)
         if not self._move.is_done:
             self._target_state.see_copy(self._source_state, report.catalogue)
-        for journal in self._journals:  # the archive needs a backup of this host in the copy
+        # Request a backup, because the change archive needs a backup from this host at the new location.
+        for journal in self._journals:
             journal.request_while_locked()
         return kept_slots
 
@@ -209,9 +223,10 @@ class Switch:
 
 
 def _remove_former_slots(source: Repository, copy: Repository) -> int:
-    """Delete the slots of former recipients that only `copy` still has. Returns how many of them had to stay.
+    """Delete removed recipients' key slots that exist only in `copy`. Return the number that could not be deleted.
 
-    A copy does not delete objects, so a key that was replaced after its slots were copied would open the backups again.
+    Copying does not delete objects, so a key that was replaced after its slots were copied could otherwise still
+    decrypt the backups.
     """
     in_source = set(slot_names(source))
     stale = tuple(name for name in plan_rewrap(copy, copy.trust.recipients).stale if name not in in_source)

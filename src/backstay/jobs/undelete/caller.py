@@ -1,4 +1,6 @@
-"""The command that searches or restores: whom it tells and asks, and the options that the commands in its advice repeat."""
+"""The context of a search or restore command: how it reports progress, how it prompts, and which options its suggested
+commands repeat.
+"""
 
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
@@ -11,28 +13,28 @@ from backstay.telemetry import Reporter
 
 
 class PhaseReporter(Reporter, Protocol):
-    """A reporter that also shows work of an unknown size."""
+    """A reporter that can also show indeterminate progress."""
 
     def waiting(self, phase: str) -> AbstractContextManager[None]:
-        """Show `phase` during a block that reports nothing else."""
+        """Display `phase` during a block that does not report its own progress."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Caller:
-    """One call of `kube lost` or `kube restore`."""
+    """The context of one invocation of `kube lost` or `kube restore`."""
 
     reporter: PhaseReporter
     clock: Clock
     dry_run: bool
     choose: Callable[[str, Sequence[str]], int] | None
-    """Asks a question, and returns the index of the answer. None if nobody can be asked."""
+    """A callback that prompts the user and returns the index of the selected choice. None in non-interactive mode."""
     reading_options: Command
-    """The typed options without which another command could not read the source."""
+    """The command-line options that another command would need to read the same source."""
     connection_options: Command
-    """The typed options that name an etcd."""
+    """The command-line options that specify the etcd connection."""
 
     def restore_command(self, source: str, at: str, *, needs_etcd: bool) -> Command:
-        """`kube restore` of a state, with the options by which this command reads it."""
+        """Build a `kube restore` command for a restore point, including the options needed to read the source."""
         state = options("--at", [at] if at else [])
         line = suggest(OWN, "backstay kube restore {}{}{}", source, state, self.reading_options)
         return fragment("{}{}", line, self.connection_options) if needs_etcd else line

@@ -1,4 +1,6 @@
-"""Searches all copies of a cluster for the last accident. Each copy may have a gap of its own, which another one fills."""
+"""Searches all of a cluster's repositories for the most recent incident, because a gap in one repository's history may
+be covered by another.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
@@ -10,14 +12,16 @@ from backstay.resolve.sources import Sources
 
 
 class Copy(NamedTuple):
-    """A SOURCE, and the options that open it."""
+    """A SOURCE argument and the options needed to open it."""
 
     source: str
     sources: Sources
 
 
 class CopyAnswer(NamedTuple):
-    """The `choice` of the best copy, and a warning for each copy that might have had a better one."""
+    """The best search result across repositories, with a warning for each unsearchable repository that might have had a
+    better one.
+    """
 
     copy: Copy
     choice: StateChoice
@@ -25,16 +29,16 @@ class CopyAnswer(NamedTuple):
 
 
 def copies_of(source: str, sources: Sources) -> list[Copy]:
-    """`source`, and the other copies of its cluster if the user has named none."""
+    """Return `source` and, if the user did not specify a source, the cluster's other repositories."""
     others = () if sources.copies is None else sources.copies.others
     return [Copy(source, sources), *(Copy(other.name, replace(sources, cluster=other.cluster)) for other in others)]
 
 
 def search_copies(copies: Sequence[Copy], search: Callable[[Copy], StateChoice]) -> CopyAnswer:
-    """The best answer of `copies`, of which the first has the newest state.
+    """Search `copies` and return the best result. The first entry must be the repository with the newest data.
 
-    Raises the error of a copy with a newer state than the answering one, unless the answer is exact. A stale copy must not pass
-    for the cluster.
+    If a more up-to-date repository could not be searched and the result is not exact, raise that repository's error, so
+    that stale data is not presented as current.
     """
     answers: list[CopyAnswer] = []
     failures: dict[str, errors.BackstayError] = {}
@@ -60,7 +64,7 @@ def search_copies(copies: Sequence[Copy], search: Callable[[Copy], StateChoice])
 
 
 def is_certain(choice: StateChoice) -> bool:
-    """Whether no other copy can have a better state, because this one has every change from its state up to now."""
+    """Check whether this result is final because its repository contains every change from the restore point to the present."""
     if choice.likely.gap is not None:
         return False
     return choice.accident is None or (choice.is_after_last_backup and choice.reaches_present)
@@ -78,13 +82,19 @@ def _is_exact(choice: StateChoice) -> bool:
 
 
 def _is_final(choice: StateChoice) -> bool:
-    """Whether no other copy can know a later deletion: this one has every change from its deletion up to its end."""
+    """Check whether this repository contains every change since the deletion, so that no other repository can contain a
+    later one.
+    """
     has_deletion = choice.accident is not None and bool(choice.accident.deletions)
     return has_deletion and _is_exact(choice) and choice.is_after_last_backup
 
 
 def _merit(choice: StateChoice) -> tuple[bool, int, bool, int]:
-    """A deletion comes before an edit that nobody wants to overwrite. Then the later state counts, and then the fuller history."""
+    """Return the sort key for ranking search results.
+
+    Deletions rank above edits that the user does not want to overwrite. Ties are broken by the later restore point,
+    then by the more complete history.
+    """
     accident = choice.accident
     if accident is None:
         return False, 0, False, 0

@@ -1,4 +1,4 @@
-"""Finds the last state in which some objects were whole, in a folder of snapshots and in the running etcd."""
+"""Searches a directory of snapshots and the running etcd for the last restore point at which the selected objects were intact."""
 
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, suppress
@@ -27,7 +27,7 @@ from backstay.text.values import Revision
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _File:
-    """An open snapshot, and the one after it."""
+    """An open snapshot file, linked to the next newer one."""
 
     objects: Objects
     path: Path
@@ -37,7 +37,7 @@ class _File:
 
     @property
     def backups_since(self) -> int:
-        """How many later files are no extra backups."""
+        """The number of newer snapshot files, excluding extra backups."""
         count = 0
         later = self.next
         while later is not None:
@@ -47,7 +47,9 @@ class _File:
 
 
 class FolderSearch(Closing):
-    """Searches one folder. `older` lists the files before `newest`, newest first. The `at` of a state is a revision."""
+    """A search of one snapshot directory. `older` returns the files before `newest`, newest first. The `at` field of
+    each result is a revision.
+    """
 
     def __init__(
         self,
@@ -65,7 +67,11 @@ class FolderSearch(Closing):
         self._opened = ExitStack()
 
     def choose(self, scope: Scope, present: Present) -> StateChoice:
-        """The newest file that has something lost. An older deletion that nobody has named may be deliberate."""
+        """Select the newest snapshot that contains a lost object.
+
+        An older deletion that the user has not specified may be intentional, so the newest snapshot is then offered as
+        an alternative.
+        """
         file = self._newest
         newest = self._choose_in(file, scope, present)
         if newest.accident or newest.likely.passed_over:
@@ -80,35 +86,39 @@ class FolderSearch(Closing):
                     is_clear = choice.accident.is_named or not file.backups_since
                     both = (replace(newest.likely, at=str(newest_revision)), choice.likely)
                     return replace(choice, alternatives=() if is_clear else both)
-                if not file.backups_since:  # only extra backups are newer
+                if not file.backups_since:  # All newer files are extra backups.
                     newest = choice
                     newest_revision = file.objects.revision
         return newest
 
     def choose_for_comparison(self, scope: Scope, present: Present) -> StateChoice:
-        """Like `choose`. Without a deletion, that is the last scheduled file, which already shows the changes since."""
+        """Select the snapshot to compare with the cluster. If nothing was deleted, this is the last scheduled snapshot,
+        so the comparison shows the changes since then.
+        """
         return self.choose(scope, present)
 
     def choose_for_copy(self, scope: Scope, present: Present) -> StateChoice:
-        """As `choose`, but the search ends at the newest file if that has `scope`: a copy undoes no old deletion."""
+        """Select the snapshot to copy from. Unlike `choose`, stop at the newest file if it contains `scope`, because a
+        copy should not undo old deletions.
+        """
         if Losses(self._newest.objects, scope).has_scope():
             return self._choose_in(self._newest, scope, present)
         return self.choose(scope, present)
 
     def accidents(self, scope: Scope, present: Present, sought: Collection[bytes]) -> Iterator[Accident]:
-        """The accidents in and after the newest file, newest first, that have hit one of the `sought` keys."""
+        """Return the incidents in or after the newest snapshot that affected any of the keys in `sought`, newest first."""
         found = accidents(self._losses(self._newest, Losses(self._newest.objects, scope), scope, present))
         return (accident for accident in found if not accident.versions.keys().isdisjoint(sought))
 
     def backups_since(self, loss: Loss) -> int:
-        """How many files that are no extra backups were saved since a loss of this search."""
+        """Return the number of snapshots saved since `loss`, excluding extra backups."""
         if self._recent.is_own(loss.losses):
             return 0
         file = self._files[loss.losses]
         return file.backups_since + (loss.revision < file.objects.revision and not file.is_extra)
 
     def state_before(self, accident: Accident) -> WholeState:
-        """The last state before an accident of this search."""
+        """Return the last restore point before an incident found by this search."""
         first = accident.first
         file = self._files[first.losses]
         is_file = first.revision == file.objects.revision and not self._recent.is_own(first.losses)
@@ -129,12 +139,12 @@ class FolderSearch(Closing):
         self._opened.close()
 
     def _choose_in(self, file: _File, scope: Scope, present: Present) -> StateChoice:
-        """The state before the last accident in or after a file, or else the file."""
+        """Return the restore point before the last incident in or after `file`, or the file itself if there was no incident."""
         stored = Losses(file.objects, scope, is_extra=file.is_extra)
         found = list(accidents(self._losses(file, stored, scope, present)))
         accident = next(iter(found), None)
         if accident is not None and not accident.is_named and self.backups_since(accident.first) > file.backups_since:
-            accident = None  # a deletion before the backup may have been deliberate
+            accident = None  # A deletion that precedes the backup may have been intentional.
         if accident is None:
             gap = self._gap_after(stored, file)
             state = WholeState(at="", time=None, backup_time=file.saved, file=str(file.path), gap=gap)
@@ -176,7 +186,9 @@ def _is_extra(file: Path) -> bool:
 
 
 def _saved_time(file: Path) -> datetime:
-    """A copy has a new modification time, so an earlier time in its name counts."""
+    """Return the time when a snapshot was saved. An earlier timestamp in the file name takes precedence, because
+    copying a file resets its modification time.
+    """
     modified = modification_time(file)
     with suppress(UnclearDate):
         return min(modified, dated(file.name, modified).time)

@@ -1,4 +1,6 @@
-"""The extra backups with which `kube restore` saves etcd's history before it searches or asks, and then its result."""
+"""Takes the extra backups of `kube restore`: one to preserve etcd's history before searching or prompting, and one of
+the result.
+"""
 
 import os
 from collections.abc import Callable
@@ -24,15 +26,16 @@ from backstay.sources.source import Source
 from backstay.telemetry import Progress, SilentReporter
 
 IsSameEtcd = Callable[[Source], bool]
-"""Whether a backup is of the etcd that the snapshot is of."""
+"""A function that checks whether a backup comes from the same etcd as the snapshot."""
 
 
 def back_up_history(
     snapshot: ReadCluster, taken: datetime, source: str, sources: Sources, is_same: IsSameEtcd, progress: Progress
 ) -> str:
-    """Store `snapshot` in the repository `source`. Returns why it does not belong there; empty if it is stored.
+    """Store `snapshot` as an extra backup in the repository `source`. Return the reason if it cannot be stored there,
+    or "" on success.
 
-    Raises the errors of opening the repository, and of `create_backup`.
+    Errors from opening the repository and from `create_backup` are propagated.
     """
     if (found := find_repository(source, sources.access)) is None:
         return f"`{source}` is not a repository"
@@ -51,7 +54,9 @@ def back_up_history(
 
 
 def ends_with_extra_backup(source: str, sources: Sources) -> bool:
-    """Whether `source` is a repository whose newest backup is an extra one. Raises the errors of opening it."""
+    """Check whether `source` is a repository whose newest backup is an extra backup. Errors from opening the repository
+    are propagated.
+    """
     if (found := find_repository(source, sources.access)) is None:
         return False
     location, _, access = found
@@ -60,7 +65,11 @@ def ends_with_extra_backup(source: str, sources: Sources) -> bool:
 
 
 def _obstacle(repository: Repository, newest: Manifest, settings: BackupSettings, is_same: IsSameEtcd) -> str:
-    """Nobody has asked for this backup, and it becomes `latest`. So it must be of the same etcd, and as complete."""
+    """Return the reason why the extra backup must not be stored, or "".
+
+    The user did not request this backup, yet it becomes `latest`, so it must come from the same etcd and be as complete
+    as the previous backup.
+    """
     if newest.of_kind(ObjectClass.COMPANIONS) and not settings.companions:
         return (
             "the last backup includes control-plane files, but no backstay.toml enables backing them up (the "
@@ -72,4 +81,5 @@ def _obstacle(repository: Repository, newest: Manifest, settings: BackupSettings
     except errors.KeyUnavailable:
         if settings.configured is None:
             raise
-        return ""  # another host has made it, and backstay.toml says that this etcd belongs here
+        # Another host took the last backup, so trust backstay.toml, which assigns this etcd to the repository.
+        return ""

@@ -1,4 +1,6 @@
-"""One `kube restore`: chooses the state, plans, and carries the plan out. The command shows and confirms in between."""
+"""Runs `kube restore`: selects the restore point, builds a plan and applies it. The CLI displays the plan and asks for
+confirmation in between.
+"""
 
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
@@ -41,11 +43,11 @@ lazy from backstay.jobs.undelete.restore_record import record_restore
 
 @contextmanager
 def open_job(request: RestoreRequest, caller: Caller, environment: Mapping[str, str]) -> Iterator[RestoreJob]:
-    """Connect to the API server, and choose and open the state. Raises the errors of both, and `SourceUnclear`."""
+    """Connect to the API server, then select and open the restore point. Raises `SourceUnclear` or any error from either step."""
     patches = tuple(patch for file in request.patch_files for patch in read_patches(file))
     root = host_root(environment)
     if request.kubeconfig is None and current_shell().user and "KUBECONFIG" in environment:
-        # sudo removes the variable from our next commands.
+        # sudo would drop KUBECONFIG from the commands that we suggest, so pass the file explicitly.
         request = replace(request, kubeconfig=kubeconfig_to_name(environment, root))
     access = read_access(environment, file=request.kubeconfig, context=request.context, root=root)
     with WatchedApiServer(access, environment) as api, ExitStack() as opened:
@@ -55,7 +57,7 @@ def open_job(request: RestoreRequest, caller: Caller, environment: Mapping[str, 
 
 
 class Planned(NamedTuple):
-    """A plan, and what carries it out."""
+    """A restore plan and the objects that execute it."""
 
     selection: SelectionRestore
     restore: Restore
@@ -63,9 +65,10 @@ class Planned(NamedTuple):
 
 
 class RestoreJob:
-    """Call `plan`, `carry_out` and `finish`, in this order. A dry run only plans.
+    """A single `kube restore` operation. Call `plan`, `carry_out` and `finish` in that order; a dry run only calls
+    `plan`.
 
-    In between, a person may `choose` the `whole` plan instead.
+    After planning, call `choose` to let the user switch to the `whole` plan.
     """
 
     _selection: SelectionRestore
@@ -90,20 +93,22 @@ class RestoreJob:
         self.state = self._open(self.choice)
         self._reminder = opened.enter_context(ExitStack())
         self.whole: Planned | None = None
-        """The restore of the whole accident, if a person can choose it and it does more than the selection."""
+        """The plan for restoring the whole incident. Set only in interactive mode, and only if it restores more than
+        the selection.
+        """
         self.undo_command = ""
-        """Puts back what `carry_out` has replaced or deleted."""
+        """The command that restores the objects replaced or deleted by `carry_out`."""
         self.earlier_undos: list[EarlierUndo] = []
         self._has_written = False
 
     @property
     def copy(self) -> NamespaceCopy | None:
-        """The copy of a namespace that is restored, after `plan`."""
+        """The namespace copy that the restore creates, if any. Available after `plan` has been called."""
         return self._selection.copy
 
     @property
     def has_person(self) -> bool:
-        """Whether somebody at a terminal can choose a plan."""
+        """Whether the user can be prompted to choose a plan."""
         return self._caller.choose is not None and not self._caller.dry_run
 
     @property
@@ -112,9 +117,9 @@ class RestoreJob:
         return self._request.namespace
 
     def plan(self) -> Plan | None:
-        """The plan of the selection; None, after a warning, if the state has nothing that the user has asked for.
+        """Plan the restore of the selected objects. If the restore point contains none of them, warn and return None.
 
-        Raises the errors of `Restore.plan`, and `NamespaceEnding`.
+        Raises `NamespaceEnding` or any error from `Restore.plan`.
         """
         request = self._request
         if request.to_namespace and warn_if_absent([self.state.objects], (), request.namespace, self._reporter):
@@ -143,7 +148,9 @@ class RestoreJob:
         return plan
 
     def choose(self, plan: Plan, *, takes_all: bool) -> Plan:
-        """The plan that a person has chosen: the `whole` one, or that of the selection without what the whole one adds."""
+        """Return the plan that the user chose: the `whole` plan if `takes_all` is true, or otherwise `plan` with the
+        additional steps marked as declined.
+        """
         if self.whole is not None and takes_all:
             self._selection, self._restore, plan = self.whole
             self.state = self._selection.state
@@ -155,11 +162,11 @@ class RestoreJob:
         return plan
 
     def abandoned_plan(self) -> Plan:
-        """What is missing after `NamespaceEnding`."""
+        """Return a plan that describes the objects still missing after `NamespaceEnding` was raised."""
         return self._restore.abandoned_plan()
 
     def carry_out(self, plan: Plan) -> None:
-        """Save what `plan` replaces, write it, and record in it what has happened and what else is missing."""
+        """Save the objects that `plan` replaces and apply it. The results and any other missing objects are recorded in `plan`."""
         self._prepare(plan)
         self._has_written = plan.changes_cluster
         try:
@@ -180,17 +187,19 @@ class RestoreJob:
                 self._widen(plan)
 
     def finish(self, plan: Plan) -> list[errors.BackstayError]:
-        """Back the result up. Returns the `remarks` of `ResultCheck`, and raises the errors of its `require_success`."""
+        """Back up the restored cluster and check the result. Return `ResultCheck.remarks`; errors from
+        `ResultCheck.require_success` are propagated.
+        """
         if self._has_written and not self._request.into_other_cluster:
             self._finder.save_result(self._living.present)
         check = self._restore.result_check(plan)
         check.require_success(plan)
-        self._reminder.close()  # the advice of a remark names another state
+        self._reminder.close()  # The advice in the remarks refers to a different restore point.
         return list(check.remarks(plan))
 
     @contextmanager
     def _recorded(self, plan: Plan) -> Iterator[None]:
-        """Add the objects that the block has written to the audit log, also if it fails."""
+        """Record the number of objects written by the `with` block in the audit log, even if the block fails."""
         begun = self._caller.clock.now()
         result = errors.Interrupted.kind.code
         try:
@@ -220,7 +229,9 @@ class RestoreJob:
         return OpenState(objects=objects, later=later, name=name, choice=choice)
 
     def _widen(self, plan: Plan) -> SelectionRestore | None:
-        """Record in `plan` what else was deleted, and extend its printed commands to the objects that the selection refers to."""
+        """Record in `plan` the other objects that were deleted, and extend its suggested commands to include the
+        objects that the selection refers to.
+        """
         plan.outside = []
         plan.unrelated = []
         plan.whole_command = ""
@@ -233,14 +244,14 @@ class RestoreJob:
             if not (outside := referred_objects(selected, plan.unrelated)):
                 return None
             state = self.state
-            if not has_all(state.objects, outside):  # the accident has begun outside of the selection
+            if not has_all(state.objects, outside):  # The incident began with objects outside the selection.
                 kube = replace(self.choice.kube, sources=replace(self.choice.kube.sources, at=accident.at))
                 state = self._open(replace(self.choice, kube=kube))
             request = widened(self._request, plan, outside, self._selection.replaceable)
             selection = SelectionRestore(request, state, (), self.api, Living(self.api, self._served, None))
             restore = selection.new_restore()
             whole = restore.plan()
-        except errors.BackstayError as problem:  # a user may have rights in one namespace only
+        except errors.BackstayError as problem:  # The user may only have permissions in one namespace.
             log_detail(f"cannot plan a restore of the other objects affected by the incident: {problem.what}")
             return None
         if not (beyond := steps_beyond(plan, whole)) or not covers(whole, plan):
@@ -270,7 +281,9 @@ class RestoreJob:
             self._reporter.note(period)
 
     def _warn_of_empty_selection(self) -> bool:
-        """Returns whether the state lacks the very types or the namespace."""
+        """Warn about an empty selection. Return True if the requested resource types or namespace do not exist at the
+        restore point.
+        """
         wanted = self._selection.wanted
         if warn_if_absent([self._selection.objects], wanted.resources, wanted.namespace, self._reporter):
             self._note_period()
@@ -303,6 +316,8 @@ class RestoreJob:
 
 
 def _is_untouched_claim(step: Step) -> bool:
-    """Who names a claim that nothing has happened to probably misses files."""
+    """Check whether the step is for a PVC that the user named but that still exists. The user is then probably missing
+    files on the volume.
+    """
     is_same = text(step.living, "metadata", "uid") == text(step.stored, "metadata", "uid")
     return step.identity.kind == "PersistentVolumeClaim" and step.is_named and is_same

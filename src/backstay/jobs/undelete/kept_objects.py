@@ -1,4 +1,6 @@
-"""Reads every kept version of all objects, for `kube search --history`: all copies, their archives, and the running etcd."""
+"""Reads every retained version of all objects for `kube search --history`, from all repositories, their change archives
+and the running etcd.
+"""
 
 import hashlib
 from collections.abc import Callable, Iterator, Sequence
@@ -28,14 +30,15 @@ from backstay.sources.repository.open import open_state
 from backstay.telemetry import Reporter
 
 Versions = Callable[[Objects, Callable[[KeyValue], bool]], Iterator[KubernetesObject]]
-"""Yields the wanted versions in one state and its history, and decodes only the items that the given function accepts.
+"""A function that yields the matching object versions from one restore point and its history, decoding only the items
+that pass the given filter.
 
-Raises `ResourceUnknown` if that state does not know their type.
+It raises `ResourceUnknown` if the resource type does not exist at that restore point.
 """
 
 
 class KeptObjects:
-    """One reading of the repository `source`. After `read`, `period` says what it has covered."""
+    """A scan of all object versions in the repository `source`. After `read`, `period` describes the time range covered."""
 
     def __init__(self, kube: KubeSettings, source: str, versions: Versions, reporter: Reporter) -> None:
         self._kube = kube
@@ -64,7 +67,9 @@ class KeptObjects:
         )
 
     def read(self) -> Iterator[KubernetesObject]:
-        """Each version once. Raises the errors of opening `source`, and `ResourceUnknown` if no state knows the type."""
+        """Yield each object version once. Raises `ResourceUnknown` if the resource type does not exist in any backup,
+        or any error from opening `source`.
+        """
         kube = self._kube
         first, *others = copies_of(self._source, kube.sources)
         with RecentHistory(sources_of_cluster(kube.sources, self._source), self._settings, kube.store_keys) as recent:
@@ -85,13 +90,14 @@ class KeptObjects:
         cache = copy.sources.cache_directory(access)
         with opened_repository(location, access, self._reporter, read_only=True, cache=cache) as repository:
             points = read_catalogue(repository).require_intact().of_cluster(copy.sources.cluster)
-            choose_point(repository, points, LATEST)  # refuses an empty repository, and several clusters
+            choose_point(repository, points, LATEST)  # Reject a repository that is empty or contains several clusters.
             timeline = Timeline(repository, points)
             readable = [point for point in points if not timeline.is_locked(point)]
             if not readable:
                 raise key_needed(repository, points[-1], "search the history")
             self._locked.update(point.time for point in points if point not in readable)
-            if live is not None:  # first, because etcd may compact its history while the rest is read
+            # Read etcd first, because it may compact its history while the backups are being read.
+            if live is not None:
                 yield from self._in_etcd(repository, readable[-1], live)
             for point in reversed(readable):
                 try:
@@ -109,7 +115,8 @@ class KeptObjects:
     def _at_backup(
         self, repository: Repository, points: Sequence[Manifest], point: Manifest
     ) -> Iterator[KubernetesObject]:
-        timeline = Timeline(repository, points)  # it keeps its batches in memory, so each day gets its own
+        # A `Timeline` caches archive batches in memory, so create a new one for each backup.
+        timeline = Timeline(repository, points)
         facts = timeline.facts(point)
         self._times.append(point.time)
         self._ranges.append((facts.revision if point.is_state_only else facts.compact_revision, facts.revision))
@@ -132,13 +139,15 @@ class KeptObjects:
                 if version not in self._seen:
                     self._seen.add(version)
                     yield obj
-        except errors.ResourceUnknown as unknown:  # its definition is newer, or was deleted
+        except errors.ResourceUnknown as unknown:  # The CRD was created after this restore point or deleted before it.
             self._unknown_type = unknown
         else:
             self._knows_type = True
 
     def _is_unread(self, item: KeyValue) -> bool:
-        """Check whether `item` is read for the first time. Its value is compared too, because a restored etcd reuses revisions."""
+        """Check whether `item` has not been seen before. The value is compared too, because a restored etcd reuses
+        revision numbers.
+        """
         digest = hashlib.sha256(b"%d %d %b" % (item.mod_revision, len(item.key), item.key))
         digest.update(item.value)
         count = len(self._digests)

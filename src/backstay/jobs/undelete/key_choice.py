@@ -1,7 +1,8 @@
-"""Chooses the values that `restore-keys` writes if the user has not selected a state.
+"""Selects the values that `restore-keys` writes when the user has not specified a restore point.
 
-A missing key gets its last saved value. For a prefix, the keys are those from before the incident that deleted the missing ones.
-A deletion counts even if its keys are back, so that a repeated command does not move on to an older deletion.
+A missing key gets its last saved value. For a prefix, the keys are taken from just before the incident that deleted the
+missing ones. A deletion is considered even if its keys have been restored, so that rerunning the command does not move
+on to an older deletion.
 """
 
 import heapq
@@ -38,7 +39,7 @@ _MOST_NAMED = 3
 
 
 class Candidate(NamedTuple):
-    """A state that the user may mean."""
+    """A restore point to offer to the user."""
 
     stretch: Stretch
     revision: Revision
@@ -53,7 +54,7 @@ class Candidate(NamedTuple):
 
 
 class ChosenValues(NamedTuple):
-    """The values to compare with the running etcd, sorted by key, and where they come from."""
+    """The values to compare with the running etcd, sorted by key, and a description of their origin."""
 
     items: Sequence[KeyValue]
     origin: str
@@ -63,7 +64,9 @@ class ChosenValues(NamedTuple):
 
 
 def has_choice(source: str, sources: Sources) -> bool:
-    """Check whether `source` and --at leave the state open. A snapshot file or a data directory is one state."""
+    """Check whether a restore point still has to be selected, given `source` and `--at`. A snapshot file or data
+    directory is a single restore point.
+    """
     if sources.at:
         return False
     found = find_repository(source, sources.access)
@@ -71,7 +74,9 @@ def has_choice(source: str, sources: Sources) -> bool:
 
 
 class KeyChoice:
-    """One search in `source` and in the etcd behind `client`. `store_keys` are the key files of an encrypted store."""
+    """A search for key values in `source` and in the etcd that `client` connects to. `store_keys` are the key files for
+    an encrypted embedded server database.
+    """
 
     def __init__(
         self,
@@ -88,7 +93,9 @@ class KeyChoice:
         self._is_finished = True
 
     def choose(self) -> ChosenValues:
-        """Return the values. Raises `SourceUnclear` if a question is needed and nobody can answer, and `KeyNotFound`."""
+        """Return the values to restore. Raises `KeyNotFound`, or `SourceUnclear` if the user must choose but cannot be
+        prompted.
+        """
         with ExitStack() as opened:
             search = self._search(opened)
             self._require_found(search)
@@ -132,7 +139,7 @@ class KeyChoice:
             self._is_finished = search.read(self._saved)
         has_gap = any(one.is_in_gap and key not in search.present for key, one in search.deletions.items())
         others = self._other_copies(opened) if has_gap or search.unfound else []
-        if others:  # another repository may have archived the changes that this one has missed
+        if others:  # Another repository may have archived the changes that this one is missing.
             search = self._start()
             with reporter.waiting("searching the other repositories"):
                 merged = heapq.merge(self._saved, *others, key=lambda stretch: stretch.until, reverse=True)
@@ -170,7 +177,9 @@ class KeyChoice:
         )
 
     def _ask(self, search: KeySearch, groups: Sequence[Sequence[KeyDeletion]]) -> Candidate | None:
-        """Return the state for the prefixes and for the keys to overwrite; None if the last saved values will do."""
+        """Select the restore point for prefixes and overwritten keys, prompting if necessary. Return None if the last
+        saved values are sufficient.
+        """
         open_groups = [group for group in groups if any(one.item.key not in search.present for one in group)]
         candidates = [self._before(search, group) for group in open_groups]
         question = ""
@@ -218,7 +227,9 @@ class KeyChoice:
         return Candidate(search.found_in[first.item.key], first.until, text)
 
     def _earlier_states(self, search: KeySearch) -> Iterator[Candidate]:
-        """Yield the state with each earlier value. The descriptions omit the values, which may be secret."""
+        """Yield a restore point for each earlier value of the keys to overwrite. The descriptions omit the values,
+        which may be secret.
+        """
         for key in sorted(search.earlier_values):
             for (item, until), stretch, history in search.earlier_values[key].values():
                 written = self._when(search, history, item.mod_revision)
@@ -248,15 +259,16 @@ class KeyChoice:
         for key in items.keys() - search.present.keys():
             if key in search.deletions:
                 items[key] = search.deletions[key].item
-            else:  # it belongs to an abandoned history
+            else:  # The key belongs to a history that was discarded by a restore.
                 del items[key]
         for key in (items.keys() & search.present.keys() & search.deletions.keys()) - wanted.overwrite:
-            if search.present[key].value == search.deletions[key].item.value:  # an earlier run has restored it
+            # An earlier invocation has already restored this key.
+            if search.present[key].value == search.deletions[key].item.value:
                 items[key] = search.present[key]
         return items
 
     def _report_limits(self, search: KeySearch, used: Sequence[KeyDeletion], *, has_deletion: bool) -> None:
-        """Report what was not searched. Raises the error of `_check_omissions`."""
+        """Report the parts of the history that were not searched. `_check_omissions` may raise `SourceUnclear`."""
         caller = self._caller
         now = caller.clock.now()
         if gaps := [search.found_in[one.item.key].until for one in used if one.is_in_gap and not one.item.lease]:
@@ -279,7 +291,9 @@ class KeyChoice:
         self._check_omissions(search, saved, used)
 
     def _check_omissions(self, search: KeySearch, saved: SavedStretches, used: Sequence[KeyDeletion]) -> None:
-        """Report unreadable changes. Raises `SourceUnclear` rather than write values that are known to be outdated."""
+        """Report changes that could not be read. Raises `SourceUnclear` in non-interactive mode to avoid writing values
+        that may be out of date.
+        """
         caller = self._caller
         unconfirmed = [one for one in used if one.item.key not in search.seen_in_etcd]
         if search.has_all_since_saved or not (unconfirmed or self._wanted.prefixes):
@@ -303,5 +317,5 @@ class KeyChoice:
 
 
 def _has_restored_keys(search: KeySearch, groups: Sequence[Sequence[KeyDeletion]]) -> bool:
-    """Check whether a key of `groups`, which are all back, has the value that it had before its deletion."""
+    """Check whether any key in `groups` has the same value as before its deletion. All of these keys must exist again."""
     return any(search.present[one.item.key].value == one.item.value for group in groups for one in group)

@@ -1,4 +1,4 @@
-"""Collects the last deletion of each selected key, and the earlier values of the keys to overwrite, from stretches of history."""
+"""Scans segments of etcd's history for the last deletion of each selected key and for earlier values of the keys to overwrite."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Set
@@ -26,7 +26,7 @@ _MOST_EARLIER_VALUES = 5
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WantedKeys:
-    """The keys that the user has selected."""
+    """The etcd keys and prefixes that the user has selected."""
 
     names: tuple[bytes, ...]
     prefixes: tuple[bytes, ...]
@@ -38,7 +38,7 @@ class WantedKeys:
 
 
 class EarlierValue(NamedTuple):
-    """A value that a key to overwrite had in `stretch`."""
+    """An earlier value of a key to overwrite, and the history segment in which it was found."""
 
     ended: EndedValue
     stretch: Stretch
@@ -46,18 +46,22 @@ class EarlierValue(NamedTuple):
 
 
 class KeySearch:
-    """A search that starts in the running etcd. `leases` are the leases that still exist. Raises the errors of reading."""
+    """A search for deleted keys that starts with the running etcd. `leases` contains the IDs of the active leases. Read
+    errors are propagated.
+    """
 
     def __init__(self, wanted: WantedKeys, live: Stretch, leases: Set[int]) -> None:
         self.wanted, self._live, self._leases = wanted, live, leases
         self.deletions: dict[bytes, KeyDeletion] = {}
         self.found_in: dict[bytes, Stretch] = {}
-        """The stretch that has each of the `deletions`. A saved one is preferred, because etcd compacts its history."""
+        """The history segment that contains each entry of `deletions`. Segments from backups are preferred, because
+        etcd compacts its history.
+        """
         self.earlier_values: dict[bytes, dict[bytes, EarlierValue]] = defaultdict(dict)
         self.newest_saved: dict[bytes, KeyValue] | None = None
-        """The selected keys in the newest saved state; None if that has not been read."""
+        """The selected keys at the newest saved restore point, or None if it has not been read."""
         self.has_all_since_saved = False
-        """Whether the running etcd still has every change since the newest saved state."""
+        """Whether the running etcd still has every change since the newest saved restore point."""
         self._observations: dict[int, list[Observation]] = defaultdict(list)
         self._offset = 0
         self._last_history = 0
@@ -69,22 +73,22 @@ class KeySearch:
 
     @cached_property
     def clocks(self) -> list[Clock]:
-        """The clock of each history. Use it only after `read`."""
+        """The revision-to-time mapping for each etcd history. Only valid after `read` has been called."""
         return [Clock(self._observations[history]) for history in range(max(self._observations) + 1)]
 
     @property
     def unfound(self) -> list[bytes]:
-        """The named keys that are missing, and that no stretch has had so far."""
+        """The requested keys that are missing from etcd and have not been found in any history segment so far."""
         return [key for key in self.wanted.names if key not in self.present and key not in self.deletions]
 
     @property
     def below_prefixes(self) -> list[KeyDeletion]:
-        """The deletions below the prefixes, except those of keys whose leases have expired."""
+        """The deletions under the requested prefixes, excluding keys whose leases have expired."""
         below = (one for key, one in self.deletions.items() if key.startswith(self.wanted.prefixes))
         return [one for one in below if not one.item.lease or one.item.lease in self._leases]
 
     def read(self, saved: Iterable[Stretch]) -> bool:
-        """Search the `saved` stretches, newest first. Returns False if it needed more of them than there are."""
+        """Search the `saved` history segments, newest first. Return False if they ran out before the search was complete."""
         has_prefixes = bool(self.wanted.prefixes)
         for stretch in saved:
             if self.newest_saved is None:
@@ -93,7 +97,7 @@ class KeySearch:
             else:
                 found = None
             history = stretch.history + self._offset
-            # What an abandoned history has deleted or lost is not what the user has just deleted.
+            # Deletions in a history that a restore has discarded are not the user's recent deletions.
             has_prefixes &= history <= self._last_history or not self.below_prefixes
             self._last_history = max(self._last_history, history)
             keys = [*self.unfound, *self._needing_values()]

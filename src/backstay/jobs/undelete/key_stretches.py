@@ -1,4 +1,6 @@
-"""The stretches of history that `restore-keys` searches, newest first: the running etcd, then a repository or a folder."""
+"""Provides the history segments that `restore-keys` searches, newest first: the running etcd, then a repository or a
+snapshot directory.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
@@ -25,29 +27,31 @@ from backstay.telemetry import Reporter, SilentReporter
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Stretch:
-    """A source that has every revision from its compact revision to its newest one."""
+    """A contiguous segment of etcd's history, from a source's compact revision to its latest revision."""
 
     open: Callable[[], AbstractContextManager[Source]]
     option: Callable[[int], str]
-    """Returns the arguments that select a revision."""
+    """A function that returns the command-line arguments for selecting a revision."""
     until: datetime
     observations: Sequence[Observation] = ()
     history: int = 0
-    """How many times etcd was restored between this stretch and the newest saved state."""
+    """The number of times that etcd was restored between this segment and the newest saved restore point."""
     has_history: bool = True
-    """False if only its newest revision can be selected with --at."""
+    """False if only the segment's latest revision can be selected with `--at`."""
     is_live: bool = False
 
 
 def live_stretch(etcd: Source, now: datetime) -> Stretch:
-    """Return the history that the running etcd has not compacted yet."""
+    """Return the running etcd's uncompacted history as a segment."""
     return Stretch(open=lambda: nullcontext(etcd), option=partial(_at, live_state_name), until=now, is_live=True)
 
 
 def folder_stretches(
     folder: str, newest: Source, sources: Sources, store_keys: Sequence[Path], reporter: Reporter
 ) -> Iterator[Stretch]:
-    """Yield the snapshots of `folder`, starting with `newest`, which is already open. Raises the errors of `older_files`."""
+    """Yield a history segment for each snapshot in `folder`, starting with the already open `newest`. Raises the same
+    errors as `older_files`.
+    """
     assert isinstance(newest, StoredSource)
     yield Stretch(
         open=lambda: nullcontext(decrypted(newest, store_keys)),
@@ -84,15 +88,16 @@ def _in_file(path: Path, revision: int) -> str:
 
 
 class SavedStretches:
-    """The backups and archive windows of one repository, from its newest readable state back.
+    """An iterable over the backups and archive windows of one repository, starting at the newest readable restore point
+    and going back in time.
 
-    `store_keys` are the key files of an encrypted store. Iterating raises the errors of reading.
+    `store_keys` are the key files for an encrypted embedded server database. Read errors are raised during iteration.
     """
 
     def __init__(self, chosen: ChosenState, store_keys: Sequence[Path]) -> None:
         self.chosen = chosen
         self.locked: Manifest | None = None
-        """The backup at which the iteration has stopped because no available key decrypts it."""
+        """The backup at which iteration stopped because no available key could decrypt it."""
         self._store_keys = store_keys
         self._timeline = Timeline(chosen.repository, chosen.points)
 

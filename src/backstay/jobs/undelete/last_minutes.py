@@ -1,6 +1,7 @@
-"""Saves etcd's last minutes before a command searches or asks. That can take longer than etcd keeps its history.
+"""Saves etcd's most recent changes before a command searches or prompts, because etcd may compact them in the meantime.
 
-With the archive, they are saved by catching up, as the timer does it. Without it, they become an extra backup.
+If change archiving is enabled, the archive is brought up to date, as in a scheduled run. Otherwise, an extra backup is
+taken.
 """
 
 from collections.abc import Mapping
@@ -30,7 +31,7 @@ from backstay.text.values import span_text
 
 
 class LastMinutes:
-    """The changes that only the running etcd has, for a command about `source`."""
+    """Saves the changes that exist only in the running etcd, for a command that reads `source`."""
 
     def __init__(self, caller: Caller, kube: KubeSettings, source: str, *, is_folder: bool) -> None:
         self._caller = caller
@@ -38,7 +39,7 @@ class LastMinutes:
         self._source = source
         self._is_folder = is_folder
         self._archived: Cluster | None = None
-        """The cluster in backstay.toml, if it has an archive."""
+        """The cluster's entry in backstay.toml, or None if it does not have a change archive."""
         self._copy = ""
         self.why_unsaved = ""
         if (found := find_repository(source, kube.sources.access)) is not None:
@@ -51,7 +52,7 @@ class LastMinutes:
                 self._copy = named.entry.name
 
     def catch_up(self, present: Present) -> bool:
-        """Let the archive catch up, if there is one. Returns whether the source has all that etcd has."""
+        """Bring the change archive up to date, if there is one. Return whether the source now contains all of etcd's changes."""
         cluster = self._archived
         if cluster is None:
             return False
@@ -69,7 +70,9 @@ class LastMinutes:
         return revision is not None and reports.get(self._copy, ArchiveReport()).revision >= revision
 
     def secure(self, present: Present, kept: ExitStack) -> Path | None:
-        """Save them. Returns a snapshot to read in place of etcd, which lasts as long as `kept`; None if none is needed."""
+        """Save etcd's recent changes. Return a snapshot to read instead of etcd, which is valid until `kept` is closed,
+        or None if none is needed.
+        """
         if self.catch_up(present) or self._caller.dry_run:
             return None
         snapshot = self._take_snapshot(present, kept)
@@ -80,7 +83,9 @@ class LastMinutes:
         return snapshot
 
     def save_result(self, present: Present) -> None:
-        """Store the repaired cluster. If the newest saved state lacks the objects, a recovery brings the accident back."""
+        """Back up the repaired cluster, so that a later recovery from the newest backup does not lose the restored
+        objects again.
+        """
         if self._archived is not None:
             self.catch_up(present)
         elif self.why_unsaved:
@@ -96,7 +101,7 @@ class LastMinutes:
             self._caller.reporter.note(f"the result has not been backed up yet: {self.why_unsaved}")
 
     def warn_of_expiry(self) -> None:
-        """Say how to save a state that only etcd has, unless an archive will store it."""
+        """Warn that the restore point exists only in etcd and suggest how to save it, unless the change archive will store it."""
         caller = self._caller
         if self.why_unsaved:
             caller.reporter.note(f"etcd's revision history has not been saved: {self.why_unsaved}")
@@ -121,7 +126,7 @@ class LastMinutes:
         return RecentHistory(replace(kube.sources, live_snapshot=None), kube.settings(), kube.store_keys, present)
 
     def _take_snapshot(self, present: Present, kept: ExitStack) -> Path | None:
-        """Without an archive, the snapshot is also stored as an extra backup."""
+        """Take a snapshot of etcd. If there is no change archive, also store it as an extra backup."""
         snapshot = None
         try:
             with self._history(present) as history, ExitStack() as shown:
@@ -150,7 +155,10 @@ class LastMinutes:
 
 
 def why_no_archive_works(reports: Mapping[str, ArchiveReport]) -> str:
-    """Empty if a copy gets etcd's changes, from any host, or if this host has no report about that."""
+    """Return the reason why no repository is archiving etcd's changes.
+
+    Return "" if at least one repository is receiving changes from any host, or if there are no reports.
+    """
     reasons = [report.paused or report.problem for report in reports.values()]
     return reasons[0] if reasons and all(reasons) else ""
 

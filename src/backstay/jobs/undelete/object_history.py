@@ -1,6 +1,8 @@
-"""All kept versions of one object: those in the backups and archives of all copies, and in the running etcd.
+"""Reads all retained versions of one object from the backups and change archives of all repositories, and from the
+running etcd.
 
-A week of the archive has thousands of batches. They are read one backup at a time, and of each only the part that can have the key.
+A week of the archive contains thousands of batches, so they are processed one backup at a time, reading only the part
+of each batch that could contain the key.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
@@ -40,43 +42,47 @@ from backstay.text.times import moment_text
 from backstay.text.values import Revision
 
 FindKeys = Callable[[Objects], Sequence[bytes]]
-"""The keys that the object may have in a state. Raises `ResourceUnknown` if that state does not know its type."""
+"""A function that returns the object's possible etcd keys at a restore point. It raises `ResourceUnknown` if the
+resource type does not exist there.
+"""
 
 
 class KeptVersion(NamedTuple):
-    """A version; `object` is None for a deletion, which has happened within `deleted`."""
+    """One version of an object. For a deletion, `object` is None and `deleted` is the time range in which the deletion
+    happened.
+    """
 
     revision: Revision
     object: KubernetesObject | None
     deleted: Moments = Moments("", "")
     after_backup: tuple[str, int] | None = None
-    """If it was found in the changes after a backup: the id of that backup, and a revision at which it can be read."""
+    """For a version found in the changes after a backup, the backup's ID and a revision at which the version can be read."""
     copy: str = ""
-    """The repository that has it, if that is not the one with the newest state."""
+    """The repository that contains this version, or "" if it is the repository with the newest data."""
     state: str = ""
-    """The --at of a state that has it; empty if it was not read from a repository."""
+    """The `--at` value that selects this version, or "" if it was not read from a repository."""
 
 
 @dataclass(slots=True, kw_only=True)
 class Period:
-    """What was read. `until` is None if that is the running etcd."""
+    """The time range that was searched. `until` is None if the search included the running etcd."""
 
     since: datetime
     until: datetime | None
     locked: int
-    """The number of backups that no available key decrypts."""
+    """The number of backups that cannot be decrypted with the available keys."""
     has_gaps: bool = False
     problem: str = ""
     ranges: list[tuple[int, int]] = field(default_factory=list)
-    """The revisions that were read, each pair from the first to the last."""
+    """The revision ranges that were read, as (first, last) pairs."""
 
     @property
     def is_whole(self) -> bool:
-        """Whether it has every change between its ends."""
+        """Whether every change in the period was read."""
         return not (self.has_gaps or self.problem or self.locked)
 
     def describe(self, now: datetime) -> str:
-        """Such as `read from 27 Dec 02:00 UTC up to the running etcd`."""
+        """Describe the period, for example `searched from 27 Dec 02:00 UTC up to the running etcd`."""
         end = "the running etcd" if self.until is None else f"{moment_text(self.until, now)} UTC"
         parts = [f"searched from {moment_text(self.since, now)} UTC up to {end}"]
         if self.locked:
@@ -91,7 +97,7 @@ class Period:
 
 
 class ObjectHistory(NamedTuple):
-    """The `versions`, oldest first."""
+    """An object's versions, oldest first, and the period that was searched."""
 
     versions: Sequence[KeptVersion]
     period: Period
@@ -105,9 +111,9 @@ def read_object_history(
     reporter: Reporter,
     keys: Sequence[Path] = (),
 ) -> ObjectHistory:
-    """The history in the repository `source`, and in the other copies of `sources` where it has gaps.
+    """Read an object's history from the repository `source`, filling any gaps from the other repositories in `sources`.
 
-    `keys` are those of an encrypted store. Raises the errors of `Sources.open`.
+    `keys` are the key files for an encrypted embedded server database. Raises the same errors as `Sources.open`.
     """
     history = _read_copy(sources, source, settings, find_keys, reporter, keys)
     beginnings = {copy.name: copy.oldest for copy in sources.copies.others} if sources.copies else {}
@@ -127,22 +133,24 @@ def read_object_history(
 
 
 def report_omissions(period: Period, sources: Sources, source: str, reporter: Reporter) -> None:
-    """Report the newest saved changes that could not be read, unless the running etcd has supplied them."""
+    """Report recent saved changes that could not be read, unless they were read from the running etcd instead."""
     if period.until is None and not period.has_gaps:
         return
     if period.locked or period.problem or (sources.copies is not None and sources.copies.omissions):
-        with suppress(*DAMAGE):  # the period already names it
+        with suppress(*DAMAGE):  # The corruption is already reported in `period`.
             sources.report_omissions(source, reporter)
 
 
 def merged(own: Sequence[KeptVersion], other: Sequence[KeptVersion]) -> Sequence[KeptVersion]:
-    """The versions of two copies. Only those since the last restore of etcd are joined, because revisions repeat before it."""
+    """Merge the version lists from two repositories. Only versions since etcd was last restored are merged, because
+    revision numbers are reused after a restore.
+    """
     own_earlier, own_last = _split_at_restore(own)
     other_earlier, other_last = _split_at_restore(other)
     by_revision = {version.revision: version for version in own_last}
     for version in other_last:
         if by_revision.setdefault(version.revision, version).object != version.object:
-            return own  # the other copy ends in another history
+            return own  # The other repository's history has diverged.
     joined = list(own_earlier or other_earlier)
     for revision in sorted(by_revision):
         if by_revision[revision].object != (joined[-1].object if joined else None):
@@ -151,7 +159,7 @@ def merged(own: Sequence[KeptVersion], other: Sequence[KeptVersion]) -> Sequence
 
 
 def has_gaps(ranges: Iterable[tuple[int, int]]) -> bool:
-    """Whether a revision between these `ranges` lies in none of them."""
+    """Check whether there is a gap between the revision `ranges`."""
     reached = None
     for first, last in sorted(ranges):
         if reached is not None and first > reached:
@@ -191,9 +199,9 @@ def _read_copy(
     ):
         catalogue = read_catalogue(repository)
         points = (catalogue if sources.in_part else catalogue.require_intact()).of_cluster(sources.cluster)
-        choose_point(repository, points, LATEST)  # refuses an empty repository, and several clusters
+        choose_point(repository, points, LATEST)  # Reject a repository that is empty or contains several clusters.
         reader = _HistoryReader(repository, points, settings, keys)
-        live = recent.live  # it may ask for a password
+        live = recent.live  # This may prompt for a password.
         progress = reporter.watch()
         try:
             return reader.read(find_keys, live, progress)
@@ -202,7 +210,9 @@ def _read_copy(
 
 
 class _HistoryReader:
-    """One reading. Revisions can be compared only within one history of etcd, so the versions are collected by history."""
+    """Reads one object's history from one repository. Versions are grouped by etcd history, because revisions are not
+    comparable across a restore.
+    """
 
     def __init__(
         self, repository: Repository, points: Sequence[Manifest], settings: Settings, keys: Sequence[Path]
@@ -229,7 +239,7 @@ class _HistoryReader:
             ):
                 live = None
         self._keys = self._find_keys(find_keys, live)
-        # First, because etcd may compact its history while the rest is read.
+        # Read etcd first, because it may compact its history while the backups are being read.
         recent = [] if live is None else self._versions_in(live.objects, live.time)
         progress.begin("reading the backups and their changes", sum(map(self._size_of, self._points)))
         for point in self._points:
@@ -246,7 +256,9 @@ class _HistoryReader:
         return ObjectHistory(_in_order([[own[at] for at in sorted(own)] for own in self._found.values()]), self._period)
 
     def _find_keys(self, find_keys: FindKeys, live: HistoryPart | None) -> Sequence[bytes]:
-        """The definition of a type may be deleted, or newer than all backups."""
+        """Find the object's etcd keys, trying each backup and then the running etcd, because the CRD may have been
+        deleted or may be newer than all backups.
+        """
         for point in reversed(self._points):
             try:
                 with self._opened(State(point)) as objects:
@@ -265,7 +277,11 @@ class _HistoryReader:
             self._add(point, self._versions_in(objects, point.time, known))
 
     def _versions_in(self, objects: Objects, time: datetime, known: Collection[int] = ()) -> list[KeptVersion]:
-        """The new versions. An absent object gets a deletion at the end, in case etcd has compacted the real one."""
+        """Return the versions in `objects` that are not in `known`.
+
+        If the object is absent, return a synthetic deletion at the latest revision, because etcd may have compacted the
+        real one.
+        """
         stored = [past for key in self._keys for past in objects.versions(key)]
         unknown = Moments("", _stamp(time))
         if not stored:
@@ -277,7 +293,7 @@ class _HistoryReader:
         return [KeptVersion(past.revision, past.object, moments.get(past.revision, unknown)) for past in new]
 
     def _read_archive(self, point: Manifest) -> None:
-        # A reader keeps its batches in memory, so each day gets its own.
+        # An `ArchiveReader` caches batches in memory, so create a new one for each backup.
         has_batches = self._archive.index(point.lineage).may_follow(point)
         archive = ArchiveReader(self._repository, self._timeline.points) if has_batches else self._archive
         for window in archive.after(point):
@@ -325,7 +341,9 @@ class _HistoryReader:
         self._reached[history] = max(reached, last)
 
     def _history_of(self, point: Manifest) -> object:
-        """A backup that a repair has stored belongs to the lineage of the lost one."""
+        """Return an identifier for the etcd history that a backup belongs to. A backup stored by `repair` inherits the
+        lineage of the lost backup that it replaces.
+        """
         return point.original[0], self._timeline.histories[point.id][1]
 
     def _size_of(self, point: Manifest) -> int:
@@ -339,7 +357,9 @@ class _HistoryReader:
 
 
 def _in_order(histories: Sequence[Sequence[KeptVersion]]) -> list[KeptVersion]:
-    """The versions of all histories. A restored etcd begins with old versions, of which only the last one is news."""
+    """Concatenate the versions from all etcd histories. The history of a restored etcd starts with versions that were
+    already seen, so all but the last of these are skipped.
+    """
     ordered: list[KeptVersion] = []
     for versions in histories:
         seen = {version.revision: version.object for version in ordered}

@@ -1,4 +1,4 @@
-"""Finds the losses after a backup in etcd's recent history, which tells their exact revisions."""
+"""Finds objects that were deleted or changed after a backup, using etcd's recent history to determine the exact revisions."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -22,14 +22,17 @@ from backstay.resolve.recent_history import HistoryPart, RecentHistory
 from backstay.text.values import Revision
 
 Comparison = Callable[[Losses], Iterator[Loss]]
-"""Finds the losses between the end of a source and a later state."""
+"""A function that finds the objects deleted or changed between a source's last revision and a later point in time."""
 StateName = Callable[[Loss], str]
-"""Returns the --at of the state before a loss."""
+"""A function that returns the `--at` value for the restore point just before a loss."""
 _MOST_PASSED_OVER = 3
 
 
 class RecentLosses:
-    """The losses in `history`. What a restore has overwritten or pruned is no loss: a second run must not undo the first."""
+    """Finds deleted or changed objects in `history`.
+
+    Objects that a restore has overwritten or pruned are ignored, so that a second restore does not undo the first.
+    """
 
     def __init__(self, history: RecentHistory) -> None:
         self._history = history
@@ -40,9 +43,11 @@ class RecentLosses:
         self._own: WeakSet[Losses] = WeakSet()
 
     def after(self, backup: Losses, scope: Scope, compare: Comparison, until: int | None = None) -> Iterator[Loss]:
-        """The losses between `backup` and the state of `compare`, newest first. `until` is the revision of that state, if known.
+        """Yield the losses between `backup` and the later data that `compare` uses, newest first. `until` is the
+        revision of that data, if known.
 
-        If the running etcd has a loss that contradicts `backup`, etcd was restored. Only its own history counts then.
+        If the running etcd contains a loss that contradicts `backup`, etcd has been restored, and only its own history
+        is used.
         """
         if until is None and (live := self._contradicting(backup, scope)) is not None:
             own = Losses(live.objects, scope, is_recent=True)
@@ -64,27 +69,29 @@ class RecentLosses:
         yield from compare(backup)
 
     def within(self, losses: Losses, first: Revision, *, is_oldest: bool = False) -> Iterator[Loss]:
-        """`Losses.after`, without the writes of restores."""
+        """Return the losses after revision `first`, excluding changes made by earlier restores."""
         found = losses.after(first, is_oldest=is_oldest)
         return (loss for loss in found if loss.change is Change.CREATED or not self._was_replaced(loss.object))
 
     def is_abandoned(self, backup: Losses) -> bool:
-        """Check whether `after` has replaced `backup` by etcd's own history. Older stored losses must not be searched then."""
+        """Check whether `after` has discarded `backup` in favour of etcd's own history. If so, older backups must not
+        be searched.
+        """
         return backup in self._abandoned
 
     def is_own(self, losses: Losses) -> bool:
-        """Check whether `losses` are of a restored etcd, whose revisions mean something else in the backups."""
+        """Check whether `losses` come from a restored etcd, whose revision numbers do not correspond to those in the backups."""
         return losses in self._own
 
     def _contradicting(self, backup: Losses, scope: Scope) -> HistoryPart | None:
-        """Return etcd's history if it has a loss in `scope` at a revision for which `backup` has other data."""
+        """Return etcd's history if it contains a loss in `scope` at a revision for which `backup` has different data."""
         live, saved = self._history.live, backup.objects
         if live is None or live.first > saved.revision or not is_same_etcd(saved, live.objects):
             return None
         overlap = Losses(
             live.objects.at(Revision(min(saved.revision + 1, live.objects.revision))), scope, is_recent=True
         )
-        with suppress(errors.RevisionCompacted):  # the search then reports the gap
+        with suppress(errors.RevisionCompacted):  # The search reports the gap later.
             losses = self.within(overlap, live.first, is_oldest=True)
             last = next(
                 (one for one in losses if one.change is not Change.CREATED and overlap.includes(one.object)), None
@@ -94,7 +101,7 @@ class RecentLosses:
         return None
 
     def _has_beginning(self, live: HistoryPart, scope: Scope) -> bool:
-        """Check that etcd has not compacted the beginning of its last accident, as in a slow deletion of a namespace."""
+        """Check that etcd has not compacted the start of its last incident, which can happen during a slow namespace deletion."""
         losses = Losses(live.objects, scope, is_recent=True)
         horizon = [Horizon(live.first, live.time)] if live.first > 1 else []
         try:
@@ -104,26 +111,28 @@ class RecentLosses:
         return True
 
     def continues(self, backup: Losses) -> bool:
-        """Whether the history follows `backup` without a gap."""
+        """Check whether etcd's history continues from `backup` without a gap."""
         return backup in self._continued
 
     def source_of(self, loss: Loss) -> str:
-        """`live` if it has the state before a loss, or else a snapshot of 0.7.0. Empty for a loss in a backup."""
+        """Return the source that contains the data just before `loss`: `live` or a snapshot saved by version 0.7.0.
+        Return "" if the loss is in a backup.
+        """
         if self.is_own(loss.losses):
             return self._parts[loss.losses].source
         part = self._history.part_with(loss.revision, loss.losses.objects) if loss.losses.is_recent else None
         return "" if part is None else part.source
 
     def start_of(self, losses: Losses) -> Revision | None:
-        """The first revision of a part of the history; None for a backup."""
+        """Return the first revision of the recent history segment that `losses` came from, or None if they came from a backup."""
         return self._parts[losses].first if losses.is_recent else None
 
     def time_of(self, losses: Losses) -> datetime | None:
-        """When a part of the history ends; None for a backup."""
+        """Return the end time of the recent history segment that `losses` came from, or None if they came from a backup."""
         return self._parts[losses].time if losses.is_recent else None
 
     def lost_objects(self, deletions: Sequence[Loss], name: StateName) -> LostObjects | None:
-        """Those of the deleted objects that the state before all `deletions` has."""
+        """Return the deleted objects that already existed just before the earliest of `deletions`."""
         if not deletions:
             return None
         first = min(deletions, key=lambda loss: loss.revision)
@@ -135,10 +144,12 @@ class RecentLosses:
     def passed_over(
         self, found: Iterable[Accident], chosen: Objects, present: Present, name: StateName
     ) -> tuple[LostObjects, ...]:
-        """What the largest accidents before the `chosen` state have left missing. A small deletion must not hide a larger one."""
+        """Return the objects still missing from the largest incidents before the restore point `chosen`, so that a
+        small deletion does not hide a larger one.
+        """
         earlier = [accident for accident in found if accident.last.revision < chosen.revision]
         if not earlier:
-            return ()  # `present_in` reads the keys of all namespaces
+            return ()  # Return early, because `present_in` reads the keys of all namespaces.
         in_chosen, seen, missing = present_in(chosen), set[bytes](), []
         for accident in earlier:
             deletions = [loss for key, loss in accident.deletions.items() if key not in seen]
@@ -154,7 +165,7 @@ class RecentLosses:
 
 
 def _is_saved(loss: Loss, saved: Objects) -> bool:
-    """Check whether `saved` has the same versions of the object as etcd, just before and just after a loss."""
+    """Check whether `saved` and etcd have the same versions of the object immediately before and after `loss`."""
     if loss.revision < saved.source.compact_revision:
         return False
     key, etcd = loss.object.key, loss.losses.objects.source

@@ -1,7 +1,7 @@
-"""Lets a search skip the days of an archive in which nothing happened to the objects that it is about.
+"""Lets a search skip the days of the change archive on which the selected objects did not change.
 
-The losses of other objects only show how far an accident reaches back. So they matter only once a relevant loss was met, and
-reading them means reading every change of every Pod.
+Losses of other objects are only needed to determine when an incident began. They are not read until a relevant loss has
+been found, because that requires reading every change to every pod.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator
@@ -12,22 +12,28 @@ from backstay.text.values import Revision
 
 
 class Relevance:
-    """Follows one search. A loss is relevant if it is in the scope; once there are `sought` keys, only if it has one of them."""
+    """Tracks whether a search has found a relevant loss. A loss is relevant if it affects one of the `sought` keys or,
+    if there are none yet, if it is in the search scope.
+    """
 
     def __init__(self, sought: Callable[[], Collection[bytes]]) -> None:
         self._sought = sought
         self._met: Collection[bytes] | None = None
-        """The sought keys at the time of the last relevant loss."""
+        """The keys that were being searched for when the last relevant loss was found."""
 
     def noting(self, found: Iterable[Loss | Horizon]) -> Iterator[Loss | Horizon]:
-        """Pass on all losses of the search. Each is judged afterwards, because the caller may change the sought keys meanwhile."""
+        """Yield every loss in `found`. Relevance is evaluated after each yield, because the caller may change the
+        sought keys in between.
+        """
         for loss in found:
             yield loss
             if isinstance(loss, Loss) and not self._has_met and self._is_relevant(loss):
                 self._met = self._sought()
 
     def unless_irrelevant(self, found: Iterator[Loss], losses: Losses, first: Revision) -> Iterator[Loss]:
-        """`found`, which are those of `losses` since `first`, for as long as a relevant loss was met or is still to come."""
+        """Yield from `found` as long as a relevant loss has been seen or is still to come. `found` contains the entries
+        of `losses` since revision `first`.
+        """
         last = losses.objects.revision
         while self._has_met or self._has_relevant(losses, first, last):
             self._met = self._sought()

@@ -1,18 +1,22 @@
-"""Finds the last state of a repository in which some objects were whole: the answer to "what was just deleted or changed?".
+"""Searches a repository for the last restore point at which the selected objects were intact, to determine what was
+just deleted or changed.
 
-The search goes back from the running cluster, through etcd's own history, the archive and the backups. It groups the losses into
-accidents (`kube.history.accidents`).
+The search goes back in time from the running cluster through etcd's history, the change archive and the backups. It
+groups deletions and edits into incidents (`kube.history.accidents`).
 
-A loss counts even if the object is back by now. So a second run of a restore chooses the same state, and not an older accident.
+A deletion is considered even if the object has since been recreated, so that rerunning a restore selects the same
+restore point instead of an older incident.
 
-People delete an object that was created again badly, so that it can be restored. The last accident is then their own deletion. So
-the search goes on, and offers each earlier accident that has deleted another version of the same object.
+Users often delete an incorrectly recreated object so that it can be restored, which makes their own deletion the latest
+incident. The search therefore continues and offers each earlier incident that deleted a different version of the same
+object.
 
-A scheduled or manual backup counts as a state that people have lived with. An extra backup does not: an accident has caused it, so
-it only supplies history.
+A scheduled or manual backup is assumed to contain data that users have accepted. An extra backup is not, because it was
+triggered by an incident, so it only provides history.
 
-The search ends at the first backup that no available key decrypts (`repository.lineage.locked_backups`). It skips a locked extra
-backup, which another host may have made for any namespace, but only to find the exact state before a deletion that the user names.
+The search stops at the first backup that cannot be decrypted (`repository.lineage.locked_backups`). It skips an extra
+backup that cannot be decrypted, which another host may have taken for any namespace, but only to find the exact restore
+point before a deletion that the user has specified.
 """
 
 import difflib
@@ -60,7 +64,7 @@ _MOST_LISTED = 5
 
 
 class StateSearch:
-    """Searches one repository. Raises the errors of reading."""
+    """A search for incidents in one repository. Read errors are propagated."""
 
     def __init__(
         self,
@@ -74,23 +78,25 @@ class StateSearch:
         has_unread_changes: bool = False,
     ) -> None:
         self.has_unread_changes = has_unread_changes
-        """Whether the archive has changes after `newest` that cannot be read."""
+        """Whether the change archive contains unreadable changes after `newest`."""
         self._skipped = skipped
-        """The locked extra backups that `timeline` lacks."""
+        """The extra backups that were omitted from `timeline` because they cannot be decrypted."""
         self._history, self._recent = history, RecentLosses(history)
         self._repository, self._timeline, self._newest, self._read = repository, timeline, newest, read
         self._extra = extra_backups(repository, timeline.points)
         self._ends: WeakKeyDictionary[Losses, State] = WeakKeyDictionary()
         self._starts: WeakKeyDictionary[Losses, Revision] = WeakKeyDictionary()
         self._sought: Collection[bytes] = ()
-        """Once the last accident is found: the keys whose earlier losses still matter."""
+        """The keys whose earlier losses are still relevant. Set once the most recent incident has been found."""
 
     def newest(self) -> WholeState:
-        """The newest state of the repository that is not an extra backup."""
+        """Return the repository's newest restore point that is not an extra backup."""
         return self._unless_archive_is_locked(self._newest_readable())
 
     def choose(self, scope: Scope, present: Present) -> StateChoice:
-        """The state before the last accident of the overwritten objects, or else before the last one in `scope`."""
+        """Select the restore point before the last incident that affected the objects to overwrite, or else before the
+        last incident in `scope`.
+        """
         self._sought = ()
         try:
             newest = self._open(self._newest, scope)
@@ -111,10 +117,11 @@ class StateSearch:
         return replace(choice, is_after_last_backup=is_in_last and has_passed_it, reaches_present=reaches_present)
 
     def choose_for_comparison(self, scope: Scope, present: Present) -> StateChoice:
-        """Like `choose`, but if nothing was deleted, choose a state that is old enough to show what was changed or created.
+        """Like `choose`, but if nothing was deleted, select a restore point that is old enough to show what was changed
+        or created.
 
-        That is the last backup if it precedes the last edit, otherwise the state before that edit, and without any edit the oldest
-        backup that was searched.
+        This is the last backup if it precedes the last edit, or otherwise the restore point just before that edit. If
+        there were no edits, it is the oldest backup searched.
         """
         choice = self.choose(scope, present)
         if choice.accident is not None:
@@ -129,7 +136,9 @@ class StateSearch:
         return replace(choice, likely=state, read_since=backup.time)
 
     def choose_for_copy(self, scope: Scope, present: Present) -> StateChoice:
-        """As `choose`, but the search ends at the newest stored state if that has `scope`: a copy undoes no old deletion."""
+        """Like `choose`, but stop at the newest saved restore point if it contains `scope`, because copying a namespace
+        should not undo old deletions.
+        """
         if not self._open(self._newest_regular, scope).has_scope():
             return self.choose(scope, present)
         newest = self._open(self._newest, scope)
@@ -141,12 +150,12 @@ class StateSearch:
         return StateChoice(likely=replace(self.state_before(found[0]), passed_over=passed_over))
 
     def accidents(self, scope: Scope, present: Present, sought: Collection[bytes]) -> Iterator[Accident]:
-        """The accidents that can be read, newest first. Those that have hit none of the `sought` keys may be left out."""
+        """Return the readable incidents, newest first. Incidents that do not affect any key in `sought` may be omitted."""
         self._sought = sought
         return _up_to_horizon(accidents(self._losses(self._open(self._newest, scope), scope, present)))
 
     def backups_since(self, loss: Loss) -> int:
-        """How many scheduled or manual backups have run since a loss of this search."""
+        """Return the number of scheduled or manual backups taken since `loss`."""
         if self._recent.is_own(loss.losses):
             return 0
         own = self._ends[loss.losses].point
@@ -157,7 +166,9 @@ class StateSearch:
 
     @cached_property
     def _newest_regular(self) -> State:
-        """The newest state before the extra backups at the end, as far as it can be read and is of the same history."""
+        """The newest restore point before any trailing extra backups. It does not go back past an undecryptable backup
+        or a history break.
+        """
         state = self._newest
         for older in reversed(self._timeline.points[:-1]):
             if state.window is not None or state.point.id not in self._extra:
@@ -174,7 +185,7 @@ class StateSearch:
         return takewhile(lambda loss: isinstance(loss, Horizon) or not self.backups_since(loss), losses)
 
     def _last_gap(self, newest: Losses) -> Gap | None:
-        """The unknown time after `_newest_regular`."""
+        """Return the period after `_newest_regular` for which changes may be missing, or None."""
         points = self._timeline.points
         start = self._newest_regular.point
         extras = pairwise(points[points.index(start) :]) if newest.is_extra else ()
@@ -191,7 +202,7 @@ class StateSearch:
         return state
 
     def _unless_skipped(self, state: WholeState) -> None:
-        """Raise `KeyUnavailable` if a skipped backup may have a better state."""
+        """Raise `KeyUnavailable` if a skipped, undecryptable backup may contain a better restore point."""
         if self._skipped and self._skipped[-1].time > state.backup_time:
             raise key_needed(self._repository, self._skipped[-1], "read a later extra backup", at=state.at)
 
@@ -207,7 +218,9 @@ class StateSearch:
         return key_needed(self._repository, self._behind_horizon[-1], purpose, at=at)
 
     def _meant_namespace(self, scope: Scope) -> str:
-        """The namespace of the newest state that has a named object, or whose name resembles the typed one; empty if none does."""
+        """Guess which namespace the user meant: one with a similar name, or one that contains a requested object.
+        Return "" if there is none.
+        """
         identities = [head.identity for head in self._open(self._newest_regular, scope).objects.heads()]
         others = [identity for identity in identities if identity.namespace not in ("", scope.namespace)]
         names = {name for _, name in scope.requests}
@@ -252,7 +265,11 @@ class StateSearch:
     def _passed_over(
         self, accident: Accident, newest: Losses, scope: Scope, present: Present
     ) -> tuple[LostObjects, ...]:
-        """Looks back to the newest backup, or to the one before an earlier deletion of which `status` still warns."""
+        """Return the objects still missing from earlier incidents.
+
+        The search goes back to the newest backup, or to the backup before an earlier deletion that `status` still warns
+        about.
+        """
         repository, timeline = self._repository, self._timeline
         holds = (hold for hold in open_breaks(repository) if hold.is_for_deletion)
         held = {point for hold in holds if not has_most_keys_back(repository, hold) for point in hold.points}
@@ -271,7 +288,9 @@ class StateSearch:
         )
 
     def _with_earlier_deletions(self, choice: StateChoice, last: Accident, earlier: Iterator[Accident]) -> StateChoice:
-        """`choice` with the state before each earlier accident that has deleted another version of an object of `last`."""
+        """Add to `choice` the restore point before each earlier incident that deleted a different version of an object
+        in `last`.
+        """
         versions = {key: [loss] for key, loss in last.deletions.items()}
         self._sought = versions.keys()
         try:
@@ -292,14 +311,14 @@ class StateSearch:
                     choice = replace(choice, alternatives=states, deleted_twice=obj.identity)
                 if len(choice.alternatives) >= _MOST_LISTED:
                     break
-        except (
-            errors.BackstayError
-        ) as problem:  # an old backup that cannot be read must not stop the restore of a newer one
+        except errors.BackstayError as problem:  # An unreadable old backup must not prevent restoring from a newer one.
             return replace(choice, unsearched=str(problem))
         return choice
 
     def _backup_within(self, accident: Accident) -> WholeState | None:
-        """The backup that ran after the accident began, and before it hit an object to overwrite. It may be the good one."""
+        """Return a backup taken after the incident began but before it affected an object to overwrite, because the
+        user may want that restore point.
+        """
         begin, hit = accident.first, accident.first_overwritten
         point = self._ends[hit.losses].point
         if point.id in self._extra or not begin.revision < self._timeline.facts(point).revision <= hit.revision:
@@ -307,7 +326,11 @@ class StateSearch:
         return WholeState(at=point.id, time=None, backup_time=point.time, accident=str(Accident(hit)))
 
     def _earlier_changes(self, accident: Accident) -> EarlierChanges | None:
-        """A state in the history can lie in the middle of a bad change. A backup counts as good."""
+        """Return the changes just before an incident that may be part of it.
+
+        A restore point in the revision history may fall in the middle of a faulty change, whereas a backup is assumed
+        to be good.
+        """
         losses, revision = accident.first.losses, accident.first.revision
         end = self._ends[losses]
         if revision == self._timeline.facts(end.point).revision and not self._recent.is_own(losses):
@@ -326,7 +349,7 @@ class StateSearch:
         return EarlierChanges(objects=objects, at=self._name_in(losses, found[0].revision))
 
     def state_before(self, accident: Accident) -> WholeState:
-        """The last state before an accident of this search."""
+        """Return the last restore point before an incident found by this search."""
         first = accident.first
         end = self._ends[first.losses]
         time = first.time if end.window is not None and first.revision > end.window.start else None
@@ -362,7 +385,7 @@ class StateSearch:
         )
 
     def _deletions_around(self, accident: Accident) -> list[Loss] | None:
-        """Return the deletions in any namespace at the time of `accident`, or None if no history has them."""
+        """Return the deletions in all namespaces around the time of `accident`, or None if no history covers that time."""
         losses = accident.first.losses
         start = self._start_of(losses)
         if accident.first.is_in_gap or losses is not accident.last.losses or start is None:
@@ -384,7 +407,9 @@ class StateSearch:
         return name_within(end, self._timeline.facts(end.point).revision, revision)
 
     def _losses(self, losses: Losses, scope: Scope, present: Present) -> Iterator[Loss | Horizon]:
-        """The losses that can be read and may matter, newest first. The history in a backup has no times."""
+        """Return the readable losses that may be relevant, newest first. Losses from a backup's revision history do not
+        have timestamps.
+        """
         relevance = Relevance(lambda: self._sought)
         return relevance.noting(self._read_losses(losses, scope, present, relevance))
 
@@ -411,14 +436,16 @@ class StateSearch:
                     yield from self._after_end(losses, scope, partial(Losses.until, later=later.at(first)), first)
 
     def _after_end(self, stored: Losses, scope: Scope, compare: Comparison, until: int | None = None) -> Iterator[Loss]:
-        """The losses between a state of the repository and a later one, as `RecentLosses.after` finds them."""
+        """Yield the losses between a restore point in the repository and a later one, using `RecentLosses.after`."""
         end = self._ends[stored]
         for loss in self._recent.after(stored, scope, compare, until):
             self._ends.setdefault(loss.losses, State(end.point))
             yield loss._replace(time=end.time or end.point.time) if loss.losses is stored else loss
 
     def _may_differ(self, older: State, end: State, gap: int) -> bool:
-        """Whether `older` may have objects that the history of `end` lacks, `gap` revisions later."""
+        """Check whether `older` may contain objects that are missing from the history of `end`, which starts `gap`
+        revisions later.
+        """
         if gap > 0 or not self._timeline.continues(older.point, end.point):
             return True
         is_other_backup = older.point.id != end.point.id
@@ -426,20 +453,22 @@ class StateSearch:
 
     @cached_property
     def _behind_horizon(self) -> Sequence[Manifest]:
-        """The newest locked backup, after all backups before it. Empty if no backup is locked."""
+        """The backups up to and including the newest one that cannot be decrypted. Empty if all backups can be decrypted."""
         points = self._timeline.points
         count = next((count for count in range(len(points), 0, -1) if self._timeline.is_locked(points[count - 1])), 0)
         return points[:count]
 
     def _down_to_horizon(self, losses: Losses, point: Manifest, first: Revision) -> Iterator[Loss | Horizon]:
-        """The losses in the history of the oldest readable backup. It has the times of the archive that it has taken over."""
+        """Yield the losses in the history of the oldest readable backup, with timestamps from the archive window that
+        precedes it.
+        """
         timeline, behind = self._timeline, self._behind_horizon
         windows = (window for older in reversed(behind) if timeline.has_archive for window in timeline.after(older))
         window = next((window for window in windows if window.next == point), None)
         for loss in self._recent.within(losses, first):
             yield _timed(loss, window if window is not None and loss.revision >= window.start else None)
         if first == 1 and of_other_history((point,), behind, point) is None:
-            return  # etcd has never compacted, so the locked backups have nothing else
+            return  # etcd was never compacted, so the undecryptable backups do not contain any additional history.
         if window is None:
             time = max(filter(None, (behind[-1].time, timeline.last_archived(behind[-1]))))
         else:
@@ -452,9 +481,10 @@ class StateSearch:
         return losses
 
     def _intervals(self, newest: Losses, scope: Scope) -> Iterator[tuple[State, State | None]]:
-        """Pairs of a state and the one before it, newest first: the backups, and the ends of the archive's windows between them.
+        """Yield pairs of consecutive restore points, newest first. The points are the backups and the ends of the
+        archive windows between them.
 
-        Opening a state takes long, so backups between which nothing happened in `scope` are left out.
+        Opening a restore point is slow, so intervals without changes in `scope` are skipped.
         """
         timeline = self._timeline
         if self._newest.window is not None:
@@ -474,7 +504,8 @@ class StateSearch:
                 )
                 and (self._has_all_changes(older, newer) or not self._window_ends(older))
             )
-            if not (is_quiet and was_quiet):  # an accident may have begun outside the scope, just before the backup
+            # Search one more interval, because an incident may have begun outside the scope just before the backup.
+            if not (is_quiet and was_quiet):
                 yield from pairwise((State(newer), *self._window_ends(older), State(older)))
             was_quiet, oldest = is_quiet, older
         yield State(oldest), None
@@ -492,7 +523,9 @@ class StateSearch:
         return [State.within(window, window.end) for window in newest_first if window.end > window.start]
 
     def _first_own(self, end: State, objects: Objects, older: State | None) -> Revision:
-        """The oldest revision of `objects` to search. The changes up to this revision are found from the state `older`."""
+        """Return the oldest revision of `objects` to search. Changes up to this revision are found through the restore
+        point `older`.
+        """
         if end.window is not None:
             return Revision(end.window.start)
         timeline = self._timeline
@@ -511,7 +544,7 @@ def state_search(
     history: RecentHistory,
     keys: Sequence[Path] = (),
 ) -> Iterator[StateSearch]:
-    """The search in the repository `source`. Raises the errors of `Sources.open`."""
+    """Open the repository `source` and yield a `StateSearch` for it. Raises the same errors as `Sources.open`."""
     named = find_repository(source, sources.access)
     assert named is not None
     location, _, access = named
@@ -522,7 +555,7 @@ def state_search(
         catalogue = read_catalogue(repository)
         catalogue.require_intact()
         points = catalogue.of_cluster(sources.cluster)
-        choose_point(repository, points, LATEST)  # refuses an empty repository, and several clusters
+        choose_point(repository, points, LATEST)  # Reject a repository that is empty or contains several clusters.
         warn_of_breaks(repository, access, sources.cluster, reporter, with_deletions=False)
         timeline = Timeline(repository, points)
         if skipped := _locked_extras(repository, timeline):
@@ -534,13 +567,14 @@ def state_search(
         if problem is not None:
             reporter.warn(f"the latest changes in the change archive cannot be read: {problem}")
         with explaining_sweeps(repository), ExitStack() as one, ExitStack() as other:
-            slots = cycle((one, other))  # the search reads two states at a time
+            slots = cycle((one, other))  # The search keeps two restore points open at a time.
 
             def read(state: State) -> Objects:
                 pins = next(slots)
                 pins.close()
                 pins.enter_context(reserved(repository, state.point, since=catalogue.last_of(state.point.lineage)))
-                opened = pins.enter_context(open_state(repository, state))  # closing only frees its cache
+                # Closing a restore point only frees its cache.
+                opened = pins.enter_context(open_state(repository, state))
                 return open_objects(decrypted(opened, keys), settings)
 
             yield StateSearch(
@@ -549,7 +583,11 @@ def state_search(
 
 
 def _locked_extras(repository: Repository, timeline: Timeline) -> list[Manifest]:
-    """The locked ones among the extra backups at the end, after the first that can be read. An archive needs every backup."""
+    """Return the trailing extra backups that cannot be decrypted and follow a readable one, so that the search can skip
+    them.
+
+    None are returned if the repository has a change archive, which requires every backup.
+    """
     extra = extra_backups(repository, timeline.points)
     last = list(takewhile(lambda point: point.id in extra, reversed(timeline.points)))
     locked = list(filter(timeline.is_locked, dropwhile(timeline.is_locked, reversed(last))))
@@ -561,7 +599,7 @@ def _distinct(states: Iterable[WholeState]) -> tuple[WholeState, ...]:
 
 
 def _up_to_horizon(found: Iterator[Accident]) -> Iterator[Accident]:
-    """The accidents that can be read, the last one possibly without its beginning."""
+    """Yield the readable incidents. The start of the oldest one may be missing."""
     try:
         yield from found
     except BeyondHorizon as beyond:
@@ -569,5 +607,5 @@ def _up_to_horizon(found: Iterator[Accident]) -> Iterator[Accident]:
 
 
 def _timed(loss: Loss, window: Window | None) -> Loss:
-    """A loss with its time, if it lies in a `window` of the archive."""
+    """Return `loss` with its timestamp taken from the archive `window`, or without a timestamp if `window` is None."""
     return loss._replace(time=State.within(window, loss.revision + 1).time if window is not None else None)

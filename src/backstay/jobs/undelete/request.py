@@ -1,4 +1,4 @@
-"""What the user has asked `kube restore` for, in words that fit every state of the source."""
+"""The options of a `kube restore` command, in a form that is independent of the restore point."""
 
 import re
 from dataclasses import dataclass
@@ -17,7 +17,7 @@ _NAMESPACE = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 
 @dataclass(frozen=True, kw_only=True)
 class RestoreRequest:
-    """The arguments and options of the command, under their names. Raises `Usage` if they contradict each other."""
+    """The arguments and options of `kube restore`. Raises `Usage` if they conflict."""
 
     source: str
     words: tuple[str, ...]
@@ -78,7 +78,7 @@ class RestoreRequest:
 
     @property
     def scope(self) -> Scope:
-        """The objects whose last accident decides the state."""
+        """The objects whose most recent incident determines the restore point."""
         if self.to_namespace is not None:
             return Scope(namespace=self.namespace)
         return Scope(
@@ -92,7 +92,7 @@ class RestoreRequest:
 
     @property
     def selection(self) -> Command:
-        """The words with which another restore selects, changes and replaces the same objects."""
+        """The command-line arguments that make another restore select, patch and replace the same objects."""
         return fragment(
             "{}{}{}{}{}{}{}{}{}{}",
             fragment(" {}", arguments(self.words)) if self.words else NO_COMMAND,
@@ -108,18 +108,18 @@ class RestoreRequest:
         )
 
     def cluster_options(self, context_option: str = "--context") -> Command:
-        """The options with which another command reaches the same cluster."""
+        """Return the options that another command needs to connect to the same cluster."""
         return fragment("{}{}", _option("--kubeconfig", self.kubeconfig), _option(context_option, self.context))
 
     @property
     def target_options(self) -> Command:
-        """The options with which another restore writes into the same cluster."""
+        """The options that make another restore write to the same cluster."""
         flags = " --into-other-cluster" * self.into_other_cluster + " --with-volumes" * self.with_volumes
         return fragment("{}{}", self.cluster_options(), Command(flags))
 
     @property
     def copy_options(self) -> Command:
-        """The options with which another restore writes into the same copy of a namespace."""
+        """The options that make another restore write to the same namespace copy."""
         if self.namespace and self.to_namespace:
             return fragment(" -n {} --to-namespace {}", self.namespace, self.to_namespace)
         return NO_COMMAND

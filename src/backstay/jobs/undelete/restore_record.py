@@ -16,7 +16,9 @@ from backstay.telemetry import Reporter
 
 
 def record_restore(request: RestoreRequest, objects: int, result: str, time: datetime, reporter: Reporter) -> None:
-    """Record the restore for the cluster whose backup was read, or else for the only cluster of this host."""
+    """Record the restore in the audit log of the cluster whose backup was read, or else of the only cluster configured
+    on this host.
+    """
     access = request.kube.sources.access
     clusters: list[Cluster] = []
     with suppress(errors.BackstayError):

@@ -1,4 +1,6 @@
-"""The restore of one selection from one state. A job has two of them if the accident reaches beyond what the user has named."""
+"""Restores one selection of objects from one restore point. A job uses a second selection if the incident affected more
+objects than the user specified.
+"""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -24,7 +26,9 @@ _WAIT_FOR_FINALIZERS = "30s"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OpenState:
-    """The `objects` of a state, the `later` ones of --missing-in, and the state's `name` for other commands."""
+    """An open restore point: its `objects`, the `later` objects for `--missing-in`, and its `name` for use in suggested
+    commands.
+    """
 
     objects: Objects
     later: Objects | None
@@ -33,7 +37,9 @@ class OpenState:
 
 
 class SelectionRestore:
-    """What the words of `request` mean in `state`. Raises the errors of `chosen` and `copy_namespace`."""
+    """The selection in `request`, resolved against the restore point `state`. Errors from `chosen` and `copy_namespace`
+    are propagated.
+    """
 
     def __init__(
         self, request: RestoreRequest, state: OpenState, patches: tuple[Patch, ...], api: ApiServer, living: Living
@@ -52,7 +58,8 @@ class SelectionRestore:
         replaceable = {key: objects.layout.identify(key) for key in replaced(request.replace, objects, namespace)[0]}
         self.named_for_replacement = self._references(single.union(replaceable))
         self.replaceable = [identity for identity in replaceable.values() if identity]
-        # An update is enough for most objects. A namespace or a definition stands for the finalizers in it.
+        # Most objects can be replaced with an update. For a namespace or CRD, `--replace` applies to the finalizers of
+        # the objects that it contains.
         single |= {key for key, identity in replaceable.items() if identity and identity.kind not in CONTAINERS}
         refuse_excluded(excluded, objects, named.resources, named.keys | single)
         types = () if named.keys or "all" in request.words else named.resources
@@ -75,7 +82,7 @@ class SelectionRestore:
         self._overwritten = single | whole_types
 
     def new_restore(self) -> Restore:
-        """A restore that has not looked at the cluster yet."""
+        """Create a `Restore` that has not yet read anything from the cluster."""
         request = self.request
         choice = self.state.choice
         return Restore(

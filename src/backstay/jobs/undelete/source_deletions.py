@@ -1,6 +1,7 @@
-"""The deleted namespaces and definitions of the cluster whose backups a user has named.
+"""Lists the namespaces and CRDs deleted from the cluster whose backups the user has specified.
 
-The host that makes the backups remembers them. Any other host compares the last week's backups with etcd, which needs their key.
+The host that takes the backups records these deletions. Other hosts compare the last week's backups with etcd, which
+requires the decryption key.
 """
 
 import os
@@ -34,7 +35,9 @@ OpenBackup = Callable[[str], AbstractContextManager[Objects]]
 
 
 def deletions_of(source: str, sources: Sources, live: Objects, open_backup: OpenBackup) -> DeletionSummary | None:
-    """The deletions up to `live`. None for a folder of files that this host does not write. Raises the errors of the storage."""
+    """Summarise the deletions up to the current data in `live`. Return None for a snapshot directory that this host
+    does not write to. Storage errors are propagated.
+    """
     if (configuration := sources.access.find_configuration()) is not None:
         named = (cluster for cluster in configuration.clusters.values() if sources.cluster in ("", cluster.name))
         clusters = [cluster for cluster in named if _is_copy_of(cluster, source)]
@@ -90,7 +93,7 @@ def _deletions_in_backups(
 
 
 def _backups_of_week(points: Sequence[Manifest], now: datetime) -> Iterator[Manifest]:
-    """The last and the first backup of each day, newest first, down to one that is older than a week."""
+    """Yield the last and first backup of each day, newest first, stopping after the first backup that is more than a week old."""
     days: dict[int, list[Manifest]] = {}
     for point in reversed(points):
         days.setdefault(point.time.toordinal(), []).append(point)
@@ -101,7 +104,7 @@ def _backups_of_week(points: Sequence[Manifest], now: datetime) -> Iterator[Mani
 
 
 def _namespaces_and_definitions(source: Source) -> dict[str, int]:
-    """Their create revisions, by their keys."""
+    """Map the etcd key of each namespace and CRD to its create revision."""
     return {
         entry.key.decode(errors="backslashreplace"): entry.create_revision
         for directory in (*NAMESPACES, *DEFINITIONS)

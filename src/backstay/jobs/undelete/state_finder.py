@@ -1,4 +1,6 @@
-"""Finds the state that `kube lost` and `kube restore` read, and says what it lacks. Asks if several are possible."""
+"""Selects the restore point for `kube lost` and `kube restore`, and warns about data that it does not contain. Prompts
+the user if there are several candidates.
+"""
 
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
@@ -44,30 +46,35 @@ Choose = Callable[[StateSearch | FolderSearch], StateChoice]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ChosenState:
-    """The source to open, and the options that choose its state. `found` is None if the user has named the state."""
+    """The source to open and the options that select the restore point. `found` is None if the user specified the
+    restore point.
+    """
 
     source: str
     kube: KubeSettings
     found: WholeState | None = None
     warnings: tuple[str, ...] = ()
     gap: Gap | None = None
-    """The time whose changes may be missing."""
+    """The period for which changes may be missing."""
     whole_accident: LostObjects | None = None
-    """What the accident after this state has deleted in any scope; None if no history tells that."""
+    """The objects deleted by the incident that follows this restore point, regardless of scope. None if no history
+    covers the incident.
+    """
     reach: Reach | None = None
-    """Of the accident after this state; None if no search has found one."""
+    """The extent of the incident that follows this restore point, or None if no incident was found."""
     revoked: frozenset[Reference] = frozenset()
-    """As in `WholeState`."""
+    """The access-granting objects that were deleted just before the incident, presumably on purpose."""
     period: str = ""
-    """What the search has read, as a sentence."""
+    """A description of the period that was searched."""
     is_certain: bool = False
-    """Whether the search has proved that no other copy has a better state."""
+    """Whether the search has established that no other repository has a better restore point."""
 
 
 class StateFinder:
-    """Chooses a state of `source`.
+    """Selects a restore point in `source`.
 
-    `cluster_options` make another `kube restore` reach the same cluster. `copy_options` are -n and --to-namespace, for a copy.
+    `cluster_options` are the options that a suggested `kube restore` needs to connect to the same cluster.
+    `copy_options` are `-n` and `--to-namespace` when copying a namespace.
     """
 
     def __init__(
@@ -90,11 +97,11 @@ class StateFinder:
         self._last_minutes = LastMinutes(caller, self.kube, source, is_folder=self._is_folder)
 
     def as_typed(self) -> ChosenState:
-        """The state that the user has named."""
+        """Return the restore point exactly as the user specified it."""
         return ChosenState(source=self._source, kube=self.kube)
 
     def newest(self) -> ChosenState:
-        """The newest stored state, unless the user has named one."""
+        """Return the newest saved restore point, unless the user has specified one."""
         if not self.has_choice or self._is_folder:
             return self.as_typed()
         copy = Copy(self._source, self.kube.sources)
@@ -105,7 +112,7 @@ class StateFinder:
             return self._use(copy, search.newest())
 
     def for_comparison(self, scope: Scope, present: Present) -> ChosenState:
-        """The state before the last accident in `scope`, for a command that changes nothing in the cluster."""
+        """Return the restore point before the last incident in `scope`, for a command that does not modify the cluster."""
         self._last_minutes.catch_up(present)
         answer = self._choose(present, lambda search: search.choose_for_comparison(scope, present))
         _warn_of_other_states(answer.choice, self._caller.reporter)
@@ -113,9 +120,10 @@ class StateFinder:
 
     @contextmanager
     def for_restore(self, scope: Scope, present: Present, selection: Command) -> Iterator[ChosenState]:
-        """The state before the last accident in `scope`, unless the user has named one. Raises `SourceUnclear`.
+        """Yield the restore point before the last incident in `scope`, unless the user has specified one. Raises
+        `SourceUnclear`.
 
-        `selection` has the words of the user's command that select objects.
+        `selection` contains the command-line arguments that select the objects.
         """
 
         def choose(search: StateSearch | FolderSearch) -> StateChoice:
@@ -137,11 +145,12 @@ class StateFinder:
             yield self._with_accident_after(self.as_typed(), scope, present, choose)
 
     def refuse_doubtful(self, chosen: ChosenState) -> None:
-        """Raise `SourceUnclear` if nobody can be asked, and a copy that was not read may have a better state."""
+        """Raise `SourceUnclear` in non-interactive mode if an unreadable repository may have a better restore point."""
         copies = self.kube.sources.copies
         if copies is None or not copies.omissions or chosen.is_certain:
             return
-        if self._caller.dry_run or self._caller.choose is not None:  # a person reads the warnings before the question
+        # The user sees the warnings before being asked to confirm.
+        if self._caller.dry_run or self._caller.choose is not None:
             return
         at = self.kube.sources.at
         if self.kube.revision or (at and not is_latest(at)):
@@ -155,11 +164,14 @@ class StateFinder:
         )
 
     def save_result(self, present: Present) -> None:
-        """Store the repaired cluster, where the newest saved state would else lack the restored objects."""
+        """Back up the repaired cluster if the newest backup would otherwise be missing the restored objects."""
         self._last_minutes.save_result(present)
 
     def _with_accident_after(self, typed: ChosenState, scope: Scope, present: Present, choose: Choose) -> ChosenState:
-        """Printed commands name the state before an accident. Whoever pastes one gets the whole accident too."""
+        """Attach details of the following incident to a restore point that the user specified.
+
+        Suggested commands include `--at`, and a user who runs one should still be offered the whole incident.
+        """
         at = self.kube.sources.at
         if self._copy_options:
             return typed
@@ -175,20 +187,20 @@ class StateFinder:
                 self._caller.reporter.waiting(_SEARCHING),
             ):
                 choice = choose(search)
-        except errors.BackstayError as problem:  # the user has named the state, and needs no search
+        except errors.BackstayError as problem:  # The user has specified the restore point, so the search is optional.
             log_detail(f"cannot determine what was deleted or changed after this restore point: {problem.what}")
             return typed
         for state in (choice.likely, *choice.alternatives, *choice.other_versions):
             if state.accident and _is_state_before(state, at):
                 typed = replace(typed, revoked=state.revoked)
                 break
-        # A later backup may have taken the state over, which gives it another name.
+        # Compare revisions, because the restore point gets a different name once a later backup includes it.
         if choice.accident is None or not names_revision(at) or not is_same_revision(choice.likely.at, at):
             return typed
         return replace(typed, whole_accident=choice.likely.whole_accident, reach=choice.accident.reach)
 
     def _revoked_in_source(self, scope: Scope) -> frozenset[Reference]:
-        """Return the access that was revoked after the selected revision of a snapshot file or of the running etcd."""
+        """Return the objects whose deletion revoked access after the selected revision of a snapshot file or the running etcd."""
         at = self.kube.sources.at
         revision = self.kube.revision or (int(at) if at.isdecimal() else 0)
         if not revision or self._is_folder:
@@ -197,7 +209,7 @@ class StateFinder:
         try:
             with whole.open(self._source, SilentReporter()) as objects, self._caller.reporter.waiting(_SEARCHING):
                 return revoked_after(Losses(objects, scope), Revision(revision))
-        except errors.BackstayError as problem:  # opening the state reports a revision that cannot be read
+        except errors.BackstayError as problem:  # An unreadable revision is reported when the restore point is opened.
             log_detail(f"cannot determine what was deleted or changed after this restore point: {problem.what}")
             return frozenset()
 
@@ -208,7 +220,9 @@ class StateFinder:
         return fragment("{}{}{}", restore, self._cluster_options, selection)
 
     def _is_only_in_etcd(self) -> bool:
-        """`kube lost` and dry runs print the names of states that only the running etcd has."""
+        """Check whether the specified restore point exists only in the running etcd. `kube lost` and dry runs can print
+        such restore points.
+        """
         if self._source == LIVE:
             return bool(self.kube.sources.at or self.kube.revision)
         if not names_revision(self.kube.sources.at):
@@ -247,7 +261,8 @@ class StateFinder:
         reporter = self._caller.reporter
 
         def search_in(copy: Copy) -> StateChoice:
-            warned = reporter if copy.source == self._source else SilentReporter()  # all copies have the same warnings
+            # Warn only for the first repository, because all of them produce the same warnings.
+            warned = reporter if copy.source == self._source else SilentReporter()
             with (
                 self._folder_search(history) if self._is_folder else self._search(copy, history, warned) as search,
                 reporter.waiting(_SEARCHING),
@@ -259,7 +274,8 @@ class StateFinder:
 
         incomplete: set[str] = set()
         copies = copies_of(self._source, self.kube.sources)
-        if self._copy_options:  # a copy of a namespace undoes no old deletion that only another repository knows
+        # Copying a namespace should not undo an old deletion that only another repository has recorded.
+        if self._copy_options:
             copies = copies[:1]
         try:
             with self._history(present) as history:
@@ -345,7 +361,7 @@ class StateFinder:
 
 
 def _with_bindings_apart(lost: LostObjects) -> list[LostObjects]:
-    """Split `lost`, so that the command for its ordinary objects does not also restore bindings or webhook configurations."""
+    """Split `lost` so that the command for its ordinary objects does not also restore role bindings or webhook configurations."""
     ordinary = [obj for obj in lost.objects if not requires_name(obj.identity)]
     apart = set(uncovered(lost.objects, ordinary))
     if not (ordinary and apart):
@@ -357,7 +373,7 @@ def _with_bindings_apart(lost: LostObjects) -> list[LostObjects]:
 
 
 def _is_state_before(state: WholeState, at: str) -> bool:
-    """Check whether `at` selects `state`, or the state before the first deletion around the same incident."""
+    """Check whether `at` selects `state` or the restore point before the first deletion of the same incident."""
     names = (state.at, state.whole_accident.at if state.whole_accident else "")
     return any(is_same_revision(name, at) for name in names if name)
 
@@ -375,7 +391,7 @@ def _gap_text(gap: Gap, now: datetime) -> str:
 
 
 def _warn_of_other_states(choice: StateChoice, reporting: Reporter) -> None:
-    """For a command that only reads, and so need not ask."""
+    """Warn about alternative restore points. Used by read-only commands, which do not need to prompt."""
     _warn_if_unsearched(choice, reporting)
     if choice.deleted_twice is not None:
         lines = map(_describe, choice.alternatives)
@@ -383,7 +399,9 @@ def _warn_of_other_states(choice: StateChoice, reporting: Reporter) -> None:
 
 
 def _ask_for_state(choice: StateChoice, caller: Caller, command: Callable[[WholeState], Command]) -> WholeState:
-    """The state to restore. Raises `SourceUnclear` if nobody can answer; a dry run only warns."""
+    """Return the restore point, prompting the user if there are several. Raises `SourceUnclear` in non-interactive
+    mode; a dry run only warns.
+    """
     _warn_if_unsearched(choice, caller.reporter)
     lines, question = [_describe(state) for state in choice.alternatives], _question(choice)
     if choice.other_versions:
@@ -454,7 +472,7 @@ def _describe(state: WholeState) -> str:
 
 
 def _version_text(version: Version) -> str:
-    """It names fields, and no values, which may be secret."""
+    """Describe an object version, listing the fields that differ but not their values, which may be secret."""
     obj = version.object
     written = last_write(obj.json) or text(obj.json, "metadata", "creationTimestamp")
     when = written.replace("T", " ") or f"revision {obj.mod_revision}"

@@ -1,7 +1,8 @@
-"""The state that a command has read, in words that still mean it after later backups and deletions.
+"""Builds a stable reference to the restore point that a command has read, which remains valid after later backups and
+deletions.
 
-Without --at, a repeated command searches anew, and `latest` or `yesterday` move on. A person who has just followed our advice to
-delete an object would get that very object back.
+Without `--at`, a repeated command searches again, and `latest` or `yesterday` may resolve differently. A user who had
+just deleted an object on our advice would get that same object back.
 """
 
 from collections.abc import Iterator
@@ -18,7 +19,9 @@ lazy from backstay.kube.objects import Objects
 
 
 class StateRead:
-    """The state `objects` of `source`. `kube` has the options as the user has typed them, and `at` is the chosen state."""
+    """A stable reference to the restore point `objects` in `source`. `kube` contains the options as the user entered
+    them, and `at` is the selected restore point.
+    """
 
     def __init__(self, caller: Caller, source: str, objects: Objects, kube: KubeSettings, at: str) -> None:
         self._caller = caller
@@ -39,17 +42,19 @@ class StateRead:
 
     @property
     def restore(self) -> Command:
-        """`kube restore` of this state, without a selection."""
+        """The `kube restore` command for this restore point, without an object selection."""
         return self.restore_at(self._at)
 
     def restore_at(self, at: str) -> Command:
-        """`kube restore` of another state of the same source; of this state if `at` is empty."""
+        """Return the `kube restore` command for the restore point `at` in the same source, or for this restore point if
+        `at` is empty.
+        """
         line = self._caller.restore_command(self._source, at or self._at, needs_etcd=self._needs_etcd)
         return fragment("{}{}", line, options("--revision", filter(None, [self._revision])))
 
     @property
     def reminder(self) -> str:
-        """What a person must change in the command to read this state again; empty if nothing."""
+        """A hint on how to change the command to read the same restore point again, or "" if no change is needed."""
         if self._at == self._typed_at:
             return ""
         if self._has_other_source:
@@ -61,7 +66,7 @@ class StateRead:
 
     @contextmanager
     def named_in_advice(self) -> Iterator[None]:
-        """Add the reminder to the next step of each error of this block."""
+        """Append `reminder` to the `next_step` of errors raised in the `with` block."""
         try:
             yield
         except errors.BackstayError as problem:
@@ -71,7 +76,7 @@ class StateRead:
 
 
 def _is_whole_command(next_step: str) -> bool:
-    """Whether the only advice is a whole command with --replace, which names the state itself."""
+    """Check whether the advice consists of a complete command with `--replace`, which already specifies the restore point."""
     pieces = next_step.pieces if isinstance(next_step, Sentence) else ()
     return "\n" not in next_step and any(
         isinstance(piece, Command) and "--replace" in piece.option_names for piece in pieces

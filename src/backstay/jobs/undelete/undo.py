@@ -1,4 +1,4 @@
-"""The commands that put back what a restore has replaced, also if an interrupted run has done that."""
+"""Builds the commands that undo a restore's replacements, including replacements made by an earlier, interrupted restore."""
 
 from collections.abc import Container, Iterator
 from pathlib import Path
@@ -16,14 +16,14 @@ from backstay.kube.values import JsonObject
 
 
 class EarlierUndo(NamedTuple):
-    """The way back from an earlier run, and the volumes that this run has displaced."""
+    """The command that undoes an earlier restore, and the volumes whose PVCs that restore replaced."""
 
     command: Command
     volumes: list[str]
 
 
 def undo_command(plan: Plan, file: Path, cluster_options: Command) -> Command:
-    """The command that restores `file`, in which the objects that `plan` replaces are saved."""
+    """Return the command that restores the undo `file`, which contains the objects that `plan` replaces."""
     types = ",".join(sorted({identity.group_resource for identity, _ in plan.replaced}))
     namespaces = {identity.namespace for identity, _ in plan.replaced}
     place = options("-n", namespaces - {""} if len(namespaces) == 1 else [])
@@ -35,7 +35,9 @@ def undo_command(plan: Plan, file: Path, cluster_options: Command) -> Command:
 def earlier_undos(
     plan: Plan, named: Container[Reference], living: Living, directory: Path, cluster_options: Command
 ) -> Iterator[EarlierUndo]:
-    """The ways back for the objects that --replace or --overwrite has `named`, and that an earlier run has replaced."""
+    """Yield undo commands for the objects specified with `--replace` or `--overwrite` that an earlier restore has
+    already replaced.
+    """
     present = {obstacle.reference for obstacle in plan.obstacles}
     steps = [step for step in plan.steps if step.reference in named and step.reference not in present]
     if not steps:
@@ -54,7 +56,7 @@ def earlier_undos(
 
 
 def _is_displaced(saved: JsonObject | None, step: Step) -> bool:
-    """Whether `saved` has come after the object of the source, and is gone or overwritten."""
+    """Check whether `saved` was created after the object in the backup and has since been deleted or overwritten."""
     stored = step.stored
     created = text(saved, "metadata", "creationTimestamp")
     is_newer = _uid(saved) not in ("", _uid(stored)) and created >= text(stored, "metadata", "creationTimestamp")

@@ -1,6 +1,8 @@
-"""Widens a request to the deleted objects that it refers to. Without them, an operator would create empty replacements.
+"""Extends a restore request to the deleted objects that the selected objects refer to. Without them, a Kubernetes
+operator would create empty replacements.
 
-The wider request is an ordinary one. So the plan on a terminal and the command that is printed for a script are the same.
+The extended request is an ordinary request, so the interactive plan matches the command that is printed in
+non-interactive mode.
 """
 
 from collections.abc import Sequence
@@ -19,7 +21,11 @@ from backstay.kube.values import Identity, KubernetesObject
 
 
 def may_widen(request: RestoreRequest) -> bool:
-    """--prune and --patch would act on objects that their user has not seen. The other options restore no accident."""
+    """Check whether the request may be extended to related objects.
+
+    `--prune` and `--patch` would affect objects that the user has not seen. `--into-other-cluster`, `--to-namespace`
+    and `--missing-in` do not recover from an incident.
+    """
     is_elsewhere = request.into_other_cluster or request.to_namespace is not None or request.missing_in is not None
     return not (is_elsewhere or request.prune or request.patch_files)
 
@@ -27,9 +33,13 @@ def may_widen(request: RestoreRequest) -> bool:
 def widened(
     request: RestoreRequest, plan: Plan, outside: Sequence[KubernetesObject], replaceable: Sequence[Identity]
 ) -> RestoreRequest:
-    """`request` with the objects `outside` of it. It has no -n, so each permission names exactly what `plan` has used it for."""
+    """Return `request` extended with the objects in `outside`.
+
+    The result has no `-n`, so `--overwrite` and `--replace` list exactly the objects that they applied to in `plan`.
+    """
     unfinished = _open_steps(plan)
-    # A name would make the restore write what it leaves to a controller. Needed objects come along without one.
+    # Naming an object would make the restore write it instead of leaving it to its controller. Dependencies are
+    # included automatically.
     own = (step for step in unfinished if not step.is_dependency and (step.creator is Creator.NOBODY or step.is_named))
     names = [full_name_of(step.identity) for step in own]
     if unfinished and request.namespace is not None and not (request.words or request.selector):
@@ -47,20 +57,23 @@ def widened(
 
 
 def has_all(state: Objects, objects: Sequence[KubernetesObject]) -> bool:
-    """Whether `state` has each of `objects`, before its deletion began."""
+    """Check whether all `objects` exist in `state` and are not yet being deleted."""
     found = (state.read(obj.key) for obj in objects)
     return all(obj is not None and not is_gone(obj.json or {}) for obj in found)
 
 
 def steps_beyond(named: Plan, whole: Plan) -> list[Step]:
-    """The steps of `whole` for objects that `named` lacks, and that are not as they were."""
+    """Return the steps of `whole` that write or conflict with objects that are not in the plan `named`."""
     planned = {step.reference for step in named.steps}
     differing = (step for step in whole.steps if step.action.writes or step.action is Action.CONFLICT)
     return [step for step in differing if step.reference not in planned and not step.is_later_work]
 
 
 def covers(whole: Plan, named: Plan) -> bool:
-    """Whether `whole` has the same version of all that `named` has still to do. Its earlier state may lack the last one."""
+    """Check whether `whole` would restore the same version of every object that is still pending in `named`.
+
+    `whole` may use an earlier restore point, which may not contain the latest versions.
+    """
     planned = {step.reference: step for step in whole.steps}
     for step in _open_steps(named):
         if step.creator is not Creator.NOBODY:
@@ -72,7 +85,7 @@ def covers(whole: Plan, named: Plan) -> bool:
 
 
 def _open_steps(plan: Plan) -> list[Step]:
-    """The objects that are not back: those to write, the conflicts, and those that something holds up."""
+    """Return the steps for objects that have not been restored yet: pending writes, conflicts and blocked objects."""
     in_the_way = {obstacle.reference for obstacle in plan.obstacles if not obstacle.is_gone}
     return [
         step

@@ -1,11 +1,11 @@
-"""A small client of the Kubernetes API, built on urllib3. It can do only what `kube restore` needs.
+"""A minimal Kubernetes API client, built on urllib3, that supports only what `kube restore` needs.
 
-    access = read_access(environment, file=None, context="")      the server and the credentials, from a kubeconfig
+    access = read_access(environment, file=None, context="")      read the server and credentials from a kubeconfig
     with ApiServer(access) as api:
-        api.collection("/api/v1/secrets")                         every object, in one LIST
-        Served(api).find("apps/v1", "Deployment")                 whether the server has this type, and its path
+        api.collection("/api/v1/secrets")                         fetch all objects in one LIST
+        Served(api).find("apps/v1", "Deployment")                 look up a resource type and its path
 
-`watchdog` has a client that gives up early if the cluster does not answer.
+`watchdog` provides a client that fails fast if the cluster is unresponsive.
 """
 
 from backstay.kube.api_server.api_discovery import Endpoint, Served

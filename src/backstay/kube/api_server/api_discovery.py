@@ -1,8 +1,8 @@
-"""The types that an API server serves now, and the paths of their objects.
+"""Discovers the resource types that an API server currently serves and the paths of their objects.
 
     served.find("apps/v1", "Deployment").path("shop", "web")      /apis/apps/v1/namespaces/shop/deployments/web
 
-Only the API versions that are needed are read, so an unrelated API that is broken does no harm.
+Only the required API versions are queried, so an unrelated broken API does not cause failures.
 """
 
 import functools
@@ -17,29 +17,29 @@ from backstay.kube.release import OLDEST, SHELL_BUILD, Release
 
 
 class Endpoint(NamedTuple):
-    """One type of object in one API version, with the parts of its path on the server."""
+    """A resource type in one API version, with the components of its URL path."""
 
     api_version: str
     resource: str
     namespaced: bool
     has_status: bool
-    """Whether the type has the subresource `status`, so that the status of an object needs a request of its own."""
+    """Whether the type has a `status` subresource, in which case the status must be written with a separate request."""
     is_stored: bool = True
-    """Whether objects can be listed, created and deleted. Reviews and metrics cannot."""
+    """Whether objects of this type can be listed, created and deleted. False for review and metrics APIs."""
 
     @property
     def group(self) -> str:
         return self.api_version.rpartition("/")[0]
 
     def path(self, namespace: str = "", name: str = "") -> str:
-        """The path of one object, of all objects in one namespace, or of all objects in the cluster."""
+        """Return the URL path of an object, of all objects in a namespace, or of all objects in the cluster."""
         base = f"/apis/{self.api_version}" if "/" in self.api_version else f"/api/{self.api_version}"
         scope = f"/namespaces/{quote(namespace, safe='')}" if self.namespaced and namespace else ""
         return f"{base}{scope}/{self.resource}" + (f"/{quote(name, safe='')}" if name else "")
 
 
 class Served:
-    """The types of one API server. Call `forget` after you have created CustomResourceDefinitions."""
+    """A cache of the resource types that an API server serves. Call `forget` after creating CustomResourceDefinitions."""
 
     def __init__(self, api: ApiServer) -> None:
         self._api = api
@@ -51,7 +51,9 @@ class Served:
         return str((self._api.get("/version") or {}).get("gitVersion"))
 
     def require_cluster(self) -> None:
-        """Raise `Usage` if the server is that of `kube shell`. Compared with itself, a backup would lack nothing."""
+        """Raise `Usage` if the API server is provided by `kube shell`, because comparing a backup with itself would
+        never find missing objects.
+        """
         if self._git_version.endswith(SHELL_BUILD):
             raise errors.Usage(
                 "this kubeconfig points to a backup served by `kube shell`, not to a real cluster",
@@ -62,7 +64,7 @@ class Served:
 
     @functools.cached_property
     def release(self) -> Release:
-        """The release of the server."""
+        """The server's Kubernetes release, or `OLDEST` if its version cannot be parsed."""
         version = self._git_version
         try:
             return Release.parse(version)
@@ -70,33 +72,33 @@ class Served:
             return OLDEST
 
     def find(self, api_version: str, kind: str) -> Endpoint | None:
-        """The endpoint of a type in this version; None if the server does not have it."""
+        """Return the endpoint for a kind in the given API version, or None if the server does not serve it."""
         return self._types(api_version).get(kind)
 
     def has(self, api_version: str) -> bool:
-        """Whether the server has any type in this version."""
+        """Check whether the server serves any resource type in this API version."""
         return bool(self._types(api_version))
 
     def in_any_version(self, group: str, kind: str) -> Endpoint | None:
-        """The endpoint of a type in the version that the server prefers."""
+        """Return the endpoint for a kind, trying the server's preferred API version first."""
         return next((found for version in self._versions_of(group) if (found := self.find(version, kind))), None)
 
     def of_resource(self, group: str, resource: str) -> Endpoint | None:
-        """The endpoint of a resource (`deployments`) in the version that the server prefers."""
+        """Return the endpoint for a resource such as `deployments`, trying the server's preferred API version first."""
         types = (endpoint for version in self._versions_of(group) for endpoint in self._types(version).values())
         return next((endpoint for endpoint in types if endpoint.resource == resource), None)
 
     def groups(self) -> list[str]:
-        """The names of all API groups; that of the core group is empty."""
+        """Return the names of all API groups. The core group's name is the empty string."""
         return ["", *(group["name"] for group in (self._api.get("/apis") or {}).get("groups") or ())]
 
     def stored_types(self, group: str) -> Iterable[tuple[str, Endpoint]]:
-        """The kinds of a group that have stored objects, each in the version that the server prefers."""
+        """Return the kinds in an API group whose objects are stored, each with its endpoint in the server's preferred version."""
         types = (entry for version in reversed(self._versions_of(group)) for entry in self._types(version).items())
         return {kind: endpoint for kind, endpoint in types if endpoint.is_stored}.items()
 
     def forget(self) -> None:
-        """Forget all types that are known, so that the next call asks the server again."""
+        """Clear the discovery cache so that the next lookup queries the server again."""
         self._known.clear()
         self._versions.clear()
 
@@ -108,7 +110,7 @@ class Served:
         return known
 
     def _versions_of(self, group: str) -> tuple[str, ...]:
-        """The versions of a group, the preferred one first."""
+        """Return the versions of an API group, with the preferred version first."""
         if not group:
             return ("v1",)
         if group not in self._versions:

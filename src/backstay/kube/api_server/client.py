@@ -1,9 +1,9 @@
-"""Sends requests to an API server, over a pool of connections.
+"""Sends requests to a Kubernetes API server over a connection pool.
 
-A request is repeated if the connection breaks or if the server is busy.
+Requests are retried if the connection fails or the server is overloaded.
 
-A request that creates an object may be repeated although it succeeded, because only its answer was lost. The caller then gets
-409 AlreadyExists, and must recognise its own object.
+A create request may be retried even though it succeeded, if its response was lost. The caller then receives 409
+AlreadyExists and must recognise the object as its own.
 """
 
 import json
@@ -36,16 +36,17 @@ _ESCAPED_BY_GO = re.compile("[<>&\u2028\u2029\ud800-\udfff]")
 
 
 class TypeUnavailable(errors.ApiUnreachable):
-    """The API server runs, but has answered a read with a failure. `why` is its message.
+    """The API server is running but returned an error for a read request. `why` contains the server's message.
 
-    That concerns only the type that was read: its conversion webhook or its aggregated API server may be missing.
+    The failure only affects the requested resource type, for example because its conversion webhook or aggregated API
+    server is unavailable.
     """
 
 
 class Answer(NamedTuple):
-    """An answer. `body` is an object, a list of objects, or a `Status` that describes a failure.
+    """A response from the API server. `body` is an object, a list of objects, or a `Status` that describes an error.
 
-    `text` is an answer that is no JSON, such as a log.
+    `text` contains the body of a non-JSON response, such as a log.
     """
 
     status: int
@@ -58,20 +59,20 @@ class Answer(NamedTuple):
 
     @property
     def message(self) -> str:
-        """The server's message about a failure."""
+        """The server's error message."""
         return str(self.body.get("message") or f"status {self.status}")
 
     @property
     def reason(self) -> str:
-        """The server's code for a failure, such as `AlreadyExists`."""
+        """The server's machine-readable reason for an error, such as `AlreadyExists`."""
         return str(self.body.get("reason") or "")
 
 
 class ApiServer(Closing):
-    """An API server. All methods may be called from several threads, and raise `ApiUnreachable` and `ApiForbidden`."""
+    """A thread-safe client for a Kubernetes API server. Its methods may raise `ApiUnreachable` or `ApiForbidden`."""
 
     seconds = 70.0
-    """How long an answer may take. The API server itself ends a request after a minute."""
+    """The request timeout in seconds. The API server itself times out requests after one minute."""
     repeats_after_timeout = True
 
     def __init__(
@@ -89,7 +90,7 @@ class ApiServer(Closing):
         self._pools: dict[ssl.SSLContext | None, Pool] = {}
 
     def hurried(self, seconds: float) -> ApiServer:
-        """Another client of the same server for a diagnosis: it waits only `seconds` for an answer, and never pauses."""
+        """Return a second client for diagnostics, with a timeout of `seconds` and no delay between retries."""
         other = ApiServer(self.access, pause=lambda _: None, login=self._login)
         other.seconds = seconds
         other.repeats_after_timeout = False
@@ -98,7 +99,7 @@ class ApiServer(Closing):
     def call(
         self, method: str, path: str, body: Any = None, *, content_type: str = _JSON, accept: str = _JSON
     ) -> Answer:
-        """Send one request. An answer with an error status is returned too, except for status 401, which raises an error."""
+        """Send a request and return the response, even if it has an error status. Only status 401 raises an exception."""
         content = None if body is None else _encoded(body)
         pause, tries = _PAUSE_SECONDS, 0
         while True:
@@ -119,7 +120,7 @@ class ApiServer(Closing):
                     ) from problem
                 wait = pause
             except ValueError:
-                # The message quotes the header that cannot be sent, which contains the token.
+                # Discard the original message, because it includes the invalid header and therefore the token.
                 raise errors.ApiForbidden(
                     "the token cannot be sent because it contains a line break or other control characters",
                     where=f"context {self.access.context}",
@@ -140,12 +141,12 @@ class ApiServer(Closing):
             pause *= 2
 
     def get(self, path: str) -> JsonObject | None:
-        """One object; None if it does not exist."""
+        """Fetch an object, or return None if it does not exist."""
         answer = self.call("GET", path)
         return None if answer.status == 404 else self.require(answer, "GET", path)
 
     def collection(self, path: str, *, accept: str = _JSON) -> list[JsonObject]:
-        """All objects of a collection; empty if the server does not have this collection."""
+        """Fetch all objects in a collection, or return an empty list if the server does not have the collection."""
         found: list[JsonObject] = []
         following = ""
         while True:
@@ -153,7 +154,8 @@ class ApiServer(Closing):
             answer = self.call("GET", page, accept=accept)
             if answer.status == 404:
                 return found
-            if answer.status == 410 and following:  # the list took so long that its revision was compacted
+            # The continue token has expired because its revision was compacted, so restart without pagination.
+            if answer.status == 410 and following:
                 page = path
                 answer, found = self.call("GET", page, accept=accept), []
             body = self.require(answer, "GET", path)
@@ -163,7 +165,9 @@ class ApiServer(Closing):
                 return found
 
     def require(self, answer: Answer, method: str, path: str) -> JsonObject:
-        """The body of a successful answer. For a failure, raises `ApiForbidden` or `TypeUnavailable` with the server's message."""
+        """Return the body of a successful response. Otherwise, raise `ApiForbidden` or `TypeUnavailable` with the
+        server's message.
+        """
         if answer.is_success:
             return answer.body
         where = f"{method} {path}"
@@ -180,7 +184,7 @@ class ApiServer(Closing):
     def _exchange(
         self, method: str, path: str, content: bytes | None, headers: Mapping[str, str], context: ssl.SSLContext | None
     ) -> tuple[Answer, float]:
-        """Return the response and the number of seconds that the server asks the client to wait."""
+        """Send one request. Return the response and its Retry-After delay in seconds."""
         access = self.access
         response = self._pool(context).send(
             method, f"{access.server}{path}", content, [*headers.items(), *access.acts_as], timeout=self.seconds
@@ -196,7 +200,9 @@ class ApiServer(Closing):
         return answer, float(after) if after.isdigit() else 0.0
 
     def _pool(self, context: ssl.SSLContext | None) -> Pool:
-        """Return the pool for a TLS context. Renewed credentials have a new context, so they never use an old connection."""
+        """Return the connection pool for a TLS context. Renewed credentials get a new context, so they never reuse an
+        old connection.
+        """
         access = self.access
         with self._lock:
             if context not in self._pools:
@@ -205,6 +211,8 @@ class ApiServer(Closing):
 
 
 def _encoded(body: Any) -> bytes:
-    """JSON with the bytes that Go writes. The server stores `data` of a ControllerRevision as it arrives, and compares bytes."""
+    """Encode JSON byte for byte as Go does, because the API server stores a ControllerRevision's `data` as received and
+    compares the raw bytes.
+    """
     text = json.dumps(body, ensure_ascii=False, separators=(",", ":"))
     return _ESCAPED_BY_GO.sub(lambda found: f"\\u{ord(found[0]):04x}", text).encode()

@@ -1,7 +1,8 @@
-"""Credentials for one API server: from the kubeconfig, from a token file that another program renews, or from a plugin.
+"""Provides credentials for an API server from the kubeconfig, an externally refreshed token file or a credential
+plugin.
 
-A plugin (`aws eks get-token`, `gke-gcloud-auth-plugin`, `kubelogin`) prints an `ExecCredential` with a token or a certificate. It
-runs once, and again when the server refuses its token.
+A plugin (`aws eks get-token`, `gke-gcloud-auth-plugin`, `kubelogin`) prints an `ExecCredential` that contains a token
+or certificate. It is run once, and again whenever the server rejects its token.
 """
 
 import contextlib
@@ -23,7 +24,7 @@ _PLUGIN_SECONDS = 60.0
 
 
 class Login:
-    """The token and the TLS context for `access`. It may be used from several threads."""
+    """A thread-safe holder of the token and TLS context for `access`."""
 
     def __init__(self, access: Access, environment: Mapping[str, str]) -> None:
         self._access = access
@@ -34,14 +35,16 @@ class Login:
         self._context: ssl.SSLContext | None = None
 
     def now(self) -> tuple[int, str, ssl.SSLContext | None]:
-        """The present credentials and their number, which `renew` takes. Raises `ApiForbidden` if a plugin fails."""
+        """Return the credentials' generation number (for `renew`), the token and the TLS context. Raises `ApiForbidden`
+        if a plugin fails.
+        """
         with self._lock:
             if not self._age:
                 self._log_in()
             return self._age, self._token, self._context
 
     def renew(self, refused: int) -> bool:
-        """Log in again because the server refused the credentials with this number. False if they cannot be renewed."""
+        """Refresh the credentials after the server has rejected generation `refused`. Return False if they cannot be refreshed."""
         with self._lock:
             if refused == self._age:
                 if self._access.plugin is None and not self._access.token_file:
@@ -82,7 +85,8 @@ def _tls(access: Access, certificate: str, key: str) -> ssl.SSLContext:
         context = client_context(authority_pem=access.authority, trust=trust)
         if certificate:
             with _as_file(f"{certificate}\n{key}\n") as file:
-                context.load_cert_chain(file, password=lambda: "")  # without `password`, OpenSSL asks on the terminal
+                # Without `password`, OpenSSL would prompt on the terminal.
+                context.load_cert_chain(file, password=lambda: "")
     except (ssl.SSLError, ValueError) as problem:
         raise errors.ApiUnreachable(
             "a certificate or private key in the kubeconfig cannot be used",
@@ -95,7 +99,9 @@ def _tls(access: Access, certificate: str, key: str) -> ssl.SSLContext:
 
 @contextlib.contextmanager
 def _as_file(text: str) -> Iterator[str]:
-    """A file with `text`, because `ssl` reads keys from files only. On Linux it exists only in memory."""
+    """Yield the path of a temporary file that contains `text`, because `ssl` can only load keys from files. On Linux,
+    the file exists only in memory.
+    """
     with contextlib.ExitStack() as stack:
         try:
             memory = stack.enter_context(open(create_in_memory("client"), "wb"))
@@ -107,7 +113,7 @@ def _as_file(text: str) -> Iterator[str]:
 
 
 def _reason(problem: Exception) -> str:
-    """Why the program failed, without its arguments and output, which may contain secrets."""
+    """Describe why the credential plugin failed, without including its arguments or output, which may contain secrets."""
     if isinstance(problem, subprocess.CalledProcessError):
         return f"it exited with status {problem.returncode}"
     if isinstance(problem, subprocess.TimeoutExpired):
@@ -120,7 +126,7 @@ def _reason(problem: Exception) -> str:
 
 
 def _ask(plugin: Plugin, environment: Mapping[str, str]) -> Mapping[str, object]:
-    """The status of the `ExecCredential` that the plugin prints."""
+    """Run the credential plugin and return the `status` field of its `ExecCredential`."""
     spec: dict[str, object] = {"interactive": False}
     if plugin.cluster is not None:
         spec["cluster"] = plugin.cluster
@@ -130,7 +136,7 @@ def _ask(plugin: Plugin, environment: Mapping[str, str]) -> Mapping[str, object]
             [plugin.command, *plugin.arguments],
             env={**environment, **dict(plugin.variables), "KUBERNETES_EXEC_INFO": json.dumps(exec_info, default=str)},
             stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,  # its stderr goes to the user, who may have to log in again
+            stdout=subprocess.PIPE,  # stderr is not captured, because the plugin may ask the user to log in again.
             timeout=_PLUGIN_SECONDS,
             check=True,
         )

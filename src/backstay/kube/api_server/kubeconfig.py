@@ -1,8 +1,8 @@
-"""Reads kubeconfig files: the address of the API server, its authority, and the credentials of one context.
+"""Reads the API server address, CA and credentials for a context from kubeconfig files.
 
-The files are those that kubectl uses: the given file, else all files in `$KUBECONFIG`, else `~/.kube/config`. Root has none of
-them on a kubeadm host, so its admin.conf comes last. If several files have an entry of the same name, the first entry counts.
-Relative paths start at the directory of their file.
+The lookup order is the same as kubectl's: the specified file, then all files in `$KUBECONFIG`, then `~/.kube/config`.
+On a kubeadm host, root has none of these, so admin.conf is the final fallback. If several files define an entry with
+the same name, the first one wins. Relative paths are resolved against the directory of the kubeconfig.
 """
 
 import base64
@@ -26,7 +26,7 @@ from backstay.runtime.small_files import read_small
 _KUBEADM = "etc/kubernetes/admin.conf"
 _USUAL = ".kube/config"
 LARGEST_BYTES = 8 << 20
-"""Enough for a thousand clusters with their certificates."""
+"""The maximum size of a kubeconfig, which is enough for a thousand clusters with their certificates."""
 _LONGEST_NAME = 4096
 _EXTENSION = "client.authentication.k8s.io/exec"
 _LISTS = ("clusters", "users", "contexts")
@@ -34,46 +34,47 @@ _LISTS = ("clusters", "users", "contexts")
 
 @dataclass(frozen=True, slots=True)
 class Plugin:
-    """A program that provides credentials (`exec` in a kubeconfig). Many cloud providers have such a program."""
+    """A credential plugin (`exec` in a kubeconfig), as used by many cloud providers."""
 
     api_version: str
     command: str
     arguments: tuple[str, ...]
     variables: tuple[tuple[str, str], ...]
     cluster: Mapping[str, Any] | None
-    """The facts about the cluster that are passed to the program; None if the program does not need them."""
+    """The cluster information passed to the plugin, or None if the plugin does not request it."""
     hint: str = ""
-    """How to install the program."""
+    """Instructions for installing the plugin."""
 
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """An API server and the credentials for it. Certificates and keys are PEM text."""
+    """The address and credentials of an API server. Certificates and keys are PEM-encoded."""
 
     server: str
     context: str
     authority: str = ""
-    """The certificate of the authority that signed the server's certificate; empty to use the authorities of this machine."""
+    """The CA certificate used to verify the server, or "" to use the system CAs."""
     is_verified: bool = True
     server_name: str = ""
     certificate: str = ""
     key: str = ""
     token: str = ""
     token_file: str = ""
-    """A file with a token that another program renews."""
+    """The path of a token file that is refreshed by another process."""
     plugin: Plugin | None = None
     acts_as: tuple[tuple[str, str], ...] = ()
-    """Headers that make the server treat the caller as somebody else."""
+    """The impersonation headers to send with each request."""
     proxy: str = ""
-    """The URL of the proxy; empty for a direct connection."""
+    """The proxy URL, or "" for a direct connection."""
 
 
 def read_access(
     environment: Mapping[str, str], *, file: Path | None = None, context: str = "", root: Path | None = None
 ) -> Access:
-    """The server and the credentials of `context`, or of the current context if `context` is empty. Raises `ApiUnreachable`.
+    """Read the server and credentials for `context`, or for the current context if it is empty. Raises
+    `ApiUnreachable`.
 
-    `root` is that of the host whose admin.conf may be used.
+    `root` is the file system root of the host whose admin.conf is used as a fallback.
     """
     files = [file] if file is not None else _usual_files(environment, root)
     entries: dict[str, dict[str, Any]] = {section: {} for section in _LISTS}
@@ -122,9 +123,10 @@ def read_access(
 
 
 def kubeconfig_to_name(environment: Mapping[str, str], root: Path) -> Path | None:
-    """The --kubeconfig with which a shell without KUBECONFIG reaches the cluster: that variable's file, or else kubeadm's.
+    """Return the `--kubeconfig` path needed to reach the cluster from a shell without KUBECONFIG: the file in that
+    variable, or kubeadm's admin.conf.
 
-    None if the user has a kubeconfig in the usual place, or if no single file is known.
+    Return None if the default `~/.kube/config` is used or there is not exactly one file.
     """
     try:
         files = _usual_files(environment, root)
@@ -157,7 +159,9 @@ def _read(file: Path) -> dict[str, Any]:
 
 
 def _name(value: object) -> str:
-    """Return a name or URL as text of limited length, because errors quote it and aliases can expand it to megabytes."""
+    """Convert a name or URL to a string of limited length, because it appears in error messages and YAML aliases can
+    expand it to megabytes.
+    """
     return reprlib.repr(value) if isinstance(value, dict | list) else str(value)[:_LONGEST_NAME]
 
 
@@ -166,12 +170,12 @@ def _listed(value: object) -> list[dict[str, Any]]:
 
 
 def _absolute(entry: object, directory: Path) -> dict[str, Any]:
-    """The entry with absolute paths."""
+    """Return a kubeconfig entry with its relative paths resolved against `directory`."""
     if not isinstance(entry, dict):
         return {}
     paths = ("certificate-authority", "client-certificate", "client-key", "tokenFile")
     made = {name: str(directory / str(value)) if name in paths and value else value for name, value in entry.items()}
-    if os.sep in (command := text(entry, "exec", "command")):  # a bare name is searched in $PATH
+    if os.sep in (command := text(entry, "exec", "command")):  # A command without a directory is looked up in $PATH.
         made["exec"] = {**entry["exec"], "command": str(directory.absolute() / command)}
     return made
 
@@ -211,7 +215,8 @@ def _access(
 
 def _proxy(server: str, configured: str, environment: Mapping[str, str]) -> str:
     """Return the kubeconfig's `proxy-url`, or else the proxy that the environment sets for `server`. Raises `ValueError`."""
-    without_all = {name: value for name, value in environment.items() if name.lower() != "all_proxy"}  # Go ignores it
+    # Go ignores ALL_PROXY.
+    without_all = {name: value for name, value in environment.items() if name.lower() != "all_proxy"}
     named = configured or named_proxy(server, without_all)
     parts = urlsplit(named)
     if named and (parts.scheme not in ("http", "https", "socks5", "socks5h") or not parts.hostname or parts.port == 0):
@@ -220,7 +225,7 @@ def _proxy(server: str, configured: str, environment: Mapping[str, str]) -> str:
 
 
 def _pem(entry: Mapping[str, Any], name: str) -> str:
-    """The PEM text in the field `NAME-data`, or else in the file whose path is in the field `NAME`."""
+    """Return the PEM text from the `NAME-data` field, or else from the file specified by the `NAME` field."""
     if inline := entry.get(f"{name}-data"):
         try:
             return pem_text(base64.b64decode("".join(str(inline).split()), validate=True))
@@ -229,7 +234,7 @@ def _pem(entry: Mapping[str, Any], name: str) -> str:
     if not entry.get(name):
         return ""
     content = pem_text(read_small(str(entry[name])))
-    if not content.strip():  # an empty CA would select the CAs of the machine
+    if not content.strip():  # An empty CA file would cause the system CAs to be trusted.
         raise ValueError(f"the `{name}` file {entry[name]} is empty")
     return content
 

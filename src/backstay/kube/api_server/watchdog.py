@@ -1,7 +1,8 @@
-"""Notices within seconds that a cluster does not answer.
+"""Detects an unresponsive cluster within seconds.
 
-Without its etcd, an API server still accepts requests, and lets each one wait for a minute. A large list or a slow webhook may
-take as long. So a late request is not given up by the clock: a small read on another connection shows which case it is.
+When etcd is down, the API server still accepts requests and lets each one hang for a minute. A large list or a slow
+webhook can take just as long, so a shorter timeout would not work. Instead, when a request is slow, a small read on a
+separate connection determines whether the cluster is responding.
 """
 
 import ssl
@@ -19,7 +20,7 @@ _LATE_SECONDS = 8.0
 _PROBE_SECONDS = 12.0
 _READS_ETCD = "/api/v1/namespaces/kube-system"
 _READINESS = "/readyz?verbose"
-"""Every user may read it. Its answer has a line for each check."""
+"""The readiness endpoint, which any user can read. Its response contains one line per check."""
 
 
 class _Probe(ApiServer):
@@ -28,7 +29,7 @@ class _Probe(ApiServer):
 
 
 class WatchedApiServer(ApiServer):
-    """An API server whose requests all raise `ApiUnreachable`, once the cluster has not answered a probe."""
+    """An API server client that raises `ApiUnreachable` for all requests once a health probe has failed."""
 
     def __init__(self, access: Access, environment: Mapping[str, str]) -> None:
         super().__init__(access, environment)
@@ -42,7 +43,7 @@ class WatchedApiServer(ApiServer):
     def _exchange(
         self, method: str, path: str, content: bytes | None, headers: Mapping[str, str], context: ssl.SSLContext | None
     ) -> tuple[Answer, float]:
-        """Send the request in another thread, and abandon it if it is late and the cluster does not respond to a probe."""
+        """Send the request in a background thread, and abandon it if it is slow and the cluster does not respond to a probe."""
         self._require_not_silent()
         exchange = super()._exchange
         outcome: Future[tuple[Answer, float]] = Future()
@@ -57,7 +58,8 @@ class WatchedApiServer(ApiServer):
         sender.start()
         sender.join(_LATE_SECONDS)
         while not outcome.done():
-            with suppress(errors.BackstayError):  # the late request reports a refused connection itself
+            # If the connection is refused, the pending request reports the error itself.
+            with suppress(errors.BackstayError):
                 self._probe()
             if not outcome.done():
                 self._require_not_silent()

@@ -1,12 +1,12 @@
-"""Finds problems in what a cluster has stored, from the objects alone: the cluster does not have to run.
+"""Finds problems in a cluster's stored objects. The cluster does not need to be running.
 
     audit = Audit(Terms(...))
-    for each in objects: audit.add(each, value)   every object at the newest revision
-    audit.add_past(...)                           every older revision, because deleted objects are still in the file
+    for each in objects: audit.add(each, value)   every object at the latest revision
+    audit.add_past(...)                           every older revision, because the file still contains deleted objects
     audit.findings()
 
-Each module checks one thing and declares its findings. `Terms` has the facts that the checks need besides the objects: the
-encryption configuration, the release that will read the data, and the time. Only `source` reads a store.
+Each module implements one check and declares its findings. `Terms` contains the other inputs: the encryption
+configuration, the Kubernetes release that will read the data, and the current time. Only `source` reads a database.
 """
 
 from backstay.kube.audit.audit import Audit, Terms

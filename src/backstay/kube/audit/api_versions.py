@@ -1,8 +1,8 @@
-"""Finds objects in API versions that the target release cannot read, or that it can read but no longer serves.
+"""Finds objects stored in API versions that the target Kubernetes release cannot read or no longer serves.
 
-An object keeps the API version in which it was last written. A release can read every version that is compiled into it. If the
-release cannot read the version of a single object, a LIST of the whole resource fails in every namespace. `kube.schema.versions`
-has the versions of each release.
+An object stays in the API version in which it was last written, and a release can read any version that is compiled
+into it. A single unreadable object makes a LIST of that resource across all namespaces fail. `kube.schema.versions`
+lists the versions of each release.
 """
 
 from collections.abc import Iterator
@@ -18,11 +18,11 @@ from backstay.kube.schema.versions import is_readable, is_served
 from backstay.kube.values import Encoding, JsonObject, KubernetesObject
 
 _STORED_AS_BEFORE = frozenset({"customresourcedefinitions"})
-"""Every release stores CustomResourceDefinitions as v1beta1, and can read them."""
+"""Resources exempt from the version check. Every release stores CustomResourceDefinitions as v1beta1 and can read them."""
 
 
 class Versions:
-    """Checks stored versions against what `target` reads and serves."""
+    """Checks stored API versions against the versions that the `target` release can read and serves."""
 
     def __init__(self, target: Release) -> None:
         self._target = target

@@ -1,4 +1,4 @@
-"""Runs all checks over one store: every object goes through each check once, then the findings are collected."""
+"""Runs all audit checks on a database, passing each object through each check once and then collecting the findings."""
 
 from dataclasses import dataclass
 from datetime import datetime
@@ -17,7 +17,7 @@ from backstay.kube.values import Identity, KubernetesObject
 
 @dataclass(frozen=True, slots=True)
 class Terms:
-    """The facts that the checks need besides the objects. `target` is the release that will read the data."""
+    """The inputs that the checks need in addition to the objects. `target` is the Kubernetes release that will read the data."""
 
     now: datetime
     target: Release
@@ -25,7 +25,7 @@ class Terms:
 
 
 class Audit:
-    """All checks, with the results that they have collected so far."""
+    """The set of all audit checks and their accumulated results."""
 
     def __init__(self, terms: Terms) -> None:
         self._encryption = EncryptionAudit(terms.decryption)
@@ -38,21 +38,21 @@ class Audit:
         )
 
     def add(self, obj: KubernetesObject, stored: bytes) -> None:
-        """Check an object of the newest revision, whose value in etcd is `stored`."""
+        """Check an object at the latest revision. `stored` is its raw value in etcd."""
         self._encryption.add(obj, stored)
         for check in self._checks:
             check.add(obj)
 
     def needs_past(self, resource: str) -> bool:
-        """Whether `add_past` needs the older revisions of a resource too."""
+        """Check whether older revisions of `resource` should be passed to `add_past`."""
         return self._encryption.needs_past(resource)
 
     def add_past(self, identity: Identity, key: bytes, revision: int, value: bytes) -> None:
-        """Check any stored revision. Call `add` for all objects first."""
+        """Check a stored revision of an object. `add` must have been called for all objects first."""
         self._encryption.add_past(identity, key, revision, value)
         if self._encryption.is_present(key, revision):
             self._kms_keys.add_value(identity, revision, value)
 
     def findings(self) -> list[Finding]:
-        """All findings, check by check."""
+        """Return all findings, grouped by check."""
         return [finding for check in (self._encryption, *self._checks, self._kms_keys) for finding in check.findings()]

@@ -1,7 +1,7 @@
-"""Finds broken references between objects (owners, namespaces, definitions, volumes), and deletions that never finish.
+"""Finds broken references between objects (owners, namespaces, CRDs and volumes), and deletions that are stuck.
 
-The garbage collector deletes an object whose owner's uid does not exist. This is how a careless restore loses the objects
-that it has just brought back.
+The garbage collector deletes objects whose owner UID does not exist, so a careless restore can lose the objects that it
+has just restored.
 """
 
 from collections.abc import Collection, Iterator
@@ -20,14 +20,14 @@ _UID_PARTS = [8, 4, 4, 4, 12]
 
 
 class _Owner(NamedTuple):
-    """An owner from `ownerReferences`, and the objects that it owns, by resource."""
+    """An owner from `ownerReferences` and its dependent objects, grouped by resource."""
 
     name: str
     owned: Tallies
 
 
 class _Uids:
-    """A set for millions of uids. A uid in the API server's format takes only 16 bytes."""
+    """A compact set for millions of UIDs. Each UID in the API server's format takes only 16 bytes."""
 
     def __init__(self) -> None:
         self._usual = bytearray()
@@ -41,7 +41,7 @@ class _Uids:
             self._others.add(uid)
 
     def missing(self, uids: Collection[str]) -> set[str]:
-        """Those of `uids` that were never added."""
+        """Return the UIDs in `uids` that are not in the set."""
         wanted = {_bytes_of(uid) or uid: uid for uid in uids if uid not in self._others}
         for offset in range(0, len(self._usual), _UID_BYTES):
             wanted.pop(bytes(self._usual[offset : offset + _UID_BYTES]), None)
@@ -58,7 +58,7 @@ def _bytes_of(uid: str) -> bytes:
 
 
 class Relations:
-    """Checks the references between objects, after all objects were added.
+    """Checks the references between objects once all objects have been added.
 
     Also reports deletions that began more than an hour before `now` and have not finished.
     """

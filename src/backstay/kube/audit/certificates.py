@@ -1,4 +1,4 @@
-"""Finds certificates in Secrets that have expired or expire soon. After a restore from an old backup, many have expired."""
+"""Finds certificates in Secrets that have expired or will expire soon, which is common after restoring an old backup."""
 
 import base64
 import binascii
@@ -16,11 +16,11 @@ from backstay.kube.values import KubernetesObject
 SOON = timedelta(days=30)
 _PEM = re.compile(rb"-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]{1,65536}-----END CERTIFICATE-----")
 _MOST = 20
-"""How many certificates of one value are checked: a CA bundle can hold hundreds."""
+"""The maximum number of certificates checked per value, because a CA bundle can contain hundreds."""
 
 
 class CertificateAudit:
-    """Checks every certificate in a Secret against the time `now`."""
+    """Checks whether the certificates in Secrets have expired or will expire soon after `now`."""
 
     def __init__(self, now: datetime) -> None:
         self._now = now
@@ -32,7 +32,7 @@ class CertificateAudit:
             return
         data = obj.json.get("data")
         for field, value in data.items() if isinstance(data, dict) else ():
-            if not isinstance(value, str) or not value.startswith("LS0tLS"):  # "-----"
+            if not isinstance(value, str) or not value.startswith("LS0tLS"):  # The base64 encoding of "-----".
                 continue
             for subject, until in _certificates(value):
                 if until < self._now + SOON:

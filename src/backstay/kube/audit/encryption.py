@@ -1,11 +1,11 @@
-"""Checks encryption at rest: finds values that are stored in plain text, and values that the API server can no longer read.
+"""Checks encryption at rest, finding values that are stored in plaintext or that the API server can no longer decrypt.
 
-    plain        a Secret, or a resource that the configuration encrypts, has no `k8s:enc:` prefix
-    stale        a value is encrypted with an old provider or key: the old key must stay in the configuration
-    unreadable   the configuration has no key for a value: a LIST of the resource fails
+    plain        a Secret, or a resource configured for encryption, has no `k8s:enc:` prefix
+    stale        a value is encrypted with an old provider or key, which must therefore stay in the configuration
+    unreadable   the configuration has no key for a value, so a LIST of the resource fails
 
-Old revisions are checked too: every copy of the file has them until compaction and defragmentation remove them. Free pages may hold
-even more plain text, which this audit does not read.
+Old revisions are checked too, because they remain in the database file and its snapshots until compaction and
+defragmentation remove them. Free pages may contain more plaintext, but this audit does not read them.
 """
 
 import re
@@ -39,7 +39,7 @@ _IDENTITY = "identity"
 
 
 class EncryptionAudit:
-    """Judges how every value is stored. `decryption` comes from the encryption configuration; None if there is none."""
+    """Checks how each value is encrypted. `decryption` is built from the EncryptionConfiguration, and is None if there is none."""
 
     def __init__(self, decryption: Decryption | None) -> None:
         self._decryption = decryption
@@ -52,7 +52,7 @@ class EncryptionAudit:
         self._refused = Tallies()
 
     def add(self, obj: KubernetesObject, stored: bytes) -> None:
-        """Check an object of the newest revision, whose value in etcd is `stored`."""
+        """Check an object at the latest revision. `stored` is its raw value in etcd."""
         resource, name = obj.identity.group_resource, _name(obj.identity)
         writers = self._writing(resource)
         if resource == _SECRETS or writers:
@@ -75,15 +75,15 @@ class EncryptionAudit:
             self._stale.add(f"{resource} ({obj.encrypted})", name)
 
     def needs_past(self, resource: str) -> bool:
-        """Whether the older revisions of a resource are checked."""
+        """Check whether older revisions of `resource` need to be audited."""
         return resource == _SECRETS or bool(self._writing(resource))
 
     def is_present(self, key: bytes, revision: int) -> bool:
-        """Whether `add` has recorded this revision as the newest revision of the key."""
+        """Check whether `add` has recorded `revision` as the latest revision of `key`."""
         return self._newest.get(key) == revision
 
     def add_past(self, identity: Identity, key: bytes, revision: int, value: bytes) -> None:
-        """Check a stored revision; skips those that `add` has checked."""
+        """Check an older revision for plaintext. Revisions already checked by `add` are skipped."""
         if value and not value.startswith(ENCRYPTED_MAGIC) and not self.is_present(key, revision):
             resource = identity.group_resource
             writers = self._writing(resource)
@@ -135,7 +135,9 @@ class EncryptionAudit:
         return check_value(self._decryption, obj.key, obj.identity.group_resource, stored)
 
     def _writing(self, resource: str) -> tuple[str, ...]:
-        """The prefixes of a resource's values: first the prefix of new values, then those of older values that can be read."""
+        """Return the encryption prefixes configured for a resource: first the one used for new values, then those that
+        can only be read.
+        """
         if resource not in self._writers:
             decryption = self._decryption if resource not in SPECIAL else None
             providers = decryption.providers(resource) if decryption is not None else ()
@@ -144,12 +146,12 @@ class EncryptionAudit:
 
 
 def rewrite_command(resource: str) -> str:
-    """The command that makes the API server write every object of a resource again."""
+    """Return the kubectl command that makes the API server rewrite every object of a resource."""
     return suggest(ROUTINE, "kubectl get {} --all-namespaces -o json | kubectl replace -f -", resource)
 
 
 def _is_written_by(writers: tuple[str, ...], label: str) -> bool:
-    """Whether the value has the label of the first key. All keys of a KMS provider share one label."""
+    """Check whether a value's `label` matches the current write key. All keys of a KMS provider share one label."""
     return bool(writers) and writers[0] == label
 
 

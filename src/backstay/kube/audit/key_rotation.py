@@ -1,10 +1,10 @@
-"""Makes an EncryptionConfiguration with a new key, and lists the steps that a person has to take to use it.
+"""Generates an EncryptionConfiguration with a new key and lists the steps that the operator must take to apply it.
 
 resources: [secrets]
 providers:
 - secretbox: {keys: [{name: key-20261125, secret: <fresh>}]}
-- aescbc: {keys: [...]}    from the present configuration, so that old values can be read
-- identity: {}             plain values can be read until they are written again
+- aescbc: {keys: [...]}    from the current configuration, so that old values can be read
+- identity: {}             plaintext values can be read until they are rewritten
 """
 
 import base64
@@ -20,7 +20,9 @@ from backstay.kube.encryption.providers import KEY_SIZES
 lazy from backstay.kube.encryption.yaml_document import plain, read_document, write_document
 
 PROVIDERS = tuple(sorted(KEY_SIZES, reverse=True))
-"""Providers that need no service. secretbox comes first: aescbc does not authenticate, and aesgcm allows few writes per key."""
+"""The providers that do not need an external service. secretbox is first because aescbc is unauthenticated and aesgcm
+allows only a limited number of writes per key.
+"""
 
 PLACE = "/etc/kubernetes/encryption.yaml"
 _KEY_BYTES = 32
@@ -28,7 +30,9 @@ _KEY_BYTES = 32
 
 @dataclass(frozen=True, slots=True)
 class Remedy:
-    """A configuration as text, and the steps to use it. The configuration contains a key; the steps do not."""
+    """The text of an EncryptionConfiguration and the steps to apply it. The configuration contains a secret key, but
+    the steps do not.
+    """
 
     configuration: str
     steps: tuple[str, ...]
@@ -37,10 +41,12 @@ class Remedy:
 def encryption_remedy(
     resources: Sequence[str], provider: str, now: datetime, random_bytes: Callable[[int], bytes], *, present: str = ""
 ) -> Remedy:
-    """A configuration that encrypts `resources` (`secrets`, `widgets.example.com`) with a new key of `provider`, and its steps.
+    """Generate a configuration that encrypts `resources` (such as `secrets` or `widgets.example.com`) with a new
+    `provider` key, and the steps to apply it.
 
-    `present` is the API server's present configuration, which the caller has checked with `read_configuration`. Its resources stay
-    encrypted, and its keys stay, so that old values can be read. Raises `Usage` if `provider` is not one of `PROVIDERS`.
+    `present` is the API server's current configuration, which the caller has validated with `read_configuration`. Its
+    resources remain encrypted, and its keys are kept so that old values can still be read. Raises `Usage` if `provider`
+    is not in `PROVIDERS`.
     """
     if provider not in PROVIDERS:
         raise errors.Usage(
@@ -58,7 +64,7 @@ def encryption_remedy(
         for resource in dict.fromkeys(resources)
         if not covered & {resource, f"*.{resource.partition('.')[2]}", "*.*"}
     ]
-    # The first entry that matches a resource counts, so entries for whole groups come last, and `*.*` after them.
+    # The first matching entry wins, so group wildcards go after individual resources, and `*.*` goes last.
     single = [resource for resource in left if not resource.startswith("*.")]
     groups = sorted(
         (resource for resource in left if resource.startswith("*.")), key=lambda resource: resource == "*.*"

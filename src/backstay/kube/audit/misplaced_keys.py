@@ -16,7 +16,7 @@ _KNOWN = re.compile(rb"(?:k3s|rke2)/|/bootstrap/")
 
 
 class KeyChecks:
-    """Checks keys, and whether each value matches its key."""
+    """Checks etcd keys and verifies that each value matches its key."""
 
     def __init__(self) -> None:
         self._outside, self._names, self._damaged = Tallies(), Tallies(), Tallies()

@@ -1,7 +1,8 @@
-"""Finds objects that still need an old key of a key-management service (KMS).
+"""Finds objects that are still encrypted with an old KMS key.
 
-A KMS v2 value names its key in plain text, so this check does not need the service. The key of the newest revision is the current
-key. Every other key must stay in the service until the objects that are encrypted with it are written again.
+A KMS v2 value contains its key ID in plaintext, so this check does not need access to the KMS. The key used by the
+newest revision is assumed to be current. All other keys must remain in the KMS until the objects encrypted with them
+have been rewritten.
 """
 
 from collections.abc import Iterator
@@ -18,21 +19,21 @@ _PREFIX = b"k8s:enc:kms:v2:"
 
 
 class KmsKeys:
-    """Collects which key each current KMS v2 value needs."""
+    """Records which KMS key each current KMS v2 value is encrypted with."""
 
     def __init__(self) -> None:
         self._newest: dict[str, tuple[int, str]] = {}
         self._objects: dict[tuple[str, str], Tallies] = {}
 
     def add_value(self, identity: Identity, revision: int, value: bytes) -> None:
-        """Check a stored value of the newest revision."""
+        """Record the KMS key ID of an object's current value."""
         if not value.startswith(_PREFIX):
             return
         label = label_of(value)
         try:
             key_id = read_encrypted_object(value[len(label) + 1 :]).wrapped.key_id
         except FormatError:
-            return  # the encryption check reports it
+            return  # The encryption check reports malformed values.
         self._newest[label] = max(self._newest.get(label, (0, "")), (revision, key_id))
         name = f"{identity.namespace}/{identity.name}" if identity.namespace else identity.name
         self._objects.setdefault((label, key_id), Tallies()).add(identity.group_resource, name)

@@ -1,4 +1,4 @@
-"""Audits a source: every object once, then the older revisions of resources that should be encrypted.
+"""Audits a source by checking each object once, followed by the older revisions of resources that should be encrypted.
 
 audited(objects, Terms(...)) -> findings, in the order of the checks
 """
@@ -19,10 +19,10 @@ _PROGRESS_BYTES = 1 << 20
 def audited(
     objects: Objects, terms: Terms, *, with_past: bool = True, progress: Progress | None = None
 ) -> list[Finding]:
-    """The findings for everything in `objects`. Raises the errors of reading the source."""
+    """Audit all objects and return the findings. Errors from reading the source are propagated."""
     progress = progress or SilentProgress()
     audit = Audit(terms)
-    _ = objects.resources  # gives custom resources their names
+    _ = objects.resources  # Load the resource definitions so that custom resources can be identified by name.
     try:
         progress.begin("reading objects", None)
         read = 0
@@ -41,7 +41,7 @@ def audited(
 
 
 def refuse_lost_keys(objects: Objects, decryption: Decryption) -> None:
-    """Raise `EncryptionKeysLost` if the API server could not read every stored value with this configuration."""
+    """Raise `EncryptionKeysLost` if this configuration would leave the API server unable to decrypt any of the stored values."""
     lost = Tallies()
     for group in check_source(objects.source, decryption, objects.layout.prefixes, at=objects.settings.at).unreadable:
         for identity in filter(None, map(objects.layout.identify, group.etcd_keys)):

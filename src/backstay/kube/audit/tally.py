@@ -1,4 +1,4 @@
-"""Joins many objects with the same problem into one finding: their number and the first few names.
+"""Aggregates objects that have the same problem into one finding, with a count and the first few names.
 
 secrets: 57: kube-system/bootstrap-token-1, shop/database, shop/mail and 54 more
 """
@@ -7,18 +7,18 @@ from dataclasses import dataclass, field
 
 _EXAMPLES = 3
 _LONGEST = 300
-"""A hostile object may have a name of a megabyte."""
+"""The maximum length of an example name, because a malicious object's name could be a megabyte long."""
 
 
 @dataclass(slots=True)
 class Tally:
-    """The objects of one finding."""
+    """The number of objects affected by a finding, and a few example names."""
 
     count: int = 0
     examples: list[str] = field(default_factory=list)
 
     def add(self, name: str) -> None:
-        """Count one more object."""
+        """Count an object, keeping its name if more examples are needed."""
         self.count += 1
         if len(self.examples) < _EXAMPLES:
             self.examples.append(name if len(name) <= _LONGEST else f"{name[:_LONGEST]}...")
@@ -29,17 +29,16 @@ class Tally:
 
 
 class Tallies:
-    """Tallies by subject, in the order in which the subjects were added."""
+    """A collection of tallies keyed by subject, in insertion order."""
 
     def __init__(self) -> None:
         self.by_subject: dict[str, Tally] = {}
 
     def add(self, subject: str, name: str) -> None:
-        """Count `name` for `subject`."""
         self.by_subject.setdefault(subject, Tally()).add(name)
 
     def add_all(self, others: Tallies) -> None:
-        """Add the counts of `others`."""
+        """Merge the tallies from `others` into this collection."""
         for subject, other in others.by_subject.items():
             tally = self.by_subject.setdefault(subject, Tally())
             tally.examples += other.examples[: _EXAMPLES - len(tally.examples)]

@@ -1,11 +1,11 @@
-"""The differences between two objects, or two sets of objects, by Kubernetes' meaning instead of by text.
+"""Compares two Kubernetes objects, or two sets of objects, semantically rather than as text.
 
     compare_objects(before, after)                 the fields that differ, with their paths
-    compare_stored(pairs, decode)                  what was created, deleted, changed, created again
-    Noise                                          fields and objects that change by themselves, left out on request
+    compare_stored(pairs, decode)                  the objects that were created, deleted, changed or recreated
+    Noise                                          automatically updated fields and objects, which can be ignored
 
-Lists whose elements have names are compared by name, quantities by value (`1Gi` is `1024Mi`). Secrets are compared like all
-other objects; a caller that prints them hides their values with `shown`. Only `changes` reads a store.
+Lists of named elements are compared by name, and quantities by value (`1Gi` equals `1024Mi`). Secrets are compared like
+any other object, so callers must redact them with `shown` before printing. Only `changes` reads a database.
 """
 
 from backstay.kube.compare.fields import MISSING, FieldChange, compare_objects

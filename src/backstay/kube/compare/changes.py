@@ -1,11 +1,11 @@
-"""The changes between two states of a cluster: two sources, or two revisions of one source.
+"""Computes the changes in a cluster between two sources, or between two revisions of one source.
 
     with open_objects(open_source("yesterday.db")) as before, open_objects(open_source("today.db")) as after:
         for change in changes(before, after):
             print(change.change.value, change.identity)
 
-Values that are equal byte for byte are not decoded, so the time depends mostly on the number of differences. Only this module of
-`kube.compare` reads sources.
+Byte-identical values are not decoded, so the running time depends mostly on the number of differences. This is the only
+module in `kube.compare` that reads sources.
 """
 
 from collections.abc import Iterator, Sequence
@@ -31,17 +31,17 @@ def changes(
     names: Sequence[str] = (),
     noise: Noise | None = None,
 ) -> Iterator[ObjectChange]:
-    """The objects that differ between `before` and `after`, sorted by key.
+    """Return the objects that differ between `before` and `after`, sorted by key.
 
-    Without `resources`, objects of every kind are compared. With `namespace`, the Namespace itself is included. Keys without an
-    object are included too, unless `resources` or `namespace` is given. If Kubernetes was upgraded between the two states, the
-    objects of both states are compared in the form in which the newer release returns them. Raises the errors of reading the
-    sources.
+    If `resources` is empty, all kinds are compared. With `namespace`, the Namespace object itself is included. Keys
+    that do not contain an object are included unless `resources` or `namespace` is given. If Kubernetes was upgraded in
+    between, both sides are compared as the newer release would return them. Errors from reading the sources are
+    propagated.
 
-    `names` has one name for each of `resources`; an empty name means all its objects.
+    `names` contains one object name for each of `resources`; an empty name selects all objects of that resource.
     """
     for side in (before, after):
-        side.learn(resources)  # a resource that only one side defines gets its name on the other side too
+        side.learn(resources)  # Make resources that are defined on only one side known to both sides.
     pairs = differing(before, after, _selection(before, after, resources, namespace))
     if resources or namespace is not None:
         wanted = {
@@ -55,9 +55,10 @@ def changes(
 
 
 def differing(before: Objects, after: Objects, selection: Selection) -> Iterator[Pair]:
-    """The keys whose values or revisions differ, with both values, sorted by key.
+    """Return the keys whose values or revisions differ, with both values, sorted by key.
 
-    The caller must ignore the keys that `selection.seek` skips, because only one of the two sources may leave them out.
+    The caller must ignore keys that `selection.seek` skips, because they may be omitted from only one of the two
+    sources.
     """
     at, at_after = before.settings.at, after.settings.at
     if isinstance(before.source, StoredSource) and isinstance(after.source, StoredSource):
@@ -72,7 +73,7 @@ def differing(before: Objects, after: Objects, selection: Selection) -> Iterator
 
 
 def _merged(before: Source, at: Revision, after: Source, at_after: Revision, selection: Selection) -> Iterator[Pair]:
-    """Merges two sorted streams, so neither side is held in memory."""
+    """Yield the differing pairs by merging two sorted streams, so that neither side is loaded into memory."""
     left, right = before.items(selection, at), after.items(selection, at_after)
     mine, other = next(left, None), next(right, None)
     while mine is not None or other is not None:
@@ -93,7 +94,9 @@ def _key(item: KeyValue | None) -> bytes:
 
 
 def _selection(before: Objects, after: Objects, resources: Sequence[Resource], namespace: str | None) -> Selection:
-    """The keys of the chosen kind if exactly one is chosen, else all keys. Other kinds and namespaces need not be read."""
+    """Return the key range to read: the prefix of the resource if exactly one is selected, or otherwise all keys.
+    Unselected kinds and namespaces may be skipped.
+    """
     kinds = {resource.group_resource for resource in resources}
     seek = None
     if len(kinds) > 1 or namespace is not None:

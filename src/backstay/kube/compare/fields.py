@@ -1,10 +1,11 @@
-"""The fields that differ between two objects, each with its path.
+"""Finds the fields that differ between two objects and reports each with its path.
 
     spec.template.spec.containers[name=web].image        nginx:1 -> nginx:2
     metadata.annotations["example.com/owner"]            (missing) -> shop
     spec.rules[2].verbs                                  [get] -> [get, list]
 
-A field that only one side has is one change, even if it holds many fields. A list of plain values is one change as a whole.
+A field that exists on only one side is reported as a single change, even if it contains many nested fields. A list of
+scalars is also reported as a single change.
 """
 
 import json
@@ -20,7 +21,7 @@ from backstay.kube.resources import is_of_kubernetes
 from backstay.kube.values import JsonObject
 
 CHANGE_LIMIT = 10_000
-"""The most changes that are listed for one object; a hostile object could have any number."""
+"""The maximum number of changes reported for one object, because a malicious object could have arbitrarily many."""
 
 _WORD = re.compile(r"[A-Za-z_$][\w$-]*", re.ASCII)
 
@@ -33,11 +34,11 @@ class _Missing(Enum):
 
 
 MISSING: Final = _Missing.MISSING
-"""Stands for the value of a field that does not exist."""
+"""The sentinel value for a field that does not exist."""
 
 
 class FieldChange(NamedTuple):
-    """One difference. `before` and `after` are JSON values, or `MISSING`."""
+    """A difference in one field. `before` and `after` are JSON values or `MISSING`."""
 
     path: str
     before: Any
@@ -47,7 +48,9 @@ class FieldChange(NamedTuple):
 def compare_objects(
     before: JsonObject | None, after: JsonObject | None, noise: Noise | None = None
 ) -> tuple[FieldChange, ...]:
-    """The fields that differ, in the same order as in the objects. Pass None for a value that is not an object."""
+    """Return the fields that differ, in the order in which they appear in the objects. Pass None for a value that is
+    not an object.
+    """
     version = str((after or before or {}).get("apiVersion", ""))
     comparison = _Comparison(noise, has_quantities=is_of_kubernetes(version.rpartition("/")[0]))
     comparison.values((), "", before, after)
@@ -61,7 +64,7 @@ class _Comparison:
         self._has_quantities = has_quantities
 
     def values(self, path: tuple[str, ...], parent: str, before: Any, after: Any) -> None:
-        """Compare two values; the pieces of `path` are joined only if there is a difference."""
+        """Compare two values. The segments of `path` are only joined into a string if there is a difference."""
         if len(self.found) >= CHANGE_LIMIT:
             return
         if isinstance(before, dict) and isinstance(after, dict):
@@ -115,7 +118,9 @@ class _Comparison:
             self._note((*path, "\0order"), [",".join(name) for name in mine], [",".join(name) for name in other])
 
     def _by_position(self, path: tuple[str, ...], before: list[Any], after: list[Any]) -> None:
-        """Compare two lists without names. Equal elements match in any position; the remaining elements are compared in order."""
+        """Compare two lists whose elements have no merge key. Equal elements match at any position, and the rest are
+        compared in order.
+        """
         left, right = _unmatched(before, after)
         if not left and not right:
             self._note((*path, "\0order"), before, after)
@@ -137,7 +142,7 @@ class _Comparison:
 
 
 def path_text(path: tuple[str, ...]) -> str:
-    """A path in its usual notation; pieces that choose an element of a list begin with NUL."""
+    """Format a field path, such as `spec.rules[2].verbs`. In `path`, segments that select a list element begin with NUL."""
     text = ""
     for piece in path:
         if piece.startswith("\0"):
@@ -155,7 +160,7 @@ def _same(before: Any, after: Any) -> bool:
 
 
 def _exact(before: Any, after: Any) -> bool:
-    """Whether two values that Python calls equal are also equal in JSON, where `true` is not 1."""
+    """Check whether two values that are equal in Python are also equal in JSON, where `true` differs from 1."""
     if isinstance(before, dict):
         return all(_exact(value, after[name]) for name, value in before.items())
     if isinstance(before, list):
@@ -164,7 +169,9 @@ def _exact(before: Any, after: Any) -> bool:
 
 
 def _unmatched(before: list[Any], after: list[Any]) -> tuple[list[int], list[int]]:
-    """For each list, the positions of the elements that the other list does not have, or has less often."""
+    """Return, for each list, the indexes of the elements that have no counterpart in the other list. Each duplicate
+    needs its own counterpart.
+    """
     mine, other = ([json.dumps(element, sort_keys=True) for element in side] for side in (before, after))
     return _left_over(mine, Counter(other)), _left_over(other, Counter(mine))
 
@@ -185,7 +192,7 @@ def _are_plain(elements: list[Any]) -> bool:
 
 # --- merge keys ---
 #
-# Lists that are really maps: the fields that identify their elements, as the API types declare them.
+# Some lists are semantically maps. Their elements are identified by the merge keys that the API types declare:
 #
 #     containers: [{name: web, ...}]                    by name
 #     ports: [{containerPort: 80, protocol: TCP}]       by containerPort and protocol; in a Service, by port and protocol
@@ -220,16 +227,16 @@ _KEYS: dict[str, tuple[tuple[str, ...], ...]] = {
     "parents": (("controllerName",),),
 }
 _OPTIONAL = frozenset({"protocol", "subresource"})
-"""Fields that may be absent; absence counts as a value."""
+"""Merge key fields that may be absent. An absent field is treated as an empty value."""
 
 SETS = frozenset({"finalizers"})
-"""Lists of strings in which the order has no meaning."""
+"""Fields that contain lists of strings whose order is not significant."""
 
 Names = dict[tuple[str, ...], Any]
 
 
 def by_names(field: str, before: list[Any], after: list[Any]) -> tuple[tuple[str, ...], Names, Names] | None:
-    """The identifying fields, and both lists by name; None if elements have to be compared by position."""
+    """Return the merge key fields and both lists indexed by merge key, or None if the elements must be compared by position."""
     for fields in _KEYS.get(field, ()):
         mine, other = _named(fields, before), _named(fields, after)
         if mine is not None and other is not None:

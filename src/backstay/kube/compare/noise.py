@@ -1,10 +1,10 @@
-"""Recognizes changes that nobody made on purpose. A comparison leaves them out on request.
+"""Identifies automatic changes, which a comparison can optionally ignore.
 
     fields     metadata.resourceVersion, generation, managedFields; status
-    objects    events, heartbeats of nodes and leaders, objects that controllers keep up to date
-    keys       the revision to which API servers compact, written every five minutes
+    objects    events, node and leader heartbeats, objects that controllers keep up to date
+    keys       the API servers' compaction revision, written every five minutes
 
-Creating or deleting an object is not noise, unless objects of its kind come and go by themselves.
+Creating or deleting an object is only treated as noise for kinds that are routinely created and deleted automatically.
 """
 
 from typing import Final
@@ -20,16 +20,16 @@ _SYSTEM_GROUPS = frozenset({"", "coordination.k8s.io", "discovery.k8s.io", "even
 
 
 class Noise:
-    """Decides which fields and objects a comparison leaves out. `--ignore-noise` uses `STANDARD`."""
+    """Determines which fields and objects a comparison ignores. `--ignore-noise` uses the `STANDARD` instance."""
 
     def leaves_out(self, path: tuple[str, ...]) -> bool:
-        """Whether the field at `path` is left out."""
+        """Check whether the field at `path` is ignored."""
         if len(path) == 1:
             return path[0] == "status"
         return len(path) == 2 and path[0] == "metadata" and path[1] in _METADATA
 
     def leaves_out_object(self, obj: KubernetesObject) -> bool:
-        """Whether objects of this kind are left out altogether."""
+        """Check whether objects of this kind are ignored entirely."""
         identity = obj.identity
         return (identity.resource in _TRANSIENT and identity.group in _SYSTEM_GROUPS) or obj.key == COMPACTION_KEY
 

@@ -1,4 +1,4 @@
-"""Hides the values of Secrets in a change: the changed field is named, both values are redacted.
+"""Redacts Secret values in a diff. The changed field is shown, but its old and new values are not.
 
 data.password        <redacted: 6 bytes> -> <redacted: 6 bytes, different value>
 """
@@ -17,7 +17,7 @@ _ANNOTATIONS = "metadata.annotations"
 
 
 def shown(change: ObjectChange) -> ObjectChange:
-    """`change` with the values of Secrets redacted; other objects stay as they are."""
+    """Return `change` with Secret values redacted. Changes to other objects are returned unmodified."""
     states = [obj for obj in (change.before, change.after) if obj is not None]
     if not any(is_secret(state.identity, state.json) for state in states):
         return change
@@ -35,12 +35,12 @@ def _hidden(obj: KubernetesObject | None) -> KubernetesObject | None:
         return None
     if is_secret(obj.identity, obj.json):
         return redact(obj)
-    # The other state is a Secret, so this one may hold the same secret values.
+    # The other version of the object is a Secret, so this version may contain the same secret values.
     return replace(obj, json=redacted(obj.json) if obj.json is not None else None, text=REDACTED if obj.text else "")
 
 
 def hidden_field(field: FieldChange, values: SecretValues) -> FieldChange:
-    """A difference of a Secret with its values redacted; `values` holds the values of both states."""
+    """Return a Secret's field change with its values redacted. `values` contains the secret values of both versions."""
     name = field.path.partition(".")[0].partition("[")[0]
     is_copy = field.path.startswith(_ANNOTATIONS) and (
         "[" not in field.path or any(holds_copy(field.path, value, values) for value in (field.before, field.after))

@@ -1,9 +1,9 @@
-"""What happened to every object between two states of a cluster.
+"""Classifies how each object in a cluster changed between two points in time.
 
     pairs of stored values that differ  ->  created | deleted | changed | recreated
 
-The caller passes the pairs sorted by key, and leaves out values that are equal byte for byte, so most values are never decoded.
-If an object has the same name but a new uid, it was deleted and created again, which is `RECREATED`.
+The caller passes the pairs sorted by key and omits byte-identical values, so most values are never decoded. An object
+with the same name but a new UID is classified as `RECREATED`.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -18,7 +18,7 @@ from backstay.kube.values import Identity, JsonObject, KubernetesObject
 
 
 class Pair(NamedTuple):
-    """A key's value in both states; None where the key does not exist."""
+    """A key and its old and new values. A value is None if the key does not exist on that side."""
 
     key: bytes
     before: KeyValue | None
@@ -26,7 +26,7 @@ class Pair(NamedTuple):
 
 
 class Change(Enum):
-    """What happened to an object."""
+    """The type of change made to an object."""
 
     CREATED = "created"
     DELETED = "deleted"
@@ -36,7 +36,7 @@ class Change(Enum):
 
 @dataclass(frozen=True, slots=True)
 class ObjectChange:
-    """One object that differs. `fields` lists the differences if it exists in both states."""
+    """A change to one object. `fields` lists the differences if the object exists on both sides."""
 
     change: Change
     identity: Identity
@@ -50,9 +50,9 @@ class ObjectChange:
 
     @property
     def newest(self) -> KubernetesObject:
-        """The object after the change, or its last state if it was deleted."""
+        """The object after the change, or its last version if it was deleted."""
         found = self.after or self.before
-        assert found is not None  # a change always has at least one state
+        assert found is not None  # A change always has at least one side.
         return found
 
 
@@ -62,7 +62,7 @@ Decode = Callable[[KeyValue], KubernetesObject]
 def compare_stored(
     pairs: Iterable[Pair], decode_before: Decode, decode_after: Decode, *, noise: Noise | None = None
 ) -> Iterator[ObjectChange]:
-    """The changes in `pairs`, in their order. With `noise`, objects that differ only by noise are left out."""
+    """Yield the changes in `pairs`, in order. If `noise` is given, objects that differ only in ignored fields are skipped."""
     for pair in pairs:
         before = decode_before(pair.before) if pair.before is not None else None
         after = decode_after(pair.after) if pair.after is not None else None
@@ -83,7 +83,7 @@ def compare_stored(
 def differences(
     before: KubernetesObject, after: KubernetesObject, noise: Noise | None = None
 ) -> tuple[FieldChange, ...]:
-    """The fields that differ. If a value is not an object, its text or its encoding is compared as one field."""
+    """Return the fields that differ. If a value is not a Kubernetes object, its text or encoding is compared as a single field."""
     if before.json is not None and after.json is not None:
         return compare_objects(before.json, after.json, noise)
     if before.json is None and after.json is None:
@@ -95,7 +95,7 @@ def differences(
 
 
 def uid_of(json: JsonObject | None) -> str:
-    """The uid of an object; empty if it has none."""
+    """Return the UID of an object, or "" if it has none."""
     metadata: Any = json.get("metadata") if json is not None else None
     uid = metadata.get("uid") if isinstance(metadata, dict) else None
     return uid if isinstance(uid, str) else ""

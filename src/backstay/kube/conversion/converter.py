@@ -1,4 +1,6 @@
-"""Converts the objects of one cluster: built-in kinds with tables, custom kinds with their CustomResourceDefinitions."""
+"""Converts a cluster's objects to their served form, using schema tables for built-in kinds and
+CustomResourceDefinitions for custom kinds.
+"""
 
 from collections.abc import Callable
 
@@ -13,7 +15,7 @@ lazy from backstay.kube.conversion.custom_resources import CustomType
 
 
 class Converter:
-    """Converts objects to the form of `release`. `definition` returns the CustomResourceDefinition with a given name."""
+    """Converts objects to the form that `release` serves. `definition` looks up a CustomResourceDefinition by name."""
 
     def __init__(self, release: Release, definition: Callable[[str], JsonObject | None]) -> None:
         self._release = release
@@ -22,16 +24,17 @@ class Converter:
         self._custom: dict[str, CustomType] = {}
 
     def with_definitions(self, definition: Callable[[str], JsonObject | None]) -> Converter:
-        """Return a converter for other CustomResourceDefinitions that shares the prepared defaults of built-in kinds."""
+        """Return a converter that uses other CustomResourceDefinitions but shares the cached defaults for built-in kinds."""
         other = Converter(self._release, definition)
         other._defaults = self._defaults
         return other
 
     def served(self, identity: Identity, json: JsonObject) -> tuple[JsonObject, str]:
-        """The object as an API server returns it, and an empty text.
+        """Convert an object to the form that an API server returns. Return the object and an error message, which is
+        empty on success.
 
-        If the object cannot be converted, returns it as stored, and the reason. Fields are added to `json` itself, so do not use
-        `json` for anything else.
+        If conversion fails, the object is returned as stored. `json` is modified in place, so the caller must not reuse
+        it.
         """
         if not is_of_kubernetes(identity.group):
             return self.custom_type(identity.group_resource).served(json)
@@ -47,14 +50,14 @@ class Converter:
         return made, ""
 
     def in_version(self, identity: Identity, json: JsonObject, api_version: str) -> JsonObject | None:
-        """An object that `served` has returned, in another version of its type; None if it cannot be converted to that one."""
+        """Convert an object returned by `served` to another API version, or return None if that is not possible."""
         if not is_of_kubernetes(identity.group):
             return self.custom_type(identity.group_resource).in_version(json, api_version)
         made = in_served_version(json, self._release, prefers_stable=True)
         return self.served(identity, made)[0] if text(made, "apiVersion") == api_version else None
 
     def custom_type(self, name: str) -> CustomType:
-        """The type that the CustomResourceDefinition `name` defines."""
+        """Return the custom type defined by the CustomResourceDefinition `name`."""
         if name not in self._custom:
             self._custom[name] = CustomType(self._definition(name))
         return self._custom[name]

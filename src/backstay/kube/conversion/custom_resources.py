@@ -1,7 +1,7 @@
-"""Converts custom objects with their CustomResourceDefinition: to a version that is served, with the defaults of the schema.
+"""Converts custom resources to a served version and applies the schema defaults from their CustomResourceDefinition.
 
-Without a conversion webhook, versions differ only in their name. With a webhook, only the webhook can convert an object. It runs
-in the cluster, so backstay leaves the object as stored.
+Without a conversion webhook, versions differ only in name. If the CRD has a webhook, conversion requires the running
+cluster, so backstay leaves the object as stored.
 """
 
 import copy
@@ -13,7 +13,7 @@ from backstay.kube.values import JsonObject
 
 
 class CustomType:
-    """One custom type, in all versions of its definition."""
+    """A custom resource type, covering all versions in its CRD."""
 
     def __init__(self, definition: JsonObject | None) -> None:
         spec = mapping(definition, "spec")
@@ -33,17 +33,21 @@ class CustomType:
 
     @property
     def versions(self) -> tuple[str, ...]:
-        """The served versions that can be had without a webhook."""
+        """The served versions that are available without calling a conversion webhook."""
         return tuple(version for version in self._served if not self._needs_webhook or version == self._preferred)
 
     def in_version(self, json: JsonObject, api_version: str) -> JsonObject | None:
-        """The object in another served version; None if only the webhook can convert it, or if it has no definition."""
+        """Return the object in another served version, or None if conversion requires a webhook or the CRD does not
+        serve that version.
+        """
         if self._needs_webhook or api_version.rpartition("/")[2] not in self._served:
             return None
         return {**json, "apiVersion": api_version}
 
     def served(self, json: JsonObject) -> tuple[JsonObject, str]:
-        """The object as served, and an empty text. If it cannot be converted: the stored object and the reason."""
+        """Return the object as served and an empty error message. If it cannot be converted, return the stored object
+        and the reason.
+        """
         api_version = text(json, "apiVersion")
         version = api_version.rpartition("/")[2]
         if version not in self._served and self._preferred:
@@ -60,14 +64,14 @@ class CustomType:
 
 
 def _has_default(schema: Any) -> bool:
-    """Whether a schema has a default at any depth."""
+    """Check whether a schema contains a default value at any depth."""
     if isinstance(schema, list):
         return any(map(_has_default, schema))
     return isinstance(schema, dict) and ("default" in schema or any(map(_has_default, schema.values())))
 
 
 def _fill(value: Any, schema: Mapping[str, Any]) -> None:
-    """Fill in the defaults of `schema`, from the outside to the inside, as the API server does."""
+    """Apply the defaults in `schema` to `value` top-down, as the API server does."""
     if isinstance(value, list):
         items = mapping(schema, "items")
         for element in value if items else ():

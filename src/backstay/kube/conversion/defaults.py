@@ -1,7 +1,8 @@
-"""Fills in the fields that an API server adds when it reads an object.
+"""Applies the default values that an API server adds when it reads an object.
 
-They are missing in objects that an older release has written. Some are never stored, such as the phase of a claim that is not
-bound yet. `defaults.txt` has the fixed defaults. The functions below compute the defaults that depend on other fields.
+These fields are missing from objects written by older releases, and some are never stored, such as the phase of an
+unbound PVC. `defaults.txt` lists the constant defaults. The functions below compute the defaults that depend on other
+fields.
 """
 
 import copy
@@ -29,20 +30,20 @@ class _Constant(NamedTuple):
     name: str
     value: Any
     is_pointer: bool
-    """Whether an empty value was set on purpose, so that the default does not replace it."""
+    """Whether the field is a Go pointer, in which case a zero value is intentional and is not replaced by the default."""
 
 
 class _Part(NamedTuple):
-    """A field that holds a message. The name is empty if the inner message's fields are printed as fields of the outer message."""
+    """A field that contains a nested message. `name` is empty if the nested message's fields are inlined in the JSON."""
 
     name: str
     filler: _Filler
     is_struct: bool
-    """Whether a server prints the field even if nobody has set it."""
+    """Whether the API server includes the field in its output even when it is unset."""
 
 
 class _Filler:
-    """Fills in one message and the messages in it."""
+    """Applies the defaults for one message type and its nested messages."""
 
     __slots__ = ("adapt", "constants", "parts")
 
@@ -52,7 +53,7 @@ class _Filler:
         self.adapt: Callable[[JsonObject, Release], None] | None = None
 
     def fill(self, value: JsonObject, release: Release) -> None:
-        """Fill in the defaults in `value`, whose fields may have any type: anyone may have written it."""
+        """Apply the defaults to `value`. The input is untrusted, so its fields may have any type."""
         for name, default, is_pointer in self.constants:
             found = value.get(name)
             if found is None or (not is_pointer and not found):
@@ -72,28 +73,29 @@ class _Filler:
 
 
 class Defaults:
-    """The defaults of one release."""
+    """The field defaults of one Kubernetes release."""
 
     def __init__(self, release: Release) -> None:
         self._release = release
         self._fillers: dict[str, _Filler | None] = {}
 
     def fill(self, value: JsonObject) -> None:
-        """Fill in the defaults of an object in the version that its `apiVersion` names."""
+        """Apply the defaults for the object's `apiVersion` and kind, in place."""
         name = message_name(text(value, "apiVersion"), text(value, "kind"))
         filler = self._fillers[name] if name in self._fillers else self._find(name)
         if filler is not None:
             filler.fill(value, self._release)
 
     def _find(self, name: str) -> _Filler | None:
-        """The filler of a message; None if no part of it has a default."""
+        """Return the `_Filler` for a message type, or None if neither it nor its nested messages have defaults."""
         if name in self._fillers:
             return self._fillers[name]
         message = shipped_table().find(name)
         if message is None:
             self._fillers[name] = None
             return None
-        self._fillers[name] = None  # types that contain themselves have no defaults
+        # This placeholder ends the recursion for self-referential types, which have no defaults.
+        self._fillers[name] = None
         made, general = _Filler(), _VERSION.sub(".", name)
         fields = [field for field in message.fields(self._release) if field.is_known]
         known = {field.json: field.is_pointer for field in fields}
@@ -120,7 +122,7 @@ class Defaults:
 
 @functools.cache
 def _constants() -> Mapping[str, Mapping[str, tuple[Any, Release]]]:
-    """By message and field: the default, and the first release that has it."""
+    """Load `defaults.txt`, mapping each message and field to its default value and the release that introduced it."""
     lines = (pkgutil.get_data(__package__, "defaults.txt") or b"").decode().splitlines()
     found = {}
     for line in lines:
@@ -134,7 +136,7 @@ def _constants() -> Mapping[str, Mapping[str, tuple[Any, Release]]]:
 
 
 def _pod(pod: JsonObject, release: Release) -> None:
-    """Defaults that the server sets for Pods, but not for their templates."""
+    """Apply the defaults that the API server sets on pods but not on pod templates."""
     spec = pod.get("spec")
     if not isinstance(spec, dict):
         return
@@ -152,7 +154,7 @@ def _pod(pod: JsonObject, release: Release) -> None:
 
 
 def _pod_spec(spec: JsonObject, release: Release) -> None:
-    """The field for the service account has two names, and a server fills in both."""
+    """Set both `serviceAccountName` and its alias `serviceAccount`, as the API server does."""
     if account := text(spec, "serviceAccountName") or text(spec, "serviceAccount"):
         spec["serviceAccountName"] = spec["serviceAccount"] = account
 
@@ -178,7 +180,9 @@ def _claim_template(spec: JsonObject, release: Release) -> None:
 
 
 def _service(service: JsonObject, release: Release) -> None:
-    """The fields for two IP families, which are derived from the address that older releases have stored."""
+    """Apply the Service defaults, including the dual-stack fields, which are derived from the single `clusterIP` that
+    older releases stored.
+    """
     spec = service.get("spec")
     if not isinstance(spec, dict):
         return
@@ -220,7 +224,7 @@ def _daemon_set(strategy: JsonObject, release: Release) -> None:
 
 
 def _generation(daemon_set: JsonObject, release: Release) -> None:
-    """Add the annotation for the generation of the template, which was a field before `apps/v1`."""
+    """Add the template generation annotation, which was a field before `apps/v1`."""
     metadata = daemon_set.get("metadata")
     if isinstance(metadata, dict):
         metadata["annotations"] = {_GENERATION: "0", **mapping(metadata, "annotations")}
@@ -236,7 +240,7 @@ def _stateful_set(strategy: JsonObject, release: Release) -> None:
 
 
 def _job(job: JsonObject, release: Release) -> None:
-    """Defaults that the server sets for Jobs, but not for the templates in CronJobs."""
+    """Apply the defaults that the API server sets on Jobs but not on the Job templates in CronJobs."""
     spec = job.get("spec")
     if not isinstance(spec, dict):
         return
@@ -291,4 +295,4 @@ _ADAPTED: Mapping[str, Callable[[JsonObject, Release], None]] = {
     "resource.DeviceSubRequest": _device_request,
     "resource.ExactDeviceRequest": _device_request,
 }
-"""Defaults that depend on other fields, by message."""
+"""The functions that compute defaults from other fields, keyed by message name."""

@@ -1,11 +1,11 @@
-"""Converts an object from the API version in which it was last written to one that the release serves.
+"""Converts an object from the API version in which it was last written to a version that the release serves.
 
-    EndpointSlice  discovery.k8s.io/v1beta1        ->  v1, with the zone in a field of its own
+    EndpointSlice  discovery.k8s.io/v1beta1        ->  v1, with the zone in a separate field
     Deployment     extensions/v1beta1              ->  apps/v1
-    ResourceClaim  resource.k8s.io/v1beta2         ->  v1, whose fields are the same
+    ResourceClaim  resource.k8s.io/v1beta2         ->  v1, which has the same fields
 
-An alpha or beta version is replaced by a stable version, or else by another beta version, provided that the release serves the new
-version, and that the new version has every field of the object. Otherwise the object stays as stored.
+An alpha or beta version is converted to a stable version, or else to another beta version, provided that the release
+serves the new version and it supports all of the object's fields. Otherwise, the object is left as stored.
 """
 
 import re
@@ -36,9 +36,10 @@ _NOTHING = {"key": "pdb.kubernetes.io/deprecated-v1beta1-empty-selector-match", 
 
 
 def in_served_version(json: JsonObject, release: Release, *, prefers_stable: bool = False) -> JsonObject:
-    """`json` in a version that the release serves; unchanged if no such version has all its fields.
+    """Convert `json` to an API version that the release serves. Return it unchanged if no served version supports all
+    of its fields.
 
-    With `prefers_stable`, an alpha or beta version is replaced by a stable one even if it is still served.
+    With `prefers_stable`, an alpha or beta version is converted to a stable one even if it is still served.
     """
     group, _, version = text(json, "apiVersion").rpartition("/")
     if not _UNSTABLE.fullmatch(version) or not is_of_kubernetes(group):
@@ -65,7 +66,9 @@ def in_served_version(json: JsonObject, release: Release, *, prefers_stable: boo
 
 
 def _has_every_field(message: str, value: Any, release: Release) -> bool:
-    """Whether `message` has all fields of `value`. Types with a JSON form of their own, such as quantities, always match."""
+    """Check whether the type `message` defines every field in `value`. Types with a custom JSON encoding, such as
+    quantities, always match.
+    """
     found = shipped_table().find(message) if message not in CONVERTED else None
     if found is None or not isinstance(value, dict):
         return True
@@ -128,7 +131,9 @@ def _backend(backend: Any) -> Any:
 
 
 def _disruption_budget(json: JsonObject) -> JsonObject:
-    """Replace an empty selector, which matches no Pod in v1beta1, but every Pod in v1. The new selector matches no Pod in v1."""
+    """Replace an empty selector with one that matches no pods, because an empty selector matches no pods in v1beta1 but
+    all pods in v1.
+    """
     spec = mapping(json, "spec")
     return (
         {**json, "spec": {**spec, "selector": {"matchExpressions": [_NOTHING]}}} if spec.get("selector") == {} else json
@@ -153,7 +158,7 @@ def _daemon_set(json: JsonObject) -> JsonObject:
 
 
 def _with_annotation(json: JsonObject, field: str, annotation: str, *path: str) -> JsonObject:
-    """Move a field of the specification into an annotation."""
+    """Move a field from `spec` to an annotation."""
     spec = dict(mapping(json, "spec"))
     if field not in spec:
         return json
@@ -173,4 +178,4 @@ _CHANGED: Mapping[tuple[str, str], Callable[[JsonObject], JsonObject]] = {
     ("networking.k8s.io", "Ingress"): _ingress,
     ("policy", "PodDisruptionBudget"): _disruption_budget,
 }
-"""The functions that move fields, for types whose newer version has the same data in other fields."""
+"""The conversion functions for types whose fields were renamed or moved in the newer version."""

@@ -1,9 +1,10 @@
-"""Turns a stored value into the JSON that the API server prints, whatever bytes the value has.
+"""Decodes an arbitrary stored value into the JSON that the API server would return.
 
-    ObjectDecoder    one key with its value: named, decrypted, decoded
-    ValueDecoder     one plain value: its encoding, its JSON, and what is wrong with it
+    ObjectDecoder    identifies, decrypts and decodes one key-value pair
+    ValueDecoder     decodes one unencrypted value into its encoding, its JSON and any problem
 
-An unknown type is shown by field numbers, with its metadata decoded. Damage becomes a labelled problem; nothing is raised.
+Unknown types are shown by field number, with only their metadata decoded. Corrupt values are reported as a `Problem`
+instead of raising an exception.
 """
 
 from backstay.kube.decode.object_decoder import ObjectDecoder

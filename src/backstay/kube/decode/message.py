@@ -1,7 +1,9 @@
-"""Decodes one typed protobuf message into the JSON object that an API server prints, as fast as Python can.
+"""Decodes a typed protobuf message into the JSON object that an API server returns. This is the pure-Python
+implementation, tuned for speed.
 
-The reader follows a `MessagePlan`, field by field, and then adds fields that are printed but not stored. Nesting and the number of
-messages are limited, because the bytes may be hostile. Damage raises `FormatError` with its offset.
+The reader follows a `MessagePlan` field by field, then adds the fields that appear in the JSON but are not stored. The
+nesting depth and number of messages are limited, because the input may be malicious. Corrupt input raises `FormatError`
+with the offset.
 """
 
 import struct
@@ -14,14 +16,16 @@ from backstay.kube.decode.plan import FieldStep, MessagePlan, StepKind
 from backstay.kube.decode.special_types import signed32
 
 MAX_DEPTH = 64
-"""The deepest real object is a Pod: its volumes have nine levels. Schemas of CRDs are JSON, not protobuf."""
+"""The maximum nesting depth. The deepest real objects are pods, whose volumes have nine levels; CRD schemas are stored
+as JSON, not protobuf.
+"""
 
 MESSAGE_LIMIT = 100_000
-"""The most messages in one object: an empty message takes two bytes, but may become hundreds of bytes of JSON."""
+"""The maximum number of messages in one object. An empty message takes two bytes but can expand to hundreds of bytes of JSON."""
 
 _DOUBLE = struct.Struct("<d")
 
-# The kinds as plain integers: they are compared several times per field.
+# Use plain integers for the step kinds, because they are compared several times per field.
 _INT, _INT_IF_SET, _BOOL, _BOOL_IF_SET = map(
     int, (StepKind.INT, StepKind.INT_IF_SET, StepKind.BOOL, StepKind.BOOL_IF_SET)
 )
@@ -36,14 +40,14 @@ _MESSAGE_IF_SET, _DOUBLE_KIND = map(int, (StepKind.MESSAGE_IF_SET, StepKind.DOUB
 
 
 class MessageReader:
-    """Reads the messages of one object; `notes` lists unknown fields and other oddities."""
+    """Reads the protobuf messages of one object. `notes` collects unknown fields and other anomalies."""
 
     def __init__(self) -> None:
         self.notes: dict[str, None] = {}
         self._left = MESSAGE_LIMIT
 
     def read(self, plan: MessagePlan, data: bytes, start: int, end: int, depth: int = 0) -> Any:
-        """The JSON object of the message in data[start:end]. Raises `FormatError`."""
+        """Decode the message in `data[start:end]` into a JSON object. Raises `FormatError`."""
         self._left -= 1
         if depth > MAX_DEPTH or self._left < 0:
             raise FormatError(
@@ -59,7 +63,7 @@ class MessageReader:
             while position < end:
                 tag = data[position]
                 position += 1
-                if tag >= 0x80:  # two bytes are common, so this avoids a call
+                if tag >= 0x80:  # Two-byte tags are common, so decode them inline.
                     more = data[position]
                     if more < 0x80:
                         tag, position = tag & 0x7F | more << 7, position + 1
@@ -81,7 +85,7 @@ class MessageReader:
                         size, position = size & 0x7F | more << 7, position + 1
                     else:
                         size, position = read_varint(data, position - 1, end)
-                if kind < _TEXT:  # a varint, and `size` is its value
+                if kind < _TEXT:  # The field is a varint, so `size` holds its value.
                     if kind >= _INT_LIST:
                         _list(out, name).append(_number(size, how))
                     elif kind >= _BOOL:
@@ -148,7 +152,7 @@ class MessageReader:
         return out if plan.finish is None else plan.finish(out)
 
     def _skip(self, plan: MessagePlan, tag: int, data: bytes, position: int, end: int) -> int:
-        """The position after a field that the plan does not have."""
+        """Skip a field that is not in the plan and return the position after it."""
         number, wire = tag >> 3, tag & 7
         if not number or number > 0x1FFFFFFF:
             raise FormatError("a protobuf field has an invalid number", offset=position)
@@ -170,7 +174,7 @@ class MessageReader:
     def _entry(
         self, out: dict[str, Any], plan: MessagePlan, step: FieldStep, data: bytes, start: int, end: int, depth: int
     ) -> None:
-        """One entry of a map: {1 key, 2 value}; a missing part is empty."""
+        """Decode one map entry, in which field 1 is the key and field 2 is the value. A missing field is treated as empty."""
         kind, name, how = step
         key, value_at = "", (0, 0)
         for number, at, stop in _field_spans(data, start, end):
@@ -187,7 +191,7 @@ class MessageReader:
 
     def _text_entry(self, out: dict[str, Any], plan: MessagePlan, name: str, data: bytes, start: int, end: int) -> None:
         key_end = start + 2 + data[start + 1] if end - start > 3 else end
-        # The usual form, two short texts in order, without a loop.
+        # Fast path for the common case of a short key followed by a short value.
         if key_end + 1 < end and data[start] == 0x0A and data[start + 1] < 0x80 and data[key_end] == 0x12:
             value_start = key_end + 2
             if data[key_end + 1] < 0x80 and value_start + data[key_end + 1] == end:
@@ -212,7 +216,7 @@ class MessageReader:
         return data.decode("utf-8", "replace")
 
     def _double(self, out: dict[str, Any], step: FieldStep, data: bytes, start: int, end: int) -> int:
-        """Store the double at `start`; returns the position after it."""
+        """Decode the double at `start` into `out` and return the position after it."""
         if start + 8 > end:
             raise FormatError(f"{step.name} is truncated", offset=end)
         number: float = _DOUBLE.unpack_from(data, start)[0]
@@ -223,13 +227,17 @@ class MessageReader:
         return start + 8
 
     def note(self, text: str) -> None:
-        """Record `text` once. At most 100 notes are kept, because a hostile object could cause any number."""
+        """Record a note, ignoring duplicates. At most 100 notes are kept, because a malicious object could produce
+        arbitrarily many.
+        """
         if len(self.notes) < 100:
             self.notes[text] = None
 
 
 def _list(out: dict[str, Any], name: str) -> list[Any]:
-    """The list of a repeated field, to which the caller appends an element. A new list for each element would take too long."""
+    """Return the list for a repeated field, creating it on first use. The caller appends in place, because building a
+    new list per element would be too slow.
+    """
     found: list[Any] | None = out.get(name)
     if found is None:
         found = out[name] = []
@@ -255,7 +263,7 @@ def _packed(data: bytes, position: int, end: int, bits: int) -> list[int]:
 
 
 def _field_spans(data: bytes, position: int, end: int) -> list[tuple[int, int, int]]:
-    """(number, start, end) of the length-delimited fields of a map's entry."""
+    """Return (number, start, end) for each length-delimited field of a map entry."""
     found = []
     while position < end:
         tag, position = read_varint(data, position, end)

@@ -1,6 +1,7 @@
-"""Decodes messages with the Rust extension, which follows the same plans as `message` and returns the same objects.
+"""Decodes protobuf messages with the Rust extension, which uses the same plans as the `message` module and returns the
+same objects.
 
-The extension gives up on damage and on fields that the plans do not have; `message.MessageReader` then reads the object.
+If the input is corrupt or contains fields that are not in the plan, decoding falls back to `message.MessageReader`.
 """
 
 from collections.abc import Callable
@@ -18,26 +19,30 @@ _CONVERSIONS: dict[Callable[..., Any], int] = {
     special_types.time: 3,
     special_types.micro_time: 4,
 }
-"""The conversions that the extension does itself, with the number that it uses for each."""
+"""The conversion functions that the Rust extension implements natively, mapped to their numeric IDs."""
 _JSON = 5
 
 
 class NativeReader:
-    """Reads messages by plans; each plan is passed to the extension on first use."""
+    """Decodes messages with the Rust extension. Each plan is registered with the extension on first use."""
 
     def __init__(self) -> None:
         self._decoder = native.extension.MessageDecoder()
         self._numbers: dict[MessagePlan, int] = {}
         self.value: Callable[[bytes], JsonObject | None] = self._decoder.value
-        """The object in a stored value. None if its type was not passed to `remember`, or if `message` has to read the value."""
+        """Decodes a stored value. Returns None if its type was not registered with `remember` or the Python decoder is
+        required.
+        """
 
     def read(self, plan: MessagePlan, data: bytes, start: int, end: int) -> Any:
-        """The JSON object of the message in data[start:end]; None if `message` has to read it."""
+        """Decode the message in `data[start:end]`, or return None if the Python decoder is required."""
         number = self._numbers.get(plan)
         return self._decoder.read(data, start, end, self._learn(plan) if number is None else number)
 
     def remember(self, head: bytes, api_version: str, kind: str, plan: MessagePlan) -> None:
-        """Make `value` read every value that begins with `head`, which is the magic and the type."""
+        """Register a type so that `value` can decode any value that begins with `head`, which consists of the magic
+        bytes and the type metadata.
+        """
         if plan.finish is None and not any(step.name in ("kind", "apiVersion") for step in plan.steps.values()):
             number = self._decoder.reserve()
             self._fill(number, plan, {"kind": kind, "apiVersion": api_version, **plan.template})
@@ -47,7 +52,8 @@ class NativeReader:
         known = self._numbers.get(plan)
         if known is not None:
             return known
-        number = self._numbers[plan] = self._decoder.reserve()  # before the fields are added: a type may contain itself
+        # Register the plan before adding its fields, because a type may be recursive.
+        number = self._numbers[plan] = self._decoder.reserve()
         self._fill(number, plan, plan.template)
         return number
 
@@ -57,11 +63,13 @@ class NativeReader:
         self._decoder.fill(number, steps, template, structs, plan.finish)
 
     def _how(self, step: FieldStep) -> tuple[int, Callable[[bytes, int, int], Any] | None]:
-        """How to read the field: a number (of a plan, of bits or of a conversion), and the Python function if one is needed."""
+        """Return the extension's argument for a field (a plan ID, bit width or conversion ID), and the Python
+        conversion function if one is needed.
+        """
         if isinstance(step.how, MessagePlan):
             return self._learn(step.how), None
         if step.how is special_types.raw:
-            return _JSON, step.how  # the extension calls the function for unusual JSON
+            return _JSON, step.how  # The extension falls back to the Python function for unusual JSON.
         if callable(step.how):
             number = _CONVERSIONS.get(step.how)
             return (0, step.how) if number is None else (number, None)

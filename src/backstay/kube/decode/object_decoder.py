@@ -1,9 +1,9 @@
-"""Decodes one key with its value into an object: the key gives the name, then the value is decrypted and decoded.
+"""Decodes an etcd key-value pair into a Kubernetes object, decrypting the value if necessary.
 
     ObjectDecoder(layout, release, decryption).decode(item) -> KubernetesObject
 
-The key has the object's name, and the value has its version and kind. Like the API server, the decoder adds
-`metadata.resourceVersion`, which is not stored: it is the revision of the last write.
+The object's name comes from the key, and its version and kind come from the value. Like the API server, the decoder
+sets `metadata.resourceVersion`, which is not stored, to the revision of the last write.
 """
 
 import copy
@@ -25,8 +25,8 @@ _NO_NAME = Identity("", "", "", "", "", "")
 class ObjectDecoder:
     """Decodes the stored objects of a cluster.
 
-    `decryption` is None if no encryption configuration was given. Without `with_managed_fields`, protobuf is read in half the time,
-    but the objects lack `metadata.managedFields`.
+    `decryption` is None if no encryption configuration was given. Setting `with_managed_fields` to False omits
+    `metadata.managedFields`, which halves the protobuf decoding time.
     """
 
     def __init__(
@@ -42,13 +42,13 @@ class ObjectDecoder:
         self._values = ValueDecoder(Plans(shipped_table(), release, with_managed_fields=with_managed_fields))
 
     def with_layout(self, layout: Layout) -> ObjectDecoder:
-        """Return a decoder for another layout that shares the prepared decoding plans."""
+        """Return a decoder for another key layout that shares the cached decoding plans."""
         other = copy.copy(self)
         other.layout = layout
         return other
 
     def decode(self, item: KeyValue) -> KubernetesObject:
-        """The object in `item`. Raises nothing: errors go into its `problem`."""
+        """Decode `item` into an object. Errors are reported in the object's `problem` field instead of being raised."""
         identity = self.layout.identify(item.key)
         value, encrypted = item.value, ""
         decoded: Decoded | None = None
@@ -92,7 +92,7 @@ class ObjectDecoder:
 
 
 def _named(identity: Identity | None, decoded: Decoded) -> Identity:
-    """The name from the key, with the version and kind of the value."""
+    """Combine the name from the key with the version and kind from the value."""
     group, slash, version = decoded.api_version.rpartition("/")
     if not slash:
         version = decoded.api_version

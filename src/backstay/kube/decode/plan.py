@@ -1,7 +1,9 @@
-"""The plans for decoding messages into the JSON that one release prints. A plan is a table from wire tags to steps.
+"""Builds the plans for decoding protobuf messages into the JSON that a Kubernetes release returns. A plan maps wire
+tags to decoding steps.
 
-A tag is `number << 3 | wire type`, so a field with a wrong wire type is not found and counts as damage. `template` and
-`structs` hold what is printed but not stored: empty lists as `null`, structs as `{}`.
+A tag is `number << 3 | wire type`, so a field with the wrong wire type does not match any step and is treated as
+corruption. `template` and `structs` describe the fields that appear in the JSON even when they are not stored: empty
+lists as `null` and structs as `{}`.
 """
 
 import base64
@@ -17,7 +19,7 @@ lazy from backstay.kube.decode.schemaless import fields_by_number
 
 
 class StepKind(IntEnum):
-    """What to do with a field. Fields of the kinds below `TEXT` are stored as varints."""
+    """The way in which a field is decoded. Kinds with a value lower than `TEXT` are encoded as varints."""
 
     INT = 0
     INT_IF_SET = 1
@@ -42,7 +44,7 @@ class StepKind(IntEnum):
 
 
 class FieldStep(NamedTuple):
-    """What to do with one field. `how` depends on `kind`: a plan, a conversion, or a number of bits."""
+    """The decoding step for one field. Depending on `kind`, `how` is a nested plan, a conversion function or a bit width."""
 
     kind: StepKind
     name: str
@@ -67,14 +69,16 @@ _EITHER_OR: dict[str, Callable[[dict[str, Any]], Any]] = {
     "JSONSchemaPropsOrBool": _schema_or_bool,
     "JSONSchemaPropsOrStringArray": _schema_or_texts,
 }
-"""Types in the schema of a CRD. API servers store CRDs as JSON, so only other programs store these types as protobuf."""
+"""The union types used in CRD schemas. API servers store CRDs as JSON, so these only appear as protobuf if other
+software wrote them.
+"""
 
 
 _MANAGED_FIELDS = "managedFields"
 
 
 class MessagePlan:
-    """The steps of one message."""
+    """The decoding steps for one message type, keyed by wire tag."""
 
     __slots__ = ("finish", "message", "numbers", "steps", "structs", "template")
 
@@ -83,15 +87,17 @@ class MessagePlan:
         self.steps: dict[int, FieldStep] = {}
         self.numbers: frozenset[int] = frozenset()
         self.template: dict[str, Any] = {}
-        """The JSON of an empty message, but without the fields in `structs`."""
+        """The JSON of an empty message, excluding the fields in `structs`."""
         self.structs: tuple[tuple[str, MessagePlan, bool], ...] = ()
-        """(name, plan, is inline) of messages that are printed even if they are not stored."""
+        """The (name, plan, is_inline) of each nested message that appears in the JSON even when it is not stored."""
         self.finish = _EITHER_OR.get(message.rpartition(".")[2])
-        """The function for types that print one of their fields instead of an object."""
+        """The post-processing function for union types, which are represented in JSON by one of their fields instead of
+        an object.
+        """
 
 
 class Plans:
-    """All plans for one release, built on first use. Without managed fields an object takes half the time to read."""
+    """The decoding plans for one Kubernetes release, built on first use. Skipping managed fields halves the decoding time."""
 
     def __init__(self, table: Table, release: Release, *, with_managed_fields: bool = True) -> None:
         self._table = table
@@ -100,7 +106,7 @@ class Plans:
         self._made: dict[str, MessagePlan | None] = {}
 
     def find(self, message: str) -> MessagePlan | None:
-        """The plan for `message`; None if the table does not have it."""
+        """Return the plan for `message`, or None if the type is not in the schema table."""
         if message not in self._made:
             self._make(message)
         return self._made[message]
@@ -110,7 +116,8 @@ class Plans:
         if found is None:
             self._made[message] = None
             return
-        plan = self._made[message] = MessagePlan(message)  # before the fields are added: a type may contain itself
+        # Register the plan before adding its fields, because a type may be recursive.
+        plan = self._made[message] = MessagePlan(message)
         structs: list[tuple[str, MessagePlan, bool]] = []
         fields = found.fields(self.release)
         for field in fields:
@@ -143,7 +150,7 @@ class Plans:
             elif field.is_known and not field.omits_empty:
                 plan.template[name] = None
             return
-        # Go's omitempty never omits a struct, and these types are structs.
+        # These types are structs in Go, and `omitempty` never omits a struct.
         is_struct = field.type in CONVERTED
         prints_absent = field.is_known and (
             (is_struct and not field.is_pointer and not field.omits_zero) or not field.omits_empty
@@ -164,11 +171,11 @@ def _base64(data: bytes, start: int, end: int) -> str:
 
 
 def _nothing(data: bytes, start: int, end: int) -> None:
-    """The conversion of a field that is skipped."""
+    """Discard the value of a skipped field."""
 
 
 def _absent(kind: str, convert: Callable[[bytes, int, int], Any] | None) -> Any:
-    """The value that is printed for a field of this type if the field is not stored."""
+    """Return the JSON value for a field of this type when the field is not stored."""
     if kind == "string":
         return ""
     if kind == "bool":
@@ -191,7 +198,7 @@ def _single_step(
         return FIXED64, FieldStep(StepKind.DOUBLE, name, keeps_zero)
     if kind in ("int32", "int64"):
         return VARINT, FieldStep(StepKind.INT if keeps_zero else StepKind.INT_IF_SET, name, int(kind[3:]))
-    # A message that the table does not have: shown by field numbers.
+    # The message type is not in the schema table, so show its fields by number.
     return BYTES, FieldStep(StepKind.VALUE, name, _unknown)
 
 

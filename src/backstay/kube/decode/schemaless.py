@@ -1,9 +1,9 @@
-"""Decodes protobuf without a schema. Fields are shown by number, and the type of each value is guessed from its bytes.
+"""Decodes protobuf without a schema. Fields are keyed by number, and the type of each value is guessed from its bytes.
 
     {"1": {"1": "web", "3": "default"}, "2": "text", "3": 5, "7": ["a", "b"], "9": {"base64": "AAEC"}}
 
-Printable UTF-8 is shown as text, unless it looks like a message. Other bytes are shown as a message if they parse as a message,
-else as base64. This is a guess, so objects that are shown this way carry a label.
+Printable UTF-8 is shown as text unless it looks like a message. Other bytes are shown as a nested message if they parse
+as one, or otherwise as base64. Because this is a heuristic, objects decoded this way are labelled accordingly.
 """
 
 import base64
@@ -14,11 +14,14 @@ from backstay.formats import protowire
 
 MAX_DEPTH = 24
 FIELD_LIMIT = 50_000
-"""At most this many fields of a value are shown. If the value has more fields, a field `truncated` replaces the rest."""
+"""The maximum number of fields shown for one value. Any further fields are replaced by a `truncated` entry."""
 
 
 def fields_by_number(data: bytes, start: int = 0, end: int | None = None) -> dict[str, Any]:
-    """The fields in data[start:end] by number; repeated fields as lists. At damaged bytes, the rest is replaced by a label."""
+    """Decode the fields in `data[start:end]`, keyed by field number, with repeated fields as lists.
+
+    If the input is corrupt, the remaining bytes are replaced by a `damaged` entry.
+    """
     return _Reader().message(data[start:end], 0)
 
 
@@ -69,12 +72,14 @@ def _text(value: bytes) -> str | None:
 
 
 def _begins_like_a_message(value: bytes) -> bool:
-    """Whether `value` may be a message although it is printable: a newline is also the tag of field 1."""
+    """Check whether printable bytes could be a protobuf message, which is possible because a newline is also the tag of
+    field 1.
+    """
     return value[0] == 0x0A and len(value) > 1 and value[1] < 0x20
 
 
 def _parses(value: bytes) -> bool:
-    """Whether `value` is one complete message; nested messages are not checked."""
+    """Check whether `value` parses as a complete protobuf message. Nested messages are not checked."""
     try:
         for number, _, _ in protowire.read_fields(value):
             if number > 0xFFFF:

@@ -1,19 +1,21 @@
-"""Decodes types with a special JSON form. Kubernetes does not print these types as JSON objects with their protobuf fields.
+"""Decodes the Kubernetes types that have a custom JSON encoding instead of being represented as objects with their
+protobuf fields.
 
-    Quantity      {1 string}               the string; "0" when it is absent
+    Quantity      {1 string}               the string, or "0" if absent
     IntOrString   {1 type, 2 int, 3 str}   a number or a string
-    Time          {1 seconds, 2 nanos}     null for the empty message, else 2024-01-02T03:04:05Z; nanos are not printed
-    MicroTime     {1 seconds, 2 nanos}     null for the empty message, else 2024-01-02T03:04:05.000000Z
-    Duration      {1 nanoseconds}          1h30m0s, as Go prints it
-    FieldsV1      {1 raw}                  the JSON inside, null when there is none
-    RawExtension  {1 raw}                  the JSON or CBOR inside, null when there is none
+    Time          {1 seconds, 2 nanos}     null for an empty message, else 2024-01-02T03:04:05Z; nanos are omitted
+    MicroTime     {1 seconds, 2 nanos}     null for an empty message, else 2024-01-02T03:04:05.000000Z
+    Duration      {1 nanoseconds}          1h30m0s, as Go formats it
+    FieldsV1      {1 raw}                  the embedded JSON, or null if empty
+    RawExtension  {1 raw}                  the embedded JSON or CBOR, or null if empty
     ExtraValue    {1 repeated string}      the list; also Verbs, AttestationValue
 
     0a 05 31 30 30 4d 69          Quantity "100Mi"
     08 01 10 00 1a 03 35 30 25    IntOrString "50%"
     08 80 c5 ef ab 06             Time 2023-12-15T05:22:08Z
 
-Each function takes a buffer, and the start and end of the message in this buffer. It returns a JSON value, or raises `FormatError`.
+Each function takes a buffer and the start and end offsets of the message, and returns a JSON value or raises
+`FormatError`.
 """
 
 import functools
@@ -28,25 +30,25 @@ from backstay.kube.decode import text_json
 Convert = Callable[[bytes, int, int], Any]
 
 _ZERO_TIME_SECONDS = -62135596800
-"""0001-01-01, Go's zero time."""
+"""Go's zero time (0001-01-01) as a Unix timestamp."""
 
 _SECONDS_LIMIT = 1 << 55
 _TIME_CACHE = 4096
 
 
 def text(data: bytes, start: int, end: int) -> str:
-    """A string; bytes that are not UTF-8 become U+FFFD, as the API server prints them."""
+    """Decode a string, replacing invalid UTF-8 with U+FFFD as the API server does."""
     return data[start:end].decode("utf-8", "replace")
 
 
 def quantity(data: bytes, start: int, end: int) -> str:
-    """A Quantity as its string."""
+    """Decode a Quantity as a string."""
     value = _first_bytes(data, start, end)
     return value.decode("utf-8", "replace") if value else "0"
 
 
 def int_or_string(data: bytes, start: int, end: int) -> int | str:
-    """An IntOrString: the number or the string, as its type says."""
+    """Decode an IntOrString as an integer or a string, depending on its type field."""
     kind, number, string = 0, 0, b""
     for field, _, value in protowire.read_fields(data, start, end):
         if isinstance(value, bytes):
@@ -59,7 +61,7 @@ def int_or_string(data: bytes, start: int, end: int) -> int | str:
 
 
 def time(data: bytes, start: int, end: int) -> str | None:
-    """A Time: UTC, to the second; None for the zero time."""
+    """Decode a Time as a UTC timestamp with second precision, or None for the zero time."""
     if start == end:
         return None
     seconds, _ = _seconds_and_nanos(data, start, end)
@@ -67,7 +69,7 @@ def time(data: bytes, start: int, end: int) -> str | None:
 
 
 def micro_time(data: bytes, start: int, end: int) -> str | None:
-    """A MicroTime: UTC, truncated to microseconds; None for the zero time."""
+    """Decode a MicroTime as a UTC timestamp truncated to microseconds, or None for the zero time."""
     if start == end:
         return None
     seconds, nanos = _seconds_and_nanos(data, start, end)
@@ -78,7 +80,7 @@ def micro_time(data: bytes, start: int, end: int) -> str | None:
 
 
 def duration(data: bytes, start: int, end: int) -> str:
-    """A Duration: `1h30m0s`, `1.5s`, `0s`."""
+    """Decode a Duration in Go's format, such as `1h30m0s`, `1.5s` or `0s`."""
     total = 0
     for field, _, value in protowire.read_fields(data, start, end):
         if field == 1 and isinstance(value, int):
@@ -98,7 +100,7 @@ def duration(data: bytes, start: int, end: int) -> str:
 
 
 def raw(data: bytes, start: int, end: int) -> Any:
-    """A FieldsV1, RawExtension or JSON: the client's value, None if the client sent none."""
+    """Decode the JSON or CBOR embedded in a FieldsV1, RawExtension or JSON message, or return None if it is empty."""
     value = _first_bytes(data, start, end)
     if not value:
         return None
@@ -108,7 +110,7 @@ def raw(data: bytes, start: int, end: int) -> Any:
 
 
 def strings(data: bytes, start: int, end: int) -> list[str] | None:
-    """A message that contains only a list of strings."""
+    """Decode a message that wraps a list of strings, or return None if the list is empty."""
     found = [
         value.decode("utf-8", "replace")
         for field, _, value in protowire.read_fields(data, start, end)
@@ -141,17 +143,17 @@ CONVERTED: dict[str, Convert] = {
     "openshift.authorization.v1.OptionalScopes": strings,
     "openshift.user.v1.OptionalNames": strings,
 }  # fmt: skip
-"""The conversion function of each special type."""
+"""The decoding function for each type that has a custom JSON encoding."""
 
 
 def signed32(value: int) -> int:
-    """A varint as protobuf's int32, which uses only the lowest 32 bits."""
+    """Interpret a varint as a protobuf int32, using only its low 32 bits."""
     value &= 0xFFFFFFFF
     return value - (1 << 32) if value >> 31 else value
 
 
 def _first_bytes(data: bytes, start: int, end: int) -> bytes:
-    """Field 1 of a message that has no other field. The usual encoding is read without a loop."""
+    """Return field 1 of a single-field message, with a fast path for the common encoding."""
     if end - start >= 2 and data[start] == 0x0A and data[start + 1] < 0x80 and start + 2 + data[start + 1] == end:
         return data[start + 2 : end]
     found = b""
@@ -178,9 +180,9 @@ def _seconds_and_nanos(data: bytes, start: int, end: int) -> tuple[int, int]:
 
 @functools.lru_cache(_TIME_CACHE)
 def _date_and_time(seconds: int) -> str:
-    """Date and time of seconds since 1970, also for years that Python's `datetime` does not support."""
+    """Format a Unix timestamp as a date and time, including years outside the range of Python's `datetime`."""
     days, rest = divmod(seconds, 86400)
-    # Eras of 400 years that begin on 1 March, so that a leap day is always the last day.
+    # Count in 400-year eras that begin on 1 March, so that a leap day is always the last day of its year.
     era, day = divmod(days + 719468, 146097)
     year = (day - day // 1460 + day // 36524 - day // 146096) // 365
     day -= 365 * year + year // 4 - year // 100
@@ -193,7 +195,7 @@ def _date_and_time(seconds: int) -> str:
 
 
 def _decimal(value: int, unit: int) -> str:
-    """value / unit as an exact decimal without trailing zeros."""
+    """Format `value / unit` as an exact decimal without trailing zeros."""
     whole, rest = divmod(value, unit)
     digits = len(str(unit)) - 1
     return f"{whole}.{rest:0{digits}d}".rstrip("0").rstrip(".") if digits and rest else str(whole)

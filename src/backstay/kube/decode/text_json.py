@@ -1,6 +1,8 @@
-"""Reads JSON as the API server stores it, hostile input included: integers stay exact, and Python's extensions are refused.
+"""Parses JSON as stored by the API server, treating the input as untrusted. Integers stay exact, and Python's
+non-standard extensions are rejected.
 
-Python's reader accepts NaN and lone surrogates, and raises an error of its own for numbers of thousands of digits.
+Python's parser accepts NaN and lone surrogates, and raises a different error for numbers with thousands of digits, so
+these cases are handled here.
 """
 
 import json
@@ -15,7 +17,7 @@ _SURROGATE_ESCAPE = re.compile(r"\\u[dD][89a-fA-F]")
 
 
 def decode(data: bytes) -> Any:
-    """The JSON value in `data`; text that is not UTF-8 becomes U+FFFD. Raises `FormatError`."""
+    """Parse `data` as JSON, replacing invalid UTF-8 with U+FFFD. Raises `FormatError`."""
     if has_too_many_values(data, MOST_VALUES):
         raise FormatError("JSON is too large", offset=0, why=f"more than {MOST_VALUES:,} values")
     try:
@@ -32,7 +34,7 @@ def decode(data: bytes) -> Any:
         raise FormatError("the JSON contains an invalid number", offset=0, why=str(problem)) from problem
     if text.count("{") + text.count("[") > MAX_DEPTH and _is_too_deep(value):
         raise FormatError("JSON is nested too deeply", offset=0, why=f"more than {MAX_DEPTH} levels")
-    # Valid UTF-8 can hold half of a surrogate pair only as an escape.
+    # In valid UTF-8, a lone surrogate can only appear as an escape sequence.
     return _without_surrogates(value) if _SURROGATE_ESCAPE.search(text) else value
 
 
@@ -56,7 +58,7 @@ def _refuse(name: str) -> NoReturn:
 
 
 def _without_surrogates(value: Any) -> Any:
-    """Replace every half of a surrogate pair in `value` by U+FFFD, because UTF-8 cannot encode such a half."""
+    """Replace each lone surrogate in `value` with U+FFFD, because surrogates cannot be encoded as UTF-8."""
     try:
         return _replaced(value)
     except RecursionError as problem:

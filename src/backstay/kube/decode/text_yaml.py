@@ -1,6 +1,7 @@
-"""YAML, for clusters with `--storage-media-type=application/yaml`: only the plain subset that Go writes for JSON.
+"""Parses YAML values from clusters that use `--storage-media-type=application/yaml`, in the JSON-compatible subset that
+Go writes.
 
-Aliases are refused because a few of them can expand to gigabytes. Tags are refused so that only JSON values are created.
+Aliases are rejected because a few of them can expand to gigabytes.
 """
 
 from typing import Any
@@ -11,16 +12,16 @@ from backstay.errors import FormatError
 lazy from backstay.formats.yaml_limits import require_bounded
 
 LARGEST_BYTES = 2 << 20
-"""YAML is slow to read, so larger values are refused. By default, etcd does not accept them either."""
+"""The maximum size of a YAML value, because parsing YAML is slow. By default, etcd does not accept larger values either."""
 
 
 def decode(data: bytes) -> Any:
-    """The YAML in `data` as a JSON value. Raises `FormatError`."""
+    """Parse `data` as YAML and return it as a JSON value. Raises `FormatError`."""
     if len(data) > LARGEST_BYTES:
         raise FormatError("YAML is too large", offset=0)
 
     class Loader(yaml.SafeLoader):
-        """A loader that accepts no aliases and no timestamps."""
+        """A YAML loader that rejects aliases and leaves timestamps as strings."""
 
         def compose_node(self, parent: Any, index: Any) -> Any:
             if self.check_event(yaml.AliasEvent):

@@ -1,8 +1,9 @@
-"""Decodes one plain value: protobuf (with the table of types), JSON, CBOR or YAML. CRDs are converted to the served form.
+"""Decodes one unencrypted value in protobuf (using the schema table), JSON, CBOR or YAML. CRDs are converted to their
+served form.
 
     ValueDecoder(plans).decode(value) -> Decoded(encoding, json, problem, notes, text)
 
-Values come from a file that anyone may have written, so every error in a value becomes a `Problem`.
+Values come from untrusted files, so decoding errors are returned as a `Problem` instead of being raised.
 """
 
 from typing import Any, NamedTuple
@@ -25,11 +26,11 @@ _METADATA = "meta.v1.ObjectMeta"
 _TYPE_TAG = 0x0A
 _SMALLEST_ENVELOPE = 12
 _TEXT_LIMIT = 64 << 10
-"""How many bytes are kept of a value that is text. Such a value is not an object, but a person may want to read it."""
+"""The number of bytes kept from a plain-text value. These values are not objects, but the user may still want to read them."""
 
 
 class Decoded(NamedTuple):
-    """The content of a plain value. `api_version` and `kind` are those of the stored form, before any conversion."""
+    """The result of decoding an unencrypted value. `api_version` and `kind` describe the stored form, before any conversion."""
 
     encoding: Encoding
     api_version: str
@@ -41,14 +42,14 @@ class Decoded(NamedTuple):
 
 
 class ValueDecoder:
-    """Decodes values in the form that one release prints."""
+    """Decodes stored values into the JSON that a given Kubernetes release returns."""
 
     def __init__(self, plans: Plans) -> None:
         self._plans = plans
         self._native = NativeReader() if native.absent is None else None
 
     def decode(self, value: bytes) -> Decoded:
-        """Decode `value`, which is not encrypted. Raises nothing."""
+        """Decode an unencrypted value. Errors are returned in the result instead of being raised."""
         if self._native is not None and (found := self._native.value(value)) is not None:
             return _make(Decoded, (Encoding.PROTOBUF, found["apiVersion"], found["kind"], found, None, (), ""))
         encoding, plain = encoding_of(value)
@@ -62,7 +63,9 @@ class ValueDecoder:
         return Decoded(encoding, "", "", None, problem, (), "")
 
     def _remember(self, value: bytes, envelope: Envelope, plan: MessagePlan | None) -> None:
-        """From now on, let the extension read objects of this type without Python, unless the type needs a conversion."""
+        """Register this type with the Rust extension so that later values are decoded natively, unless the type needs
+        conversion in Python.
+        """
         is_own = ".openshift.io/" in envelope.api_version or envelope.kind == "CustomResourceDefinition"
         is_plain = len(value) > _SMALLEST_ENVELOPE and value[4] == _TYPE_TAG and value[5] < 0x80
         if plan is not None and is_plain and not is_own and self._native is not None:
@@ -74,7 +77,7 @@ class ValueDecoder:
         except FormatError as problem:
             return _damaged(Encoding.PROTOBUF, "", "", None, problem)
         plan = self._plans.find(message_name(envelope.api_version, envelope.kind))
-        if plan is None and envelope.api_version == "v1":  # Status and similar kinds, which belong to no group
+        if plan is None and envelope.api_version == "v1":  # Status and similar kinds do not belong to an API group.
             plan = self._plans.find(f"meta.v1.{envelope.kind}")
         reader = MessageReader()
         problem_found: Problem | None = None
@@ -95,7 +98,7 @@ class ValueDecoder:
                 return _damaged(
                     Encoding.PROTOBUF, envelope.api_version, envelope.kind, self._generic(envelope), problem
                 )  # fmt: skip
-        if not isinstance(json, dict):  # a type that does not print as an object
+        if not isinstance(json, dict):  # Some types are not represented as a JSON object.
             json, problem_found = (
                 self._generic(envelope),
                 Problem("unknown-type", f"{envelope.kind} is not an object kind"),
@@ -112,7 +115,9 @@ class ValueDecoder:
         )
 
     def _generic(self, envelope: Envelope) -> JsonObject:
-        """A message of an unknown type. Field 1 has the metadata of every kind; the other fields are shown by number."""
+        """Decode a message of an unknown type. Field 1 is decoded as metadata, which all kinds share, and the other
+        fields are shown by number.
+        """
         fields = fields_by_number(envelope.data, envelope.start, envelope.end)
         json: JsonObject = {}
         metadata = self._metadata(envelope)
@@ -134,7 +139,7 @@ class ValueDecoder:
 
 
 def _first_message(data: bytes, start: int, end: int) -> tuple[int, int] | None:
-    """The start and end of field 1, which is always written first."""
+    """Return the start and end offsets of field 1, which is always written first."""
     if start >= end or data[start] != 0x0A:
         return None
     size, position = protowire.read_varint(data, start + 1, end)
@@ -149,7 +154,7 @@ _READERS = {
 
 
 def _document(encoding: Encoding, value: bytes) -> Decoded:
-    """JSON, CBOR or YAML: the object as stored, but CRDs are converted."""
+    """Decode a JSON, CBOR or YAML value. Objects are returned as stored, except that CRDs are converted to v1."""
     try:
         json = _READERS[encoding](value)
     except (FormatError, RecursionError) as problem:
@@ -182,11 +187,10 @@ def _text(value: Any) -> str:
 
 # --- OpenShift ---
 #
-# Unwraps lists and maps that OpenShift stores in a message of their own.
+# OpenShift wraps some lists and maps in a separate message, because protobuf does not distinguish an empty list from a
+# missing one. The JSON contains only the unwrapped value:
 #
-# OpenShift does this because plain protobuf does not distinguish an empty list from a missing list.
-#
-# spec.triggers = {1 repeated DeploymentTriggerPolicy}      printed as the list itself
+#     spec.triggers = {1 repeated DeploymentTriggerPolicy}      represented as a plain list
 
 
 _FIELDS = {
@@ -198,7 +202,7 @@ _FIELDS = {
 
 
 def without_wrappers(message: str, json: JsonObject) -> JsonObject:
-    """An object as its API server prints it; changes and returns `json`."""
+    """Unwrap OpenShift's list and map wrappers in place, so that `json` matches the API server's output, and return it."""
     for part, name in _FIELDS.get(message, ()):
         holder = json.get(part)
         if isinstance(holder, dict) and isinstance(holder.get(name), dict):

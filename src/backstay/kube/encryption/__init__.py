@@ -1,13 +1,18 @@
-"""Encryption at rest: decrypts what an API server has encrypted, with that server's own configuration.
+"""Decrypts values that an API server has encrypted at rest, using that server's EncryptionConfiguration.
 
-    k8s:enc:aescbc:v1:key1: ...       provider, its version, key; then bytes as each provider writes them
+    k8s:enc:aescbc:v1:key1: ...       provider, provider version and key name, followed by provider-specific bytes
     k8s:enc:kms:v2:cloud: ...
 
-`configuration` reads an EncryptionConfiguration, and `decryption` tries the providers of a resource in the configured order.
-`providers` and `kms` decrypt values, `secretbox` has one cipher, and `kms_plugin` calls a KMS plugin. Only `store_encryption` and
-`kms_cipher` encrypt: a store of backstay can use the same configuration as an API server.
-`readability` says whether an API server could read a whole store, and `missing_keys` adds the keys that it lacks for that.
-`write_keys` makes several API servers read each other. Both edit a `key_list`.
+`configuration` parses an EncryptionConfiguration, and `decryption` tries a resource's providers in the configured
+order. `providers` and `kms` decrypt values, `secretbox` implements one of the ciphers, and `kms_plugin` calls a KMS
+plugin.
+
+Only `store_encryption` and `kms_cipher` encrypt, so that backstay's embedded server can use the same configuration as
+an API server.
+
+`readability` checks whether an API server could decrypt an entire database, and `missing_keys` adds the keys that it
+would need. `write_keys` ensures that several API servers can decrypt each other's writes. Both edit the configuration
+through `key_list`.
 """
 
 from backstay.kube.encryption.decryption import Decryption, label_of

@@ -1,4 +1,4 @@
-"""Reads an EncryptionConfiguration, the file of `--encryption-provider-config`, by the API server's rules.
+"""Parses an EncryptionConfiguration (the `--encryption-provider-config` file) using the same rules as the API server.
 
     apiVersion: apiserver.config.k8s.io/v1
     kind: EncryptionConfiguration
@@ -9,10 +9,10 @@
       - kms: {apiVersion: v2, name: cloud, endpoint: unix:///run/kms.sock}
       - identity: {}
 
-If several entries name the same resource, their providers are joined in the order of the entries. A file that the API server
-rejects is refused, with the line of the mistake. There are two exceptions, because their meaning is clear: the old form
-(`EncryptionConfig`, apiVersion `v1`) that Talos writes, and a list in which a later name covers an earlier one, such as
-`[secrets, "*.*"]`.
+If several entries list the same resource, their providers are concatenated in order. A file that the API server would
+reject raises an error with the line number. Two cases are accepted anyway because they are unambiguous: the legacy
+format that Talos writes (`EncryptionConfig`, apiVersion `v1`), and a resource list in which a later name covers an
+earlier one, such as `[secrets, "*.*"]`.
 """
 
 import base64
@@ -37,16 +37,18 @@ _DURATION = re.compile(r"(?:(\d+(?:\.\d*)?|\.\d+)(h|ms|us|µs|ns|m|s))")
 _UNITS = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 1e-3, "us": 1e-6, "µs": 1e-6, "ns": 1e-9}
 
 Connect = Callable[[str, str], Unwrap]
-"""Connects to the KMS plugin at an endpoint (`unix:///run/kms.sock`), for a KMS version (`v1`, `v2`)."""
+"""A function that connects to a KMS plugin, given its endpoint (such as `unix:///run/kms.sock`) and the KMS version
+(`v1` or `v2`).
+"""
 
 
 def read_configuration(
     text: str, where: str, *, local: LocalKeys | None = None, connect: Connect | None = None
 ) -> Decryption:
-    """The providers in `text`.
+    """Parse the EncryptionConfiguration in `text`. Raises `EncryptionConfigInvalid`.
 
-    `where` names the file in errors. `local` has KMS keys that the user provides. For all other KMS keys, `connect` connects to the
-    KMS plugins. Raises `EncryptionConfigInvalid`.
+    `where` is the file name to show in errors. `local` contains KMS keys supplied by the user. For all other KMS keys,
+    `connect` is used to reach the KMS plugins.
     """
     try:
         document = read_document(text)
@@ -144,7 +146,7 @@ class _Reader:
         name = self._text(key.get("name"), f"{where}.name", "a key name")
         secret = self._text(key.get("secret"), f"{where}.secret", "a secret")
         try:
-            # Go's decoder ignores line breaks, which `base64` and YAML blocks leave in.
+            # Go's decoder ignores line breaks, which `base64` output and YAML block scalars can contain.
             plain = base64.b64decode(secret.replace("\r", "").replace("\n", ""), validate=True)
         except binascii.Error, ValueError:
             self._refuse(f"the secret of key `{name}` is not valid base64", f"{where}.secret", _about_base64(secret))
@@ -186,7 +188,9 @@ class _Reader:
         return seconds
 
     def _fields(self, value: Any, where: str, known: Sequence[str]) -> dict[str, Any]:
-        """Return `value` if it is a mapping with only `known` fields. Without this check, a misspelt field would be ignored."""
+        """Return `value` if it is a mapping that contains only `known` fields. Without this check, a misspelt field
+        would be silently ignored.
+        """
         if not isinstance(value, dict):
             self._refuse(f"`{where}` must be a mapping" if value is not None else f"`{where}` is empty", where)
         for name in value:
@@ -220,7 +224,7 @@ class _Reader:
 
 
 def _about_base64(secret: str) -> str:
-    """The next step for a secret that is not base64. This text quotes no part of the secret."""
+    """Return advice for a secret that is not valid base64, without including any part of the secret."""
     if "${" in secret or "{{" in secret or secret.startswith("$"):
         return "replace the variable with its value; the API server does not expand variables"
     if set(secret) & set(" \t\u00a0"):

@@ -1,9 +1,11 @@
-"""Decrypts a value as the API server does: with the first provider of the resource that matches the value's prefix.
+"""Decrypts a value as the API server does, using the resource's first provider that matches the value's prefix.
 
-    exact name  ->  *.<group> (`*.` for core)  ->  *.*  ->  nothing
+A resource's providers are looked up in this order:
 
-If this provider cannot decrypt the value, the next provider that matches is tried, so a resource can have two providers of one
-kind. An unencrypted value needs no provider; `kube.audit` checks whether it should be encrypted.
+    exact name  ->  *.<group> (`*.` for core)  ->  *.*  ->  none
+
+If a provider cannot decrypt the value, the next matching provider is tried, so a resource can have two providers of the
+same type. Unencrypted values do not need a provider; `kube.audit` checks whether they should be encrypted.
 """
 
 import re
@@ -17,9 +19,10 @@ IDENTITY = "identity"
 
 
 class Provider(Protocol):
-    """Decrypts values that begin with `prefix`. `names` has a label for each key, such as `k8s:enc:aescbc:v1:key1`.
+    """An encryption provider that decrypts values beginning with `prefix`.
 
-    The first key encrypts new values.
+    `names` contains a label for each key, such as `k8s:enc:aescbc:v1:key1`. The first key is used to encrypt new
+    values.
     """
 
     prefix: bytes
@@ -28,35 +31,36 @@ class Provider(Protocol):
     def names(self) -> tuple[str, ...]: ...
 
     def open(self, etcd_key: bytes, value: bytes) -> bytes | Problem | None:
-        """The plain value, the reason why it cannot be decrypted, or None if another provider wrote the value."""
+        """Return the decrypted value, a `Problem` if decryption fails, or None if the value was written by another provider."""
         ...
 
 
 class IdentityProvider:
-    """The provider that stores values as they are."""
+    """The `identity` provider, which stores values unencrypted."""
 
     prefix = b""
     names: tuple[str, ...] = (IDENTITY,)
 
     def open(self, etcd_key: bytes, value: bytes) -> None:
-        """Returns None, because an encrypted value belongs to another provider."""
+        """Return None, because encrypted values always belong to another provider."""
         return
 
 
 class Decryption:
-    """The providers of each resource, as an EncryptionConfiguration gives them."""
+    """The encryption providers for each resource, as defined by an EncryptionConfiguration."""
 
     def __init__(self, providers: Mapping[str, Sequence[Provider]]) -> None:
         self._providers = {name: tuple(provider) for name, provider in providers.items()}
 
     def resources(self) -> Iterable[tuple[str, tuple[Provider, ...]]]:
-        """The entries of the configuration: `secrets`, `*.apps`, `*.*`, with their providers."""
+        """Return the configured resource patterns, such as `secrets`, `*.apps` or `*.*`, with their providers."""
         return self._providers.items()
 
     def providers(self, group_resource: str) -> tuple[Provider, ...]:
-        """The providers of a resource such as `secrets` or `deployments.apps`.
+        """Return the providers for a resource such as `secrets` or `deployments.apps`, or an empty tuple if it is not
+        configured.
 
-        The first one encrypts new values. Empty if the configuration does not name the resource.
+        The first provider is used to encrypt new values.
         """
         group = group_resource.partition(".")[2]
         for name in (group_resource, f"*.{group}", "*.*"):
@@ -65,7 +69,7 @@ class Decryption:
         return ()
 
     def open(self, etcd_key: bytes, group_resource: str, value: bytes) -> bytes | Problem:
-        """Decrypt a value that begins with `k8s:enc:`, or return the reason why that fails."""
+        """Decrypt a value that begins with `k8s:enc:`, or return a `Problem` that explains the failure."""
         problem: Problem | None = None
         for provider in self.providers(group_resource):
             if not provider.prefix or not value.startswith(provider.prefix):
@@ -78,7 +82,9 @@ class Decryption:
 
 
 class JoinedDecryption(Decryption):
-    """Joins several configurations. This is needed if an API server and its store have both encrypted values."""
+    """Combines several encryption configurations, for databases in which both the API server and the embedded server
+    have encrypted values.
+    """
 
     def __init__(self, parts: Sequence[Decryption]) -> None:
         super().__init__({})
@@ -89,7 +95,9 @@ class JoinedDecryption(Decryption):
 
 
 def label_of(value: bytes) -> str:
-    """The provider and key that an encrypted value names: `k8s:enc:aescbc:v1:key1`; empty for a plain value."""
+    """Return the provider and key label of an encrypted value, such as `k8s:enc:aescbc:v1:key1`, or "" if the value is
+    not encrypted.
+    """
     found = _LABEL.match(value)
     if found is not None:
         return found[0].decode("utf-8", "backslashreplace")

@@ -1,4 +1,4 @@
-"""The encrypted values of a running cluster, read once so that several EncryptionConfigurations can be tried on them."""
+"""Reads the encrypted values of a running cluster once, so that several EncryptionConfigurations can be tested against them."""
 
 import os
 from collections import defaultdict
@@ -14,17 +14,18 @@ from backstay.sources.source import Entry, Source
 
 
 class EncryptedValue(NamedTuple):
-    """A stored object and its `resource`, as an EncryptionConfiguration specifies it."""
+    """A stored value and the name of its resource, in the format used by an EncryptionConfiguration."""
 
     resource: str
     item: KeyValue
 
 
 def encrypted_values(cluster: Source, prefix: str, configurations: Sequence[Decryption]) -> Iterator[EncryptedValue]:
-    """Yield the encrypted values below the API server's `prefix`, and one plain value of each resource that was read and has any.
+    """Yield the encrypted values under the API server's `prefix`, plus one unencrypted sample from each resource read,
+    if there is one.
 
-    To limit the load on etcd, a resource other than Secrets is read only if one of the `configurations` covers it, or if its oldest
-    or its newest value is encrypted.
+    To limit the load on etcd, a resource other than Secrets is only read if one of the `configurations` covers it, or
+    if its oldest or newest value is encrypted.
     """
     layout = Layout([prefix])
     entries = defaultdict[str, list[Entry]](list)

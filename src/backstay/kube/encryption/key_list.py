@@ -1,4 +1,6 @@
-"""The providers of a resource as one list of keys. The first key encrypts, and all of them decrypt."""
+"""Represents a resource's encryption providers as a flat list of keys. The first key is used for encryption, and all
+keys are used for decryption.
+"""
 
 import base64
 from dataclasses import dataclass, field
@@ -13,7 +15,9 @@ KMS = "kms"
 
 @dataclass(frozen=True, slots=True)
 class Key:
-    """One way to store a value. A KMS provider is known only by its version and name, as `v2:cloud`."""
+    """An encryption key, a KMS provider or the `identity` provider. A KMS provider is identified only by its version
+    and name, such as `v2:cloud`.
+    """
 
     provider: str
     name: str = ""
@@ -23,7 +27,7 @@ class Key:
         return f"the {self.provider} key `{self.name}`" if self.name else "the `identity` provider"
 
     def has_written(self, etcd_key: bytes, value: bytes) -> bool:
-        """Whether `value` was stored with this key."""
+        """Check whether `value` was written with this key."""
         if not self.secret:
             return label_of(value) == (f"k8s:enc:{KMS}:{self.name}" if self.name else "")
         alone = KeyProvider(self.provider, (NamedKey(self.name, self.secret),))
@@ -34,7 +38,7 @@ PLAIN_TEXT = Key(IDENTITY)
 
 
 def keys_of(decryption: Decryption, resource: str) -> list[Key]:
-    """The keys of `resource`, in their order. A resource that is not configured has `PLAIN_TEXT`."""
+    """Return the keys configured for `resource`, in order, or `[PLAIN_TEXT]` if the resource is not configured."""
     keys: list[Key] = []
     for provider in decryption.providers(resource):
         if isinstance(provider, KeyProvider):
@@ -47,14 +51,16 @@ def keys_of(decryption: Decryption, resource: str) -> list[Key]:
 
 
 def with_key(text: str, resource: str, key: Key, *, is_first: bool) -> str:
-    """The configuration `text`, with `key` at one end of the list of `resource`. It must not be that of a KMS."""
+    """Return the configuration `text` with `key` added to the start or end of the providers for `resource`. `key` must
+    not be a KMS provider.
+    """
     document = plain(read_document(text).value)
     entries = document["resources"]
     names = (resource, f"{resource}.", f"*.{resource.partition('.')[2]}", "*.*")
     entry = next((entry for name in names for entry in entries if name in entry["resources"]), None)
-    if entry is None:  # its new objects stay in plain text, as they are today
+    if entry is None:  # Start with `identity`, so that new objects of this resource are still written unencrypted.
         entry = {"resources": [resource], "providers": [_provider_of(PLAIN_TEXT)]}
-        # The API server refuses a name behind a wildcard that covers it.
+        # The API server rejects a resource that is listed after a wildcard that matches it.
         entries.insert(len(entries) if resource.startswith("*") else 0, entry)
     added = _provider_of(key)
     if is_first:

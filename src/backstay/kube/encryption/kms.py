@@ -1,6 +1,6 @@
-"""The providers whose keys a plugin holds: KMS v1 and v2.
+"""The KMS v1 and v2 providers, whose keys are held by a plugin.
 
-A value begins with `k8s:enc:kms:<version>:<provider>:`. Then follows:
+A value begins with `k8s:enc:kms:<version>:<provider>:`, followed by:
 
     v1      length 2 (big endian) | wrapped key | payload       as aesgcm with the unwrapped key; up to 1.24 as aescbc
     v2      EncryptedObject: 1 encryptedData   2 keyID   3 encryptedDEKSource   4 annotations   5 type of the source
@@ -11,8 +11,8 @@ A value begins with `k8s:enc:kms:<version>:<provider>:`. Then follows:
 
     00 06 45 4e 43 44 45 4b | 20 21 .. 2b b9 02 d5 ..           v1: the wrapped key is "ENCDEK"
 
-The plugin in the configuration unwraps the keys; backstay calls it through its Unix socket. If the user has the keys outside the
-plugin, `LocalKeys` unwraps them instead. An API server uses one seed until it restarts, so unwrapped keys are cached.
+backstay unwraps keys by calling the configured plugin over its Unix socket. If the user supplies the keys directly,
+`LocalKeys` unwraps them instead. Unwrapped keys are cached, because an API server uses the same seed until it restarts.
 """
 
 import base64
@@ -30,17 +30,17 @@ from backstay.kube.values import Problem
 lazy from backstay.kube.encryption.yaml_document import Mistake, plain, read_document
 
 TIMEOUT_SECONDS = 3.0
-"""An API server waits this long for a plugin, unless its configuration sets another timeout."""
+"""The API server's default timeout for KMS plugin calls."""
 
 _INFO_SIZE = 32
 _SEED_TYPE = 1
 _REMEMBERED = 10_000
 _MAX_FAILURES = 3
-"""After this many failures in a row, the plugin is not called again."""
+"""The number of consecutive failures after which the plugin is no longer called."""
 
 
 class Wrapped(NamedTuple):
-    """A wrapped key or seed, and what the plugin needs to unwrap it."""
+    """A wrapped key or seed, with the metadata that the KMS plugin needs to unwrap it."""
 
     source: bytes
     key_id: str = ""
@@ -49,18 +49,20 @@ class Wrapped(NamedTuple):
 
 
 Unwrap = Callable[[Wrapped], bytes]
-"""Unwraps a key or seed. Raises `KmsPluginFailed`."""
+"""A function that unwraps a key or seed. It raises `KmsPluginFailed` on failure."""
 
 
 @dataclass(frozen=True, slots=True)
 class LocalKeys:
-    """KMS keys that the user provides. `unwrapped` maps wrapped keys to plain keys, `wrapping` maps ids to AES-GCM keys."""
+    """KMS keys supplied by the user. `unwrapped` maps wrapped keys to plaintext keys, and `wrapping` maps key IDs to
+    AES-GCM keys.
+    """
 
     unwrapped: dict[bytes, bytes] = field(default_factory=dict, repr=False)
     wrapping: dict[str, bytes] = field(default_factory=dict, repr=False)
 
     def find(self, wrapped: Wrapped) -> bytes | None:
-        """The key or seed inside `wrapped`; None if none of these keys unwraps it."""
+        """Unwrap a key or seed using the local keys, or return None if none of them matches."""
         known = self.unwrapped.get(wrapped.source)
         if known is not None:
             return known
@@ -73,7 +75,7 @@ class LocalKeys:
 
 
 class KmsProvider:
-    """One `kms` entry of the configuration."""
+    """A `kms` provider in an EncryptionConfiguration."""
 
     def __init__(
         self,
@@ -97,11 +99,11 @@ class KmsProvider:
 
     @property
     def names(self) -> tuple[str, ...]:
-        """The label of this provider's values: `k8s:enc:kms:v2:cloud`."""
+        """The label on this provider's values, such as `k8s:enc:kms:v2:cloud`."""
         return (f"k8s:enc:kms:{self.version}:{self.name}",)
 
     def open(self, etcd_key: bytes, value: bytes) -> bytes | Problem | None:
-        """The plain value, or the reason why it cannot be decrypted."""
+        """Return the decrypted value, or a `Problem` that explains the failure."""
         body = value[len(self.prefix) :]
         try:
             return self._open_v1(etcd_key, body) if self.version == "v1" else self._open_v2(etcd_key, body)
@@ -134,7 +136,7 @@ class KmsProvider:
         return plain if plain is not None else self._refused()
 
     def unwrapped(self, wrapped: Wrapped) -> bytes:
-        """The key or seed inside `wrapped`. Raises `KmsKeyMissing`, `KmsPluginFailed`."""
+        """Unwrap a key or seed, using the cache, the local keys or the plugin. Raises `KmsKeyMissing` or `KmsPluginFailed`."""
         secret = self._known.get(wrapped) or self._local.find(wrapped)
         if secret is None:
             if self._unwrap is None:
@@ -149,7 +151,7 @@ class KmsProvider:
         return secret
 
     def _ask(self, unwrap: Unwrap, wrapped: Wrapped) -> bytes:
-        """Call the plugin. After several failures in a row it is not called again, because each call may take seconds."""
+        """Call the plugin. After several consecutive failures, fail immediately instead, because each call may take seconds."""
         if len(self._failures) >= _MAX_FAILURES:
             raise self._failures[-1]
         try:
@@ -168,7 +170,7 @@ class KmsProvider:
 
 
 class EncryptedObject(NamedTuple):
-    """The parts of a KMS v2 value."""
+    """The fields of a KMS v2 `EncryptedObject` message."""
 
     data: bytes
     wrapped: Wrapped
@@ -176,7 +178,7 @@ class EncryptedObject(NamedTuple):
 
 
 def read_encrypted_object(body: bytes) -> EncryptedObject:
-    """Parse what follows the prefix of a KMS v2 value; this needs no key. Raises `FormatError`."""
+    """Parse the part of a KMS v2 value that follows the prefix. No key is required. Raises `FormatError`."""
     data = source = b""
     key_id, source_type = "", 0
     annotations = []
@@ -196,7 +198,7 @@ def read_encrypted_object(body: bytes) -> EncryptedObject:
 
 
 def read_annotation(entry: bytes) -> tuple[str, bytes]:
-    """One entry of the map `annotations`."""
+    """Parse one entry of the KMS `annotations` map."""
     name, value = "", b""
     for number, _, content in protowire.read_fields(entry):
         if isinstance(content, bytes):
@@ -208,11 +210,11 @@ def read_annotation(entry: bytes) -> tuple[str, bytes]:
 
 
 def read_local_keys(text: str, where: str) -> LocalKeys:
-    """Keys for KMS from a YAML or JSON document.
+    """Parse KMS keys from a YAML or JSON document. Raises `EncryptionConfigInvalid`.
 
-    `keys` maps the id of a wrapping key to its 32 bytes in base64 (AES-256-GCM, nonce first, as in plugins with a local key).
-    `unwrapped` maps a wrapped key or seed to the plain one, both in base64, for keys that a cloud service has unwrapped. Raises
-    `EncryptionConfigInvalid`.
+    `keys` maps each wrapping key ID to its 32 bytes in base64 (AES-256-GCM with the nonce first, as used by plugins
+    with a local key). `unwrapped` maps wrapped keys or seeds to their plaintext, both in base64, for keys that a cloud
+    service has unwrapped.
     """
     try:
         document = plain(read_document(text).value)

@@ -1,10 +1,11 @@
-"""Seals values as KMS v2 of Kubernetes does: the plugin wraps a seed, and backstay derives the encryption keys from the seed.
+"""Encrypts values in Kubernetes' KMS v2 format: the plugin wraps a seed, and backstay derives the encryption keys from
+that seed.
 
     plugin: wraps SEED       ->  EncryptedObject 2 keyID   3 encryptedDEKSource   4 annotations   5 type 1: the tail of every value
     this process: INFO       ->  key = HMAC-SHA256(SEED, INFO | 01), for all values that this process writes
 
-A store keeps the wrapped seed in the note about its keys (`formats.encryption_metadata`), and uses the seed until the plugin has a
-new key. So the plugin is only needed when a store starts, and when its keys change.
+The embedded server stores the wrapped seed in its encryption metadata (`formats.encryption_metadata`) and reuses it
+until the plugin's key is rotated. The plugin is therefore only needed at startup and when the keys change.
 """
 
 import hmac
@@ -23,28 +24,28 @@ _KNOWN_LIMIT = 10_000
 
 
 class KmsCipher:
-    """Seals with the newest key of one plugin, and opens everything that this plugin can unwrap."""
+    """A cipher that encrypts with a KMS plugin's current key and decrypts any value whose seed or key the plugin can unwrap."""
 
     def __init__(self, provider: KmsProvider) -> None:
         self.label = provider.prefix
         self._provider = provider
         self._seeds: dict[bytes, bytes] = {}
-        """The unwrapped seeds, by the tail of the values that were sealed with them."""
+        """The unwrapped seeds, keyed by the trailing bytes of the values encrypted with them, which contain the wrapped seed."""
         self._ciphers: dict[bytes, ValueCipher] = {}
-        """The ciphers, by the info from which their keys are derived."""
+        """The ciphers, keyed by the HKDF info value from which their keys are derived."""
         self._writer: ValueCipher | None = None
 
     @cached_property
     def key_id(self) -> str:
-        """The key that the plugin uses now. Raises `KmsPluginFailed`."""
+        """The ID of the plugin's current key. Raises `KmsPluginFailed`."""
         return self.ask()
 
     def ask(self) -> str:
-        """Ask the plugin which key it uses. Raises `KmsPluginFailed` if it does not answer."""
+        """Query the plugin for its current key ID. Raises `KmsPluginFailed` if the plugin does not respond."""
         return key_id_at(self._provider.endpoint, self._provider.timeout_seconds)
 
     def is_outdated(self, sealed: bytes) -> bool:
-        """Whether `sealed` is a value of this plugin, but was sealed with an older key than the plugin uses now."""
+        """Check whether a value was encrypted through this plugin with a key other than the current one."""
         if not sealed.startswith(self.label):
             return False
         return read_encrypted_object(sealed[len(self.label) :]).wrapped.key_id != self.key_id
@@ -55,7 +56,7 @@ class KmsCipher:
         return self._writer.seal(key, value)
 
     def open(self, key: bytes, sealed: bytes) -> bytes:
-        """Decrypt `sealed`. Raises `ValueError` if that fails, or if the plugin does not unwrap the seed."""
+        """Decrypt a value. Raises `ValueError` if decryption fails or the plugin cannot unwrap the seed."""
         start = len(self.label) + 1
         try:
             size, start = protowire.read_varint(sealed, start, len(sealed))
@@ -67,13 +68,13 @@ class KmsCipher:
             raise ValueError(str(problem)) from problem
         if cipher is not None:
             return cipher.open(key, sealed)
-        found = self._provider.open(key, sealed)  # written by an API server before 1.29
+        found = self._provider.open(key, sealed)  # The value was written by an API server older than 1.29.
         if not isinstance(found, bytes):
             raise ValueError(str(found))
         return found
 
     def _cipher(self, info: bytes, tail: bytes, sealed: bytes) -> ValueCipher | None:
-        """The cipher for values with this info; None if the value was sealed without a seed."""
+        """Return the cipher for values with this HKDF `info`, or None if the value was encrypted without a seed."""
         seed = self._seeds.get(tail)
         if seed is None:
             found = read_encrypted_object(sealed[len(self.label) :])
@@ -86,7 +87,9 @@ class KmsCipher:
         return cipher
 
     def _new_writer(self) -> ValueCipher:
-        """A cipher with a new info. It uses a known seed if the plugin still has the key that wrapped the seed, else a new seed."""
+        """Create a cipher with a random HKDF info value. An existing seed is reused if it was wrapped with the plugin's
+        current key; otherwise, a new seed is generated.
+        """
         tails = (
             stored_seed
             for stored_seed in self._seeds

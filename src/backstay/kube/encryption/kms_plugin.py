@@ -1,4 +1,4 @@
-"""The two protocols of key-management plugins, v1 and v2; backstay calls Encrypt only for a store, and only with v2.
+"""A client for the KMS plugin protocols v1 and v2. Encrypt is only called for the embedded server, and only with v2.
 
 v2   /v2.KeyManagementService/Status         {} -> {1 version, 2 healthz, 3 key_id}
 v2   /v2.KeyManagementService/Encrypt        {1 plaintext, 2 uid} -> {1 ciphertext, 2 key_id, 3 annotations}
@@ -18,7 +18,9 @@ _REQUEST_NAME = b"backstay"
 
 
 def plugin_at(endpoint: str, version: str) -> Unwrap:
-    """A function that asks the plugin at `endpoint` (`unix:///run/kms.sock`) to unwrap keys. It connects on its first call."""
+    """Return a function that unwraps keys using the plugin at `endpoint`, such as `unix:///run/kms.sock`. It does not
+    connect until it is called.
+    """
 
     def unwrap(wrapped: Wrapped) -> bytes:
         return _plain(call(endpoint, _METHODS[version], _request(wrapped, version), wrapped.timeout_seconds), endpoint)
@@ -27,7 +29,7 @@ def plugin_at(endpoint: str, version: str) -> Unwrap:
 
 
 def key_id_at(endpoint: str, timeout_seconds: float) -> str:
-    """The id of the key that the plugin uses now to wrap other keys. Raises `KmsPluginFailed`."""
+    """Return the ID of the plugin's current key encryption key. Raises `KmsPluginFailed`."""
     key_id = b""
     for number, content in _fields(call(endpoint, "/v2.KeyManagementService/Status", b"", timeout_seconds), endpoint):
         if number == 3:
@@ -36,7 +38,7 @@ def key_id_at(endpoint: str, timeout_seconds: float) -> str:
 
 
 def wrap_at(endpoint: str, plain: bytes, timeout_seconds: float) -> Wrapped:
-    """Let the plugin wrap the key or seed `plain`. Raises `KmsPluginFailed`."""
+    """Wrap the key or seed `plain` using the plugin. Raises `KmsPluginFailed`."""
     request = protowire.bytes_field(1, plain) + protowire.bytes_field(2, _REQUEST_NAME)
     source, key_id, annotations = b"", b"", list[tuple[str, bytes]]()
     for number, content in _fields(

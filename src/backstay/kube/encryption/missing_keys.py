@@ -1,7 +1,7 @@
-"""Adds to an EncryptionConfiguration the keys that a store needs, from other configurations.
+"""Adds the keys needed to decrypt a database to an EncryptionConfiguration, taking them from other configurations.
 
-A key is added only if more values are readable with it, and no key is removed. A KMS provider is never added: without its plugin,
-the API server would not become ready.
+A key is only added if it makes more values readable, and keys are never removed. KMS providers are never added, because
+the API server would not become ready without their plugin.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -12,24 +12,30 @@ from backstay.kube.encryption.key_list import PLAIN_TEXT, Key, keys_of, with_key
 from backstay.kube.encryption.readability import ValueGroup
 
 FindUnreadable = Callable[[str], tuple[ValueGroup, ...]]
-"""Returns the values of the store that the configuration with this text cannot read."""
+"""A function that returns the stored values that cannot be read with a given configuration text."""
 
 
 def with_missing_keys(text: str, others: Iterable[str], find_unreadable: FindUnreadable) -> str:
-    """The configuration `text`, with the keys of `others` that it lacks. All must be valid, and `others` is read only as needed."""
+    """Return the configuration `text` with any missing keys added from `others`.
+
+    All configurations must be valid. `others` is consumed lazily.
+    """
 
     def count(configuration: str) -> int:
         return sum(len(group.etcd_keys) for group in find_unreadable(configuration))
 
     remaining = iter(others)
-    other: str | None = text  # it may have the key for another resource, and `identity` needs none
+    # Try `text` itself first: it may list the key under another resource, and `identity` does not need a key.
+    other: str | None = text
     while other is not None:
         keys = read_configuration(other, "")
         for group in find_unreadable(text):
-            if group not in find_unreadable(text):  # the key of an earlier group reads it too
+            # A key added for an earlier group has already made this group readable.
+            if group not in find_unreadable(text):
                 continue
             for key in _keys_for(group, keys):
-                # At the end of the list, a key only decrypts. But aescbc must not stand behind another key of its name.
+                # Prefer appending the key, so that it is only used for decryption. However, an aescbc key must not come
+                # after another key with the same name.
                 last = with_key(text, group.resource, key, is_first=False)
                 first = with_key(text, group.resource, key, is_first=True)
                 text = min(text, last, first, key=count) if count(last) else last
@@ -40,7 +46,7 @@ def with_missing_keys(text: str, others: Iterable[str], find_unreadable: FindUnr
 
 
 def _keys_for(group: ValueGroup, keys: Decryption) -> Iterator[Key]:
-    """The keys that may read `group`."""
+    """Yield the keys that might decrypt the values in `group`."""
     if group.provider == IDENTITY:
         yield PLAIN_TEXT
     for key in dict.fromkeys(key for resource, _ in keys.resources() for key in keys_of(keys, resource)):

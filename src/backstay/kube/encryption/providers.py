@@ -1,6 +1,6 @@
-"""The providers with local keys: aescbc, aesgcm, secretbox.
+"""The providers that use local keys: aescbc, aesgcm and secretbox.
 
-A value begins with `k8s:enc:<name>:v1:<key>:`. Then follows:
+A value begins with `k8s:enc:<name>:v1:<key>:`, followed by:
 
     aescbc       IV 16 | AES-CBC, padded with 1 to 16 bytes (PKCS#7)          not bound to its etcd key
     aesgcm       nonce 12 | ciphertext | tag 16                               bound to its etcd key
@@ -9,9 +9,9 @@ A value begins with `k8s:enc:<name>:v1:<key>:`. Then follows:
     aesgcm, key 00..1f, etcd key /registry/secrets/default/s1, "k8s" NUL "hello"
         202122232425262728292a2b  b902d57004fd766275 3e7b7aaed5f31ad46ba8583461de60f8
 
-A wrong key is recognized by the padding (aescbc) or by the tag. About one wrong key in 256 gives a valid padding by chance, so
-aescbc also checks that the first bytes of the result are those of a known encoding. A function returns None if the key does not
-decrypt the bytes. The cryptography library is imported when a value is decrypted, because most commands decrypt nothing.
+A wrong key is detected by the padding (aescbc) or the authentication tag. About one wrong key in 256 produces valid
+padding by chance, so for aescbc the plaintext must also begin with a known encoding. The decryption functions return
+None if the key is wrong. The cryptography library is imported lazily, because most commands do not decrypt anything.
 """
 
 from collections.abc import Callable
@@ -35,7 +35,7 @@ KEY_SIZES = {"aescbc": (16, 24, 32), "aesgcm": (16, 24, 32), "secretbox": (32,)}
 
 
 class NamedKey(NamedTuple):
-    """A key of a provider."""
+    """A provider's encryption key and its name."""
 
     name: str
     secret: bytes
@@ -45,7 +45,7 @@ class NamedKey(NamedTuple):
 
 
 class KeyProvider:
-    """`aescbc`, `aesgcm` or `secretbox` with its keys, in the order of the configuration."""
+    """An `aescbc`, `aesgcm` or `secretbox` provider, with its keys in configuration order."""
 
     def __init__(self, kind: str, keys: tuple[NamedKey, ...]) -> None:
         self.kind = kind
@@ -58,13 +58,16 @@ class KeyProvider:
         return tuple(f"k8s:enc:{self.kind}:v1:{key.name}" for key in self.keys)
 
     def open(self, etcd_key: bytes, value: bytes) -> bytes | Problem | None:
-        """The plain value; None if this provider has no key with the name in the value."""
+        """Return the decrypted value, a `Problem` if decryption fails, or None if this provider has no key with the
+        name in the value's prefix.
+        """
         return self._try_keys(_OPEN[self.kind], etcd_key, value)
 
     def open_like_api_server(self, etcd_key: bytes, value: bytes) -> bytes | Problem | None:
-        """Like `open`, but the first key of aescbc that gives a valid padding wins, even if the result `is_garbage`.
+        """Like `open`, but accept the first aescbc key that produces valid padding, even if the result is garbage.
 
-        So behind a wrong key of the same name, the right key reads only 255 of 256 values.
+        As in the API server, a correct key listed after a wrong key with the same name therefore decrypts only 255 out
+        of 256 values.
         """
         return self._try_keys(_unpad_cbc if self.kind == "aescbc" else _OPEN[self.kind], etcd_key, value)
 
@@ -85,20 +88,23 @@ class KeyProvider:
 
 
 def open_cbc(secret: bytes, body: bytes, etcd_key: bytes = b"") -> bytes | None:
-    """Decrypt a value of aescbc, or the payload of KMS v1 up to release 1.24."""
+    """Decrypt an aescbc value, or a KMS v1 payload written by Kubernetes 1.24 or earlier."""
     plain = _unpad_cbc(secret, body, etcd_key)
     return None if plain is None or is_garbage(plain) else plain
 
 
 def encrypt_cbc(secret: bytes, plain: bytes, initialisation_vector: bytes) -> bytes:
-    """Encrypt `plain` as aescbc does. The result does not include the label."""
+    """Encrypt `plain` in the aescbc format, without the `k8s:enc:` prefix."""
     size = _BLOCK - len(plain) % _BLOCK
     encryptor = Cipher(AES(secret), CBC(initialisation_vector)).encryptor()
     return initialisation_vector + encryptor.update(plain + bytes([size]) * size) + encryptor.finalize()
 
 
 def is_garbage(plain: bytes) -> bool:
-    """Whether `plain` is in no encoding that an API server stores. Random bytes may begin with a brace, but are not UTF-8."""
+    """Check whether `plain` does not match any encoding that an API server stores.
+
+    Random bytes may begin with a brace, so JSON must also be valid UTF-8.
+    """
     encoding, _ = encoding_of(plain)
     if encoding is Encoding.JSON:
         try:
@@ -120,7 +126,7 @@ def _unpad_cbc(secret: bytes, body: bytes, etcd_key: bytes) -> bytes | None:
 
 
 def open_gcm(secret: bytes, body: bytes, etcd_key: bytes) -> bytes | None:
-    """Decrypt a value of aesgcm, or a payload of KMS."""
+    """Decrypt an aesgcm value or a KMS payload."""
     if len(body) < _NONCE + _BLOCK:
         return None
     try:

@@ -1,7 +1,8 @@
-"""Whether an API server with a given EncryptionConfiguration can read every value of a store.
+"""Checks whether an API server with a given EncryptionConfiguration can read every value in a database.
 
-One value that it cannot read makes every LIST of that resource fail. Names of keys prove nothing, because a tool may have replaced
-a key and kept its name. So every encrypted value is decrypted. Older revisions do not count: a restored API server reads none.
+A single unreadable value makes every LIST of that resource fail. Comparing key names is not enough, because a tool may
+have replaced a key but kept its name, so every encrypted value is decrypted. Older revisions are ignored, because the
+API server does not read them after a restore.
 """
 
 from collections import Counter, defaultdict
@@ -27,50 +28,52 @@ lazy from backstay.kube.values import Problem
 
 _OF_AESCBC = b"k8s:enc:aescbc:v1:"
 _OF_OPENSHIFT = b"/openshift.io/"
-"""OpenShift's own API servers store these objects, and each has a configuration of its own."""
+"""The key prefix of objects stored by OpenShift's own API servers, which each have a separate encryption configuration."""
 
 
 class ReadResult(Enum):
-    """The result of an API server's attempt to read a value. The values are for people."""
+    """The result of an API server's attempt to read a value. The enum values are human-readable descriptions."""
 
     READABLE = "it is readable"
     UNKNOWN = "the key is held by another component"
-    """A KMS plugin that the configuration names, `backstay serve`, or an API server of OpenShift."""
+    """The key is held by a KMS plugin listed in the configuration, by `backstay serve`, or by an OpenShift API server."""
     KEY_MISSING = "the configuration does not contain that key"
     KEY_WRONG = "the configuration contains a different key with the same name"
     IDENTITY_MISSING = "the configuration does not include the `identity` provider"
 
     @property
     def is_failure(self) -> bool:
-        """Whether it is proven that the API server cannot read the value."""
+        """Whether the API server definitely cannot read the value."""
         return self not in (ReadResult.READABLE, ReadResult.UNKNOWN)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ValueGroup:
-    """The values of one resource that have the same label and the same outcome."""
+    """A group of values that have the same resource, encryption label and outcome."""
 
     resource: str
-    """As in a configuration: `secrets`, `deployments.apps`. Empty for keys outside the API server's prefix."""
+    """The resource name as used in an EncryptionConfiguration, such as `deployments.apps`. Empty for keys outside the
+    API server's prefix.
+    """
     label: str
-    """`k8s:enc:aescbc:v1:key1`; empty for values in plain text."""
+    """The encryption label, such as `k8s:enc:aescbc:v1:key1`. Empty for unencrypted values."""
     outcome: ReadResult
     etcd_keys: tuple[bytes, ...]
 
     @property
     def provider(self) -> str:
-        """`aescbc`, `aesgcm`, `secretbox`, `kms` or `identity`."""
+        """The provider type: `aescbc`, `aesgcm`, `secretbox`, `kms` or `identity`."""
         return self.label.split(":")[2] if self.label else IDENTITY
 
     @property
     def key_name(self) -> str:
-        """The name of the key, or of the KMS provider."""
+        """The name of the encryption key or KMS provider."""
         return self.label.rpartition(":")[2]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Readability:
-    """The outcome of all encrypted values of a store, and of the plain values that the configuration refuses."""
+    """The results for all encrypted values in a database, and for the unencrypted values that the configuration rejects."""
 
     readable: Mapping[str, int]
     """The number of values that were decrypted, by resource."""
@@ -79,7 +82,7 @@ class Readability:
 
 
 def check_store(store: OpenedStore, decryption: Decryption | None, prefixes: Sequence[str] = PREFIXES) -> Readability:
-    """`check_source` for the newest revision of `store`, which stays open."""
+    """Run `check_source` on the latest revision of `store`, without closing it."""
     note = decode_sealing_note(store.item(schema.META, schema.SEALING) or b"")
     store_labels = {label_of(probe) for probe in note.probes}
     return check_source(StoredSource(store), decryption, prefixes, store_labels=store_labels)
@@ -94,10 +97,11 @@ def check_source(
     below: bytes = b"",
     store_labels: Collection[str] = (),
 ) -> Readability:
-    """Read `source` like an API server with this configuration, or without any. Raises the errors of reading the source.
+    """Check which values in `source` an API server could read with this encryption configuration, or with none. Read
+    errors are propagated.
 
-    `prefixes` are the possible values of --etcd-prefix. Only the keys `below` are read.
-    `store_labels` are those with which `backstay serve` has encrypted values.
+    `prefixes` are the possible values of `--etcd-prefix`. Only keys with the prefix `below` are read. `store_labels`
+    are the labels of values encrypted by `backstay serve`.
     """
     decryption, layout = decryption or Decryption({}), Layout(prefixes)
     keys = defaultdict[tuple[str, str, ReadResult], list[bytes]](list)
@@ -131,7 +135,9 @@ def check_source(
 
 
 def newest_values(source: Source, prefix: str) -> dict[str, KeyValue]:
-    """The value of each resource that was written last, which shows how the API servers store it. No other value is read."""
+    """Return the most recently written value of each resource, which shows how the API servers currently encrypt it. No
+    other values are read.
+    """
     layout = Layout([prefix])
     newest: dict[str, Entry] = {}
     for entry in source.keys(Selection(f"{prefix}/".encode()), sizes=False):
@@ -144,7 +150,9 @@ def newest_values(source: Source, prefix: str) -> dict[str, KeyValue]:
 def check_running(
     cluster: Source, newest: Mapping[str, KeyValue], decryption: Decryption | None, prefixes: Sequence[str]
 ) -> Readability:
-    """`check_source` for all Secrets, and for the `newest_values` of the rest. More would burden a cluster that lacks a member."""
+    """Check all Secrets of a running cluster, but only the newest value of each other resource, to limit the load on a
+    cluster that is missing a member.
+    """
     found = check_source(cluster, decryption, prefixes, below=f"{prefixes[0]}/secrets/".encode())
     failed = list(found.unreadable)
     for resource, item in newest.items():
@@ -157,7 +165,7 @@ def check_running(
 
 
 def check_value(decryption: Decryption, etcd_key: bytes, resource: str, value: bytes) -> ReadResult:
-    """Read one value like an API server. If the `resource` is unknown, the providers of all resources count."""
+    """Determine whether an API server could read `value`. If `resource` is empty, the providers of all resources are tried."""
     if not value.startswith(ENCRYPTED_MAGIC):
         return ReadResult.IDENTITY_MISSING if _refuses_plain_text(decryption, resource) else ReadResult.READABLE
     outcome = ReadResult.KEY_MISSING
@@ -172,13 +180,13 @@ def check_value(decryption: Decryption, etcd_key: bytes, resource: str, value: b
                 return ReadResult.READABLE
             case Problem(code="decryption-failed"):
                 outcome = ReadResult.KEY_WRONG
-            case Problem():  # only its KMS plugin has the key
+            case Problem():  # Only the KMS plugin has the key.
                 return ReadResult.UNKNOWN
     return outcome
 
 
 def _encrypted_items(source: Source, selection: Selection, at: Revision) -> Iterator[KeyValue]:
-    """In a file, the extension skips the other values by their first bytes."""
+    """Return the encrypted items. For a database file, the Rust extension skips unencrypted values based on their first bytes."""
     sieve = Sieve(needles=(), lets_through=lambda head: head.startswith(ENCRYPTED_MAGIC))
     if isinstance(source, StoredSource):
         return source.sifted_items(selection, at, sieve)

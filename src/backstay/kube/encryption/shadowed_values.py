@@ -1,7 +1,8 @@
-"""Values that an API server fails to read although it has their key, because another aescbc key has the same name.
+"""Repairs values that an API server cannot read even though it has their key, because another aescbc key has the same
+name.
 
-The API server uses the first key that yields a valid padding, which the wrong key does for about one value in 256. That depends on
-the initialisation vector, so encrypting the value again with the same key makes it readable.
+The API server uses the first key that produces valid padding, and a wrong key does so for about one value in 256. This
+depends on the initialisation vector, so re-encrypting the value with the same key makes it readable.
 """
 
 import os
@@ -27,7 +28,9 @@ def key_of(decryption: Decryption, resource: str, item: KeyValue) -> Key | None:
 
 
 def encrypted_again(decryption: Decryption, resource: str, item: KeyValue) -> bytes | None:
-    """Return a readable replacement for a shadowed value, with the same content and key. Return None for any other value."""
+    """Re-encrypt a value that is unreadable because of a duplicate aescbc key name, keeping its content and key. Return
+    None for any other value.
+    """
     if check_value(decryption, item.key, resource, item.value) is not ReadResult.KEY_WRONG:
         return None
     key = key_of(decryption, resource, item)

@@ -1,11 +1,12 @@
-"""Lets a store encrypt the same values that an API server with the same EncryptionConfiguration would encrypt.
+"""Lets the embedded server encrypt the same values that an API server would encrypt with the same
+EncryptionConfiguration.
 
-    a Kubernetes object       the first provider of its resource seals it; `identity`, or no provider, leaves it plain
-    any other key             sealed only if the configuration lists `*.*`
-    `ranges`, leases of API servers, `compact_rev_key`      always plain, as an API server needs them
+* Kubernetes objects are encrypted by their resource's first provider, unless that is `identity` or there is none.
+* Other keys are only encrypted if the configuration lists `*.*`.
+* `ranges`, API server leases and `compact_rev_key` are never encrypted, because the API server needs them in plaintext.
 
-`aesgcm` and KMS v2 seal. The other providers do not bind a value to its key, so they only open values. A value that a client has
-encrypted itself is stored as it is.
+Only `aesgcm` and KMS v2 are used for encryption. The other providers do not bind a value to its etcd key, so they are
+only used for decryption. Values that a client has already encrypted are stored unchanged.
 """
 
 from collections.abc import Callable, Iterable
@@ -28,14 +29,16 @@ _DIRECTORY_LIMIT = 100_000
 
 
 class ReadOnlyCipher:
-    """A key that opens values but seals none."""
+    """A cipher that can decrypt values but not encrypt them."""
 
     def __init__(self, label: bytes, provider: Provider) -> None:
         self.label = label
         self._provider = provider
 
     def seal(self, key: bytes, value: bytes) -> NoReturn:
-        """Never called, because `read_sealing` refuses a configuration that would encrypt with such a key."""
+        """Raise `AssertionError`. This is unreachable, because `read_sealing` rejects a configuration that would
+        encrypt with this cipher.
+        """
         raise AssertionError(self.label)
 
     def open(self, key: bytes, sealed: bytes) -> bytes:
@@ -46,7 +49,7 @@ class ReadOnlyCipher:
 
 
 class _Ciphers:
-    """One cipher for each key of the configuration, in the order of the configuration."""
+    """The ciphers for the keys in an EncryptionConfiguration, in configuration order."""
 
     def __init__(self, where: str) -> None:
         self.all: dict[bytes, ValueCipher] = {}
@@ -54,9 +57,9 @@ class _Ciphers:
         self._where = where
 
     def first(self, provider: Provider) -> ValueCipher | None:
-        """The cipher that seals for `provider`; None for `identity`.
+        """Return the cipher that encrypts values for `provider`, or None for `identity`.
 
-        Raises `EncryptionConfigInvalid` if a store cannot seal with this provider.
+        Raises `EncryptionConfigInvalid` if the embedded server cannot encrypt with this provider.
         """
         if isinstance(provider, IdentityProvider):
             return None
@@ -69,7 +72,7 @@ class _Ciphers:
         return cipher
 
     def of(self, provider: Provider) -> list[ValueCipher]:
-        """The ciphers of a provider."""
+        """Return the ciphers for a provider's keys, creating them on first use."""
         if isinstance(provider, KeyProvider):
             return [self._of_key(provider, key) for key in provider.keys]
         if isinstance(provider, KmsProvider):
@@ -99,7 +102,9 @@ class _Ciphers:
 
 
 def read_sealing(text: str, where: str) -> Sealing:
-    """The keys of an EncryptionConfiguration. Raises `EncryptionConfigInvalid`, and `KmsPluginFailed`."""
+    """Build the embedded server's encryption settings from an EncryptionConfiguration. Raises `EncryptionConfigInvalid`
+    or `KmsPluginFailed`.
+    """
     decryption = read_configuration(text, where, connect=plugin_at)
     ciphers = _Ciphers(where)
     writers = {name: ciphers.first(providers[0]) for name, providers in decryption.resources()}
@@ -126,7 +131,7 @@ def read_sealing(text: str, where: str) -> Sealing:
 
 
 def _rule(writers: Iterable[tuple[str, ValueCipher | None]]) -> str:
-    """The cipher of each resource, as text. If this text changes, stored values must be sealed again."""
+    """Return a string that describes the cipher used for each resource. If it changes, the stored values must be re-encrypted."""
     lines = []
     for name, cipher in writers:
         key = cipher.key_id if isinstance(cipher, KmsCipher) else ""

@@ -1,4 +1,4 @@
-"""The EncryptionConfiguration that Talos makes of its machine configuration. Pure."""
+"""Derives the EncryptionConfiguration that Talos generates from its machine configuration. This module does not perform I/O."""
 
 from typing import Any
 
@@ -7,13 +7,13 @@ import yaml
 from backstay.formats.go_yaml import load_documents
 
 _KEYS = (("secretboxEncryptionSecret", "secretbox", "key2"), ("aescbcEncryptionSecret", "aescbc", "key1"))
-"""Each field of `cluster`, with the provider and the name that Talos gives its key."""
+"""The secret fields in the `cluster` section, each with the provider and key name that Talos uses for it."""
 _DOCUMENT = "KubeEtcdEncryptionConfig"
-"""Newer releases have this document instead."""
+"""The document kind that replaces the `cluster` secret fields in newer Talos releases."""
 
 
 def as_encryption_configuration(text: str) -> str:
-    """The EncryptionConfiguration of a machine configuration. Any other `text` is returned as it is."""
+    """Convert a Talos machine configuration to an EncryptionConfiguration. Any other text is returned unchanged."""
     if "EncryptionSecret" not in text and _DOCUMENT not in text:
         return text
     try:

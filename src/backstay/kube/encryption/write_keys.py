@@ -1,7 +1,9 @@
-"""Makes an API server write only what the others can read, and read what they write. Pure.
+"""Adjusts an API server's EncryptionConfiguration so that it and the other API servers can read each other's writes.
+This module does not perform I/O.
 
-A host that was away during a rotation still encrypts with the retired key. One such value makes every LIST of its resource fail
-on the healthy hosts. An empty text stands for an API server without an EncryptionConfiguration, which cannot get a key.
+A host that was offline during a key rotation still encrypts with the retired key, and a single such value makes every
+LIST of its resource fail on the healthy hosts. An empty string represents an API server without an
+EncryptionConfiguration, to which keys cannot be added.
 """
 
 from collections.abc import Mapping, Sequence
@@ -15,7 +17,9 @@ from backstay.kube.encryption.key_list import KMS, PLAIN_TEXT, Key, keys_of, wit
 
 
 class Conflict(NamedTuple):
-    """Two API servers write `resource` with these keys, and one of them may not read the other's."""
+    """A conflict in which two API servers write `resource` with different keys, and one may be unable to read the
+    other's values.
+    """
 
     resource: str
     own: Key
@@ -23,14 +27,14 @@ class Conflict(NamedTuple):
 
 
 class Fitted(NamedTuple):
-    """A configuration, and the conflicts that no change of it can end."""
+    """An adjusted configuration and the conflicts that cannot be resolved by changing it."""
 
     text: str
     conflicts: Sequence[Conflict]
 
 
 def fit_to_peers(text: str, peers: Sequence[str]) -> Fitted:
-    """`text` beside API servers whose configurations are known, and stay as they are."""
+    """Adjust the configuration `text` to be compatible with the `peers` configurations, which are not changed."""
     pairs = [(resource, peer) for resource in _resources_of([text, *peers]) for peer in peers]
     for resource, peer in pairs:
         theirs = _write_key(peer, resource)
@@ -39,16 +43,19 @@ def fit_to_peers(text: str, peers: Sequence[str]) -> Fitted:
         if not _read_each_other(text, peer, resource):
             text = _with_key(text, resource, theirs, is_first=True)
     conflicts = []
-    for resource, peer in pairs:  # resources may share a list, so each change can undo an earlier one
+    # Check again at the end, because resources may share a provider list and one change can undo another.
+    for resource, peer in pairs:
         if not _read_each_other(text, peer, resource):
             conflicts.append(Conflict(resource, _write_key(text, resource), _write_key(peer, resource)))
     return Fitted(text, list(dict.fromkeys(conflicts)))
 
 
 def fit_to_values(text: str, newest: Mapping[str, KeyValue]) -> Fitted:
-    """`text` beside API servers of which only the `newest` value of each resource is known.
+    """Adjust the configuration `text` to be compatible with other API servers, given only the `newest` value of each
+    resource.
 
-    They have the keys of these values, and perhaps no other. Encryption is never turned off on such evidence.
+    Those servers have the keys for these values, but possibly no others. Encryption is never disabled based on this
+    evidence alone.
     """
     used: dict[str, Key] = {}
     for resource, item in sorted(newest.items(), key=lambda pair: -pair[1].mod_revision):
@@ -64,13 +71,13 @@ def fit_to_values(text: str, newest: Mapping[str, KeyValue]) -> Fitted:
 
 
 def new_write_keys(old: str, new: str) -> list[Key]:
-    """The keys with which the configuration `new` writes a resource that `old` has written with another key."""
+    """Return the write keys in the configuration `new` for the resources whose write key differs from `old`."""
     changed = (name for name in _resources_of([new]) if _write_key(old, name) != _write_key(new, name))
     return list(dict.fromkeys(_write_key(new, name) for name in changed))
 
 
 def _resources_of(texts: Sequence[str]) -> list[str]:
-    """The widest name comes last, as a configuration must have it."""
+    """Return the resource names in these configurations, with wildcards last, as an EncryptionConfiguration requires."""
     names = {name for text in texts for name, _ in _parse(text).resources()}
     return sorted(names, key=lambda name: (name.count("*"), name))
 
@@ -84,7 +91,10 @@ def _read_each_other(text: str, peer: str, resource: str) -> bool:
 
 
 def _reads(text: str, resource: str, key: Key) -> bool:
-    """Behind another key of its name, a key of aescbc reads only 255 of 256 values."""
+    """Check whether the configuration can reliably decrypt values written with `key`.
+
+    An aescbc key listed after another key with the same name decrypts only 255 out of 256 values.
+    """
     namesakes = [one for one in keys_of(_parse(text), resource) if (one.provider, one.name) == (key.provider, key.name)]
     return key in (namesakes[:1] if key.provider == "aescbc" else namesakes)
 

@@ -1,10 +1,10 @@
-"""Reads the YAML of a configuration like the API server's libraries, and records the line of each value.
+"""Parses YAML configuration in the same way as the API server's libraries, and records the line number of each value.
 
 name: 2024-12-10    a string, not a date
-name: 010           a number; refused where a string is expected, instead of guessing
+name: 010           a number; rejected where a string is expected
 secret: |           ends with a line break, which Go's base64 decoder ignores
 ---                 everything after the first document is ignored
-name: a, name: b    refused: one of them would be lost
+name: a, name: b    rejected, because one of the values would be lost
 """
 
 import re
@@ -18,18 +18,20 @@ from backstay.text.odd_characters import odd_line
 
 _TAG = "tag:yaml.org,2002:"
 _LONGEST_PATH = 300
-"""Values below a longer path get the line of their parent, because storing each path would take too much memory."""
+"""The path length beyond which nested values use their parent's line number, because storing every path would take too
+much memory.
+"""
 
 
 class Unquoted(NamedTuple):
-    """A value without quotes that is not a string: `kind` is `number` or `boolean`."""
+    """An unquoted YAML scalar that is not a string. `kind` is `number` or `boolean`."""
 
     text: str
     kind: str
 
 
 class Mistake(Exception):
-    """The error for a text that cannot be read: the reason, the line, and the next step, which may be empty."""
+    """A YAML parse error, with the reason, the line number and an optional suggested fix."""
 
     def __init__(self, why: str, line: int, next_step: str = "") -> None:
         super().__init__(why)
@@ -38,20 +40,24 @@ class Mistake(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Document:
-    """`value` has mappings, lists, strings, None and `Unquoted`. `lines` has the line of each path (`resources[0].providers`)."""
+    """A parsed YAML document.
+
+    `value` consists of mappings, lists, strings, None and `Unquoted`. `lines` maps each path, such as
+    `resources[0].providers`, to its line number.
+    """
 
     value: Any
     lines: dict[str, int] = field(default_factory=dict)
 
     def line(self, path: str) -> int:
-        """The line of a path; if the line is unknown, the line of its parent."""
+        """Return the line number of `path`, falling back to its nearest known ancestor."""
         while path and path not in self.lines:
             path = path[: max(path.rfind("."), path.rfind("["), 0)]
         return self.lines.get(path, 1)
 
 
 def read_document(text: str, *, lines_before: int = 0) -> Document:
-    """Return the first document of `text`, which follows `lines_before` other lines of its file. Raises `Mistake`."""
+    """Parse the first YAML document in `text`, adding `lines_before` to its line numbers. Raises `Mistake`."""
     try:
         document = _first_document(text)
     except Mistake as mistake:
@@ -80,11 +86,11 @@ def _first_document(text: str) -> Document:
 
 
 def plain(value: Any) -> Any:
-    """The value with Python's numbers and booleans instead of `Unquoted`, so that it can be written as YAML."""
+    """Replace each `Unquoted` in `value` with a Python number or boolean, so that it can be serialised as YAML."""
     if isinstance(value, Unquoted):
         try:
             return yaml.safe_load(value.text)
-        except ValueError, yaml.YAMLError:  # such as `0x_`, or a number with thousands of digits
+        except ValueError, yaml.YAMLError:  # For example, `0x_` or a number with thousands of digits.
             return value.text
     if isinstance(value, dict):
         return {name: plain(element) for name, element in value.items()}
@@ -92,7 +98,7 @@ def plain(value: Any) -> Any:
 
 
 def write_document(value: Any) -> str:
-    """`value` as YAML that the API server reads in the same way."""
+    """Serialise `value` as YAML that the API server parses to the same value."""
     return yaml.dump(value, Dumper=_Dumper, sort_keys=False)
 
 
@@ -104,7 +110,7 @@ def _refuse(text: str, why: str, line: int) -> NoReturn:
 
 
 class _Loader(yaml.SafeLoader):
-    """Recognizes the same numbers and booleans as Go's library."""
+    """A YAML loader that recognises the same numbers and booleans as Go's YAML library."""
 
     yaml_implicit_resolvers: dict[str | None, list[tuple[str, re.Pattern[str]]]] = {}  # noqa: RUF012 - where PyYAML looks
 
@@ -124,7 +130,9 @@ for _name, _pattern, _first in (
 
 
 class _Dumper(yaml.SafeDumper):
-    """Quotes each string that Go's library would take for something else. Writes no aliases: nobody expects them in such a file."""
+    """A YAML dumper that quotes strings that Go would parse as another type. It does not emit aliases, which would be
+    unexpected in a configuration file.
+    """
 
     yaml_implicit_resolvers = _Loader.yaml_implicit_resolvers
 
@@ -136,7 +144,7 @@ class _Reading:
     def __init__(self, lines: dict[str, int]) -> None:
         self._lines = lines
         self._made: dict[int, Any] = {}
-        """The value of each anchor, built once even if it is used often."""
+        """The cached value of each anchor, so that it is built only once however often it is referenced."""
 
     def value(self, node: yaml.Node, path: str) -> Any:
         line = node.start_mark.line + 1

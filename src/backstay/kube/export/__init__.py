@@ -1,11 +1,12 @@
-"""Prepares objects for `kubectl apply`: removes the server's fields, and leaves out objects that are created again by themselves.
+"""Prepares objects for `kubectl apply` by removing server-managed fields and omitting objects that are recreated
+automatically.
 
-    left_out(obj, context)      why an object is not exported; None if it is exported
-    applicable(obj, context)    its JSON as a person would have written it
-    stage_of(identity)                when to apply it: namespaces and definitions first, webhooks last
+    left_out(obj, context)      the reason why an object is not exported, or None
+    applicable(obj, context)    the object's JSON as a user would have written it
+    stage_of(identity)          the apply order: namespaces and CRDs first, webhooks last
 
-The rules follow what the API server does on create. A new object gets a new uid, so the garbage collector would delete objects
-that still name the old uid of their owner. These modules do not hide secrets.
+The rules follow the API server's behaviour on create. A new object gets a new UID, so the garbage collector would
+delete objects that still refer to their owner's old UID. These modules do not redact secrets.
 """
 
 from backstay.kube.export.exclusions import Left, left_out

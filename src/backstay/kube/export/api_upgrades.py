@@ -1,10 +1,12 @@
-"""Changes definitions and webhooks that only older API servers accept, so that a current API server accepts them too.
+"""Upgrades CRDs and webhook configurations that only older API servers accept, so that current API servers accept them
+too.
 
-    CustomResourceDefinition     `preserveUnknownFields: true`, or no schema    ->  a schema that keeps all fields
+    CustomResourceDefinition     `preserveUnknownFields: true`, or no schema    ->  a schema that preserves all fields
     webhook                      `sideEffects: Unknown`                         ->  `NoneOnDryRun`
 
-Since 1.22 the API needs a structural schema: every part has a type, or keeps unknown fields. Without `preserveUnknownFields` a
-server drops the fields that the schema does not name, so every object in the schema gets `x-kubernetes-preserve-unknown-fields`.
+Since 1.22, the API requires a structural schema, in which every node has a type or preserves unknown fields. Without
+`preserveUnknownFields`, the server prunes fields that are not in the schema, so `x-kubernetes-preserve-unknown-fields`
+is set on every object in the schema.
 """
 
 from typing import Any
@@ -20,7 +22,7 @@ _SIDE_EFFECTS = ("None", "NoneOnDryRun")
 
 
 def as_accepted(json: JsonObject) -> JsonObject:
-    """`json` in a form that a current API server accepts; unchanged if it is already accepted."""
+    """Return `json` in a form that a current API server accepts, or unchanged if it is already valid."""
     if json.get("kind") == "CustomResourceDefinition":
         return _definition(json)
     if json.get("kind") in _WEBHOOKS and any(has_unknown_effects(webhook) for webhook in mappings(json, "webhooks")):
@@ -33,7 +35,7 @@ def as_accepted(json: JsonObject) -> JsonObject:
 
 
 def has_unknown_effects(webhook: JsonObject) -> bool:
-    """Whether the webhook lacks a declaration that a dry run may call it."""
+    """Check whether the webhook does not declare that it is safe to call during a dry run."""
     return webhook.get("sideEffects") not in _SIDE_EFFECTS
 
 
@@ -55,7 +57,9 @@ def _definition(json: JsonObject) -> JsonObject:
 
 
 def _root(schema: JsonObject) -> JsonObject:
-    """The schema of a whole object. `apiVersion`, `kind` and `metadata` get only a type, because the server checks them itself."""
+    """Return a structural schema for the root object. `apiVersion`, `kind` and `metadata` only get a type, because the
+    API server validates them itself.
+    """
     made = _structural(schema)
     properties = {
         name: {"type": "object" if name == "metadata" else "string"} if name in _OF_EVERY_OBJECT else value
@@ -65,7 +69,7 @@ def _root(schema: JsonObject) -> JsonObject:
 
 
 def _structural(schema: Any) -> Any:
-    """Add the missing types to a part of a schema, and let every object in this part keep unknown fields."""
+    """Recursively add missing types to a schema and make its objects preserve unknown fields."""
     if not isinstance(schema, dict):
         return schema
     made = dict(schema)

@@ -1,8 +1,9 @@
-"""Who creates a deleted object again, and what a restore therefore has to do about it.
+"""Determines what recreates a deleted object, and therefore whether a restore needs to create it.
 
-`exclusions` says why an export leaves an object out, and assumes a new cluster in which everything starts. A running cluster
-differs: the API server creates its roles only when it starts, a kubelet registers its Node only when it starts, and a Deployment
-creates no ConfigMap, even if it owns one. So only the pairs of this module count as "a controller creates it".
+`exclusions` decides which objects an export omits, assuming a new cluster in which all components are starting. A
+running cluster is different: the API server only creates its roles at startup, a kubelet only registers its Node at
+startup, and a Deployment does not recreate a ConfigMap even if it owns one. Only the owner and child types listed in
+this module are therefore treated as recreated by a controller.
 """
 
 from enum import Enum, auto
@@ -14,36 +15,38 @@ from backstay.kube.safe_access import group_of, is_true, mappings, text
 from backstay.kube.values import Identity, JsonObject
 
 _FIRST_WITHOUT_TOKENS = Release.parse("1.24")
-"""From this release on, a ServiceAccount gets no Secret with a token by itself."""
+"""The first release that does not automatically create a token Secret for each ServiceAccount."""
 _SLICE_CONTROLLERS = ("endpointslice-controller.k8s.io", "endpointslicemirroring-controller.k8s.io")
 _CHILDREN = {
     ("", "Pod"): ("persistentvolumeclaims", "resourceclaims.resource.k8s.io"),
     ("batch", "Job"): ("workloads.scheduling.k8s.io", "podgroups.scheduling.k8s.io"),
 }
-"""What Kubernetes creates for an owner, besides Pods and revisions."""
+"""The resources that Kubernetes creates for each kind of owner, other than pods and workload revisions."""
 
 
 class Creator(Enum):
-    """Who creates an object again after its deletion."""
+    """The component, if any, that recreates an object after it has been deleted."""
 
     NOBODY = auto()
-    """Only a restore does."""
+    """The object is not recreated automatically and must be restored."""
     STARTING_SERVER = auto()
-    """The API server or a kubelet, but only at its next start. It also keeps the contents up to date."""
+    """The API server or a kubelet recreates the object, but only at its next startup. It also keeps the contents up to date."""
     HISTORY = auto()
-    """Nobody: it is a revision of a workload. The workload keeps the contents up to date."""
+    """The object is a workload revision. It is not recreated, but its workload keeps the contents up to date."""
     CONTROLLER = auto()
-    """A controller, within seconds. If it does not, the object from the backup does as well."""
+    """A controller recreates the object within seconds. If it does not, the object can be restored from the backup instead."""
     ONLY_CONTROLLER = auto()
-    """A controller, possibly under another name. The object from the backup would be wrong: it has old addresses, for example."""
+    """A controller recreates the object, possibly under another name. The version in the backup would be wrong, for
+    example because it contains old addresses.
+    """
     COMPONENT = auto()
-    """A component, if it still needs the object: it is an Event, a Lease, or another record of the moment."""
+    """The object is a transient record, such as an Event or Lease, that a component recreates if it still needs it."""
     NOT_NEEDED = auto()
-    """Nobody has to: it has finished, was being deleted, or has gone with its Pod."""
+    """The object does not need to be recreated, because it had completed, was being deleted, or was removed with its pod."""
 
 
 def creator_of(identity: Identity, json: JsonObject, why: Left | None, context: ExportContext) -> Creator:
-    """Who creates the object again. `why` is the result of `left_out`."""
+    """Determine what recreates the object after deletion. `why` is the result of `left_out`."""
     if why in (Left.OVER, Left.ENDING, Left.OF_POD):
         return Creator.NOT_NEEDED
     if why is Left.TOKEN:
@@ -55,14 +58,14 @@ def creator_of(identity: Identity, json: JsonObject, why: Left | None, context: 
 
 
 def why_not_needed(identity: Identity, why: Left | None) -> str:
-    """The reason for `Creator.NOT_NEEDED`. `why` is the result of `left_out`."""
+    """Return the reason why an object is classified as `Creator.NOT_NEEDED`. `why` is the result of `left_out`."""
     if why is Left.OWNED and identity.resource == "jobs":
         return "this Job was created by a CronJob, which will create the next Job on schedule"
     return str(Left.OVER if why is Left.OWNED else why)
 
 
 def controller_of(json: JsonObject | None) -> JsonObject:
-    """The owner reference of the object's controller; empty if it has none."""
+    """Return the owner reference of the object's controller, or an empty dict if it has none."""
     return next((owner for owner in mappings(json, "metadata", "ownerReferences") if is_true(owner, "controller")), {})
 
 

@@ -1,4 +1,4 @@
-"""Finds out when objects were deleted, from the tombstones that a later state still has in its history."""
+"""Determine when objects were deleted, using the tombstones in the revision history of a later backup or a running etcd."""
 
 from collections.abc import Set
 
@@ -11,10 +11,14 @@ from backstay.text.values import Revision
 
 
 def deletions(objects: Objects, keys: Set[bytes], since: Revision = FIRST) -> dict[bytes, Moments]:
-    """The times between which each of `keys` was deleted. Deletions that are compacted, or before `since`, are left out."""
+    """Return the time range in which each of `keys` was deleted.
+
+    Deletions that have been compacted or that precede revision `since` are omitted.
+    """
     revisions: dict[bytes, Revision] = {}
     if keys and isinstance(objects.source, LiveSource):
-        # Skip the state at the compact revision, which takes long to read and does not contain deletions.
+        # Start after the compact revision, because the data at that revision is slow to read and does not contain
+        # deletions.
         since = max(since, Revision(objects.source.compact_revision + 1))
     for prefix in objects.layout.prefixes if keys else ():
         for record in objects.source.records(Selection(f"{prefix}/".encode(), seek=seek_among(keys)), since):

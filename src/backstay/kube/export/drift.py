@@ -1,7 +1,7 @@
-"""Decides whether an object has changed in a way that matters. `kube lost`, `kube restore` and the console all ask here.
+"""Detect meaningful changes to a Kubernetes object. Used by `kube lost`, `kube restore` and the console.
 
-Two versions are compared as a person would have written them. The addresses of a Service and the volume of a claim count too:
-nobody writes them, but clients and data depend on them.
+Two versions of an object are compared after removing the fields that the server populates. A Service's addresses and a
+PVC's volume binding are still compared, because clients and data depend on them.
 """
 
 import re
@@ -26,24 +26,27 @@ _BY_FEATURE_GATES: Mapping[str, Any] = {
     "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Retain", "whenScaled": "Retain"},
     "maxUnavailable": 1, "seLinuxMount": False,
 }  # fmt: skip
-"""Defaults that a server fills in only if a feature gate is on. `kube.conversion` has filled in all others."""
+"""Default values that the API server sets only if a feature gate is enabled. `kube.conversion` applies the other defaults."""
 
 
 def is_authored(identity: Identity, json: JsonObject | None, context: ExportContext) -> bool:
-    """Whether people decide the content of the object. That includes built-in roles: a wrong rule in them stays."""
+    """Check whether the object's content is managed by users rather than by Kubernetes.
+
+    Built-in RBAC roles are treated as user-managed, because an incorrect rule in them is not reverted automatically.
+    """
     creator = creator_of(identity, json or {}, left_out(identity, json, context), context)
     return creator is Creator.NOBODY or (creator is Creator.STARTING_SERVER and identity.group == _RBAC)
 
 
 def drift(identity: Identity, before: JsonObject, after: JsonObject, context: ExportContext) -> tuple[FieldChange, ...]:
-    """The differences that matter between two versions of an object in one cluster."""
+    """Return the meaningful differences between two versions of an object in the same cluster."""
     return written_fields(identity, before, after, replace(context, keeps_addresses=True, has_volume=lambda *_: True))
 
 
 def written_fields(
     identity: Identity, before: JsonObject, after: JsonObject, context: ExportContext
 ) -> tuple[FieldChange, ...]:
-    """The differences in the fields that an export for `context` has."""
+    """Compare two versions of an object, considering only the fields that an export with `context` would include."""
     if text(before, "metadata", "uid") != text(after, "metadata", "uid") and "status" in before:
         before = {**before, "status": status_for(before, after)}
     old, new = (applicable(identity, obj, context) for obj in (before, after))
@@ -55,9 +58,9 @@ def written_fields(
 
 
 def status_for(stored: JsonObject, living: JsonObject) -> Any:
-    """The status of `stored` for the new object `living`, whose `generation` starts again at 1.
+    """Return the status of `stored`, adjusted for the recreated object `living`, whose `generation` restarts at 1.
 
-    An `observedGeneration` says whether the status describes the present specification. It keeps this meaning.
+    Each `observedGeneration` is renumbered so that it still indicates whether the status reflects the current spec.
     """
     before, now = mapping(stored, "metadata").get("generation"), mapping(living, "metadata").get("generation", 1)
 
@@ -75,21 +78,26 @@ def status_for(stored: JsonObject, living: JsonObject) -> Any:
 
 
 def _is_same_snapshot(before: JsonObject, after: JsonObject) -> bool:
-    """Whether the snapshot was taken between the two versions, or a restore has bound it through a second content."""
+    """Check whether two versions of an object refer to the same volume snapshot.
+
+    This is the case if the UID is unchanged, or if a restore rebound the snapshot through a second
+    VolumeSnapshotContent.
+    """
     is_rebound = content_name(after) == content_name(before) + RESTORED_SUFFIX
     return is_rebound or text(before, "metadata", "uid") == text(after, "metadata", "uid")
 
 
 def _is_filled_in(field: FieldChange) -> bool:
-    if (field.before, field.after) == ([], MISSING):  # the server omits empty lists
+    if (field.before, field.after) == ([], MISSING):  # The API server omits empty lists.
         return True
     if field.before is not MISSING or _FREE_KEYS.search(field.path):
         return False
     if field.path == "spec.volumeName":
-        return True  # the claim was bound later
+        return True  # The PVC was bound to a volume after the earlier version was saved.
     if field.path in ("spec.claimRef.apiVersion", "spec.claimRef.kind"):
-        return True  # Kubernetes completes the reference when it binds a reserved volume
+        return True  # Kubernetes fills in these `claimRef` fields when it binds a reserved volume.
     if field.path == "spec.conversion":
-        return bool(field.after == {"strategy": "None"})  # definitions from before Kubernetes 1.13 lack this default
+        # CRDs created before Kubernetes 1.13 do not have this default.
+        return bool(field.after == {"strategy": "None"})
     leaf = _LEAF.search(field.path)
     return leaf is not None and field.after == _BY_FEATURE_GATES.get(leaf[1], MISSING)

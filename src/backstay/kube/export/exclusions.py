@@ -1,7 +1,8 @@
-"""Which objects are not exported, and why: those that a controller, a node or the server creates again, or that would do harm.
+"""Rules for omitting objects from an export, either because a controller, node or API server recreates them, or because
+applying them would be harmful.
 
-After a restore, an owner creates its children again. An exported child would be adopted, duplicated, or deleted because the uid
-of its owner no longer exists.
+For example, an owner recreates its dependents after a restore. An exported dependent would be adopted, duplicated, or
+garbage-collected because its owner's UID no longer exists.
 """
 
 from enum import Enum
@@ -28,7 +29,7 @@ _MANAGED_SLICE = "endpointslice.kubernetes.io/managed-by"
 _MANAGED_ENDPOINTS = "endpoints.kubernetes.io/managed-by"
 _TRIGGER = "endpoints.kubernetes.io/last-change-trigger-time"
 _OURS = "false"
-"""If a person gives an `autoupdate` annotation this value, the server no longer resets the object to its default."""
+"""The value of an `autoupdate` annotation that stops the API server from resetting the object to its default."""
 _NAMESPACES = frozenset({"default", "kube-system", "kube-public", "kube-node-lease"})
 _SERVERS_OWN = frozenset(
     (
@@ -45,7 +46,7 @@ _SERVERS_OWN = frozenset(
 
 
 class Left(Enum):
-    """Why an object is left out."""
+    """The reason an object is omitted from an export."""
 
     NOT_READ = "it could not be decoded (encrypted objects require --encryption-config)"
     UNKNOWN = "this version of backstay does not recognise its type"
@@ -72,19 +73,19 @@ class Left(Enum):
 
     @property
     def comes_back(self) -> bool:
-        """Whether nobody has to restore the object: it is created again, or it is a Pod or Job that has finished."""
+        """Whether the object does not need to be restored, because it is recreated automatically or is a finished pod or Job."""
         return self in (Left.MADE, Left.OWNED, Left.OF_POD, Left.OVER, Left.TOKEN, Left.DATA)
 
 
 def is_record(group: str, resource: str) -> bool:
-    """Whether objects of this type only record the present work of a component, as Events and Leases do."""
+    """Check whether a resource type only records the current activity of a component, as Events and Leases do."""
     return (
         is_of_kubernetes(group) and resource in _MADE and resource not in ("nodes", "csinodes", "controllerrevisions")
     )
 
 
 def left_out(identity: Identity, json: JsonObject | None, surroundings: ExportContext) -> Left | None:
-    """Why the object is not exported; None if it is exported."""
+    """Return the reason to omit the object from the export, or None if it should be exported."""
     if json is None or UNDECODED in json or not text(json, "kind") or not identity.resource:
         return Left.NOT_READ
     metadata = mapping(json, "metadata")
@@ -133,7 +134,7 @@ def _is_made(identity: Identity, json: JsonObject, context: ExportContext) -> bo
 
 
 def _goes_with_passing_pod(identity: Identity, json: JsonObject, context: ExportContext) -> bool:
-    """What a Pod owns comes back only if that very Pod is restored."""
+    """Check whether the object is owned by a pod that will not be restored."""
     owners = mappings(json, "metadata", "ownerReferences")
     return goes_with_pod(owners) and not any(
         context.restores_pod(identity.namespace, text(pod, "name")) for pod in owners
@@ -141,7 +142,7 @@ def _goes_with_passing_pod(identity: Identity, json: JsonObject, context: Export
 
 
 def _is_owned(identity: Identity, json: JsonObject, context: ExportContext) -> bool:
-    """Whether a controller that exists, or will exist again, creates the object."""
+    """Check whether the object will be recreated by a controller that exists or will be restored."""
     for owner in mappings(json, "metadata", "ownerReferences"):
         kind, name, group = text(owner, "kind"), text(owner, "name"), group_of(text(owner, "apiVersion"))
         if not is_true(owner, "controller"):
@@ -154,7 +155,9 @@ def _is_owned(identity: Identity, json: JsonObject, context: ExportContext) -> b
 
 
 def _makes_another(group: str, kind: str) -> bool:
-    """Whether the owner would create a different object: a claim without its volume, a Secret with a new password."""
+    """Check whether an owner of this kind would recreate the object with different data, such as a PVC without its
+    original volume or a Secret with a new password.
+    """
     return kind == "StatefulSet" or not is_of_kubernetes(group)
 
 

@@ -1,18 +1,19 @@
-"""Exports a source: its objects, ready to be applied and in the right order, read one after the other.
+"""Stream the Kubernetes objects of a source as manifests, in the order in which they must be applied.
 
     export = Export(objects, namespace="production", missing_in=live)
-    for ready in export:                 # Ready(identity, json, stage), a few at a time in memory
+    for ready in export:  # Ready(identity, json, stage); only a few are in memory at a time
         ...
-    export.left                          # for each reason, how many objects were left out
-    export.names                         # for each reason, the names of the first objects that were left out
-    export.partial                       # objects of a newer release, with fields whose names are unknown
-    export.lacking                       # objects that exported objects need, but that neither the target nor the export has
-    export.remarks                       # what Kubernetes would do with some objects, and their names
+    export.left           # number of omitted objects, by reason
+    export.names          # names of the first omitted objects, by reason
+    export.partial        # objects from a newer Kubernetes release that have unknown fields
+    export.lacking        # dependencies that are in neither the target nor the export
+    export.remarks        # warnings about the effect of applying objects, with their names
 
-Objects that are named one by one (`keys`) are always exported if they can be decoded.
+Objects that are selected explicitly with `keys` are exported even if they would normally be omitted, provided that they
+can be decoded.
 
-A first pass reads the names of the chosen objects. Then one kind is read after the other, so memory does not grow with the store.
-The other modules of `kube.export` hold the rules.
+A first pass reads the names of the selected objects. The objects are then read one kind at a time, so that memory use
+does not grow with the size of the database. The export rules are in the other modules of `kube.export`.
 """
 
 import functools
@@ -41,19 +42,20 @@ _MOST_NAMED = 50
 
 
 class Ready(NamedTuple):
-    """An object to apply."""
+    """An exported object that is ready to be applied."""
 
     identity: Identity
     json: JsonObject
     stage: Stage
     unpatched: JsonObject | None = None
-    """The object without the user's patches, if any of them targets it."""
+    """The object before the user's patches were applied, or None if no patch targets it."""
 
 
 class Export:
-    """The objects that a user has to apply to restore the chosen objects. Iterate once; `left` is complete afterwards.
+    """An iterable of the manifests that a user must apply to restore the selected objects.
 
-    Iterating raises `PatchInvalid`, at the latest after the last object.
+    It can be iterated only once, and `left` is complete after iteration. An invalid patch raises `PatchInvalid` during
+    iteration, at the latest after the last object.
     """
 
     def __init__(
@@ -93,7 +95,7 @@ class Export:
         self._kinds: set[_Kind] = set()
 
     def __iter__(self) -> Iterator[Ready]:
-        # An undefined resource can still be applied if it is stored as JSON.
+        # A resource whose CRD is missing can still be applied if it is stored as JSON.
         self._objects.learn(self._objects.undefined)
         self._survey()
         context = self._export_context()
@@ -125,12 +127,14 @@ class Export:
         return self._excluded.has(identity) and self._source.has(*reference)
 
     def _note_needs(self, identity: Identity, json: JsonObject) -> None:
-        """Record the objects that this exported object refers to, unless the target is known to have them.
+        """Record the dependencies of an exported object, except those that are known to exist in the target.
 
-        If whole namespaces are exported, the Secrets, ConfigMaps, claims and accounts in them are exported too, and need no check.
+        When entire namespaces are exported, their Secrets, ConfigMaps, PVCs and ServiceAccounts are included and do not
+        need to be checked.
         """
         is_part = bool(self._keys or self._wanted or self._excluded.names)
-        if not identity.namespace or identity.kind in ("Role", "Service") or is_part:  # only these can be in `_needed`
+        # Track only the objects that can appear as dependencies in `_needed`.
+        if not identity.namespace or identity.kind in ("Role", "Service") or is_part:
             self._exported.add(Reference.to(identity))
         used = list(uses(identity, json)) if is_part else []
         if identity.group_resource == SNAPSHOTS:
@@ -142,7 +146,11 @@ class Export:
                     self._needed[need] = str(identity)
 
     def _may_lack(self, need: Reference, *, is_only_used: bool) -> bool:
-        """Without a target, a namespace and a definition count only if they are excluded: kubectl names those itself."""
+        """Check whether a dependency may be missing from the target cluster.
+
+        Without a target, namespaces and CRDs are reported only if they were excluded, because kubectl itself reports
+        them when they are missing.
+        """
         if self._there is not None and self._there.has(*need):
             return False
         if self._there is not None and not is_only_used:
@@ -154,7 +162,9 @@ class Export:
 
     @property
     def lacking(self) -> dict[Reference, str]:
-        """Objects that the export lacks, and the target lacks or may lack, each with an exported object that needs it."""
+        """The dependencies that are not exported and may be missing from the target, each mapped to an exported object
+        that needs it.
+        """
         return {
             reference: needed_by for reference, needed_by in self._needed.items() if reference not in self._exported
         }
@@ -170,27 +180,34 @@ class Export:
             content_name(obj.json) or handle_of(obj.json)
         )
         if why is not Left.NOT_READ and self._keys and not would_be_taken:
-            why = None  # the user named it, so it is exported
+            why = None  # Export the object anyway, because the user selected it explicitly.
         if why is None and not self._with_secrets and is_secret(obj.identity, obj.json):
             return Left.SECRET
         return why
 
     def _has_old_data(self, identity: Identity, json: JsonObject | None) -> bool:
-        """False for a content that is not retained, and for a snapshot whose content is not exported with it."""
+        """Check whether an exported volume snapshot object would still refer to its original data.
+
+        Return False for a VolumeSnapshotContent that is not retained, and for a VolumeSnapshot whose content is not
+        exported with it.
+        """
         if identity.group_resource == CONTENTS:
             return is_retained(json) and bool(handle_of(json))
         if identity.group_resource == SNAPSHOTS:
-            return _content_of(json) in self._exported  # contents come first
+            return _content_of(json) in self._exported  # VolumeSnapshotContents are exported before VolumeSnapshots.
         return identity.group_resource not in OF_GROUPS
 
     def _survey(self) -> None:
-        """Collect what the source has. If the target has all objects of a kind, that kind is not read."""
+        """Determine which kinds need to be read from the source. A kind is skipped if all of its objects already exist
+        in the target.
+        """
         namespaces = None if self._namespace is None else [self._namespace]
         seek = self._objects.seek(namespaces, self._is_chosen) if namespaces or self._wanted else None
         there = (head.key for head in self._missing_in.heads(seek=seek)) if self._missing_in is not None else iter(())
         target_key = next(there, None)
         for head in self._objects.heads(seek=seek):
-            while target_key is not None and target_key < head.key:  # both are sorted by key
+            # Both the source and the target are sorted by key.
+            while target_key is not None and target_key < head.key:
                 target_key = next(there, None)
             identity = head.identity
             if not identity.resource or target_key == head.key or (self._keys and head.key not in self._keys):
@@ -213,7 +230,7 @@ class Export:
 
     def _choice(self, resource: Resource) -> Choice:
         if self._namespace is not None and resource.resource == "namespaces" and not resource.group:
-            return Choice(resource, "", self._namespace)  # the export includes the namespace itself
+            return Choice(resource, "", self._namespace)  # The export includes the namespace object itself.
         return Choice(resource, self._namespace if resource.namespaced else None)
 
     def _export_context(self) -> ExportContext:
@@ -249,9 +266,9 @@ class Export:
         return found.json if found is not None else None
 
     def _former_volume(self, name: str) -> JsonObject | None:
-        """The volume `name` of a claim, from the target, or from the source if there is no target.
+        """Look up a PVC's PersistentVolume in the target, or in the source if there is no target.
 
-        The `claimRef` of this volume may still name a deleted claim.
+        The volume's `claimRef` may still refer to a deleted PVC.
         """
         if self._missing_in is not None or not name:
             return self._volume_in_target(name)
@@ -259,7 +276,7 @@ class Export:
         return found.json if found is not None else None
 
     def _future_volume(self, name: str) -> JsonObject | None:
-        """The volume as the target will have it after the apply."""
+        """Return the PersistentVolume as it will exist in the target after the export is applied."""
         if (there := self._volume_in_target(name)) is not None:
             return there
         found = self._objects.get(self._objects.find("persistentvolumes"), name)

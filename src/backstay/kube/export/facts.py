@@ -1,4 +1,6 @@
-"""Facts about a whole source that the rules for single objects need: Services that select Pods, custom types without a status."""
+"""Lookups across a whole source that the per-object export rules depend on, such as which Services have selectors and
+which CRDs have no status subresource.
+"""
 
 from collections.abc import Callable
 
@@ -12,7 +14,7 @@ from backstay.kube.values import KubernetesObject
 
 
 def look_up(objects: Objects, reference: Reference) -> KubernetesObject | None:
-    """The object that `reference` names; None if the source does not have it."""
+    """Return the object identified by `reference`, or None if the source does not contain it."""
     resource = objects.of_kind(reference.group, reference.kind)
     if resource is None or resource.namespaced != bool(reference.namespace):
         return None
@@ -20,13 +22,13 @@ def look_up(objects: Objects, reference: Reference) -> KubernetesObject | None:
 
 
 def namespaces_being_deleted(objects: Objects) -> set[str]:
-    """The namespaces that were Terminating when the source was saved."""
+    """Return the names of the namespaces that were Terminating when the source was saved."""
     namespaces = objects.objects(Choice(objects.find("namespaces")))
     return {obj.identity.name for obj in namespaces if is_terminating(obj.json)}
 
 
 def status_is_data(objects: Objects) -> frozenset[str]:
-    """The custom resources of a source whose status is part of the object, by their names (`widgets.example.com`)."""
+    """Return the names of the CRDs that have no status subresource, such as `widgets.example.com`."""
     return frozenset(
         f"{text(obj.json, 'spec', 'names', 'plural')}.{text(obj.json, 'spec', 'group')}"
         for obj in objects.objects(Choice(objects.find("customresourcedefinitions")))
@@ -35,7 +37,7 @@ def status_is_data(objects: Objects) -> frozenset[str]:
 
 
 def selects_pods(objects: Objects) -> Callable[[str, str], bool]:
-    """Returns a function that checks whether the Service with a given namespace and name selects its endpoints by labels."""
+    """Return a function that checks whether the Service with a given namespace and name has a label selector."""
 
     def answer(namespace: str, name: str) -> bool:
         service = objects.get(objects.find("services"), name, namespace)
@@ -45,7 +47,9 @@ def selects_pods(objects: Objects) -> Callable[[str, str], bool]:
 
 
 def restores_pod(objects: Objects) -> Callable[[str, str], bool]:
-    """Returns a function that checks whether the Pod with a given namespace and name runs, and has no controller."""
+    """Return a function that checks whether the pod with a given namespace and name is restored, which requires that it
+    is still active and has no controller.
+    """
     context = ExportContext(exists=lambda *_: True)
 
     def answer(namespace: str, name: str) -> bool:

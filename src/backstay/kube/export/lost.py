@@ -1,15 +1,18 @@
-"""What was lost between two states of a cluster: the result of `changes`, without objects that came back or will come back.
+"""Determine what a cluster lost between two points in time.
 
-    deleted    the object is gone or is being deleted, and nobody creates it again
-    recreated  it exists under a new uid and differs from before in fields that matter (`drift`), or a claim in its disk
-    changed    it differs in fields that matter
-    created    it did not exist before
+The result of `changes` is filtered to omit objects that have been restored or will be recreated automatically:
 
-    volumes    the PersistentVolumes of deleted claims, and whether their reclaim policy may have deleted the data
+    deleted    the object is deleted or terminating, and will not be recreated automatically
+    recreated  the object has a new UID and meaningful differences (`drift`), or is a PVC with a different disk
+    changed    the object has meaningful differences
+    created    the object did not exist before
 
-An object of a type that the user names counts as deleted whoever creates it.
+    volumes    the PersistentVolumes of deleted PVCs, and whether their reclaim policy may have deleted the data
 
-A restored object is not lost: without the server's fields (`kube.export`), both states are equal.
+If the user specifies a resource type, its deleted objects are reported even if a controller creates them.
+
+A restored object is not reported as lost, because its two versions are equal once the server-populated fields are
+removed (see `kube.export`).
 """
 
 from collections import Counter
@@ -40,7 +43,7 @@ _BY_ITSELF = frozenset({Left.MADE, Left.OWNED, Left.OF_POD, Left.TOKEN, Left.OVE
 
 
 class Fate(Enum):
-    """What happened to the data of a volume, as far as the objects show."""
+    """What happened to a volume's data, as far as can be inferred from the Kubernetes objects."""
 
     DELETED = "the reclaim policy deletes the data"
     GONE = "the object was deleted, but the reclaim policy retains the data"
@@ -51,7 +54,7 @@ class Fate(Enum):
 
 
 class Volume(NamedTuple):
-    """A PersistentVolume whose claim is gone. `where` is the driver with its handle, or the kind of volume."""
+    """A PersistentVolume whose PVC was deleted. `where` is the CSI driver and volume handle, or else the volume type."""
 
     name: str
     claim: str
@@ -61,7 +64,9 @@ class Volume(NamedTuple):
 
 
 class NotListed(NamedTuple):
-    """A deleted object that is no loss. `comes_back` is False if nobody creates it again, as for a finished Job."""
+    """A deleted object that is not reported as lost. `comes_back` is False if the object will not be recreated, as with
+    a finished Job.
+    """
 
     identity: Identity
     why: str
@@ -78,17 +83,20 @@ class _NoiseExcept(Noise):
 
 @dataclass(slots=True)
 class Lost:
-    """The answer to "what did I lose?". Iterate `changes` first; after that the numbers are complete."""
+    """A report of what was lost between two points in time. The counts are complete only after `changes` has been consumed."""
 
     changes: Iterator[ObjectChange]
     restored: int = 0
-    """How many objects were created again with the same content."""
+    """The number of objects that were recreated with the same content."""
     by_itself: int = 0
-    """How many of the deleted or new objects are created by controllers, nodes or the server."""
+    """The number of changes that are not reported because they were routine activity of controllers, nodes or the API server."""
     rollout_revisions: Counter[str] = field(default_factory=Counter)
-    """Of those, the deleted revisions of deleted workloads, by namespace. A restore brings them back with their workload."""
+    """The number of rollout revisions that were deleted along with their workloads, by namespace.
+
+    These revisions are included in `by_itself`, and are restored together with their workloads.
+    """
     not_listed: list[NotListed] = field(default_factory=list)
-    """Of those, the deleted ones."""
+    """The deleted objects that are counted in `by_itself` instead of being reported as lost."""
     volumes: list[Volume] = field(default_factory=list)
 
 
@@ -100,7 +108,7 @@ def lost(
     namespace: str | None = None,
     names: Sequence[str] = (),
 ) -> Lost:
-    """The changes from `before` to `after`, without objects that came back or will come back."""
+    """Return the changes from `before` to `after`, omitting objects that were restored or will be recreated automatically."""
     answer = Lost(iter(()))
     release = max(before.release, after.release)
     by_key = not resources and all(isinstance(objects.source, StoredSource) for objects in (before, after))
@@ -169,13 +177,18 @@ def _comes_by_itself(obj: KubernetesObject | None, context: ExportContext) -> bo
 
 
 def _is_missed(obj: KubernetesObject, context: ExportContext, before: Objects, after: Objects) -> bool:
-    """Whether a deleted object is a loss of its own: nobody replaces it, and it did not just go with its owner or namespace."""
+    """Check whether a deleted object should be reported as lost.
+
+    An object is not reported if it is replaced automatically, or if it was only deleted as a side effect of deleting
+    its owner or namespace.
+    """
     identity, json = obj.identity, obj.json or {}
     creator = creator_of(identity, json, left_out(identity, obj.json, context), context)
-    if creator is Creator.HISTORY:  # a workload deletes old revisions when it gets a new one
+    if creator is Creator.HISTORY:  # A workload deletes its old rollout revisions when it gets a new revision.
         parents = list(deleted_with(identity, json))
         return any(_state(after, parent) == _state(before, parent) != () for parent in parents)
-    if creator is Creator.CONTROLLER:  # it had its chance, because the later state still lacks the object
+    # The controller should have recreated the object by now, but it is still missing from `after`.
+    if creator is Creator.CONTROLLER:
         namespace = Reference("", "Namespace", "", identity.namespace)
         return bool(_state(after, namespace)) if identity.namespace else identity.resource != "apiservices"
     return creator is Creator.NOBODY or (creator is Creator.STARTING_SERVER and identity.resource != "csinodes")
@@ -198,7 +211,7 @@ def _went_with_workload(obj: KubernetesObject | None, context: ExportContext, af
 
 
 def _state(objects: Objects, reference: Reference) -> tuple[object, ...]:
-    """The uid and the generation of an object; empty if it is gone or is being deleted."""
+    """Return an object's UID and generation, or an empty tuple if the object is missing or terminating."""
     found = look_up(objects, reference)
     if found is None or is_terminating(found.json):
         return ()
@@ -213,7 +226,7 @@ def _drift(change: ObjectChange, context: ExportContext) -> tuple[FieldChange, .
 
 
 def _other_disk(change: ObjectChange, before: Objects, after: Objects) -> tuple[FieldChange, ...]:
-    """For a claim that names the same volume in both states: how the disk of that volume differs."""
+    """Return the changes to the backing disk of a PVC that refers to the same volume name in `before` and `after`."""
     identity = change.identity
     if identity.group_resource != "persistentvolumeclaims" or change.before is None or change.after is None:
         return ()
@@ -261,7 +274,9 @@ def _note_volume(answer: Lost, change: ObjectChange, before: Objects, after: Obj
 
 
 def _fate(volume: JsonObject | None, after: Objects) -> tuple[str, Fate]:
-    """The policy and the fate of a volume, by the later state if that still has its disk."""
+    """Return a volume's reclaim policy and what happened to its data. The version in `after` is used if it still refers
+    to the same disk.
+    """
     found = look_up(after, Reference("", "PersistentVolume", "", text(volume, "metadata", "name")))
     now = found.json if found is not None and is_same_disk(volume, found.json) else None
     policy = text(now or volume, "spec", "persistentVolumeReclaimPolicy") or "Retain"

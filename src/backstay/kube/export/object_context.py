@@ -1,4 +1,4 @@
-"""The facts outside an object that its export depends on: its owners, service and volume, and how it will be applied."""
+"""The context needed to export an object: its owners, its Service and volume, and the target to which it will be applied."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -12,23 +12,31 @@ def _nothing(*_: str) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class ExportContext:
-    """Facts about the exported source and about the target."""
+    """Information about the source and the target of an export."""
 
     exists: Callable[[str, str, str, str], bool] = _nothing
-    """Whether the source has an object of this group, kind, namespace and name."""
+    """A function that checks whether the source contains the object with a given group, kind, namespace and name."""
     has_selector: Callable[[str, str], bool] = _nothing
-    """Whether the Service of this namespace and name selects its endpoints by labels."""
+    """A function that checks whether the Service with a given namespace and name has a label selector."""
     restores_pod: Callable[[str, str], bool] = _nothing
-    """Whether the source has a Pod of this namespace and name that only a restore brings back."""
+    """A function that checks whether the source contains a pod with a given namespace and name that no controller would
+    recreate.
+    """
     lives_in_target: Callable[[str, str, str, str, str], bool] = _nothing
-    """Whether the target has the object of this group, kind, namespace, name and uid."""
+    """A function that checks whether the target contains the object with a given group, kind, namespace, name and UID."""
     has_volume: Callable[[str, str, str], bool] = _nothing
-    """Whether the PersistentVolume of this name is in the target or exported, and free for this claim (namespace, name)."""
+    """A function that checks whether a PersistentVolume is in the target or the export and is available to a PVC. Its
+    arguments are the volume name and the PVC's namespace and name.
+    """
     keeps_addresses: bool = False
-    """Whether cluster addresses and all node ports are kept. Set this only if the target is the exported cluster itself."""
+    """Whether to keep cluster IPs and all node ports. Set this only if the target is the cluster from which the objects
+    were exported.
+    """
     takes_children: bool = False
-    """Whether objects that a controller created are exported too."""
+    """Whether to also export objects that were created by a controller."""
     status_is_data: frozenset[str] = frozenset()
-    """Custom resources (`widgets.example.com`) without a status subresource, whose status is part of the object."""
+    """The names of the custom resources that have no status subresource, such as `widgets.example.com`. Their status is
+    exported as part of the object.
+    """
     release: Release | None = None
-    """The release of Kubernetes that will receive the objects; None keeps their stored versions."""
+    """The Kubernetes release of the target, or None to keep the API versions in which the objects are stored."""

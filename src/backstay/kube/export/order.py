@@ -1,13 +1,13 @@
-"""The order in which objects are applied: each after the objects that it needs.
+"""The order in which exported objects are applied, so that each object follows its dependencies.
 
     10 namespaces         50 accounts          80 workloads
     20 definitions        60 configuration     85 controllers, which own workloads
-    30 classes            65 limits            90 others: custom objects
+    30 classes            65 limits            90 others: custom resources
     40 volumes            70 services          95 policies, autoscalers, ingresses
                                                99 webhooks, admission policies
 
-Custom objects come after all Kubernetes objects that their controllers may need. Webhooks come last: until its service runs, a
-webhook rejects every later object.
+Custom resources follow the built-in objects that their controllers may need. Webhooks are applied last because a
+webhook rejects subsequent objects until its Service is running.
 """
 
 from typing import NamedTuple
@@ -16,7 +16,7 @@ from backstay.kube.values import Identity
 
 
 class Stage(NamedTuple):
-    """A step of an export. Stages compare by number."""
+    """A group of resource types that are applied together. Stages are ordered by number."""
 
     number: int
     name: str
@@ -79,12 +79,12 @@ _PLACES = {name: (stage, position) for stage, names in _STAGES for position, nam
 
 
 def stage_of(identity: Identity) -> Stage:
-    """The stage in which an object is applied."""
+    """Return the stage in which an object is applied."""
     found = _PLACES.get(identity.group_resource)
     return found[0] if found is not None else _OTHERS
 
 
 def sort_key(identity: Identity) -> tuple[int, int, str, str, str]:
-    """The sort key for the order in which objects are applied."""
+    """Return a key that sorts objects into the order in which they are applied."""
     stage, position = _PLACES.get(identity.group_resource, (_OTHERS, 0))
     return stage.number, position, identity.group_resource, identity.namespace, identity.name

@@ -1,6 +1,8 @@
-"""The other objects that an object names and needs: its definition, Services, classes, roles, owners, and what its Pods use.
+"""Find the dependencies of a Kubernetes object: its CRD, Services, classes, roles and owners, and the objects that its
+pods use.
 
-If one of them is missing, a server refuses the object ("no PriorityClass with name team-high was found"), or its Pods never start.
+If a dependency is missing, either the API server rejects the object ("no PriorityClass with name team-high was found")
+or its pods fail to start.
 """
 
 import re
@@ -20,7 +22,7 @@ _DEFINITIONS = "apiextensions.k8s.io", "CustomResourceDefinition"
 
 
 class Reference(NamedTuple):
-    """The name of an object in any version of its group."""
+    """A reference to a Kubernetes object that is independent of the API version."""
 
     group: str
     kind: str
@@ -29,7 +31,7 @@ class Reference(NamedTuple):
 
     @classmethod
     def to(cls, identity: Identity) -> Self:
-        """The reference to an object."""
+        """Return a reference to the object with the given identity."""
         return cls(identity.group, identity.kind, identity.namespace, identity.name)
 
     def __str__(self) -> str:
@@ -37,15 +39,17 @@ class Reference(NamedTuple):
 
 
 CONTAINERS = ("Namespace", "CustomResourceDefinition")
-"""The kinds whose deletion takes all objects in them, or of their type."""
+"""The kinds whose deletion cascades to all objects in the namespace or of the custom resource type."""
 IN_EVERY_NAMESPACE = (("ServiceAccount", "default"), ("ConfigMap", "kube-root-ca.crt"))
-"""The kinds and names of the objects that Kubernetes creates with a namespace."""
+"""The kind and name of each object that Kubernetes creates automatically in a new namespace."""
 FIRST_NAMESPACE = Reference("", "Namespace", "", "kube-system")
-"""Every cluster has this namespace from the start, so the uid of the namespace identifies the cluster."""
+"""The `kube-system` namespace. Its UID identifies the cluster, because the namespace exists from the time the cluster
+is created.
+"""
 
 
 def needs(identity: Identity, json: JsonObject) -> Iterator[Reference]:
-    """The Namespace, the CustomResourceDefinition, the Services, the classes and the role that an object needs."""
+    """Yield references to the namespace, CRD, Services, classes and role that an object requires."""
     spec = mapping(json, "spec")
     if identity.namespace:
         yield Reference("", "Namespace", "", identity.namespace)
@@ -73,18 +77,18 @@ def needs(identity: Identity, json: JsonObject) -> Iterator[Reference]:
 
 
 def definition_of(identity: Identity) -> Reference:
-    """The CustomResourceDefinition that would define the type of an object."""
+    """Return a reference to the CRD that would define the object's type."""
     return Reference(*_DEFINITIONS, "", identity.group_resource)
 
 
 def api_service_of(api_version: str) -> Reference:
-    """The APIService that registers an API version."""
+    """Return a reference to the APIService that registers an API version."""
     group, _, version = api_version.rpartition("/")
     return Reference(_AGGREGATION, "APIService", "", f"{version}.{group}")
 
 
 def called_services(group: str, json: JsonObject) -> Iterator[Reference]:
-    """The Services that the API server calls because of a definition, an APIService or a webhook configuration."""
+    """Yield the Services that a CRD, APIService or webhook configuration tells the API server to call."""
     clients = {
         _DEFINITIONS[0]: [mapping(json, "spec", "conversion", "webhook", "clientConfig")],
         _AGGREGATION: [mapping(json, "spec")],
@@ -96,10 +100,14 @@ def called_services(group: str, json: JsonObject) -> Iterator[Reference]:
 
 
 def uses(identity: Identity, json: JsonObject, *, with_optional: bool = True) -> Iterator[Reference]:
-    """The objects without which this one can be created, but does not work.
+    """Yield an object's runtime dependencies, which it needs in order to work but not to be created.
 
-    A workload uses its ServiceAccount, claims, Secrets and ConfigMaps; an account its pull secrets; an Ingress its Services and
-    certificates; a volume the Secrets of its driver. Without `with_optional`, those that a Pod can start without are left out.
+    * A workload uses its ServiceAccount, PVCs, Secrets and ConfigMaps.
+    * A ServiceAccount uses its image pull secrets.
+    * An Ingress uses its Services and certificates.
+    * A PersistentVolume uses the Secrets of its CSI driver.
+
+    If `with_optional` is false, dependencies that are not required for a pod to start are omitted.
     """
     namespace, spec = identity.namespace, mapping(json, "spec")
     found = [*_used_by_pod(namespace, pod_of(identity, json), with_optional), *claims_of_replicas(identity, json)]
@@ -143,22 +151,22 @@ def _used_by_pod(namespace: str, pod: JsonObject, with_optional: bool) -> Iterat
 
 
 def account_of(namespace: str, pod: JsonObject) -> Reference:
-    """The ServiceAccount of a Pod with this specification."""
+    """Return a reference to the ServiceAccount that a pod spec uses."""
     return Reference("", "ServiceAccount", namespace, text(pod, "serviceAccountName") or "default")
 
 
 def pull_secrets(namespace: str, holder: JsonObject | None) -> list[Reference]:
-    """The pull secrets of a ServiceAccount, or of the specification of a Pod."""
+    """Return references to the image pull secrets of a ServiceAccount or pod spec."""
     return [Reference("", "Secret", namespace, text(secret, "name")) for secret in mappings(holder, "imagePullSecrets")]
 
 
 def content_reference(name: str) -> Reference:
-    """The reference to a VolumeSnapshotContent."""
+    """Return a reference to the VolumeSnapshotContent with the given name."""
     return Reference(SNAPSHOT_GROUP, "VolumeSnapshotContent", "", name)
 
 
 def storage_of(identity: Identity, json: JsonObject) -> Iterator[Reference]:
-    """The volume of a claim, or the content of a snapshot."""
+    """Yield a reference to the PersistentVolume of a PVC, or to the VolumeSnapshotContent of a VolumeSnapshot."""
     if identity.group_resource == "persistentvolumeclaims" and (volume := text(json, "spec", "volumeName")):
         yield Reference("", "PersistentVolume", "", volume)
     if identity.group_resource == SNAPSHOTS and (content := content_name(json)):
@@ -166,7 +174,7 @@ def storage_of(identity: Identity, json: JsonObject) -> Iterator[Reference]:
 
 
 def data_source_of(claim: JsonObject) -> Reference | None:
-    """The snapshot, the other claim or the custom object from which a new volume of this claim is filled."""
+    """Return the data source (a snapshot, another PVC or a custom resource) that populates a new volume for the PVC, if any."""
     source = mapping(claim, "spec", "dataSourceRef") or mapping(claim, "spec", "dataSource")
     namespace = text(source, "namespace") or text(claim, "metadata", "namespace")
     return (
@@ -175,7 +183,7 @@ def data_source_of(claim: JsonObject) -> Reference | None:
 
 
 def claims_of_replicas(identity: Identity, json: JsonObject) -> Iterator[Reference]:
-    """The claims that a StatefulSet creates from its templates."""
+    """Yield references to the PVCs that a StatefulSet creates from its volume claim templates."""
     spec = mapping(json, "spec")
     count, start = spec.get("replicas", 1), mapping(spec, "ordinals").get("start")
     first = start if isinstance(start, int) else 0
@@ -185,7 +193,7 @@ def claims_of_replicas(identity: Identity, json: JsonObject) -> Iterator[Referen
 
 
 def is_claim_of_a_replica(identity: Identity, json: JsonObject, name: str) -> bool:
-    """Whether a StatefulSet would use the claim of this name with some number of replicas."""
+    """Check whether `name` matches the PVC name of any possible replica of a StatefulSet."""
     return any(re.fullmatch(rf"{re.escape(prefix)}[0-9]+", name) for prefix in _claim_prefixes(identity, json))
 
 
@@ -195,14 +203,17 @@ def _claim_prefixes(identity: Identity, json: JsonObject) -> list[str]:
 
 
 def owners(identity: Identity, json: JsonObject) -> Iterator[tuple[JsonObject, tuple[Reference, ...]]]:
-    """Each owner reference, with the objects that it can mean: one in the same namespace, or one without a namespace."""
+    """Yield each owner reference with its two possible targets: an object in the same namespace, or a cluster-scoped object."""
     for owner in mappings(json, "metadata", "ownerReferences"):
         group, kind, name = group_of(text(owner, "apiVersion")), text(owner, "kind"), text(owner, "name")
         yield owner, tuple(Reference(group, kind, scope, name) for scope in dict.fromkeys((identity.namespace, "")))
 
 
 def deleted_with(identity: Identity, json: JsonObject) -> Iterator[Reference]:
-    """The objects whose deletion makes Kubernetes delete this one: its owners, the Service of Endpoints, the account of a token."""
+    """Yield the objects whose deletion causes Kubernetes to delete the given object.
+
+    These are its owners, the Service of an Endpoints object, and the ServiceAccount of a token Secret.
+    """
     for _, references in owners(identity, json):
         yield from references
     if identity.group_resource == "endpoints":
@@ -213,7 +224,7 @@ def deleted_with(identity: Identity, json: JsonObject) -> Iterator[Reference]:
 
 
 def pod_of(identity: Identity, json: JsonObject) -> JsonObject:
-    """The specification of a Pod, or of the Pods that a workload creates; empty for other objects."""
+    """Return the spec of a pod or of a workload's pod template, or an empty mapping for other objects."""
     spec = mapping(json, "spec")
     if identity.group_resource == "pods":
         return spec

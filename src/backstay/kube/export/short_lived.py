@@ -1,4 +1,6 @@
-"""Finds the objects that were created and deleted again between two states, so that neither state has them."""
+"""Find objects that were both created and deleted between two points in time, and therefore do not appear in a
+comparison of the two.
+"""
 
 from backstay.formats.mvcc import KeyValue
 from backstay.kube.compare.noise import STANDARD
@@ -10,9 +12,10 @@ from backstay.text.values import Revision
 
 
 def short_lived(before: Objects, after: Objects, namespace: str | None = None) -> list[Identity]:
-    """The objects without an owner that existed only between `before` and `after`, as far as `after` has the history.
+    """Return the objects without an owner that were created and deleted between `before` and `after`.
 
-    Events, heartbeats and the like are left out. Raises the errors of reading the sources.
+    The result is limited to the revision history that `after` retains. Events, heartbeats and similar objects are
+    omitted. Errors from reading the sources are propagated.
     """
     since, last = Revision(before.revision + 1), after.revision
     created: dict[bytes, KeyValue] = {}

@@ -1,8 +1,12 @@
-"""Makes an object look as a person would write it: without the fields that the server and controllers have added.
+"""Strip the fields that the API server and controllers add to an object, leaving the manifest that a user would write.
 
-metadata    removes uid, resourceVersion, generation, times, managedFields, finalizers of controllers, owners that are gone
-status      removes all of it, except for custom resources without a status subresource
-by kind     removes addresses of Services, nodes of Pods, bindings of claims, tokens, selectors of Jobs: `strip_by_kind`
+The following fields are removed:
+
+* Metadata: UID, `resourceVersion`, `generation`, timestamps, `managedFields`, finalizers added by controllers, and
+  references to owners that no longer exist.
+* The status, except in custom resources that have no status subresource.
+* Kind-specific fields (see `strip_by_kind`): Service addresses, pod node assignments, PVC bindings, tokens and Job
+  selectors.
 """
 
 from typing import Any
@@ -32,7 +36,7 @@ _ANNOTATIONS = frozenset(
 
 
 def applicable(identity: Identity, json: JsonObject, surroundings: ExportContext) -> JsonObject:
-    """What to apply to get the object back; `json` stays unchanged."""
+    """Return the manifest that recreates the object when applied. `json` is not modified."""
     if surroundings.release is not None:
         json = in_served_version(json, surroundings.release, prefers_stable=True)
     json = as_accepted(json)
@@ -46,7 +50,9 @@ def applicable(identity: Identity, json: JsonObject, surroundings: ExportContext
     if rule is not None:
         rule(made, json, surroundings)
     if identity.group_resource == "controllerrevisions.apps":
-        return made  # its controller compares the bytes of `data`, and takes any difference for another revision
+        # Leave `data` unchanged, because the controller compares it byte for byte and treats any difference as a new
+        # revision.
+        return made
     return {name: _without_empty_times(value) for name, value in made.items()}
 
 
@@ -69,7 +75,9 @@ def _metadata(metadata: JsonObject, context: ExportContext) -> JsonObject:
 
 
 def _lives(owner: JsonObject, namespace: str, context: ExportContext) -> bool:
-    """Whether the target has the owner with exactly this uid: for the garbage collector, any other uid is a missing owner."""
+    """Check whether the owner exists in the target with the same UID. The garbage collector treats an owner with a
+    different UID as missing.
+    """
     group, kind, name, uid = (
         group_of(text(owner, "apiVersion")), text(owner, "kind"), text(owner, "name"), text(owner, "uid"),
     )  # fmt: skip
@@ -90,7 +98,7 @@ def _set(holder: JsonObject, name: str, value: Any) -> None:
 
 
 def _without_empty_times(value: Any) -> Any:
-    """Remove `creationTimestamp: null` from templates: nobody writes it, and an apply drops it."""
+    """Remove `creationTimestamp: null` from templates, because users do not write this field and it is dropped on apply."""
     if isinstance(value, dict):
         return {
             name: _without_empty_times(element)

@@ -1,6 +1,7 @@
-"""Removes fields that must not be applied again, by one rule for each kind that has such fields.
+"""Per-kind rules that remove the fields that must not be reapplied.
 
-A rule changes `made`, a shallow copy of the object `json`. It may replace parts of `made`, but must not change parts of `json`.
+Each rule modifies `made`, a shallow copy of the object `json`. A rule may replace values in `made`, but must not mutate
+the nested values that are shared with `json`.
 """
 
 import re
@@ -29,7 +30,7 @@ _SNAPSHOT_PROGRESS = frozenset(
 )
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _API_ACCESS = re.compile(r"kube-api-access-[bcdfghjklmnpqrstvwxz0-9]{5}")
-"""The volume with the token of the account, which the server adds to every Pod."""
+"""The name pattern of the service account token volume that the API server adds to pods."""
 _NODE_PORTS = ("nodePort", "healthCheckNodePort")
 _ADDRESSES = ("clusterIP", *_NODE_PORTS)
 
@@ -60,10 +61,11 @@ def _service(made: JsonObject, json: JsonObject, context: ExportContext) -> None
 
 
 def requested_addresses(json: JsonObject) -> set[str]:
-    """The names of the address fields that somebody requested for a Service.
+    """Return the names of the Service address fields that a user set explicitly.
 
-    Requested fields have an owner in `managedFields` or are in the last applied object. If the Service has neither of these, all
-    node ports count as requested: if a port is taken, the apply fails visibly; a changed port would silently break load balancers.
+    A field was set explicitly if it appears in `managedFields` or in the last-applied configuration. If the Service has
+    neither, all node ports are treated as explicit, because a port conflict makes the apply fail visibly, whereas a
+    changed port would silently break load balancers.
     """
     if has_unknown_origin(json):
         return set(_NODE_PORTS)
@@ -78,7 +80,9 @@ def requested_addresses(json: JsonObject) -> set[str]:
 
 
 def has_unknown_origin(json: JsonObject) -> bool:
-    """Whether nothing shows which fields were requested: old servers and some tools keep no `managedFields`."""
+    """Check whether the object has no record of which fields a user set. Old API servers and some tools do not keep
+    `managedFields`.
+    """
     has_owners = any(mapping(entry, "fieldsV1") for entry in mappings(json, "metadata", "managedFields"))
     return not has_owners and not text(json, "metadata", "annotations", LAST_APPLIED)
 
@@ -191,7 +195,7 @@ def _cluster_role(made: JsonObject, json: JsonObject, context: ExportContext) ->
 
 
 def _endpoint_slice(made: JsonObject, json: JsonObject, context: ExportContext) -> None:
-    """Remove `deprecatedTopology`, which a server returns but does not accept. Its node name moves to `nodeName`."""
+    """Remove `deprecatedTopology`, which the API server returns but does not accept, and move its node name to `nodeName`."""
     if not isinstance(json.get("endpoints"), list):
         return
     made["endpoints"] = [
@@ -228,4 +232,4 @@ RULES: dict[tuple[str, str], Rule] = {
     (GROUP, "volumesnapshots"): _snapshot,
     (GROUP, "volumesnapshotcontents"): _snapshot_content,
 }
-"""The rules by group and resource."""
+"""The field-stripping rules, keyed by API group and resource."""

@@ -1,7 +1,7 @@
-"""Remarks about exported objects. They tell the person who applies the export what Kubernetes will do with these objects.
+"""Warnings about what Kubernetes will do when exported objects are applied.
 
-A claim that names a volume is bound only if the volume's `claimRef` has no uid, or the claim's own uid. After a claim is deleted,
-its volume (`Released`) still holds the old uid, and a new claim waits until somebody removes that uid.
+For example, a PVC that specifies a volume is bound only if the volume's `claimRef` has no UID or has the PVC's UID.
+After a PVC is deleted, its `Released` volume keeps the old UID, so a new PVC stays pending until that UID is removed.
 """
 
 from enum import Enum
@@ -13,7 +13,7 @@ from backstay.kube.values import Identity, JsonObject
 
 
 class Remark(Enum):
-    """A remark, shown once for all objects that it applies to."""
+    """A warning that is shown once for all of the objects to which it applies."""
 
     PORTS = (
         "these Services keep their node ports, so `kubectl apply` will fail if one of the ports is already allocated"
@@ -36,10 +36,10 @@ class Remark(Enum):
 def remark(
     identity: Identity, json: JsonObject, made: JsonObject, volume: JsonObject | None
 ) -> tuple[Remark, str] | None:
-    """The remark about an exported object, and the name of the object that it concerns; None if there is no remark.
+    """Return the warning for an exported object and the name of the affected object, or None if there is no warning.
 
-    `json` is the stored object, and `made` is the exported object. If the object is a claim, `volume` is its PersistentVolume. The
-    `claimRef` of this volume may still name a deleted claim.
+    `json` is the stored object and `made` is the exported object. For a PVC, `volume` is its PersistentVolume, whose
+    `claimRef` may still refer to a deleted PVC.
     """
     if any(map(has_unknown_effects, mappings(json, "webhooks"))):
         return Remark.EFFECTS, str(identity)

@@ -1,1 +1,1 @@
-"""What happened to an object: the history of one key (`revisions`), and of an object with everything it owns (`trace`)."""
+"""The change history of Kubernetes objects: `revisions` covers a single key, and `trace` covers an object and its dependents."""

@@ -1,17 +1,20 @@
-"""Groups losses into accidents. An accident deletes or changes many objects, one after the other.
+"""Group object deletions and edits ("losses") into incidents. An incident usually affects many objects in quick
+succession.
 
-So an accident reaches back from its last loss:
+Starting from its last loss, an incident is extended backwards while any of the following is true:
 
-* while there is another loss shortly before, and the lost objects already existed then,
-* while a finished Job, or an object that the lost ones need, was deleted shortly before,
-* while the namespace, the definition or the owner of a lost object was already being deleted,
-* while a deleted record of Helm was marked as uninstalling, because hooks can run for long after that mark,
-* while an object that the user has named is missing.
+* Another loss occurred shortly before, and the lost objects already existed at that time.
+* A finished Job, or a dependency of the lost objects, was deleted shortly before.
+* The namespace, CRD or owner of a lost object was already being deleted.
+* A deleted Helm release record was marked as uninstalling. Hooks can run for a long time after that status is set.
+* An object that the user specified is missing.
 
-It does not reach back past an edit of a deleted role, binding, ServiceAccount or Secret, which may have revoked access.
+An incident is not extended past an edit to a deleted role, binding, ServiceAccount or Secret, because that edit may
+have revoked access.
 
-It has only the last edit of each object. If Helm has caused it, it begins with the creation of Helm's record, and does not
-reach into the upgrade before. While a namespace is Terminating, another accident can happen. The last such one is kept apart.
+An incident includes only the last edit of each object. An incident caused by Helm starts with the creation of the
+release record and does not include the previous upgrade. Unrelated incidents can occur while a namespace is
+Terminating, and the most recent of these is tracked separately.
 """
 
 import heapq
@@ -35,14 +38,14 @@ from backstay.text.values import Revision
 
 
 class EarlierChanges(NamedTuple):
-    """The objects that people changed or added just before a state, and the --at of the state before all of that."""
+    """The objects that users changed or added just before a restore point, and the `--at` value that precedes those changes."""
 
     objects: Mapping[Reference, Change]
     at: str
 
 
 class Reach(NamedTuple):
-    """How far an accident reaches: the objects that it has `edited`, and its end, if a history has that."""
+    """The extent of an incident: the objects that were edited and, if known, the revision and time at which it ended."""
 
     edited: frozenset[Reference] = frozenset()
     last_revision: int | None = None
@@ -52,7 +55,9 @@ class Reach(NamedTuple):
         return reference in self.edited
 
     def is_followed_by(self, obj: JsonObject) -> bool:
-        """Whether the last write of `obj` is close enough to be a part of the accident, as when a tool prunes and then applies."""
+        """Check whether `obj` was last written soon enough after the incident to be part of it, as when a tool prunes
+        objects and then applies new ones.
+        """
         if self.last_time is not None and (written := last_write(obj)):
             return written <= f"{self.last_time + NEAR:%Y-%m-%dT%H:%M:%S}Z"
         version = text(obj, "metadata", "resourceVersion")
@@ -62,30 +67,37 @@ class Reach(NamedTuple):
 
 
 class Accident:
-    """`first` is its earliest loss. The other attributes say whether it has hit objects that the user has named or overwrites."""
+    """An incident: a group of related object deletions and edits.
+
+    `first` is the earliest loss. `is_named` and `has_overwritten` indicate whether the incident affected objects that
+    the user specified or asked to overwrite.
+    """
 
     def __init__(self, last: Loss) -> None:
         self.first = self.last = last
         self.first_overwritten = last
-        """Its earliest loss of an object to overwrite; without one, its last loss."""
+        """The incident's earliest loss of an object that is to be overwritten, or its last loss if there is no such object."""
         self.is_named = self.has_overwritten = False
         self.deletions: dict[bytes, Loss] = {}
-        """The last deletion of each object whose content people decide, by its key."""
+        """The last deletion of each user-managed object, by etcd key."""
         self.versions: dict[bytes, Loss] = {}
-        """The earliest edit or deletion of each object, by its key."""
+        """The earliest edit or deletion of each object, by etcd key."""
         self.other: Accident | None = None
-        """The last accident that it has reached past. One is enough to warn, and each keeps its source open."""
+        """The most recent unrelated incident that was skipped while extending this one.
+
+        Only one is kept, because one is enough for a warning and each incident keeps its source open.
+        """
         self._is_other_whole = False
         self._releases: set[HelmRelease | None] = set()
         self._upgrading = release_of(last.object.json) if revision_of(last.object.json) else None
-        """The release whose records may have changed within this accident."""
+        """The Helm release whose release records are allowed to change as part of this incident."""
         self._keys: set[bytes] = set()
         self._edits: dict[bytes, Loss] = {}
         self._causes: set[Reference] = set()
         self._uninstalling: set[Reference] = set()
         self._needs: set[Reference] = set()
         self._access: list[tuple[int, bytes]] = []
-        """A heap of the deleted objects that granted access, with the negated revision of their last write."""
+        """A heap of the deleted objects that granted access, ordered by the negated revision of their last write."""
         self._has_named, self._created = True, 0
         self._add(last)
 
@@ -99,7 +111,7 @@ class Accident:
 
     @property
     def time(self) -> datetime | None:
-        """When it began, if the archive or a Terminating namespace tells that."""
+        """The start time of the incident, if it is known from the change archive or from a namespace's deletion timestamp."""
         first = self.first
         if first.is_in_gap:
             return None
@@ -112,7 +124,7 @@ class Accident:
 
     @property
     def may_be_restore(self) -> bool:
-        """Whether its edits may be those of an earlier `kube restore --overwrite`."""
+        """Whether the incident's edits may have been made by an earlier `kube restore --overwrite`."""
         edits = [edit for edit in self._edits.values() if edit.losses.differs(edit.object, edit.after)]
         return bool(edits) and all(may_be_restore(edit.object.json, edit.after) for edit in edits)
 
@@ -126,7 +138,10 @@ class Accident:
         return self.first.losses.objects.at(self.first.revision)
 
     def newer_versions(self) -> list[Loss]:
-        """The deletions of objects that were created or changed after the accident began. The state before it lacks these."""
+        """Return the deletions of objects that were created or changed after the incident started.
+
+        The restore point before the incident does not contain these versions.
+        """
         first = self.first
         deletions = {**(self.other.deletions if self.other else {}), **self.deletions}
         written = [loss for loss in deletions.values() if loss.object.mod_revision > first.revision]
@@ -141,12 +156,14 @@ class Accident:
         ]
 
     def undoes(self, earlier: Accident) -> bool:
-        """Whether it has given an object the content from before `earlier`."""
+        """Check whether this incident reverted an object to the content that it had before the `earlier` incident."""
         pairs = ((earlier._edits[key], self._edits[key]) for key in self._edits.keys() & earlier._edits.keys())
         return any(not old.losses.differs(old.object, new.after) for old, new in pairs)
 
     def may_begin_with(self, change: Loss) -> bool:
-        """Whether an earlier edit or addition may be a part of this accident, although it has not decided the state."""
+        """Check whether an earlier edit or creation may belong to this incident, even though it did not affect the
+        choice of restore point.
+        """
         obj = change.object
         is_deleted_later = obj.key in self._keys and obj.key not in self._edits
         return self._is_near(change) and not is_deleted_later and not change.losses.is_named(obj.identity)
@@ -155,17 +172,18 @@ class Accident:
         return self.first.follows(loss) and loss.revision >= self._created
 
     def may_begin_before(self, horizon: Horizon) -> bool:
-        """Whether a loss behind `horizon` could belong to this accident."""
+        """Check whether the incident may have started before `horizon`, in history that cannot be read."""
         is_near = horizon.is_near(self.first) and horizon.revision > self._created
         has_begun = bool(self._uninstalling) or any(cause.kind in CONTAINERS for cause in self._causes)
         return is_near or not self._has_named or has_begun
 
     def reach_back(self, loss: Loss) -> bool:
-        """Take the next older loss if it belongs to this accident. Returns False if the accident began after it."""
+        """Add the next older loss to this incident if it belongs here. Return False if the incident started after that loss."""
         self._note_access_edits(loss)
         is_near = self._is_near(loss)
         if not is_near or self._is_other_edit(loss):
-            # An owner that was missing for long is no cause. A namespace may be Terminating for any time.
+            # Stop treating long-missing owners as causes. Keep namespaces and CRDs, which can be Terminating
+            # indefinitely.
             self._causes = {cause for cause in self._causes if cause.kind in CONTAINERS}
             if self._has_named and not self._causes and not self._uninstalling:
                 return False
@@ -184,7 +202,9 @@ class Accident:
         return True
 
     def _note_access_edits(self, loss: Loss) -> None:
-        """Treat an edit of access after `loss` like a creation, because the state before `loss` would grant the old access."""
+        """Treat an access-related edit after `loss` as a creation, because restoring to a point before `loss` would
+        grant the old access again.
+        """
         while self._access and -self._access[0][0] > loss.revision and self._is_near(loss):
             _, key = heapq.heappop(self._access)
             last = self.deletions[key].object
@@ -193,7 +213,7 @@ class Accident:
                 self._created = max(self._created, last.mod_revision)
 
     def _reach_past(self, loss: Loss) -> None:
-        """Give `other` a deletion that has nothing to do with this accident."""
+        """Record a deletion that is unrelated to this incident in the separate incident `other`."""
         losses = loss.losses
         if self._is_other_whole or loss.change is not Change.DELETED or not losses.includes(loss.object):
             return
@@ -205,7 +225,7 @@ class Accident:
             self._is_other_whole = not self.other.reach_back(loss)
 
     def _is_other_edit(self, loss: Loss) -> bool:
-        """Whether it is an earlier edit of the same object, or the end of an earlier upgrade by Helm."""
+        """Check whether `loss` is an earlier edit of an already edited object, or the end of an earlier Helm upgrade."""
         if loss.change is not Change.CHANGED:
             return False
         if revision_of(loss.object.json):
@@ -213,7 +233,7 @@ class Accident:
         return loss.object.key in self._edits
 
     def _has_created(self, creation: Loss) -> bool:
-        """Whether a creation just before belongs to this accident."""
+        """Check whether an object that was created just before this incident is part of it."""
         obj = creation.object
         if revision_of(obj.json):
             record = self.state_before.read(obj.key) if release_of(obj.json) in self._releases else None
@@ -234,7 +254,8 @@ class Accident:
         self._releases.add(release_of(obj.json))
         if losses.counts_edits(obj.identity):
             self.has_overwritten, self.first_overwritten = True, loss
-        if not revision_of(obj.json):  # Helm creates its record first, and changes it last
+        # Helm creates its release record at the start of an operation and updates it at the end.
+        if not revision_of(obj.json):
             self._created = max(self._created, obj.create_revision)
         if loss.change is Change.CHANGED:
             self._edits[obj.key] = loss
@@ -251,7 +272,7 @@ class Accident:
 
 
 class BeyondHorizon(Exception):
-    """The next accident, or the beginning of the `unfinished` one, may lie in history that cannot be read."""
+    """Raised when the next incident, or the start of the `unfinished` incident, may be in history that cannot be read."""
 
     def __init__(self, unfinished: Accident | None) -> None:
         super().__init__()
@@ -259,9 +280,10 @@ class BeyondHorizon(Exception):
 
 
 def accidents(found: Iterable[Loss | Horizon]) -> Iterator[Accident]:
-    """The accidents of the scope, newest first. `found` are all losses, newest first. A creation alone is no accident.
+    """Group losses into the incidents that affect the selected objects, and yield them newest first.
 
-    Raises `BeyondHorizon` after the last accident that is certain.
+    `found` must contain all losses, newest first. A creation on its own is not an incident. If the history cannot be
+    read further, raise `BeyondHorizon` after the last incident that is known to be complete.
     """
     accident = None
     for loss in found:
@@ -277,15 +299,17 @@ def accidents(found: Iterable[Loss | Horizon]) -> Iterator[Accident]:
             accident = Accident(loss)
     while accident is not None:
         yield accident
-        # The history may lack the beginning of a deletion. Then the search for it has reached past an earlier accident.
+        # If the history does not include the start of a deletion, the search for it may have skipped an earlier
+        # incident.
         other = accident.other
         accident = other if other is not None and other.last.revision < accident.first.revision else None
 
 
 def deletions_around(accident: Accident, everywhere: Iterable[Loss]) -> list[Loss]:
-    """All deletions of the accidents that overlap `accident`. `everywhere` has the losses of the whole cluster, newest first.
+    """Return the deletions of all incidents that overlap `accident`.
 
-    Kubernetes may empty a deleted namespace or definition at any later time. So its objects count only if it counts itself.
+    `everywhere` contains the losses of the whole cluster, newest first. Kubernetes can take arbitrarily long to empty a
+    deleted namespace or CRD, so its objects are included only if the namespace or CRD itself is included.
     """
     first_pass, second_pass = tee((loss, _ending_containers(loss)) for loss in everywhere)
     direct = _overlapping(accident, (loss for loss, containers in first_pass if not containers))

@@ -1,4 +1,4 @@
-"""Tells the edits of people and their delivery tools from those of controllers, by `metadata.managedFields`."""
+"""Use `metadata.managedFields` to distinguish edits by users and deployment tools from edits by controllers."""
 
 import re
 
@@ -15,15 +15,17 @@ _BOUND_BY_CONTROLLER = ("persistentvolumeclaims", "persistentvolumes")
 
 
 def is_edit(identity: Identity, before: JsonObject, after: JsonObject, context: ExportContext) -> bool:
-    """Whether somebody other than a controller has changed the object. An unknown writer counts as a person."""
+    """Check whether the object was changed by a user rather than by a controller. An unknown writer is treated as a user."""
     fields = drift(identity, before, after, context)
     if not fields:
         return _was_changed_back(before, after)
-    if any(field.after is MISSING for field in fields):  # a removed field has no manager
+    # A removed field has no field manager, so the writer is unknown.
+    if any(field.after is MISSING for field in fields):
         return True
     writes = _writes(after) - _writes(before)
     if not writes and [field.path for field in fields] == ["spec.replicas"]:
-        writes = {write for write in _writes(after) if write[1] == "scale"}  # these entries have no time
+        # Entries for the `scale` subresource have no timestamp.
+        writes = {write for write in _writes(after) if write[1] == "scale"}
     return not writes or not all(_is_controller(manager) for manager, _, _ in writes)
 
 
@@ -39,24 +41,28 @@ def changes_content(identity: Identity, before: JsonObject, after: JsonObject, c
 
 
 def may_be_restore(before: JsonObject | None, after: JsonObject | None) -> bool:
-    """Whether no other manager has a later write in `after`. An overwrite by `kube restore` puts the old times back."""
+    """Check whether the change from `before` to `after` may have been made by `kube restore`.
+
+    An overwrite restores the old `managedFields` timestamps, so only a newer write by another field manager rules this
+    out.
+    """
     old, new = map(last_write, (before, after))
     return new <= old or any(manager.startswith("backstay") for manager, _, _ in _writes(after) - _writes(before))
 
 
 def is_edited_since_creation(obj: JsonObject) -> bool:
-    """Whether somebody other than a controller has written the object after the second in which it was created."""
+    """Check whether a writer other than a controller modified the object after the second in which it was created."""
     created = text(obj, "metadata", "creationTimestamp")
     return any(time > created and not _is_controller(manager) for manager, _, time in _writes(obj))
 
 
 def last_write(obj: JsonObject | None) -> str:
-    """The time of the last write that a field manager has recorded, as in RFC 3339; empty without one."""
+    """Return the RFC 3339 time of the last write recorded in `managedFields`, or an empty string if there is none."""
     return max((time for _, _, time in _writes(obj)), default="")
 
 
 def _was_changed_back(before: JsonObject, after: JsonObject) -> bool:
-    """Whether two equal versions had another one between them, which somebody has undone."""
+    """Check whether the object was changed and then reverted between two versions that have the same content."""
     old, new = mapping(before, "metadata"), mapping(after, "metadata")
     if _writes(before) != _writes(after) or any(subresource == "scale" for _, subresource, _ in _writes(after)):
         return False
@@ -66,7 +72,7 @@ def _was_changed_back(before: JsonObject, after: JsonObject) -> bool:
 
 
 def _writes(obj: JsonObject | None) -> set[tuple[str, str, str]]:
-    """Manager, subresource and time of the last write of each manager, without those of the status."""
+    """Return the manager, subresource and time of each field manager's last write, excluding status updates."""
     entries = mappings(obj, "metadata", "managedFields")
     writes = {(text(entry, "manager"), text(entry, "subresource"), text(entry, "time")) for entry in entries}
     return {write for write in writes if write[1] != "status"}

@@ -1,8 +1,9 @@
-"""The losses in the history of a cluster: the revisions at which objects stopped being whole.
+"""Search a cluster's revision history for losses: the revisions at which objects were deleted or edited.
 
-An object is whole until its deletion begins, which may be long before its key is removed. Kubernetes marks it as Terminating first,
-and Helm marks its record as uninstalling. Objects that come and go by themselves, such as the Pods of a Deployment, are no loss.
-The scope says for which objects an edit is a loss too.
+A deletion is dated from when it starts, which may be long before the etcd key is removed, because Kubernetes first
+marks an object as Terminating and Helm first marks its release record as uninstalling. Objects that controllers
+routinely replace, such as the pods of a Deployment, are not treated as lost. The `Scope` determines the objects for
+which an edit is also treated as a loss.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -38,59 +39,70 @@ from backstay.text.values import Revision
 
 NEAR = timedelta(minutes=1)
 NEAR_WRITES = 100
-"""The longest pause within one accident: in time, or in writes if the times are unknown."""
+"""The maximum gap between two losses of the same incident. It is measured in time, or in revisions if the times are unknown."""
 _PARTS = (30_000, 200_000)
-"""How many revisions the first readings of a long history go back."""
+"""The number of revisions that the first and second passes over a long history look back."""
 _WITH_OWN_NEEDS = ("ServiceAccount", "PersistentVolumeClaim")
 
 Present = Callable[[KubernetesObject], JsonObject | None]
-"""The running cluster's object of the same name: None if it has none, and empty if it cannot be read."""
+"""A function that returns the current version of an object in the live cluster: None if the object does not exist, or
+an empty mapping if it cannot be read.
+"""
 _Requests = list[tuple[tuple[Resource, ...], str]]
 
 
 @dataclass(frozen=True, slots=True)
 class Scope:
-    """The objects that a user asks about, in words that fit every state. Without `requests`, all types."""
+    """The user's selection of objects, expressed by name so that it applies to any backup. If `requests` is empty, all
+    types are selected.
+    """
 
     requests: tuple[tuple[str, str], ...] = ()
-    """Pairs of a type, as typed, and a name; the name is empty for all objects of the type."""
+    """Pairs of a resource type, as the user typed it, and an object name. An empty name selects all objects of the type."""
     namespace: str | None = None
     labels: LabelSelector | None = None
     with_other_keys: bool = False
-    """Whether keys that are not objects of Kubernetes count too."""
+    """Whether to include etcd keys that are not Kubernetes objects."""
     overwritten: tuple[tuple[str, str], ...] = ()
-    """Like `requests`: the objects whose edits count."""
+    """The objects to overwrite, as (type, name) pairs. Edits to these objects are treated as losses."""
     prunes: bool = False
-    """Whether added objects are deleted. A named object then need not exist in the state."""
+    """Whether the restore deletes objects that were added later. If so, a specified object does not have to exist at
+    the restore point.
+    """
     with_edits: bool = False
-    """Whether the edits of all objects count, and the creations just before them."""
+    """Whether to search for edits to all selected objects, and for the creations just before those edits."""
     excluded: tuple[tuple[str, str], ...] = ()
-    """Like `requests`: the objects whose losses do not count."""
+    """The objects whose losses are ignored, as (type, name) pairs."""
 
 
 class Loss(NamedTuple):
-    """An object in its last whole version, and the last revision that has this version. `time` is None if unknown."""
+    """A deletion or edit of an object.
+
+    `object` is the last intact version, and `revision` is the last revision that contains that version. `time` is None
+    if unknown.
+    """
 
     object: KubernetesObject
     revision: Revision
     losses: Losses
     time: datetime | None = None
     change: Change = Change.DELETED
-    """For `CREATED`, `object` is the new object, and `revision` the last one without it."""
+    """The type of change. For `CREATED`, `object` is the new object and `revision` is the last revision before it existed."""
     after: JsonObject | None = None
-    """For `CHANGED`: the next version."""
+    """The version of the object after the edit, if `change` is `CHANGED`."""
     is_by_controller: bool = False
-    """Whether it is a controller's change, which counts only because the user has named the object."""
+    """Whether a controller made the change. Such changes are included only if the user specified the object by name."""
 
     @property
     def is_in_gap(self) -> bool:
-        """Whether it has happened at an unknown revision after the end of its source."""
+        """Whether the loss occurred at an unknown revision after the last revision of its source."""
         return self.revision == self.losses.objects.revision
 
     def follows(self, earlier: Loss) -> bool:
-        """Whether both losses are close enough to be one accident."""
+        """Check whether this loss follows `earlier` closely enough for both to belong to the same incident."""
         if self.time is None or earlier.time is None:
-            # An extra backup may end in the middle of an accident. So may the archive, which lags by seconds.
+            # An incident can span two sources, because an extra backup or the change archive (which lags by seconds)
+            # may end in the middle of it.
             continues_archive = earlier.time is not None and (self.losses.is_recent or self.losses.is_extra)
             continues = (earlier.losses.is_extra or continues_archive) and not earlier.is_in_gap
             return (self.losses is earlier.losses or continues) and 0 <= self.revision - earlier.revision <= NEAR_WRITES
@@ -98,20 +110,23 @@ class Loss(NamedTuple):
 
 
 class Horizon(NamedTuple):
-    """The end of the history that can be read. Unknown losses lie before `revision`, at `time` or earlier."""
+    """The limit of the readable history. Any unknown losses occurred before `revision`, and at or before `time`."""
 
     revision: Revision
     time: datetime
 
     def is_near(self, loss: Loss) -> bool:
-        """Whether `loss` may follow an unknown loss. Without times, losses of different sources never do."""
+        """Check whether `loss` may belong to the same incident as a loss in the unreadable history.
+
+        Without timestamps, losses from different sources are not grouped together.
+        """
         return loss.time is not None and loss.time - self.time <= NEAR
 
 
 class Losses:
-    """The losses of a scope in one source with its history.
+    """A search for deletions and edits of the selected objects in the revision history of one source.
 
-    It `is_recent` if no backup has this history, and `is_extra` if it is an extra backup.
+    `is_recent` means that the history is not in any backup, and `is_extra` means that the source is an extra backup.
     """
 
     def __init__(self, objects: Objects, scope: Scope, *, is_recent: bool = False, is_extra: bool = False) -> None:
@@ -122,7 +137,8 @@ class Losses:
         self._scope = scope
         self._requests = [(self._resources(word), name) for word, name in scope.requests]
         if self._requests[1:] and not all(resources or name for resources, name in self._requests[1:]):
-            self._requests = [(self._requests[0][0], word) for word, _ in scope.requests[1:]]  # `configmap app web`
+            # Handle the form `TYPE NAME NAME`, as in `configmap app web`.
+            self._requests = [(self._requests[0][0], word) for word, _ in scope.requests[1:]]
         self._overwritten = [(self._resources(word), name) for word, name in scope.overwritten]
         self._excluded = Excluded(
             frozenset(
@@ -134,7 +150,7 @@ class Losses:
             self._requests += self._single_overwritten
         namespaces = None if scope.namespace is None else [scope.namespace]
         self.seek = objects.seek(namespaces, self._may_concern)
-        """Skips only keys for which `concerns` is false."""
+        """A seek function that skips irrelevant keys. It does not skip any key that `concerns` accepts."""
         in_all_namespaces = objects.seek(None, _may_be_lost)
         self._seek_nearby = in_all_namespaces if namespaces is None else objects.seek(namespaces, _may_be_lost)
         self._seek_anywhere = None if scope.with_other_keys else in_all_namespaces
@@ -148,14 +164,15 @@ class Losses:
         )
 
     def everywhere(self) -> Losses:
-        """The deletions of all objects in the same source."""
+        """Return a search for the deletions of all objects in the same source."""
         wide = Losses(self.objects, Scope())
         if self._unfinished is not None and not self._scope.with_other_keys:
-            wide._unfinished = self._unfinished  # finding them reads every value
+            # Reuse the cached keys, because finding them requires reading every value.
+            wide._unfinished = self._unfinished
         return wide
 
     def includes(self, obj: KubernetesObject) -> bool:
-        """Whether the object is in the scope, and is missed when it is gone."""
+        """Check whether the object is selected and its deletion would be treated as a loss."""
         identity, labels = obj.identity, self._scope.labels
         if not identity.resource:
             return self._scope.with_other_keys
@@ -167,7 +184,7 @@ class Losses:
         return creator in (Creator.NOBODY, Creator.STARTING_SERVER) or bool(self._requests) or self.is_named(identity)
 
     def is_finished_and_kept(self, obj: KubernetesObject) -> bool:
-        """Whether it is a finished Job or Pod of the scope that only a person would delete."""
+        """Check whether the object is a selected, finished Job or pod that would not be cleaned up automatically."""
         labels, spec = self._scope.labels, mapping(obj.json, "spec")
         if not self._fits(obj.identity) or (
             labels is not None and not labels.fits(mapping(obj.json, "metadata", "labels"))
@@ -177,42 +194,48 @@ class Losses:
         return not is_collected and left_out(obj.identity, obj.json, self._context) is Left.OVER
 
     def is_named(self, identity: Identity) -> bool:
-        """Whether the user has named this very object, as TYPE/NAME or as the namespace."""
+        """Check whether the user specified this object explicitly, either as TYPE/NAME or as the namespace."""
         is_namespace = (identity.group_resource, identity.name) == ("namespaces", self._scope.namespace)
         return is_namespace or self.is_named_with_type(identity)
 
     def is_named_with_type(self, identity: Identity) -> bool:
-        """Whether the user has named the object as TYPE/NAME."""
+        """Check whether the user specified the object as TYPE/NAME."""
         named = [request for request in (*self._requests, *self._overwritten) if request[1]]
         return _is_requested(identity, named)
 
     def counts_edits(self, identity: Identity) -> bool:
-        """Whether the edits of the object count."""
+        """Check whether edits to the object are treated as losses."""
         return (self._scope.with_edits or _is_requested(identity, self._overwritten)) and self._fits(identity)
 
     def is_authored(self, obj: KubernetesObject) -> bool:
-        """Whether the object can be read, and people decide its content."""
+        """Check whether the object can be decoded and its content is managed by users."""
         return obj.json is not None and is_authored(obj.identity, obj.json, self._context)
 
     def was_authored(self, obj: KubernetesObject, state: Objects) -> bool:
-        """Like `is_authored`, in an earlier `state`. Only a state with their Service shows who writes Endpoints."""
+        """Check whether the object was user-managed at the earlier revision `state`.
+
+        The earlier revision is needed for Endpoints, because their Service determines whether a controller manages
+        them.
+        """
         context = replace(self._context, has_selector=selects_pods(state))
         return is_authored(obj.identity, obj.json, context)
 
     def is_edit_of(self, old: KubernetesObject, new: KubernetesObject) -> bool:
-        """Check whether a person, not a controller, has changed `old` into `new`."""
+        """Check whether the change from `old` to `new` was made by a user rather than by a controller."""
         return bool(old.json and new.json and is_edit(old.identity, old.json, new.json, self._context))
 
     def differs(self, obj: KubernetesObject, other: JsonObject | None) -> bool:
-        """Whether `other` is a version of `obj` with other content."""
+        """Check whether the content of the version `other` differs from `obj`."""
         return bool(self.differing_fields(obj, other))
 
     def differing_fields(self, obj: KubernetesObject, other: JsonObject | None) -> set[str]:
-        """The paths of the fields in which the version `other` differs from `obj`."""
+        """Return the paths of the fields that differ between `obj` and the version `other`."""
         return {field.path for field in drift(obj.identity, obj.json or {}, other or {}, self._context)}
 
     def concerns(self, key: bytes) -> bool:
-        """Whether the key has an object of the scope, or a namespace or definition whose deletion may take such an object."""
+        """Check whether the key belongs to a selected object, or to a namespace or CRD whose deletion could cascade to
+        a selected object.
+        """
         identity = self.objects.layout.identify(key)
         if identity is None:
             return False
@@ -221,7 +244,10 @@ class Losses:
         return identity.kind in CONTAINERS or self._fits(identity)
 
     def may_be_loss(self, old: KeyValue, new: KeyValue | None) -> bool:
-        """Whether the scope may have had a loss between two versions of a key. They can be from any backup of the cluster."""
+        """Check whether a selected object may have been lost between two versions of a key.
+
+        The versions can come from any backup of the cluster.
+        """
         is_same = new is not None and new.create_revision == old.create_revision
         if new is not None and is_same and not self._is_terminating(new):
             return self._counts_edits_of_key(old.key) and any(
@@ -231,7 +257,7 @@ class Losses:
         return obj.identity.kind in CONTAINERS or self.includes(obj)
 
     def since_end(self, present: Present) -> Iterator[Loss]:
-        """The losses of the scope between the end of the source and the running cluster."""
+        """Yield the losses of selected objects between the source's last revision and the live cluster."""
         versions = present.versions if isinstance(present, _LaterState) else {}
 
         def may_be_lost(head: Head) -> bool:
@@ -242,13 +268,13 @@ class Losses:
             yield from self._loss(obj, present(obj), self.objects.revision)
 
     def at_end(self, is_wanted: Callable[[Head], bool]) -> Iterator[KubernetesObject]:
-        """The wanted objects of the scope with which the source ends."""
+        """Yield the selected objects that exist at the source's last revision and satisfy `is_wanted`."""
         keys = {head.key for head in self.objects.heads(seek=self.seek) if is_wanted(head)}
         _ = self.objects.resources
         return filter(self.includes, self.objects.objects(only=keys) if keys else ())
 
     def until(self, later: Objects) -> Iterator[Loss]:
-        """The losses between the end of the source and a later state, of any scope."""
+        """Yield the losses between the source's last revision and `later`, including objects outside the selection."""
         _ = self.objects.resources
         for key, before, after in differing(self.objects, later, Selection(seek=self._seek_anywhere)):
             if before is None or not self._may_matter(key):
@@ -268,29 +294,34 @@ class Losses:
                 yield Loss(obj, self.objects.revision, self)
 
     def after(self, first: Revision, *, is_oldest: bool = False) -> Iterator[Loss]:
-        """The losses in the history since the revision `first`, of any scope, newest first.
+        """Yield the losses after revision `first`, newest first, including objects outside the selection.
 
-        A loss in another namespace can only show that an accident has no older part. So such losses may be left out if this history
-        `is_oldest`: nothing older is searched.
+        Losses in other namespaces are only needed to establish that an incident did not start earlier. They may
+        therefore be omitted if `is_oldest` is set, which means that no older history will be searched.
         """
         return self.among(Selection(seek=self._seek_nearby if is_oldest else self._seek_anywhere), first)
 
     def among(self, selection: Selection, first: Revision) -> Iterator[Loss]:
-        """As `after`, for the keys of `selection`. It reads the newest part first, because most callers stop early."""
+        """Yield the losses of the keys in `selection` after revision `first`, newest first.
+
+        The most recent history is read first because most callers stop early.
+        """
         last = self.objects.revision
         if last - first > _PARTS[0]:
             selection = self._with_endings(selection, first)
         for length in _PARTS:
             start = Revision(self.objects.revision - length)
-            if start - first > 2 * length:  # otherwise the rest is not much longer
+            # Split the range only if the remaining history is much longer than this part.
+            if start - first > 2 * length:
                 yield from self._between(selection, start, last)
                 last = start
         yield from self._between(selection, first, last)
 
     def _with_endings(self, selection: Selection, first: Revision) -> Selection:
-        """`selection` without the keys that can have no loss after `first`. Most of a day's records only change a status.
+        """Narrow `selection` to the keys that can have been lost after revision `first`.
 
-        A deletion that has begun is never taken back. So its key was deleted since, or is still Terminating.
+        This skips the status updates that make up most of a day's history. A deletion cannot be cancelled, so the key
+        of a lost object has either been deleted or is still Terminating.
         """
         source = self.objects.source
         if self._has_edits or not isinstance(source, RepositorySource) or source.revision != self.objects.revision:
@@ -302,9 +333,11 @@ class Losses:
         return replace(selection, seek=seek_among(keys))
 
     def _unfinished_endings(self, selection: Selection) -> dict[bytes, int]:
-        """The keys that are Terminating at the end or belong to Helm, each with the revision of its last write.
+        """Return the last-modified revision of each key that is a Helm release record or is still Terminating in the
+        source.
 
-        Finding them reads every value. So keys outside `selection` are included only if they were read before.
+        Finding these keys requires reading every value, so keys outside `selection` are included only if they are
+        already cached.
         """
         if self._unfinished is not None:
             return self._unfinished
@@ -334,7 +367,9 @@ class Losses:
                 yield Loss(self.objects.decode(new), before, self, change=Change.CREATED)
 
     def edits_and_additions(self, first: Revision, last: Revision) -> Iterator[Loss]:
-        """What people changed or added in the scope after the revision `first`, up to `last`, oldest first."""
+        """Yield the edits and creations that users made to selected objects after revision `first` and up to `last`,
+        oldest first.
+        """
         source = self.objects.source
         for revision, item in source.records(Selection(seek=self.seek), Revision(first + 1)):
             if revision.main > last:
@@ -358,7 +393,7 @@ class Losses:
                 yield Loss(old, before, self, change=Change.CHANGED, after=new.json)
 
     def _loss(self, obj: KubernetesObject, after: JsonObject | None, revision: Revision) -> Iterator[Loss]:
-        """The loss, if it is one that `obj` has become `after`."""
+        """Yield a `Loss` if the change from `obj` to `after` is a deletion or a relevant edit."""
         if is_terminating(obj.json) or after == {}:
             return
         is_marked_now = is_uninstalling(after) and not is_uninstalling(obj.json)
@@ -374,7 +409,11 @@ class Losses:
                 yield change._replace(is_by_controller=True)
 
     def _counts(self, item: KeyValue) -> bool:
-        """Whether a put may be a part of an accident. Helm first creates its record, and a bad change may create objects."""
+        """Check whether a put may be part of an incident.
+
+        Creations are considered because Helm starts by creating a release record, and because a bad change may create
+        objects.
+        """
         if item.version > 1:
             return self._counts_edits_of_key(item.key)
         return _is_helm_key(item.key) or (self._scope.with_edits and self.concerns(item.key))
@@ -389,7 +428,7 @@ class Losses:
         return identity is not None and self.counts_edits(identity)
 
     def causes(self, loss: Loss) -> set[Reference]:
-        """The owners, the namespace and the definition of a lost object whose own deletion had begun before."""
+        """Return the owners, namespace and CRD of a lost object that were already deleted or terminating when it was lost."""
         identity, json = loss.object.identity, loss.object.json or {}
         then = self._at(loss.revision)
         return self.ending_containers(loss) | {
@@ -400,13 +439,13 @@ class Losses:
         }
 
     def ending_containers(self, loss: Loss) -> set[Reference]:
-        """The namespace and the definition of a lost object, as far as they were already being deleted."""
+        """Return the namespace and CRD of a lost object if they were already terminating when it was lost."""
         needed = needs(loss.object.identity, loss.object.json or {})
         containers = (reference for reference in needed if reference.kind in CONTAINERS)
         return {reference for reference in containers if is_terminating(_json(self._at(loss.revision), reference))}
 
     def needs(self, loss: Loss) -> set[Reference]:
-        """The objects that a restore of the lost one would add if they are missing, and those that these need."""
+        """Return the direct and indirect dependencies that a restore of the lost object would add if they were missing."""
         found, waiting = set[Reference](), [loss.object]
         while waiting:
             obj = waiting.pop()
@@ -418,7 +457,10 @@ class Losses:
         return found
 
     def has_named(self, revision: Revision) -> bool:
-        """Whether every object that the user has named is whole at `revision`. An object to prune need not exist."""
+        """Check whether every object that the user specified exists and is not terminating at `revision`.
+
+        When pruning, the objects do not have to exist.
+        """
         return self._scope.prunes or all(
             any(not is_terminating(obj.json) for obj in self._named(self._at(revision), resources, name))
             for resources, name in self._requests
@@ -426,7 +468,9 @@ class Losses:
         )
 
     def has_scope(self) -> bool:
-        """Whether the source ends with objects of the scope, and with all that the user has named."""
+        """Check whether the source's last revision contains at least one selected object and every object that the user
+        specified by name.
+        """
         heads = self.objects.heads(seek=self.seek)
         return any(self._fits(head.identity) for head in heads) and self.has_named(self.objects.revision)
 
@@ -469,12 +513,12 @@ class Losses:
 
 
 def present_in(later: Objects) -> Present:
-    """Reads the objects of a later state of the same etcd. Those that have not changed are not decoded again."""
+    """Return a function that looks up objects in a later version of the same etcd, without decoding unchanged objects again."""
     return _LaterState(later)
 
 
 class _LaterState:
-    """A `Present` that knows the revision of each key's last write."""
+    """An implementation of `Present` that uses each key's `mod_revision` to skip unchanged objects."""
 
     def __init__(self, later: Objects) -> None:
         self._later = later

@@ -1,11 +1,11 @@
-"""Finds out who wrote each line of an object's YAML, from the fields that `metadata.managedFields` lists for each manager.
+"""Attribute each line of an object's YAML to the field manager that wrote it, using `metadata.managedFields`.
 
     replicas: 3              kube-controller-manager
-    template:                (nobody: a field that only holds other fields)
+    template:                (none: this field only contains other fields)
       containers:
       - image: shop:2.1      deployer
 
-If several managers own a field, the one with the last write counts.
+If several managers own a field, the one that wrote most recently is shown.
 """
 
 import json
@@ -21,14 +21,14 @@ _LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
 
 class _Owned(NamedTuple):
-    """The fields of one manager at and below one place of the object."""
+    """The fields that one field manager owns in a subtree of the object."""
 
     manager: str
     fields: dict[str, Any]
 
 
 def line_writers(written: str, item: JsonObject) -> list[str]:
-    """The manager for each line of `written`, which is the YAML of `item`; empty for lines that no manager owns."""
+    """Return the field manager of each line of `written`, the YAML form of `item`. Lines without a manager get an empty string."""
     entries = sorted(items(item, "metadata", "managedFields"), key=lambda entry: text(entry, "time"))
     owned = [_Owned(text(entry, "manager"), _fields(entry.get("fieldsV1"))) for entry in entries]
     lines = written.splitlines()
@@ -37,13 +37,16 @@ def line_writers(written: str, item: JsonObject) -> list[str]:
         _note(root, item, owned, "", found)
     writers, last = [], ""
     for number in range(len(lines)):
-        last = found.get(number, last)  # a long text takes several lines
+        last = found.get(number, last)  # Continuation lines of a multi-line value inherit the previous line's manager.
         writers.append(last)
     return writers
 
 
 def _note(node: yaml.Node, value: Any, owned: Sequence[_Owned], above: str, found: dict[int, str]) -> None:
-    """Note the writers of the lines below `node`. `above` is the manager that owns `node` as a whole; empty if there is none."""
+    """Record the field manager of each line below `node` in `found`.
+
+    `above` is the manager that owns the whole of `node`, or an empty string if there is none.
+    """
     if isinstance(node, yaml.MappingNode):
         for key, inner in node.value:
             below = [
@@ -76,12 +79,12 @@ def _note_line(
 ) -> None:
     whole = next((entry.manager for entry in reversed(below) if not entry.fields), above)
     owner = next((entry.manager for entry in reversed(below) if not entry.fields or "." in entry.fields), above)
-    found[line] = owner or found.get(line, "")  # an element of a list begins on the line of its first field
+    found[line] = owner or found.get(line, "")  # A list element starts on the same line as its first field.
     _note(node, value, below, whole, found)
 
 
 def _is_about(name: str, element: Any) -> bool:
-    """Whether a part of a field set names this element of a list: `k:{"name":"web"}` or `v:"a"`."""
+    """Check whether a `managedFields` key, such as `k:{"name":"web"}` or `v:"a"`, identifies the given list element."""
     kind, _, rest = name.partition(":")
     if kind not in ("k", "v"):
         return False

@@ -1,9 +1,10 @@
-"""The history of one object from its stored revisions: when it changed, what changed, and which field manager changed it.
+"""Reconstruct the history of an object from its stored revisions: when it changed, what changed, and which field
+manager made the change.
 
-`metadata.managedFields` names the managers with the time of their last write. If a manager's entry is new or different after a
-revision, that manager wrote the revision. If all entries are the same as before, the writer is the manager that owns all changed
-fields, provided that there is only one. Revisions before the compaction are not stored, so the first stored revision may not be the
-object's creation.
+`metadata.managedFields` lists each manager with the time of its last write. A revision is attributed to the managers
+whose entries are new or changed. If no entry changed, it is attributed to the manager that owns all of the changed
+fields, provided that there is exactly one. Compacted revisions are not stored, so the first stored revision may not be
+the object's creation.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -26,17 +27,17 @@ _LEFT_OUT = ("metadata.managedFields", "metadata.resourceVersion")
 
 
 class Event(Enum):
-    """What happened at a revision."""
+    """The type of change that a revision made to an object."""
 
     CREATED = "created"
     CHANGED = "changed"
     DELETED = "deleted"
     FOUND = "found"
-    """The oldest stored revision, if the object was created earlier."""
+    """The oldest stored revision of an object whose creation is no longer in the history."""
 
 
 class Author(NamedTuple):
-    """A field manager, how it wrote, and through which subresource."""
+    """A field manager, with the operation and subresource that it used for a write."""
 
     manager: str
     operation: str
@@ -47,19 +48,21 @@ class Author(NamedTuple):
 
 
 class ObjectRevision(NamedTuple):
-    """What one revision did to an object."""
+    """The change that one revision made to an object."""
 
     revision: Revision
     event: Event
     time: str
-    """The time of the write according to the object; empty if the object does not contain this time."""
+    """The time of the write as recorded in the object's metadata, or an empty string if it is not recorded."""
     authors: tuple[Author, ...]
     fields: tuple[FieldChange, ...]
     object: KubernetesObject | None
 
 
 class EarlierVersion(NamedTuple):
-    """A version to which a person may want to go back. `is_deleted` says whether the object is gone since."""
+    """An earlier version of an object that the user may want to restore. `is_deleted` indicates whether the object has
+    since been deleted.
+    """
 
     revision: Revision
     object: KubernetesObject
@@ -69,21 +72,24 @@ class EarlierVersion(NamedTuple):
 def revisions_of(
     past: Iterable[tuple[Revision, KubernetesObject | None]], *, show_secrets: bool = False
 ) -> Iterator[ObjectRevision]:
-    """The revisions of an object, oldest first. Values of Secrets are hidden unless `show_secrets` is set."""
+    """Yield the revisions of an object, oldest first. Secret values are redacted unless `show_secrets` is set."""
     proven = ""
     for entry in _revisions(past, show_secrets=show_secrets):
-        # A restore writes old times again, and a manager that only removes a field keeps its time.
+        # Drop timestamps that go backwards. A restore writes old timestamps, and removing a field does not update the
+        # manager's timestamp.
         yield entry if entry.time >= proven else entry._replace(time="")
         proven = max(proven, entry.time)
 
 
 def without_last_applied(fields: tuple[FieldChange, ...]) -> tuple[FieldChange, ...]:
-    """`fields` without the annotation in which `kubectl apply` repeats them, unless nothing else has changed."""
+    """Return `fields` without kubectl's last-applied annotation, which duplicates the other changes, unless it is the
+    only change.
+    """
     return tuple(field for field in fields if LAST_APPLIED not in field.path) or fields
 
 
 def version_to_restore(past: Sequence[tuple[Revision, KubernetesObject | None]]) -> EarlierVersion | None:
-    """The last version before the deletion of the object, or else before the last change of its content."""
+    """Return the last version before the object was deleted or, if it still exists, before its content last changed."""
     last = past[-1][1] if past else None
     is_deleted = last is None or is_terminating(last.json)
     for revision, obj in reversed(past):
@@ -126,9 +132,10 @@ def _changed(
 
 
 def authors(before: JsonObject | None, after: JsonObject | None) -> tuple[Author, ...]:
-    """The managers that wrote `after`.
+    """Return the field managers that made the change from `before` to `after`.
 
-    Their entries have a new time, or own more fields than before. A manager that only lost fields to another one wrote nothing.
+    These are the managers whose entries have a new timestamp or additional fields. A manager that only lost fields to
+    another manager is not included.
     """
     known = {_author(old_entry): old_entry for old_entry in items(before, "metadata", "managedFields")}
     found = []
@@ -144,9 +151,10 @@ def authors(before: JsonObject | None, after: JsonObject | None) -> tuple[Author
 
 
 def _owner(after: JsonObject | None, fields: tuple[FieldChange, ...]) -> tuple[Author, ...]:
-    """The manager that owns every changed field; empty if there is no such manager, or more than one.
+    """Return the field manager that owns every changed field, or an empty tuple unless there is exactly one.
 
-    If a manager writes twice within a second, its entry stays the same. Then `authors` does not find the manager.
+    This is a fallback for `authors`, which cannot detect a second write within the same second because the manager's
+    entry does not change.
     """
     changed = {tuple(f"f:{name}" for name in field.path.partition("[")[0].split(".")[:2]) for field in fields}
     found = [
@@ -158,7 +166,7 @@ def _owner(after: JsonObject | None, fields: tuple[FieldChange, ...]) -> tuple[A
 
 
 def _owned(fields: Any) -> set[tuple[str, ...]]:
-    """The paths in a field set."""
+    """Return all paths in a `fieldsV1` field set."""
     paths: set[tuple[str, ...]] = set()
     waiting: list[tuple[tuple[str, ...], Any]] = [((), fields)]
     while waiting:

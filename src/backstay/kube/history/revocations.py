@@ -1,4 +1,4 @@
-"""Separates access that was revoked just before an incident from the incident itself."""
+"""Distinguish deliberate access revocations just before an incident from the incident itself."""
 
 from collections.abc import Sequence
 
@@ -11,12 +11,13 @@ from backstay.text.values import Revision
 
 
 def revoked_before(accident: Accident, nearby: Sequence[Loss] = ()) -> frozenset[Reference]:
-    """Return the roles, bindings, ServiceAccounts and Secrets that were deleted before the first other object of `accident`.
+    """Return the roles, bindings, ServiceAccounts and Secrets that were deleted before any other object in the
+    incident.
 
-    `nearby` are the deletions at about the same time in the whole cluster. If the incident affected only such objects, they are
-    what the user wants back, so the result is empty.
+    `nearby` contains the deletions across the whole cluster at about the same time. If the incident affected only
+    objects that grant access, the result is empty, because those are the objects that the user wants to restore.
     """
-    # A namespace that the user has specified stands for everything in it.
+    # If the user specified a namespace, include all of the objects in it.
     scope = accident.first.losses
     contents = [loss for loss in nearby if scope.is_named(_namespace_of(loss.object.identity))]
     others = [loss.revision for loss in (*accident.versions.values(), *contents) if not grants_access(loss.object)]
@@ -33,7 +34,7 @@ def revoked_before(accident: Accident, nearby: Sequence[Loss] = ()) -> frozenset
 
 
 def revoked_after(losses: Losses, revision: Revision) -> frozenset[Reference]:
-    """Return the access that was revoked just before the first accident after `revision`."""
+    """Return the objects whose deletion revoked access just before the first incident after `revision`."""
     found = list(accidents(losses.after(revision)))
     if not found:
         return frozenset()

@@ -1,7 +1,7 @@
-"""Reads the story of an object, from the stored history of a source or live from a running etcd.
+"""Trace an object and its dependents, either from the stored revision history of a source or live from a running etcd.
 
-Stored history is read once, from its oldest revision. A running etcd is first read, then watched from the next revision on, so no
-revision is missed.
+Stored history is read once, starting at the oldest revision. A running etcd is read at its current revision and then
+watched from the next one, so that no revision is missed.
 """
 
 from collections.abc import Generator
@@ -15,7 +15,7 @@ from backstay.text.values import Revision
 
 
 def stored_steps(objects: Objects, story: Story, wanted: Identity) -> Generator[Step]:
-    """The stored steps, in the order of revisions."""
+    """Yield the trace steps from the stored history, in revision order."""
     choice = Choice(namespace=wanted.namespace) if wanted.namespace else Choice()
     for past in objects.past(choice):
         step = story.step(past.revision, past.key, past.object)
@@ -26,7 +26,9 @@ def stored_steps(objects: Objects, story: Story, wanted: Identity) -> Generator[
 def new_steps(
     source: LiveSource, objects: Objects, story: Story, wanted: Identity, *, seconds: float | None = None
 ) -> Generator[Step]:
-    """New steps as they happen, for `seconds`. Objects that exist already are added to the story, but yield no step."""
+    """Watch etcd for `seconds` and yield trace steps as they occur. Existing objects are added to the trace without
+    yielding a step.
+    """
     at = source.revision
     _add_present(objects.at(at), story, wanted)
     for record in source.follow(Selection(), at, seconds=seconds):
@@ -41,7 +43,10 @@ def new_steps(
 
 
 def _add_present(objects: Objects, story: Story, wanted: Identity) -> None:
-    """Add the present objects to the story. An owner may come after its objects, so the loop repeats until it adds nothing."""
+    """Add the existing objects to the trace.
+
+    The scan repeats until it finds no more objects, because an owner may be listed after its dependents.
+    """
     choice = Choice(namespace=wanted.namespace) if wanted.namespace else Choice()
     while any([story.add(obj) for obj in objects.objects(choice)]):
         pass

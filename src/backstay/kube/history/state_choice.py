@@ -1,9 +1,10 @@
-"""Chooses the state that `kube restore` brings back.
+"""Choose the restore point for `kube restore`.
 
-The selection decides: the state lies before the last deletion in it, or else before the last change. A permission (--overwrite,
---prune) does not move that state, because a person adds it after reading the differences. It can only lead to a question.
+The restore point is just before the last deletion of a selected object or, if there is none, just before the last
+change. `--overwrite` and `--prune` do not move the restore point, because users add these options after reviewing the
+differences. They can only cause the user to be asked to choose between restore points.
 
-Only if the selection shows no clear accident do the objects of --overwrite say which one is meant.
+The objects given to `--overwrite` determine the restore point only if the selection does not identify a clear incident.
 """
 
 from collections.abc import Collection, Iterator
@@ -21,23 +22,32 @@ _MOST_OTHER_VERSIONS = 3
 
 
 class Search(Protocol):
-    """The history of a cluster, from the running etcd back through a repository or a folder of snapshots."""
+    """An interface for searching a cluster's history, from the running etcd back through a repository or a directory of
+    snapshots.
+    """
 
     def choose(self, scope: Scope, present: Present) -> StateChoice:
-        """The state before the last accident of the overwritten objects, or else before the last one in `scope`."""
+        """Choose the restore point before the last incident that affected the objects to overwrite or, failing that,
+        any object in `scope`.
+        """
 
     def accidents(self, scope: Scope, present: Present, sought: Collection[bytes]) -> Iterator[Accident]:
-        """The accidents that can be read, newest first. Those that have hit none of the `sought` keys may be left out."""
+        """Yield the incidents in the readable history, newest first. Incidents that did not affect any of the `sought`
+        keys may be omitted.
+        """
 
     def state_before(self, accident: Accident) -> WholeState:
-        """The last state before an accident of this search."""
+        """Return the last restore point before an incident that this search found."""
 
     def backups_since(self, loss: Loss) -> int:
-        """How many scheduled or manual backups have run since a loss of this search."""
+        """Return the number of scheduled or manual backups taken since a loss that this search found."""
 
 
 def choose_for_restore(search: Search, scope: Scope, present: Present) -> StateChoice:
-    """The state to restore, with the other versions of the named and overwritten objects. Raises the errors of `search`."""
+    """Choose the restore point, and find other versions of the objects that the user specified or asked to overwrite.
+
+    Errors from `search` are propagated.
+    """
     choice = _choose(search, scope, present)
     if choice.accident is None or choice.alternatives or not (scope.requests or scope.overwritten):
         return choice
@@ -49,7 +59,8 @@ def _choose(search: Search, scope: Scope, present: Present) -> StateChoice:
         return _choose_by_selection(search, scope, present)
     try:
         choice = _choose_by_selection(search, replace(scope, overwritten=()), present)
-    except errors.BackstayError:  # a locked or damaged old backup, which the search for an edit may not need
+    except errors.BackstayError:
+        # An old backup may be corrupt or impossible to decrypt, but the search for an edit may not need it.
         return search.choose(scope, present)
     is_clear = choice.accident is not None and not choice.alternatives
     return choice if is_clear else search.choose(scope, present)
@@ -60,7 +71,8 @@ def _choose_by_selection(search: Search, selection: Scope, present: Present) -> 
     try:
         deletion = search.choose(selection, present)
     except errors.KeyUnavailable:
-        # Somebody's edit must not hide a deletion in a locked backup, unless the user asks for the edited object.
+        # An edit must not mask a deletion in a backup that cannot be decrypted, unless the user specified the edited
+        # object.
         if selection.requests and _has_hit_named(change := search.choose(with_edits, present)):
             return change
         raise
@@ -79,7 +91,9 @@ def _has_hit_named(choice: StateChoice) -> bool:
 def _with_other_versions(
     choice: StateChoice, chosen: Accident, search: Search, scope: Scope, present: Present
 ) -> StateChoice:
-    """`choice` with the states before the other accidents of the existing objects that are named or overwritten."""
+    """Add alternative restore points to `choice`, one before each other incident that affected an existing object that
+    the user specified or asked to overwrite.
+    """
     state = Losses(chosen.state_before, scope)
     wanted = state.at_end(lambda head: state.counts_edits(head.identity) or state.is_named_with_type(head.identity))
     existing = [obj for obj in wanted if not is_gone(present(obj))]
@@ -98,9 +112,7 @@ def _with_other_versions(
             if is_first_doubt or (weight is not Weight.NONE and len(others) < _MOST_OTHER_VERSIONS):
                 others.append(replace(search.state_before(accident), version=version))
                 needs_question |= is_first_doubt
-    except (
-        errors.BackstayError
-    ) as problem:  # an old backup that cannot be read must not stop the restore of a newer one
+    except errors.BackstayError as problem:  # An unreadable old backup must not prevent a restore from a newer backup.
         choice = replace(choice, unsearched=str(problem))
     if not needs_question:
         return replace(choice, other_versions=tuple(others))

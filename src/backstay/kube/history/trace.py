@@ -1,14 +1,14 @@
-"""The story of one object and of everything that it causes, revision by revision.
+"""Trace an object and the changes that it triggers, revision by revision.
 
     Deployment web created (kubectl)             revision 812
-    ReplicaSet web-5f created                         813        its owner is the Deployment
-    Pod web-5f-x created                              815        its owner is the ReplicaSet
+    ReplicaSet web-5f created                         813        owned by the Deployment
+    Pod web-5f-x created                              815        owned by the ReplicaSet
     Event: Scheduled                                  817
     Pod web-5f-x: bound to node-a (scheduler)         818
     Pod web-5f-x: phase Pending -> Running (kubelet)  823
 
-The story contains the object, everything that it owns directly or indirectly, the Events about these, and the endpoints that lead
-to them. The caller passes the revisions in their order, from stored history or from a watch.
+A trace covers the object, its direct and indirect dependents, and the Events and endpoints that refer to them. The
+caller supplies the revisions in order, from stored history or from a watch.
 """
 
 from collections.abc import Iterator
@@ -37,37 +37,45 @@ _WORKLOAD_NUMBERS = (
 
 
 class Step(NamedTuple):
-    """One revision of the story. `time` is the time of the write according to the object; empty if it has none."""
+    """One revision in a trace. `time` is the time of the write as recorded in the object, or an empty string if it is
+    not recorded.
+    """
 
     revision: Revision
     time: str
     identity: Identity
     event: str
-    """`created`, `changed`, `deleted`, or `found` if the object was created before the first revision of the story."""
+    """One of `created`, `changed`, `deleted` or `found`. `found` means that the object was created before the trace's
+    first revision.
+    """
     details: tuple[str, ...]
     authors: tuple[Author, ...]
 
 
 class Story:
-    """Follows one object, given by the group, resource, namespace and name of `wanted`."""
+    """A trace of one object and its dependents. The object is identified by the group, resource, namespace and name of
+    `wanted`.
+    """
 
     def __init__(self, wanted: Identity) -> None:
         self._wanted = (wanted.group, wanted.resource, wanted.namespace, wanted.name)
         self._uids: set[str] = set()
         self._known: dict[bytes, KubernetesObject] = {}
         self.root: KubernetesObject | None = None
-        """The latest state of the object itself."""
+        """The latest version of the traced object."""
         self.was_deleted = False
 
     def add(self, obj: KubernetesObject) -> bool:
-        """Add an object from the state before the story; returns whether it belongs to the story and is new."""
+        """Add an object that existed before the trace started. Return True if it belongs to the trace and was not
+        already known.
+        """
         if obj.key in self._known or not self._belongs(obj):
             return False
         self._take(obj)
         return True
 
     def step(self, revision: Revision, key: bytes, after: KubernetesObject | None) -> Step | None:
-        """The step for a revision; None if it does not belong to the story."""
+        """Process a revision and return its trace step, or None if the object is not part of the trace."""
         before = self._known.get(key)
         if after is None:
             if before is None:
@@ -100,7 +108,7 @@ class Story:
 
 
 def is_ready(obj: KubernetesObject | None) -> bool:
-    """Whether an object has reached its desired state, by the rules of its kind."""
+    """Check whether an object has reached its desired state, using the readiness criteria for its kind."""
     if obj is None or obj.json is None:
         return False
     json, resource = obj.json, obj.identity.resource
@@ -115,7 +123,7 @@ def is_ready(obj: KubernetesObject | None) -> bool:
 
 
 def _named(identity: Identity, json: JsonObject | None) -> Iterator[str]:
-    """The uids that an object refers to: its owners, the subject of an Event, the targets of endpoints."""
+    """Yield the UIDs that an object refers to: its owners, an Event's involved object, and endpoint targets."""
     for owner in mappings(json, "metadata", "ownerReferences"):
         yield text(owner, "uid")
     if identity.resource == "events":
@@ -131,7 +139,9 @@ def _named(identity: Identity, json: JsonObject | None) -> Iterator[str]:
 
 
 def _is_about(identity: Identity) -> bool:
-    """Whether objects of this kind only describe other objects. Such objects never add further objects to a story."""
+    """Check whether this kind only describes other objects, as Events and endpoints do. A trace does not follow the
+    dependents of these objects.
+    """
     return identity.resource in ("events", "endpoints", "endpointslices")
 
 
@@ -154,7 +164,7 @@ def _time(obj: KubernetesObject, wrote: tuple[Author, ...], event: str) -> str:
 
 
 def _details(before: KubernetesObject | None, after: KubernetesObject) -> Iterator[str]:
-    """A description of the change that fits the kind of object; if there is none, the changed fields."""
+    """Yield a kind-specific description of a change, falling back to a list of the changed fields."""
     json, resource = after.json, after.identity.resource
     if resource == "events":
         yield f"{text(json, 'reason')}: {text(json, 'message') or text(json, 'note')}"

@@ -1,14 +1,16 @@
-"""Judges the versions of existing objects that a chosen state does not have: might the user mean one of them instead?
+"""Decide whether the user might want a different version of an existing object from the one at the chosen restore
+point.
 
-A version is plausible if its object would be overwritten, and if
+A version is plausible if its object would be overwritten and either of the following is true:
 
-* it is the one before the object's last change, or
-* the edit that has ended it is still in effect, and no backup has run between that edit and the chosen state.
+* It is the version before the object's last change.
+* The edit that replaced it is still in effect, and no backup was taken between that edit and the chosen restore point.
 
-If a controller has made the last change, the version before the last edit by a person is always plausible. A controller's earlier
-changes are only listed.
+If a controller made the last change, the version before the last edit by a user is always plausible. Versions before a
+controller's earlier changes are only listed.
 
-So a harmless annotation does not hide the new password before it. A value that was itself replaced later is only listed.
+These rules prevent a harmless change, such as a new annotation, from masking a password change just before it. A
+version whose edit was itself replaced later is only listed.
 """
 
 from collections.abc import Callable, Sequence
@@ -23,7 +25,7 @@ from backstay.kube.values import KubernetesObject
 
 
 class Weight(IntEnum):
-    """How much attention the state before an accident deserves."""
+    """How likely it is that the user wants the restore point before a given incident."""
 
     NONE = 0
     LISTED = 1
@@ -31,7 +33,11 @@ class Weight(IntEnum):
 
 
 class VersionReview:
-    """The review of the `objects` of `state`, which lies before the `chosen` accident. Pass the accidents newest first."""
+    """A search for alternative versions of `objects`, which come from `state`, the restore point before the `chosen`
+    incident.
+
+    Incidents must be passed in newest first.
+    """
 
     def __init__(
         self,
@@ -50,22 +56,23 @@ class VersionReview:
         self._named = {obj.key for obj in objects if state.is_named_with_type(obj.identity)}
         self._reaches_unnamed = prunes or len(self._named) < len(objects)
         self._changed: dict[bytes, set[str]] = {}
-        """The fields that the accidents so far have changed in each object."""
+        """The fields of each object that were changed by the incidents reviewed so far."""
         self._overridden: set[bytes] = set()
-        """The objects for which only changes by controllers have been found so far."""
+        """The keys of the objects for which only controller changes have been found so far."""
         differing = {obj.key for obj in objects if state.differs(obj, present(obj))}
-        # Of a whole type, the objects that will be replaced matter. If there are none, the user means another change.
+        # When a whole type is selected, review only the objects that would be replaced. If there are none, review all
+        # of them, because the user must want to undo a different change.
         relevant = (obj for obj in objects if not differing or obj.key in differing or obj.key in self._named)
         self._known = {obj.key: [obj] for obj in relevant if not revision_of(obj.json)}
-        """The distinct versions of each object, the chosen one first."""
+        """The distinct versions of each object, starting with the version at the chosen restore point."""
 
     def is_too_old(self, accident: Accident, *, has_enough: bool) -> bool:
-        """Whether the review ends before this accident."""
+        """Check whether the incident is too old to be considered, which ends the search."""
         has_last_changes = bool(self._changed) and self._named <= self._changed.keys()
         return self._is_backed_up(accident.last) and has_last_changes and (has_enough or not self._named)
 
     def weigh(self, accident: Accident) -> tuple[Weight, Version | None]:
-        """The weight of the state before `accident`, and the version that gives it this weight."""
+        """Rate the restore point before `accident`, and return the rating with the object version that determined it."""
         hit = [loss for key, loss in accident.versions.items() if key in self._known]
         weights = [(self._weigh(loss, accident), self._version(loss.object)) for loss in hit]
         for loss in hit:
@@ -77,7 +84,7 @@ class VersionReview:
         return max(weights, key=lambda pair: pair[0], default=(Weight.NONE, None))
 
     def chosen_version(self, other: Version | None) -> Version | None:
-        """The version of the same object that the chosen state has."""
+        """Return the version of `other`'s object at the chosen restore point."""
         return None if other is None else self._version(self._known[other.object.key][0])
 
     def _weigh(self, loss: Loss, accident: Accident) -> Weight:
@@ -86,7 +93,8 @@ class VersionReview:
             return Weight.NONE
         is_overwritten = self._state.counts_edits(obj.identity)
         if is_overwritten and self._reaches_unnamed and accident.first.revision > self._chosen.last.revision:
-            return Weight.PLAUSIBLE  # the chosen state would also undo the work between both accidents
+            # The chosen restore point would also undo the changes made between the two incidents.
+            return Weight.PLAUSIBLE
         if not all(self._state.differs(obj, known.json) for known in self._known[obj.key]):
             return Weight.NONE
         self._known[obj.key].append(obj)
@@ -100,7 +108,7 @@ class VersionReview:
         return Weight.LISTED
 
     def _is_in_effect(self, loss: Loss) -> bool:
-        """Whether it has changed a field that no later accident has changed again."""
+        """Check whether `loss` changed a field that no later incident changed again."""
         return not self._fields_of(loss) <= self._changed[loss.object.key]
 
     def _fields_of(self, loss: Loss) -> set[str]:

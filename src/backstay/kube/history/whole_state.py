@@ -1,4 +1,4 @@
-"""A state from which objects can be restored, and what it is known to lack."""
+"""Data types that describe a restore point for Kubernetes objects and what it is known to be missing."""
 
 from dataclasses import dataclass
 from datetime import datetime
@@ -10,7 +10,7 @@ from backstay.kube.values import Identity, KubernetesObject
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Gap:
-    """A time whose changes nobody has kept. `until` is None if it may reach up to now."""
+    """A period for which no changes were recorded. `until` is None if the gap may extend to the present."""
 
     since: datetime
     until: datetime | None = None
@@ -19,7 +19,7 @@ class Gap:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LostObjects:
-    """Deleted objects, and the --at of a state that has them."""
+    """A set of deleted objects, and the `--at` value of a restore point that contains them."""
 
     objects: tuple[KubernetesObject, ...] = ()
     at: str = ""
@@ -29,7 +29,7 @@ class LostObjects:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Version:
-    """An object as one state has it, and the `fields` in which the running cluster's object differs."""
+    """The version of an object at a restore point, and the `fields` in which the live object differs from it."""
 
     object: KubernetesObject
     fields: tuple[str, ...] = ()
@@ -37,7 +37,11 @@ class Version:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WholeState:
-    """A state. `at` is its name for --at. `accident` says what happened after it, and is empty for the newest state."""
+    """A restore point.
+
+    `at` is the `--at` value that selects it. `accident` describes the incident that followed, and is empty for the
+    newest restore point.
+    """
 
     at: str
     time: datetime | None
@@ -45,47 +49,52 @@ class WholeState:
     accident: str = ""
     accident_time: datetime | None = None
     version: Version | None = None
-    """In a list of states: the object in which they differ."""
+    """The object version that distinguishes this restore point from the alternatives listed with it."""
     file: str = ""
-    """In a folder: the snapshot that has this state, or that it follows."""
+    """The snapshot file that contains or precedes this restore point, if the source is a directory of snapshots."""
     earlier: EarlierChanges | None = None
     recent_source: str = ""
-    """If no backup has this state: `live`, or a snapshot that 0.7.0 has left."""
+    """The source of a restore point that is not in any backup: either `live` or a snapshot left by backstay 0.7.0."""
     gap: Gap | None = None
-    """The time between this state and the accident."""
+    """The unrecorded period between this restore point and the incident, if any."""
     whole_accident: LostObjects | None = None
-    """What the accident has deleted in any scope; None if no history tells that."""
+    """All objects that the incident deleted, including those outside the selection, or None if the history does not show this."""
     revoked: frozenset[Reference] = frozenset()
     """The objects that granted access and were deleted just before the incident, presumably on purpose."""
     newer: LostObjects | None = None
-    """The deleted objects of which this state lacks the last version."""
+    """The deleted objects whose last version is newer than this restore point."""
     passed_over: tuple[LostObjects, ...] = ()
-    """What earlier accidents have deleted, and is still missing."""
+    """The objects that were deleted in earlier incidents and are still missing."""
 
     @property
     def known_time(self) -> datetime | None:
-        """When the cluster had this state; None for a revision that nothing dates."""
+        """The time of this restore point, or None for a revision whose time is unknown."""
         is_backup = "@" not in self.at and not (self.file and self.at)
         return self.accident_time or self.time or (self.backup_time if is_backup else None)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StateChoice:
-    """`alternatives` is empty if the user can only mean `likely`. Otherwise it has all states to choose from."""
+    """The result of choosing a restore point.
+
+    `alternatives` is empty if `likely` is the only plausible choice. Otherwise it contains all of the candidates.
+    """
 
     likely: WholeState
     accident: Accident | None = None
-    """What has happened after `likely`."""
+    """The incident that followed the `likely` restore point."""
     alternatives: tuple[WholeState, ...] = ()
     deleted_twice: Identity | None = None
-    """An object of which these states have different versions, each of which was deleted."""
+    """An object that was deleted more than once and has a different version at each candidate restore point."""
     other_versions: tuple[WholeState, ...] = ()
-    """States with other versions of the named objects, which are too unlikely for a question."""
+    """Restore points with other versions of the specified objects, which are too unlikely to justify prompting the user."""
     unsearched: str = ""
-    """Why the search for other versions has ended early."""
+    """The reason the search for other versions stopped early."""
     is_after_last_backup: bool = False
-    """Whether the accident began after the newest backup of any kind."""
+    """Whether the incident started after the most recent backup of any kind."""
     reaches_present: bool = False
-    """If an accident was found: whether no changes are unknown between the end of the source and the running etcd."""
+    """Whether all changes between the source's last revision and the running etcd are known. Applies only if an
+    incident was found.
+    """
     read_since: datetime | None = None
-    """If no accident was found: the time of the oldest backup that was searched."""
+    """The time of the oldest backup that was searched. Applies only if no incident was found."""

@@ -1,11 +1,10 @@
-"""The Kubernetes objects of a source: a snapshot file, a data directory, a point of a repository, a running etcd.
+"""Read-only access to the Kubernetes objects in a snapshot file, a data directory, a backup or a running etcd.
 
     with open_objects(source) as objects:
         for each in objects.objects(Choice(objects.find("pods"), "default")):
             print(each.identity.name, each.json["status"])
 
-`cluster` is the entry point; `release_detection` detects the prefixes and the release of a source. These modules only read the
-source.
+The `cluster` module is the entry point. `release_detection` detects a source's key prefixes and Kubernetes release.
 """
 
 from backstay.kube.objects.cluster import Choice, Objects, Settings, open_objects

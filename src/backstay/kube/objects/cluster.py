@@ -1,7 +1,7 @@
-"""All objects of one cluster at one revision, read from a source on demand.
+"""Read the Kubernetes objects of a cluster at one revision from a source, on demand.
 
-Listing reads no values, and objects are decoded one by one, so memory does not grow with the store. The cluster's custom
-resources come from its CustomResourceDefinitions, which are read once, and only if they are needed.
+Listings do not read values, and objects are decoded one at a time, so memory use does not grow with the size of the
+database. Custom resource types come from the cluster's CRDs, which are read once, when they are first needed.
 """
 
 import difflib
@@ -37,27 +37,28 @@ lazy from backstay.sources.prefilter import Sieve
 _DEFINITIONS = "customresourcedefinitions"
 _NO_NAME = Identity("", "", "", "", "", "")
 _resources_by_digest: dict[bytes, tuple[Resource, ...]] = {}
-"""The resources of each definition that was decoded, by the SHA-256 of its value. Definitions are large and rarely change."""
+"""A cache of the resources that each CRD defines, keyed by the SHA-256 of the stored CRD. CRDs are large and rarely change."""
 
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """How objects are read.
+    """Options for reading Kubernetes objects.
 
-    Without `release`, the release is detected from the data. Without `decryption`, encrypted values stay encrypted.
+    If `release` is None, the Kubernetes release is detected from the data. If `decryption` is None, encrypted values
+    are not decrypted.
     """
 
     at: Revision = NEWEST
     decryption: Decryption | None = None
     release: Release | None = None
     prefixes: tuple[str, ...] = ()
-    """The prefixes of the API server's keys. If empty, the prefixes in `kube.keys.PREFIXES` that occur in the source are used."""
+    """The API server's etcd key prefixes. If empty, the prefixes in `kube.keys.PREFIXES` that occur in the source are used."""
     with_managed_fields: bool = True
     """Whether objects that are stored as protobuf include `metadata.managedFields`."""
 
 
 class Choice(NamedTuple):
-    """Selects objects; None matches everything. Namespace "" selects objects without a namespace."""
+    """A filter for objects. A field that is None matches everything, and an empty namespace selects cluster-scoped objects."""
 
     resource: Resource | None = None
     namespace: str | None = None
@@ -68,7 +69,7 @@ ANYTHING = Choice()
 
 
 class Past(NamedTuple):
-    """A stored revision of an object; `object` is None if this revision deleted it."""
+    """A stored revision of an object. `object` is None if the revision is a deletion."""
 
     revision: Revision
     sub: int
@@ -78,7 +79,7 @@ class Past(NamedTuple):
 
 
 class Objects(Closing):
-    """The objects of a source. Use it in a `with` block; it closes the source."""
+    """A reader for the Kubernetes objects in a source. Use it as a context manager, which closes the source on exit."""
 
     def __init__(self, source: Source, settings: Settings, sample: Sequence[KeyValue] = ()) -> None:
         self.source = source
@@ -88,14 +89,14 @@ class Objects(Closing):
 
     @property
     def has_sampled_objects(self) -> bool:
-        """Whether the few records that were read on opening include an object. They may be of any revision."""
+        """Whether the records that were sampled on opening include a Kubernetes object. The sample can come from any revision."""
         return any(
             (found := self.layout.identify(key_value.key)) is not None and found.resource for key_value in self._sample
         )
 
     @functools.cached_property
     def release(self) -> Release:
-        """The release of Kubernetes in whose form objects are shown."""
+        """The Kubernetes release whose schema is used to present objects."""
         return self.settings.release or release_detection.release_of(self._sample)
 
     @functools.cached_property
@@ -110,64 +111,68 @@ class Objects(Closing):
         return Converter(self.release, self._definition)
 
     def _definition(self, name: str) -> JsonObject | None:
-        """The CustomResourceDefinition of this name; None if it does not exist at this revision."""
+        """Return the CRD with the given name, or None if it does not exist at this revision."""
         found = self.get(self.find(_DEFINITIONS), name)
         return found.json if found is not None else None
 
     def at(self, revision: Revision) -> Objects:
-        """The objects of the same source at another revision, in the form of the same release."""
+        """Return a view of the same source at another revision, using the same Kubernetes release."""
         settings = replace(self.settings, at=revision, release=self.release, prefixes=self.layout.prefixes)
         found = Objects(self.source, settings, self._sample)
-        # A search through history visits many revisions, and preparing a decoder takes longer than using it once.
+        # Reuse the decoder and converter, because a history search visits many revisions and setting up a decoder costs
+        # more than using it once.
         found._decoder = self._decoder.with_layout(found.layout)
         found._converter = self._converter.with_definitions(found._definition)
         return found
 
     def as_in(self, release: Release) -> Objects:
-        """The same objects as a server of `release` returns them."""
+        """Return a view that presents the objects as an API server of the given release would."""
         settings = replace(self.settings, release=release, prefixes=self.layout.prefixes)
         found = Objects(self.source, settings, self._sample)
-        found.resources = self.resources  # including the resources that `learn` has added
+        found.resources = self.resources  # This includes the resources that were added with `learn`.
         found._defined = self._defined
         found.layout.use(found.resources)
         return found
 
     @property
     def revision(self) -> Revision:
-        """The revision that is read."""
+        """The revision at which objects are read."""
         return self.settings.at or self.source.revision
 
     @functools.cached_property
     def resources(self) -> Resources:
-        """All resources of the cluster. The first access reads its CustomResourceDefinitions."""
+        """All resource types of the cluster. The cluster's CRDs are read on first access."""
         self.layout.use(self._defined)
         return self._defined
 
     @functools.cached_property
     def _defined(self) -> Resources:
         choice = Choice(self.layout.resources.find(_DEFINITIONS))
-        # Every release prints a CRD in the same way, so any release can be used here, and none has to be detected.
+        # CRDs decode the same way in every Kubernetes release, so release detection can be skipped.
         decoder = ObjectDecoder(self.layout, OLDEST, self.settings.decryption)
         return Resources(resource for item in self._items(choice) for resource in _defined_by(item, decoder))
 
     @functools.cached_property
     def undefined(self) -> tuple[Resource, ...]:
-        """Resources of stored objects that neither backstay nor a CustomResourceDefinition defines."""
+        """The resource types that have stored objects but are neither built into backstay nor defined by a CRD."""
         return tuple(_undefined_resources(self))
 
     def learn(self, resources: Iterable[Resource]) -> None:
-        """Add resources that this source does not define itself, so that their stored objects get names."""
+        """Register resource types that the source does not define, so that their stored objects can be identified."""
         new = [resource for resource in resources if self.resources.stored_at(resource.stored_below) is None]
         if new:
             self.resources = Resources((*self.resources.custom, *new))
             self.layout.use(self.resources)
 
     def of_kind(self, group: str, kind: str) -> Resource | None:
-        """Return the resource of a kind, or None. The CustomResourceDefinitions are read only if the kind is not built in."""
+        """Return the resource for a kind, or None if it is unknown. CRDs are read only if the kind is not built in."""
         return self.layout.resources.of_kind(group, kind) or self.resources.of_kind(group, kind)
 
     def find(self, text: str) -> Resource:
-        """The resource that a person's word stands for (`deploy`, `widgets.example.com`). Raises `ResourceUnknown`."""
+        """Resolve a resource name that the user typed, such as `deploy` or `widgets.example.com`.
+
+        Raise `ResourceUnknown` if there is no match.
+        """
         found = self.layout.resources.find(text) or self.resources.find(text)
         if found is None:
             self.learn(self.undefined)
@@ -186,7 +191,7 @@ class Objects(Closing):
         return found
 
     def _formerly_defined(self) -> tuple[Resource, ...]:
-        """The resources of definitions that were deleted, as far as the source has their history."""
+        """Return the resources defined by the CRDs in the source's revision history, including deleted CRDs."""
         definitions = {
             past.key: past.object.json
             for past in self.past(Choice(self.layout.resources.find(_DEFINITIONS)))
@@ -197,23 +202,27 @@ class Objects(Closing):
     def seek(
         self, namespaces: Collection[str] | None = None, is_wanted: Callable[[Resource], bool] = lambda resource: True
     ) -> Seek:
-        """A `Selection.seek` that skips the objects of other namespaces, and of known resources that are not wanted.
+        """Return a `Selection.seek` function that skips objects in other namespaces and objects of known resources that
+        `is_wanted` rejects.
 
-        Objects without a namespace are not skipped. A source may ignore this hint, so the caller must still filter.
+        The namespace filter does not skip cluster-scoped objects. A source may ignore the hint, so the caller must
+        still filter the results.
         """
         return KeyRanges(self.layout.prefixes, lambda: self._defined, is_wanted, namespaces).seek
 
     def heads(self, choice: Choice = ANYTHING, *, seek: Seek | None = None) -> Iterator[Head]:
-        """Names, kinds and sizes of the chosen objects, sorted by key, without reading any value.
+        """Yield the name, kind and size of each selected object in key order, without reading values.
 
-        If nothing is chosen, keys outside the prefixes are included, with an empty identity. Keys that `seek` skips may be missing.
+        If `choice` has no filter, keys outside the API server's prefixes are included with an empty identity. Keys that
+        `seek` skips may be omitted.
         """
         make, empty = tuple.__new__, _NO_NAME
         identify = self.layout.identify
         resources_read, is_chosen = choice.resource is not None, choice != ANYTHING
         for selection in self.selections(choice, seek):
             for entry in self.source.keys(selection, self.settings.at):
-                # Read the definitions after the first key: then a file is walked only once for the keys and the definitions.
+                # Load the CRDs after reading the first key, so that a single pass over the file finds both the keys and
+                # the CRDs.
                 if not resources_read:
                     resources_read = self.resources is not None
                 key, create, mod, version, lease, size = entry
@@ -225,19 +234,19 @@ class Objects(Closing):
     def objects(
         self, choice: Choice = ANYTHING, *, only: Collection[bytes] | None = None, sieve: Sieve | None = None
     ) -> Iterator[KubernetesObject]:
-        """The chosen objects, decoded and sorted by key.
+        """Yield the selected objects, decoded and in key order.
 
-        If nothing is chosen, all keys are included, as in `heads`. With `only`, no other keys are decoded. With `sieve`, values
-        that it rejects are not decoded.
+        If `choice` has no filter, all keys are included, as in `heads`. If `only` is given, other keys are not decoded.
+        If `sieve` is given, the values that it rejects are not decoded.
         """
         return self._decoded(choice, only, sieve)
 
     def items(self, choice: Choice) -> Iterator[KeyValue]:
-        """The stored items of the chosen objects, for a caller that will `decode` only some of them."""
+        """Yield the raw key-value pairs of the selected objects, for callers that `decode` only some of them."""
         return self._items(choice)
 
     def get(self, resource: Resource, name: str, namespace: str = "") -> KubernetesObject | None:
-        """One object; None if it does not exist at this revision."""
+        """Return the specified object, or None if it does not exist at this revision."""
         for prefix in self.layout.prefixes:
             found = self.read(self.layout.key(resource, name, namespace, prefix=prefix))
             if found is not None:
@@ -245,12 +254,15 @@ class Objects(Closing):
         return None
 
     def read(self, key: bytes) -> KubernetesObject | None:
-        """The object with exactly this key; None if it does not exist at this revision."""
+        """Return the object stored at `key`, or None if it does not exist at this revision."""
         item = self.source.get(key, self.settings.at)
         return self.decode(item) if item is not None else None
 
     def decode(self, item: KeyValue) -> KubernetesObject:
-        """The object in an item of the source, as the API server returns it. Raises nothing but errors of the source."""
+        """Decode a key-value pair into the object that the API server would return.
+
+        Decoding failures are reported in the result. Only errors from reading the source are raised.
+        """
         found = self._decoder.decode(item)
         if found.json is None or found.problem is not None or not found.identity.resource:
             return found
@@ -260,7 +272,10 @@ class Objects(Closing):
         return replace(found, json=json, problem=Problem("not-converted", why) if why else None)
 
     def in_version(self, found: KubernetesObject, api_version: str) -> KubernetesObject:
-        """A decoded object in another version of its type. If it cannot be converted, it keeps its version, with a problem."""
+        """Convert a decoded object to another API version.
+
+        If it cannot be converted, return it in its current version with `problem` set.
+        """
         if found.json is None or found.problem is not None or found.json.get("apiVersion") == api_version:
             return found
         json = self._converter.in_version(found.identity, found.json, api_version)
@@ -269,23 +284,23 @@ class Objects(Closing):
         return replace(found, json=json)
 
     def custom_versions(self, resource: Resource) -> tuple[str, ...]:
-        """The versions to which objects of a custom resource can be converted; none if it has no definition."""
+        """Return the API versions to which a custom resource can be converted, or an empty tuple if it has no CRD."""
         return self._converter.custom_type(resource.group_resource).versions
 
     def with_defaults(self, identity: Identity, json: JsonObject) -> JsonObject:
-        """An object that was changed after reading, with the default values that a server adds. It may change `json`."""
+        """Apply the API server's default values to an object that was modified after reading. `json` may be modified in place."""
         return self._converter.served(identity, json)[0]
 
     def look_up(self, text: str) -> KubernetesObject:
-        """The object with the key that a person typed, in one of the forms that people remember (`Layout.candidates`).
+        """Look up an object by a key that the user typed, accepting the abbreviated forms of `Layout.candidates`.
 
-        Raises `ObjectNotFound`, with the keys that were tried.
+        If there is no match, raise `ObjectNotFound` with the keys that were tried.
         """
         written = key_text(key_bytes(text))
         tried = []
         for is_last in (False, True):
             if is_last:
-                _ = self.resources  # the name may belong to a custom resource
+                _ = self.resources  # Load the CRDs, because the name may refer to a custom resource.
             for key in self.layout.candidates(written):
                 if key in tried:
                     continue
@@ -298,17 +313,19 @@ class Objects(Closing):
         )
 
     def history(self, key: bytes) -> Iterator[Past]:
-        """Every stored revision of a key up to `revision`, oldest first."""
+        """Yield every stored revision of a key up to `revision`, oldest first."""
         return (self._past(record) for record in self.source.history(key) if self._shows(record))
 
     def versions(self, key: bytes) -> Iterator[Past]:
-        """Like `history`. If the source is a backup in a repository, the versions in earlier backups are included."""
+        """Yield the revisions of a key as `history` does, and include the versions in earlier backups if the source is
+        a repository.
+        """
         return (self._past(record) for record in self.source.versions(key) if self._shows(record))
 
     def past(
         self, choice: Choice = ANYTHING, *, is_wanted: Callable[[KeyValue], bool] = lambda item: True
     ) -> Iterator[Past]:
-        """Every stored revision of the chosen objects, in the order of revisions.
+        """Yield every stored revision of the selected objects, in revision order.
 
         Revisions that `is_wanted` rejects are skipped without being decoded.
         """
@@ -360,7 +377,7 @@ class Objects(Closing):
         return (item for item in source.items(selection, at) if sieve.may_hold(item.value))
 
     def selections(self, choice: Choice, seek: Seek | None = None) -> Iterator[Selection]:
-        """The smallest key ranges that contain the chosen objects. A file is read from start to end for each range."""
+        """Yield the smallest key ranges that contain the selected objects. For a file source, each range requires a full scan."""
         if choice.resource is None:
             yield Selection(seek=seek)
             return
@@ -377,7 +394,8 @@ def _defined_by(item: KeyValue, decoder: ObjectDecoder) -> tuple[Resource, ...]:
     if resources is None:
         definition = decoder.decode(item)
         resources = tuple(resources_of([definition.json] if definition.json is not None else []))
-        if not definition.encrypted:  # otherwise the result depends on the caller's keys
+        # Do not cache encrypted CRDs, because the result depends on the caller's decryption keys.
+        if not definition.encrypted:
             _resources_by_digest[digest] = resources
     return resources
 
@@ -387,29 +405,32 @@ def _fits(identity: Identity, choice: Choice) -> bool:
     if resource is not None and (identity.resource != resource.resource or identity.group != resource.group):
         return False
     if namespace is not None and identity.namespace != namespace:
-        # For a resource without namespaces, every namespace matches.
+        # A cluster-scoped resource matches any namespace filter.
         return resource is not None and not resource.namespaced and not identity.namespace
     return name is None or identity.name == name
 
 
 def open_objects(source: Source, settings: Settings | None = None) -> Objects:
-    """The objects of `source`; closing them also closes the source.
+    """Open a reader for the Kubernetes objects in `source`. Closing the reader also closes the source.
 
-    Reads some records to detect the prefixes and the release. Raises the errors of reading the source.
+    A sample of key-value records is read to detect the key prefixes and the Kubernetes release. Errors from reading the
+    source are propagated.
     """
     return Objects(source, settings or Settings())
 
 
 def _undefined_resources(objects: Objects) -> Iterator[Resource]:
-    """Resources with objects but no definition, sorted by key: those of OpenShift, another API server or a deleted CRD.
+    """Yield the resource types that have stored objects but no definition, in key order.
+
+    These belong to OpenShift, another API server or a deleted CRD:
 
         /openshift.io/routes/shop/web     routes.route.openshift.io, Route
 
-    The key gives the plural (`routes`) and where the objects are stored; a value gives the group (`route.openshift.io`) and the
-    kind (`Route`).
+    The plural name (`routes`) and the storage path come from the key. The group (`route.openshift.io`) and the kind
+    (`Route`) come from a stored value.
     """
     seen: set[str] = set()
-    # The walk over the keys must end before values can be read; it is short.
+    # Collect the directories first, because values cannot be read during a key scan. The scan is short.
     unknown = Selection(seek=objects.seek(is_wanted=lambda resource: False))
     found = list(directories(objects.source.keys(unknown, objects.settings.at)))
     resources = objects.resources

@@ -1,4 +1,4 @@
-"""Reads etcd's quota from the Pods in which etcd runs. So an old backup shows the quota of its time."""
+"""Read etcd's storage quota from the etcd pod specs, so that an old backup reports the quota that applied when it was taken."""
 
 import json
 from collections.abc import Iterator
@@ -15,12 +15,12 @@ _PROGRAM = "etcd"
 
 
 def quota_in_pods(objects: Objects) -> int | None:
-    """The quota in bytes; 0 if it is switched off, None if `objects` have no Pod with an etcd."""
+    """Return etcd's quota in bytes, 0 if the quota is disabled, or None if `objects` does not contain an etcd pod."""
     return next((found for pod in _pods(objects) if (found := _quota(pod)) is not None), None)
 
 
 def _pods(objects: Objects) -> Iterator[JsonObject]:
-    """The Pods whose names begin with `etcd`, in the namespaces of the control plane."""
+    """Yield the pods in the control-plane namespaces whose names start with `etcd`."""
     resource = objects.layout.resources.find("pods")
     assert resource is not None, "every release has Pods"
     for prefix in objects.layout.prefixes:

@@ -1,4 +1,7 @@
-"""A snapshot with only some objects of a cluster, stored as JSON. An object that it lacks may well have existed."""
+"""Read and write excerpts: snapshots that contain only some of a cluster's objects, stored as JSON.
+
+An object that is missing from an excerpt may still have existed in the cluster.
+"""
 
 import hashlib
 import json
@@ -17,19 +20,19 @@ _REVISION = 2
 
 
 def encode_excerpt(objects: Mapping[bytes, JsonObject]) -> bytes:
-    """The snapshot file of `objects`, which are given by their keys."""
+    """Encode `objects`, a mapping of etcd keys to objects, as a snapshot file."""
     database = _database(objects)
     return database + hashlib.sha256(database).digest()
 
 
 def open_excerpt(objects: Mapping[bytes, JsonObject], like: Objects) -> Objects:
-    """`objects` as a source in memory, with the release and the prefixes of `like`."""
+    """Open `objects` as an in-memory source with the same Kubernetes release and key prefixes as `like`."""
     store = OpenedStore(Path("excerpt"), bbolt.open_database(_database(objects)), ())
     return Objects(StoredSource(store), Settings(release=like.release, prefixes=like.layout.prefixes))
 
 
 def is_excerpt(objects: Objects) -> bool:
-    """Whether `objects` come from an excerpt."""
+    """Check whether the source of `objects` is an excerpt (a partial snapshot)."""
     return objects.source.get(_MARK) is not None
 
 

@@ -1,12 +1,13 @@
-"""Answers whether an object exists, by kind and name. Only kinds that are asked for are kept in memory."""
+"""Check whether objects exist by kind and name. Names are cached only for the kinds that are queried."""
 
 from backstay.kube.objects.cluster import Choice, Objects
 
 
 class Names:
-    """The names in a source. With `by_key`, each object is looked up by its key, which is faster in a file that was listed.
+    """An index of the object names in a source.
 
-    For the objects of `namespace`, other namespaces are not read.
+    With `by_key`, each object is looked up directly by its key, which is faster for a file that has already been
+    listed. Lookups in `namespace` do not read other namespaces.
     """
 
     def __init__(self, objects: Objects, namespace: str | None = None, *, by_key: bool = False) -> None:
@@ -14,7 +15,7 @@ class Names:
         self._known: dict[tuple[str, str, str | None], set[str]] = {}
 
     def has(self, group: str, kind: str, namespace: str, name: str) -> bool:
-        """Whether the object exists. The first call for a kind reads the keys of all its objects."""
+        """Check whether an object exists. Unless `by_key` is set, the first call for a kind lists the keys of that kind."""
         if self._by_key:
             objects, resource = self._objects, self._objects.resources.of_kind(group, kind)
             if resource is None or resource.namespaced is not bool(namespace):

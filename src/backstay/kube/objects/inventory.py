@@ -1,11 +1,11 @@
-"""Describes in a few words what a source holds, for users who asked for something that it does not hold.
+"""Summarise the contents of a source, for error messages about objects that it does not contain.
 
     inventory(objects).text(["deployments.apps"], "shop")
     -> "deployments.apps are in web (3), api (1)"
-    -> "the source has pods (120), configmaps (30)"
-    -> "the keys of the source begin with /kubernetes.io/ (210), /calico/ (12)"
+    -> "the source contains pods (120), configmaps (30)"
+    -> "the keys in the source begin with /kubernetes.io/ (210), /calico/ (12)"
 
-No value is read.
+Only keys are read, not values.
 """
 
 import difflib
@@ -21,20 +21,25 @@ _MOST_NAMED = 5
 
 @dataclass(frozen=True, slots=True)
 class Inventory:
-    """Counts of objects by resource and namespace, and of other keys by their first part."""
+    """Counts of Kubernetes objects by resource and namespace, and of other etcd keys by their first path segment."""
 
     objects: Counter[tuple[str, str]] = field(default_factory=Counter)
     others: Counter[str] = field(default_factory=Counter)
 
     def has(self, resources: Collection[str], namespace: str | None) -> bool:
-        """Whether any object of these resources (empty: any) is in this namespace (None: any)."""
+        """Check whether `namespace` contains an object of one of the given resources.
+
+        An empty `resources` matches any resource, and a `namespace` of None matches any namespace.
+        """
         return any(
             (not resources or resource in resources) and (namespace is None or namespace in (scope, ""))
             for resource, scope in self.objects
         )
 
     def text(self, resources: Collection[str] = (), namespace: str | None = None) -> str:
-        """Describe what the source holds instead of `resources` in `namespace`. Empty for an empty source."""
+        """Describe what the source contains instead of the requested `resources` in `namespace`. Return an empty string
+        if the source is empty.
+        """
         if not self.objects:
             return f"the keys in the source begin with {_named(self.others)}" if self.others else ""
         if namespace is not None and (namespaces := self._by_namespace(resources)):
@@ -58,7 +63,7 @@ class Inventory:
 
 
 def inventory(entries: Iterable[Sized], layout: Layout) -> Inventory:
-    """The inventory of `entries`, which are sorted by key."""
+    """Count the objects and other keys in `entries`, which must be sorted by key."""
     found = Inventory()
     for directory in directories(entries):
         identity = layout.identify(directory.example)
@@ -70,7 +75,7 @@ def inventory(entries: Iterable[Sized], layout: Layout) -> Inventory:
 
 
 def beginnings(entries: Iterable[Sized]) -> str:
-    """The first parts of the keys with their counts; empty if there are no keys."""
+    """Format the most common first path segments of the keys with their counts, or return an empty string if there are no keys."""
     found: Counter[str] = Counter()
     for directory in directories(entries):
         found[beginning(directory.example)] += directory.keys
@@ -78,7 +83,7 @@ def beginnings(entries: Iterable[Sized]) -> str:
 
 
 def beginning(key: bytes) -> str:
-    """The first part of a key: `/registry`."""
+    """Return the first path segment of a key, such as `/registry/`."""
     text = key.decode("utf-8", "backslashreplace")
     start, slash, _ = text.removeprefix("/").partition("/")
     return f"/{start}{slash}" if text.startswith("/") else start + slash

@@ -1,12 +1,12 @@
-"""The ranges of keys that some objects can have, so that a repository need not read the others.
+"""Compute the key ranges that can contain the selected objects, so that a repository can skip the other ranges.
 
-The objects of the namespace `shop` lie in one range for each resource:
+For example, the objects in the namespace `shop` occupy one range per resource:
 
     /registry/pods/ ... /registry/pods/shop/       skipped
     /registry/pods/shop/ ... /registry/pods/shop0  read
     /registry/pods/shop0 ... /registry/pods0       skipped
 
-Only the directories of known resources are ever skipped. So a key of any other form is read, whatever it turns out to be.
+Only the directories of known resources are skipped, so unrecognised keys are always read.
 """
 
 from bisect import bisect_left, bisect_right
@@ -19,9 +19,10 @@ from backstay.text.values import after_prefix
 
 
 class KeyRanges:
-    """The keys of the resources that `is_wanted` accepts. Of a resource with namespaces, only those in `namespaces`, if given.
+    """The key ranges of the resources that `is_wanted` accepts. If `namespaces` is given, namespaced resources are
+    limited to those namespaces.
 
-    `resources` is called at the first `seek`, because most sources never seek.
+    `resources` is not called until the first `seek`, because most sources do not seek.
     """
 
     def __init__(
@@ -35,13 +36,13 @@ class KeyRanges:
         self._is_wanted, self._namespaces = is_wanted, namespaces
 
     def seek(self, key: bytes) -> bytes:
-        """The first key at or after `key` that is not skipped."""
+        """Return the first key at or after `key` that is not in a skipped range."""
         index = bisect_right(self._bounds, key)
         return self._bounds[index] if index % 2 else key
 
     @cached_property
     def _bounds(self) -> list[bytes]:
-        """The beginning and the end of each skipped range, in order."""
+        """The start and end keys of the skipped ranges, as a flat sorted list."""
         layout = Layout(self._prefixes, self._resources())
         directories = {
             layout.directory(resource, prefix=prefix): (resource, prefix)
@@ -52,7 +53,8 @@ class KeyRanges:
         starts = sorted([*directories, *(f"{prefix}/".encode() for prefix in layout.prefixes)])
         bounds: list[bytes] = []
         for directory, (resource, prefix) in sorted(directories.items()):
-            # A directory that contains another one, or lies below two prefixes, may have the objects of another resource.
+            # Do not skip a directory that contains another resource's directory or is under two prefixes, because it
+            # may hold objects of another resource.
             contained = bisect_left(starts, after_prefix(directory)) - bisect_left(starts, directory)
             below = sum(directory.startswith(f"{each}/".encode()) for each in layout.prefixes)
             if contained == below == 1:
@@ -67,7 +69,7 @@ class KeyRanges:
 
 
 def _gaps(directory: bytes, wanted: list[bytes]) -> Iterator[bytes]:
-    """The bounds of the ranges in `directory` that lie between the `wanted` directories."""
+    """Yield the start and end keys of the ranges in `directory` that are outside the `wanted` subdirectories."""
     start = directory
     for first, end in (*((each, after_prefix(each)) for each in wanted), (after_prefix(directory), b"")):
         if start < first:

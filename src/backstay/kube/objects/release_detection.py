@@ -1,8 +1,8 @@
-"""Guesses the prefixes and the release of a cluster from a few records, before everything is read.
+"""Detect a cluster's etcd key prefixes and Kubernetes release from a sample of key-value records.
 
-From a file, the oldest and the newest records are read, which takes the same time for any size. From other sources, the first
-objects of a few kinds are read, such as the APIServices that the API server registers for itself. `evidence` derives the release
-from these records.
+For a file, the sample is the oldest and newest records, so the time taken does not depend on the file size. For other
+sources, it is the first objects of a few kinds, such as the APIServices that the API server registers for itself.
+`Evidence` infers the release from the sample.
 """
 
 import itertools
@@ -27,7 +27,7 @@ _PLACES = ("apiregistration.k8s.io/apiservices/", "csinodes/", "leases/kube-syst
 
 
 def sample(source: Source, prefixes: Sequence[str], revision: Revision) -> list[KeyValue]:
-    """Some records of `source`, which are enough to guess the prefixes and the release of its cluster."""
+    """Return a sample of key-value pairs from `source` for detecting the key prefixes and the Kubernetes release."""
     if isinstance(source, StoredSource):
         return list(source.sample(_SAMPLE))
     return list(_registered(source, prefixes, revision))
@@ -41,10 +41,10 @@ def _registered(source: Source, prefixes: Sequence[str], revision: Revision) -> 
 
 
 def used_prefixes(items: Sequence[KeyValue], prefixes: Sequence[str]) -> tuple[str, ...]:
-    """The prefixes that occur in the keys of `items`; all `prefixes` if none occurs.
+    """Return the prefixes that occur in the keys of `items`, or all `prefixes` if none of them occurs.
 
-    OpenShift uses several prefixes instead of `/registry`. If one of them occurs, all of them are returned, because a sample may
-    not contain all prefixes that the cluster uses.
+    OpenShift uses several prefixes instead of `/registry`. If any of these occurs, all of them are returned, because
+    the sample may not cover every prefix in use.
     """
     starts = {prefix: f"{clean_prefix(prefix)}/".encode() for prefix in prefixes}
     used = tuple(prefix for prefix, start in starts.items() if any(item.key.startswith(start) for item in items))
@@ -54,34 +54,34 @@ def used_prefixes(items: Sequence[KeyValue], prefixes: Sequence[str]) -> tuple[s
 
 
 def release_of(items: Sequence[KeyValue]) -> Release:
-    """The release that `items` point to."""
+    """Infer the Kubernetes release from a sample of stored values."""
     evidence = Evidence(shipped_table())
     evidence.add_all(items)
     return evidence.release()
 
 
 # --- the release ---
+# The detected Kubernetes release is the oldest one that could have written all of the sampled data. Examples of
+# evidence:
 #
-# Detects which release of Kubernetes wrote a store: the lowest release that can have written everything in it.
+#     a type           a Workload of scheduling.k8s.io/v1beta1 is stored      at least 1.37
+#     a field          field 25 of a Container is stored                      at least 1.34
+#     an APIService    the API server has registered v1.resource.k8s.io       at least 1.34
 #
-#     a type                 Workload of scheduling.k8s.io/v1beta1 is stored                  at least 1.37
-#     a field                field 25 of a Container is stored                                at least 1.34
-#     an APIService          v1.resource.k8s.io is registered, by the server for itself       at least 1.34
-#
-# The result is the highest of these releases, or the newest release in the table if there is no evidence. If a store uses no new
-# features, the result may be too low. Then the output differs only in a few empty structs and nulls. `--kubernetes-version`
-# overrides the result.
+# The result is the highest of these lower bounds, or the newest known release if there is no evidence. The result may
+# be too low if the cluster does not use any new features, but this only affects a few empty structs and nulls in the
+# output. `--kubernetes-version` overrides the result.
 
 
 _SERVICE = re.compile(rb"/apiservices/(v\d+(?:(?:alpha|beta)\d+)?)\.([a-z0-9.-]*)\Z")
 _DEPTH = 8
 _OURS = ".k8s.io"
 _HEAD = 6
-"""The size of the magic and the two bytes after it: the tag and the length of the type."""
+"""The length of the protobuf magic number plus the two bytes that follow it: the tag and length of the type field."""
 
 
 class Evidence:
-    """Collects evidence for a release, item by item."""
+    """A collector that infers the minimum Kubernetes release from stored values."""
 
     def __init__(self, table: Table) -> None:
         self._table = table
@@ -89,19 +89,18 @@ class Evidence:
         self._youngest_in: dict[str, Release] = {}
         self._since: dict[str, dict[int, tuple[Release, str]] | None] = {}
         self._spent: set[bytes] = set()
-        """The first bytes of values whose types cannot give more evidence."""
+        """The envelope headers of types that cannot raise the detected release any further."""
 
     def release(self) -> Release:
-        """The release that all items so far point to."""
+        """Return the Kubernetes release inferred from the values added so far."""
         return self._lowest if self._lowest is not None else self._table.newest()
 
     def add_all(self, items: Iterable[KeyValue]) -> None:
-        """Add every item of `items`."""
         for item in items:
             self.add(item)
 
     def add(self, item: KeyValue) -> None:
-        """Add one stored value of any kind. Encrypted values give no evidence."""
+        """Update the detected release from one stored value. Encrypted values are ignored."""
         service = _SERVICE.search(item.key)
         if service is not None:
             version, group = service[1].decode(), service[2].decode()
@@ -147,17 +146,20 @@ class Evidence:
             self._at_least(since)
 
     def _is_spent(self, name: str) -> bool:
-        """Whether a message cannot give more evidence than has been found."""
+        """Check whether a protobuf message type has no fields newer than the release detected so far."""
         return self._lowest is not None and self._youngest(name) <= self._lowest
 
     def _since_of(self, name: str) -> dict[int, tuple[Release, str]] | None:
-        """By field number: the first release that has the field, and the type of the message in it, or an empty string."""
+        """Map each field number of a message to the release that introduced the field and its nested message type
+        (empty if there is none).
+        """
         if name not in self._since:
             message = self._table.find(name)
             if message is None:
                 self._since[name] = None
             else:
-                # The name of an inner type is not stored, and may have changed. So only fields that came later are evidence.
+                # Nested type names are not stored and may have changed, so only fields that are newer than their type
+                # are used as evidence.
                 young = {number: since for number, since in message.since_of_fields().items() if since > message.since}
                 self._since[name] = {
                     field.number: (
@@ -169,9 +171,10 @@ class Evidence:
         return self._since[name]
 
     def _youngest(self, name: str) -> Release:
-        """The release that added the newest field of a message, or of any message inside it."""
+        """Return the release that introduced the newest field of a message, including the fields of nested messages."""
         if name not in self._youngest_in:
-            self._youngest_in[name] = OLDEST  # for types that contain themselves
+            # Set a placeholder to prevent infinite recursion in self-referential types.
+            self._youngest_in[name] = OLDEST
             known = self._since_of(name) or {}
             below = [self._youngest(inner) for _, inner in known.values() if inner]
             self._youngest_in[name] = max([OLDEST, *below, *(since for since, _ in known.values())])

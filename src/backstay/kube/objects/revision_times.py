@@ -1,9 +1,9 @@
-"""Estimates when a revision was written if the object has no time itself: a deletion stores only its revision.
+"""Estimate the time of a revision that has no timestamp of its own, such as a deletion.
 
-Every few seconds, Kubernetes writes the current time into etcd: nodes and the control plane renew their Leases, and Events have a
-time. Any time in an earlier record has passed. But a later record can carry an older time: an Event repeats when its series began,
-and an edit of a Lease keeps its last renewal. So only the creation of a record, or a renewal, proves that a revision
-was written by then.
+Kubernetes writes the current time to etcd every few seconds, through Events and the Lease renewals of nodes and the
+control plane. Any timestamp in an earlier revision is a lower bound. A later revision can contain an old timestamp,
+however, because an Event repeats the start time of its series and an edited Lease keeps its last renewal time. Only the
+creation of an object or the renewal of a Lease therefore gives an upper bound.
 """
 
 from bisect import bisect_right
@@ -35,7 +35,9 @@ _NEARBY_REVISIONS = 5000
 
 
 class Moments(NamedTuple):
-    """The times between which a revision was written, in Kubernetes' format; empty if unknown."""
+    """The earliest and latest times at which a revision can have been written, as Kubernetes timestamps. An unknown
+    bound is an empty string.
+    """
 
     after: str
     before: str
@@ -47,9 +49,9 @@ class Moments(NamedTuple):
 
 
 def moments_around(objects: Objects, revisions: Iterable[Revision]) -> dict[Revision, Moments]:
-    """The times between which each of `revisions` was written.
+    """Return the time range in which each of `revisions` was written.
 
-    Reads the Leases and Events from shortly before the first of `revisions`, and decodes only a few.
+    Leases and Events are read starting shortly before the earliest revision, and only a few of them are decoded.
     """
     wanted = sorted(set(revisions))
     after = dict.fromkeys(wanted, "")
@@ -60,13 +62,13 @@ def moments_around(objects: Objects, revisions: Iterable[Revision]) -> dict[Revi
             for revision, moments in _moments_by(objects, clock, wanted):
                 after[revision] = max(after[revision], moments.after)
                 before[revision].append(moments.before)
-    # A clock that is behind another one proves nothing.
+    # Ignore upper bounds that precede the lower bound, because they are caused by clock skew.
     proven = {revision: [time for time in before[revision] if time and time >= after[revision]] for revision in wanted}
     return {revision: Moments(after[revision], min(proven[revision], default="")) for revision in wanted}
 
 
 def _records_around(objects: Objects, selection: Selection, revision: Revision) -> Iterator[Record]:
-    """Return the records of `selection`, starting no later than the last put up to `revision`."""
+    """Return the key-value records in `selection`, starting no later than the last put at or before `revision`."""
     source = objects.source
     first = Revision(max(revision - _NEARBY_REVISIONS, source.compact_revision + 1))
     if FIRST < first <= revision:
@@ -91,7 +93,11 @@ def _previous_lease(objects: Objects, record: Record) -> KeyValue | None:
 def _moments_by(
     objects: Objects, clock: Iterator[_Tick], wanted: Sequence[Revision]
 ) -> Iterator[tuple[Revision, Moments]]:
-    """For each wanted revision, the time in the last tick up to it, and that of the first later one that proves its time."""
+    """Yield time bounds for each wanted revision from a stream of Lease or Event writes.
+
+    The lower bound comes from the last write at or before the revision, and the upper bound from the first later write
+    that has a reliable timestamp.
+    """
     waiting = deque(wanted)
     passed: dict[Revision, str] = {}
     last: Record | None = None
@@ -109,9 +115,10 @@ def _moments_by(
 
 
 def revision_at(objects: Objects, time: datetime) -> Revision | None:
-    """The newest revision that was written before or at `time`; None if the history begins later.
+    """Return the newest revision written at or before `time`, or None if the history starts later.
 
-    The result is exact to a few seconds, the time between two writes of Leases. A binary search decodes only some twenty records.
+    The result is accurate to the interval between Lease renewals, which is a few seconds. The binary search decodes
+    only about twenty records.
     """
     wanted, limit = f"{time:%Y-%m-%dT%H:%M:%S}Z", objects.revision
     for name in _CLOCKS:
@@ -119,13 +126,13 @@ def revision_at(objects: Objects, time: datetime) -> Revision | None:
         index = bisect_right(range(len(found)), wanted, key=partial(_next_write_time, objects, found))
         if index:
             return Revision(found[index].record.revision.main - 1 if index < len(found) else limit)
-        if found:  # all Leases are newer than `time`, but an Event may be older
+        if found:  # All Leases are newer than `time`, but an Event may be older.
             limit = Revision(found[0].record.revision.main - 1)
     return None
 
 
 class _Tick(NamedTuple):
-    """A write of a Lease or an Event, and the version of the same Lease before it, if that is stored."""
+    """A write to a Lease or Event, with the previous version of the Lease if it is stored."""
 
     record: Record
     previous: KeyValue | None
@@ -153,13 +160,13 @@ def _ticks(records: Iterator[Record], *, remembers: bool) -> Iterator[_Tick]:
 
 
 def _next_write_time(objects: Objects, ticks: Sequence[_Tick], index: int) -> str:
-    """A time by which a tick was written: its own, or that of the next one that proves its time."""
+    """Return an upper bound for the time of `ticks[index]`: the first reliable timestamp at or after that index."""
     times = (_write_time(objects, *ticks[later]) for later in range(index, len(ticks)))
     return next(filter(None, times), _NEVER)
 
 
 def _write_time(objects: Objects, record: Record, previous: KeyValue | None) -> str:
-    """When `record` was written; empty if its times may be older."""
+    """Return the time at which `record` was written, or an empty string if its timestamps may predate the write."""
     json = objects.decode(record.item).json
     renewed = text(json, "spec", "renewTime")
     if record.item.version == 1:
@@ -170,12 +177,12 @@ def _write_time(objects: Objects, record: Record, previous: KeyValue | None) -> 
 
 
 def _passed_time(objects: Objects, record: Record | None) -> str:
-    """The latest time that had passed when `record` was written."""
+    """Return the latest timestamp in `record`, which is a lower bound for the time at which it was written."""
     json = None if record is None else objects.decode(record.item).json
     return max(_seconds(json, path) for path in _TIMES)
 
 
 def _seconds(json: JsonObject | None, path: tuple[str, ...]) -> str:
-    """The time at `path`, without fractions of a second."""
+    """Return the timestamp at `path`, truncated to whole seconds."""
     found = text(json, *path)
     return f"{found.partition('.')[0]}Z" if "." in found else found

@@ -1,6 +1,7 @@
-"""Measures what fills an etcd, by kind, namespace and object. Existing keys and their history are counted separately.
+"""Measure etcd storage usage by kind, namespace and object, counting live keys and revision history separately.
 
-The existing keys are read first, then all other stored records. Values are never decoded: only the key and the size count.
+Live keys are read first, followed by the remaining key-value records. Values are not decoded, because only their sizes
+are needed.
 """
 
 import heapq
@@ -20,7 +21,7 @@ from backstay.text.values import NO_COMPACTION, Revision
 lazy from backstay.sources.repository.source import RepositorySource
 
 _OUTSIDE = "(no object)"
-"""Keys that are neither objects nor in a folder."""
+"""The label for keys that are not Kubernetes objects and have no directory prefix."""
 
 
 class Share(NamedTuple):
@@ -34,30 +35,37 @@ class Share(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Usage:
-    """What fills a store. Each list begins with the largest entries (`most_written`: with the most writes), up to a limit."""
+    """A breakdown of etcd storage usage.
+
+    Each list is truncated to a limit and sorted by descending size, except `most_written`, which is sorted by number of
+    writes.
+    """
 
     revision: int
     compact_revision: int | None
-    """None if nothing was compacted yet."""
+    """The compact revision, or None if the database has never been compacted."""
     total: Share
     kinds: tuple[tuple[str, Share], ...]
-    """By resource, such as `deployments.apps`. Other keys are counted by their first folder, such as `/payments/`."""
+    """Usage by resource, such as `deployments.apps`. Other keys are grouped by their top-level directory, such as `/payments/`."""
     namespaces: tuple[tuple[str, Share], ...]
     largest: tuple[tuple[str, int], ...]
     most_written: tuple[tuple[str, int, int], ...]
-    """Name, number of writes since the key was created, and number of its stored revisions."""
+    """The most frequently written keys, as tuples of key, writes since creation, and number of stored revisions."""
     leases: int
     leased_keys: int
     events: Share
 
     @property
     def total_bytes(self) -> int:
-        """The size of all stored keys and values."""
+        """The total size of all stored keys and values, including history."""
         return self.total.live_bytes + self.total.history_bytes
 
 
 def usage_of(objects: Objects, limit: int) -> Usage:
-    """What fills the store of `objects`. Each list has at most `limit` entries. Raises the errors of reading the source."""
+    """Measure the storage usage of the source of `objects`, with at most `limit` entries in each list.
+
+    Errors from reading the source are propagated.
+    """
     kinds: dict[str, list[int]] = {}
     namespaces: dict[str, list[int]] = {}
     largest: list[tuple[int, bytes]] = []
@@ -106,9 +114,9 @@ def usage_of(objects: Objects, limit: int) -> Usage:
 
 
 def _records(objects: Objects) -> tuple[Iterable[tuple[Entry, int]], Iterable[tuple[bytes, int]]]:
-    """The existing keys, and the key of every superseded or deleted record. Each key comes with the size of its record.
+    """Return two iterables of keys with their record sizes: the live keys, and the superseded or deleted records.
 
-    Read all existing keys before the other records.
+    The caller must consume the first iterable before the second.
     """
     source, at = objects.source, objects.settings.at
     if isinstance(source, StoredSource):
@@ -133,7 +141,9 @@ def _records(objects: Objects) -> tuple[Iterable[tuple[Entry, int]], Iterable[tu
 def _records_in_one_pass(
     source: RepositorySource, at: Revision
 ) -> tuple[Iterable[tuple[Entry, int]], Iterable[tuple[bytes, int]]]:
-    """`_records` of a backup, in which the records of a key follow each other."""
+    """Return the live and superseded record sizes of a backup in a single pass, which is possible because a backup
+    groups its records by key.
+    """
     superseded: list[tuple[bytes, int]] = []
 
     def living() -> Iterator[tuple[Entry, int]]:

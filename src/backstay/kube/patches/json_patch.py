@@ -1,6 +1,7 @@
-"""JSON Patch (RFC 6902). No message has a value of the document, which may be a Secret.
+"""JSON Patch (RFC 6902). Error messages do not include values from the document, because it may be a Secret.
 
-As in kustomize, a negative index counts from the end of its list, and `replace` adds a field that a map lacks.
+As in kustomize, a negative index counts from the end of a list, and `replace` adds the field if it is missing from a
+map.
 """
 
 import copy
@@ -13,14 +14,17 @@ from backstay.kube.compare import compare_objects
 from backstay.kube.values import JsonObject
 
 LARGEST_GROWTH = 4 << 20
-"""Each `copy` can double an object. The API server accepts at most 3 MiB in one request."""
+"""The maximum number of bytes that JSON patches may add to one object.
+
+Each `copy` operation can double an object's size, and the API server accepts at most 3 MiB per request.
+"""
 _OPERANDS = {"add": "value", "remove": "path", "replace": "value", "move": "from", "copy": "from", "test": "value"}
 _POINTER = re.compile(r"(?:/(?:[^/~]++|~[01])*+)++")
 _INDEX = re.compile(r"0|-?[1-9][0-9]{0,8}")
 
 
 def check_operations(operations: Sequence[Any]) -> None:
-    """Raise `ValueError` unless every element is an operation on a part of a document."""
+    """Raise `ValueError` unless every element is a valid JSON Patch operation on a path below the document root."""
     for number, operation in enumerate(operations, 1):
         name = operation.get("op") if isinstance(operation, dict) else None
         if not isinstance(name, str) or name not in _OPERANDS:
@@ -39,7 +43,7 @@ def check_operations(operations: Sequence[Any]) -> None:
 
 
 def growth_budget() -> SizeBudget:
-    """Return the budget for everything that JSON patches add, copy or move in one object."""
+    """Return a size limit for the values that JSON patches add, copy or move in one object."""
     return SizeBudget(LARGEST_GROWTH, "the values that the patches add, copy or move")
 
 
@@ -49,9 +53,10 @@ def apply_operations(
     whole: JsonObject | None = None,
     budget: SizeBudget | None = None,
 ) -> JsonObject:
-    """A patched copy of `document`. Raises `ValueError` if an operation does not apply.
+    """Return a patched copy of `document`, or raise `ValueError` if an operation cannot be applied.
 
-    If `document` is `whole` without some fields, these fields can still be removed. Several patches can share a `budget`.
+    If `document` is a stripped version of `whole`, removing a field that was already stripped is not an error. Several
+    patches can share one `budget`.
     """
     budget = budget or growth_budget()
     patched = copy.deepcopy(document)
@@ -113,7 +118,7 @@ def _add(document: JsonObject, pointer: str, value: Any) -> None:
 
 
 def _existing(document: JsonObject, pointer: str) -> tuple[Any, str | int]:
-    """The map or list that has the value at `pointer`, and the key or index of that value."""
+    """Return the map or list that contains the value at `pointer`, and the value's key or index."""
     holder, name = _parent(document, pointer)
     if isinstance(holder, dict) and name in holder:
         return holder, name

@@ -1,8 +1,8 @@
-"""JSON Merge Patch (RFC 7386): a map is merged, null removes a field, and any other value replaces it.
+"""JSON Merge Patch (RFC 7386): maps are merged, null removes a field, and any other value replaces the field.
 
-As in kustomize, a patch of a built-in type is strategic: it merges lists such as `containers` element by element, and does not
-replace them. The elements of the patch come first. `$patch: delete` removes an element or a map, and `$patch: replace`
-replaces its map or list.
+As in kustomize, patches for built-in types are strategic merge patches, so lists such as `containers` are merged
+element by element instead of being replaced. Elements from the patch are placed first. `$patch: delete` removes an
+element or map, and `$patch: replace` replaces the enclosing map or list.
 """
 
 import copy
@@ -24,15 +24,17 @@ _MERGE_KEYS = {
     "topologySpreadConstraints": ("topologyKey",),
     "ownerReferences": ("uid",),
 }  # fmt: skip
-"""The field that identifies an element of each list; for `ports`, that of a container and that of a Service."""
+"""The merge key that identifies the elements of each list. `ports` uses `containerPort` in a container and `port` in a Service."""
 _TWO_KEYS = {"ports": ("protocol", "TCP"), "topologySpreadConstraints": ("whenUnsatisfiable", "")}
-"""The lists with a second key, and its default. In these, kustomize leaves a changed element at its place."""
+"""The lists that have a secondary merge key, with that key and its default value. kustomize keeps a patched element of
+these lists in its original position.
+"""
 _REPLACED = (("imagePullSecrets",), ("ports",))
-"""The lists of a ServiceAccount and of an EndpointSlice. In other places, lists with these names are merged."""
+"""The top-level lists of ServiceAccounts and EndpointSlices, which are replaced. Nested lists with the same names are merged."""
 
 
 def check_directives(patch: Any) -> None:
-    """Raise `ValueError` if the patch has a directive that `merge` does not support."""
+    """Raise `ValueError` if the patch contains a directive that `merge` does not support."""
     if isinstance(patch, dict):
         if patch.get(_DIRECTIVE, "delete") not in ("delete", "merge", "replace"):
             raise ValueError(f"`{_DIRECTIVE}` must be delete, merge or replace")
@@ -44,14 +46,14 @@ def check_directives(patch: Any) -> None:
 
 
 def is_deletion(patch: Any) -> bool:
-    """Whether the patch removes the value that it is applied to."""
+    """Check whether the patch deletes the value to which it is applied."""
     return patch is None or _directive(patch) == "delete"
 
 
 def merge(value: Any, patch: Any, *, is_strategic: bool = False, path: tuple[str, ...] = ()) -> Any:
-    """`value` with `patch`; the result shares the unchanged parts with `value`. Raises `ValueError` if a list cannot be merged.
+    """Merge `patch` into `value` and return the result, which shares its unchanged parts with `value`.
 
-    `path` is the place of `value` in its object.
+    `path` is the location of `value` within its object. Raise `ValueError` if a list cannot be merged.
     """
     if not isinstance(patch, dict):
         return copy.deepcopy(patch)
@@ -101,7 +103,11 @@ def _merge_by_key(path: tuple[str, ...], key: str, old: list[Any], changes: list
 
 
 def _is_meant(name: str, element: Any, change: Any, key: str) -> bool:
-    """One number may be both a TCP port and a UDP port. A change without the second key means the first such element."""
+    """Check whether `change` matches a list element by its merge keys.
+
+    A secondary key is needed because the same port number can be used for both TCP and UDP. If `change` omits the
+    secondary key, only the primary key is compared.
+    """
     second, default = _TWO_KEYS.get(name, (key, ""))
     own = element.get(second, default)
     return bool(element[key] == change[key] and change.get(second, own) == own)

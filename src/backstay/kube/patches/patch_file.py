@@ -1,10 +1,10 @@
-"""Reads the file of --patch: the list `patches` of a kustomization, with or without the word `patches`.
+"""Parse the `--patch` file, which contains a kustomize `patches` list with or without the top-level `patches` key.
 
 patches:
 - target: {kind: Deployment, name: web-.*}
   patch: |-
     - {op: replace, path: /spec/replicas, value: 0}
-- path: storage-class.yaml                    a merge patch without a target names its object itself
+- path: storage-class.yaml  # without a target, a merge patch identifies its own object
 """
 
 import json
@@ -28,26 +28,30 @@ from backstay.runtime.small_files import read_small
 from backstay.text.odd_characters import SAVE_AS_UTF_8, undecodable_line
 
 LARGEST_EXPANSION = 4 << 20
-"""The size of all patches of one file, including the files that they refer to, with their aliases expanded."""
+"""The maximum total size in bytes of the patches in one file, including referenced files, after YAML aliases are expanded."""
 _PATTERNS = ("group", "version", "kind", "name", "namespace")
 _SELECTORS = {"labelSelector": "labels", "annotationSelector": "annotations"}
 _OF_KUSTOMIZATION = ("patches", "apiVersion", "kind", "metadata", "resources")
-"""Other fields, such as `images`, would change objects too, so they must not be ignored."""
+"""The kustomization fields that are accepted. Other fields, such as `images`, are rejected instead of ignored because
+they would also modify objects.
+"""
 _OPTIONS = {"allowNameChange": ("metadata", "name"), "allowKindChange": ("kind",)}
-"""kustomize's options, and the field that each one lets a merge patch change."""
+"""The kustomize patch options, each mapped to the field that it allows a merge patch to change."""
 _POSIX_CLASSES = {
     "alnum": "0-9A-Za-z", "alpha": "A-Za-z", "ascii": r"\x00-\x7f", "blank": r" \t", "cntrl": r"\x00-\x1f\x7f", "digit": "0-9",
     "graph": "!-~", "lower": "a-z", "print": " -~", "punct": r"!-/:-@\[-`{-~", "space": r"\s", "upper": "A-Z",
     "word": "0-9A-Za-z_", "xdigit": "0-9A-Fa-f",
 }  # fmt: skip
-"""Go's regular expressions have them, and Python's do not."""
+"""Replacements for POSIX character classes, which Go's regular expressions support and Python's do not."""
 _DOCUMENT_START = re.compile(r"^(?=---(?:\s|$))", re.MULTILINE)
 _OLD_OCTAL = re.compile(r"[-+]?0[0-7]+")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Target:
-    """The objects to patch. `patterns` must match whole names; `selectors` are by their part of the metadata."""
+    """A selector for the objects to patch. `patterns` must match the entire name, and `selectors` is keyed by `labels`
+    or `annotations`.
+    """
 
     patterns: Mapping[str, re.Pattern[str]]
     selectors: Mapping[str, LabelSelector]
@@ -61,17 +65,19 @@ class Target:
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
 class Patch:
-    """One entry. `content` is a list for a JSON patch, and a map for a merge patch. `place` is the file and the line."""
+    """One patch from a patch file. `content` is a list for a JSON patch or a map for a merge patch, and `place` is the
+    file name and line number.
+    """
 
     target: Target
     content: list[JsonObject] | JsonObject
     place: str
     has_target: bool = True
-    """False for a merge patch that names its object itself."""
+    """Whether the patch has an explicit `target`. A merge patch without one identifies its object by its own kind and name."""
 
 
 def read_patches(file: Path) -> Iterator[Patch]:
-    """The patches in a file. Raises `PatchInvalid`."""
+    """Yield the patches in a file, or raise `PatchInvalid` if the file is invalid."""
     budget = SizeBudget(LARGEST_EXPANSION, "the patches, including their aliases and files,")
     document, *later = islice(_read(file), 2)
     if later:
@@ -105,7 +111,7 @@ def _patches(entry: Any, directory: Path, place: str, budget: SizeBudget) -> Ite
         if not isinstance(content, list | dict) or not content:
             raise ValueError("the patch must be a list of operations or a map of fields to merge")
         typed = _typed(content, is_yaml_1_1=isinstance(content, list))
-        json.dumps(typed, allow_nan=False)  # JSON has no `.inf` and no `.nan`
+        json.dumps(typed, allow_nan=False)  # Reject YAML's `.inf` and `.nan`, which JSON cannot represent.
         yield _json_patch(entry, typed, place) if isinstance(typed, list) else _merge_patch(entry, typed, place)
 
 
@@ -121,7 +127,8 @@ def _merge_patch(entry: JsonObject, content: JsonObject, place: str) -> Patch:
     if is_deletion(content):
         raise ValueError("a patch cannot delete an object; use --exclude to skip it")
     target = _target(entry["target"]) if "target" in entry else _named_by(content)
-    # A name or a kind that may change stays in the patch. If it differs, the patch is refused: no object can be renamed.
+    # If the options allow changing the name or kind, keep that field in the patch so that an actual change is rejected
+    # later. Renaming objects is not supported.
     allowed = [_OPTIONS[name] for name, value in _typed(entry.get("options", {}), is_yaml_1_1=True).items() if value]
     changes = _without(content, {"apiVersion", "kind"} - {path[0] for path in allowed})
     if isinstance(content.get("metadata"), dict):
@@ -130,7 +137,7 @@ def _merge_patch(entry: JsonObject, content: JsonObject, place: str) -> Patch:
 
 
 def _contents(entry: JsonObject, directory: Path, budget: SizeBudget) -> Iterator[Any]:
-    """Yield one value for each document of the patch."""
+    """Yield the content of each YAML document in the patch."""
     if ("patch" in entry) == ("path" in entry):
         raise ValueError("a patch requires either `patch` or `path`")
     if "path" in entry:
@@ -151,7 +158,10 @@ def _contents(entry: JsonObject, directory: Path, budget: SizeBudget) -> Iterato
 
 
 def _typed(value: Any, *, is_yaml_1_1: bool) -> Any:
-    """The value with numbers and booleans. kustomize reads only a JSON patch as YAML 1.1, in which `on` and `y` are booleans."""
+    """Convert unquoted YAML scalars to numbers and booleans.
+
+    kustomize parses JSON patches, but not merge patches, as YAML 1.1, in which `on` and `y` are booleans.
+    """
     if isinstance(value, Unquoted):
         word = value.text.lower()
         if value.kind == "number":
@@ -196,7 +206,8 @@ def _named_by(content: JsonObject) -> Target:
         raise ValueError("a merge patch requires a `target`, or must itself specify `kind` and `metadata.name`")
     patterns = {part: re.escape(name) for part, name in names.items()}
     if text(content, "apiVersion") and not names["group"]:
-        patterns["group"] = "^$"  # the core group: Knative has a kind Service too
+        # Match only the core group, because other groups can reuse a kind name, as Knative does with Service.
+        patterns["group"] = "^$"
     return _target(patterns)
 
 
@@ -235,10 +246,12 @@ def _read(file: Path, budget: SizeBudget | None = None) -> Iterator[Document]:
 
 
 def _parse(content: str) -> Iterator[Document]:
-    """Yield the documents of `content` that are not empty; at least one. Raises `Mistake`."""
+    """Yield the non-empty YAML documents in `content`, or one empty document if there are none. Raise `Mistake` on a
+    syntax error.
+    """
     if "\t" in content:
         with suppress(ValueError, RecursionError):
-            yield Document(json.loads(content))  # JSON may be indented with tabs, and YAML may not
+            yield Document(json.loads(content))  # JSON may be indented with tabs, which YAML does not allow.
             return
     is_empty = True
     lines_before = 0

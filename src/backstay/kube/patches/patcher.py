@@ -1,4 +1,4 @@
-"""Applies patches to the objects that they target, and notices a patch that has no object."""
+"""Apply patches to the objects that they target, and detect patches that do not match any object."""
 
 import base64
 import copy
@@ -17,9 +17,10 @@ _IDENTITY = (("apiVersion",), ("kind",), ("metadata", "name"), ("metadata", "nam
 
 
 class Patcher:
-    """The patches of one command. `find_volume` gives the PersistentVolume of a name, as the target cluster will have it.
+    """The set of patches for one command.
 
-    For a copy of a namespace, a target may also name the original, `copied_from`.
+    `find_volume` looks up a PersistentVolume by name, as it will exist in the target cluster. When a namespace is being
+    copied, a patch target may also refer to the original namespace, `copied_from`.
     """
 
     def __init__(
@@ -33,9 +34,10 @@ class Patcher:
     def apply(
         self, identity: Identity, obj: JsonObject, *, is_revision: bool = False, stored: JsonObject | None = None
     ) -> JsonObject:
-        """Like `preview`, for an object that the user has selected. A revision needs a target that names its kind.
+        """Patch an object that the user selected, and record which patches matched.
 
-        If `obj` is the exported form of `stored`, a patch may also remove or replace the fields that only `stored` has.
+        If `is_revision` is set, only patches whose target specifies a kind are applied. If `obj` is the exported form
+        of `stored`, a patch may also remove or replace fields that exist only in `stored`.
         """
         patches = [
             patch for patch in self._targeting(identity, obj) if not is_revision or "kind" in patch.target.patterns
@@ -45,11 +47,13 @@ class Patcher:
         return self._patched(identity, obj, patches, stored)
 
     def preview(self, identity: Identity, obj: JsonObject) -> JsonObject:
-        """A patched copy of the object; `obj` itself if no patch targets it. Raises `PatchInvalid`."""
+        """Return a patched copy of the object, or `obj` itself if no patch targets it. Raise `PatchInvalid` if a patch
+        cannot be applied.
+        """
         return self._patched(identity, obj, self._targeting(identity, obj))
 
     def require_all_used(self) -> None:
-        """Raise `PatchInvalid` if `apply` has found no object for a patch."""
+        """Raise `PatchInvalid` if a patch did not match any object passed to `apply`."""
         for patch in self._patches:
             if not self._fitting[patch]:
                 raise errors.PatchInvalid(
@@ -61,7 +65,9 @@ class Patcher:
                 )
 
     def warnings(self) -> Iterator[str]:
-        """One for each patch without a target that fits several objects. In kustomize, such a patch changes one object."""
+        """Yield a warning for each patch that has no target and matches several objects, because kustomize would apply
+        it to only one.
+        """
         for patch, fitting in self._fitting.items():
             if not patch.has_target and len(fitting) > 1:
                 yield (
@@ -94,11 +100,11 @@ class Patcher:
                     next_step="correct the patch or narrow its target",
                 ) from problem
         if identity.group_resource == "persistentvolumeclaims" and self._has_left_its_class(obj, patched):
-            del patched["spec"]["volumeName"]  # Kubernetes would never bind it
+            del patched["spec"]["volumeName"]  # Kubernetes cannot bind a PVC to a volume of a different storage class.
         return patched
 
     def _has_left_its_class(self, claim: JsonObject, patched: JsonObject) -> bool:
-        """Whether the patched claim names a volume of another storage class."""
+        """Check whether the patch changed the PVC's storage class so that it no longer matches its volume."""
         name, wanted = text(patched, "spec", "volumeName"), _storage_class(patched)
         volume = self._find_volume(name) if name and wanted != _storage_class(claim) else None
         return volume is not None and _storage_class(volume) != wanted
@@ -118,7 +124,8 @@ def _apply(
         if not all(isinstance(value, str) for value in values.values()):
             raise ValueError("the values of stringData must be strings")
         encoded = {name: base64.b64encode(value.encode()).decode() for name, value in values.items()}
-        patched = merge(patched, {"stringData": None, "data": encoded})  # as the API server stores them
+        # Move `stringData` into `data`, as the API server does.
+        patched = merge(patched, {"stringData": None, "data": encoded})
     return patched
 
 

@@ -1,5 +1,5 @@
-"""Prints Kubernetes objects like `kubectl`: as tables, YAML, JSON, names or with JSONPath. Also reads kubectl's selectors.
+"""Print Kubernetes objects as `kubectl` does (tables, YAML, JSON, names or JSONPath), and parse kubectl selectors.
 
-The functions do not read a clock: callers pass the time from which ages count. They do not hide secrets either: callers remove
-secrets first (`backstay.kube.redaction`).
+These functions do not read the clock, so callers must pass the reference time for ages. Callers must also redact
+Secrets beforehand with `backstay.kube.redaction`.
 """

@@ -1,6 +1,6 @@
-"""Prints how long ago something happened, in the short form of `kubectl`: `45s`, `5m30s`, `7d4h`, `3y12d`.
+"""Format ages in kubectl's short form, such as `45s`, `5m30s`, `7d4h` or `3y12d`.
 
-The caller always passes the time from which ages count: for a backup it can be now, or the time of the backup.
+The caller supplies the reference time. For a backup, this can be either the current time or the time of the backup.
 """
 
 from datetime import UTC, datetime
@@ -10,19 +10,19 @@ UNKNOWN = "<unknown>"
 
 
 def age(timestamp: object, now: datetime) -> str:
-    """The time since `timestamp`, a string in the API server's format; `<unknown>` if `timestamp` is not a valid time."""
+    """Format the time elapsed since a Kubernetes timestamp, or return `<unknown>` if the timestamp is invalid."""
     moment = moment_of(timestamp)
     return UNKNOWN if moment is None else duration_text((now - moment).total_seconds())
 
 
 def until(timestamp: object, now: datetime) -> str:
-    """The time from `now` to `timestamp`."""
+    """Format the time remaining from `now` until `timestamp`."""
     moment = moment_of(timestamp)
     return UNKNOWN if moment is None else duration_text((moment - now).total_seconds())
 
 
 def moment_of(timestamp: object) -> datetime | None:
-    """Parse `timestamp`. Returns None if it is not a valid time."""
+    """Parse an ISO 8601 timestamp, or return None if it is invalid."""
     if not isinstance(timestamp, str):
         return None
     try:
@@ -33,9 +33,9 @@ def moment_of(timestamp: object) -> datetime | None:
 
 
 def duration_text(seconds: float) -> str:
-    """`seconds` in the form of kubectl.
+    """Format a duration as kubectl does.
 
-    Negative durations are `<invalid>`. But if they are shorter than two seconds, they become `0s`, because clocks may differ.
+    A negative duration is shown as `<invalid>`, or as `0s` if it is shorter than two seconds, to allow for clock skew.
     """
     whole = int(seconds)
     if whole < -1:

@@ -1,4 +1,4 @@
-"""Chooses the columns of a resource, as the API server does: built-in columns, or the columns in its CustomResourceDefinition."""
+"""Select the table columns for a resource as the API server does, from either the built-in definitions or the resource's CRD."""
 
 import itertools
 from collections.abc import Iterable
@@ -12,13 +12,15 @@ lazy from backstay.kube.objects import Objects
 lazy from backstay.kube.printers.kinds.custom import custom_columns
 
 _FIRST = 1000
-"""How many objects are read before the columns are chosen."""
+"""The number of objects that are read before the table columns are chosen."""
 
 
 def section_of(
     resource: Resource | None, found: Iterable[KubernetesObject], objects: Objects, *, is_single: bool = False
 ) -> Section:
-    """The columns and rows of one resource. `resource` is None if the user has chosen the objects by their keys."""
+    """Build the table section (columns and rows) for one resource. `resource` is None if the user selected the objects
+    by etcd key.
+    """
     items = map(_shown, found)
     first = list(itertools.islice(items, _FIRST))
     every = itertools.chain(first, items)
@@ -35,7 +37,7 @@ def section_of(
 
 
 def _shown(obj: KubernetesObject) -> JsonObject:
-    """The object, or only its name and namespace from the key if it cannot be decoded."""
+    """Return the object's JSON or, if it cannot be decoded, a placeholder with the name and namespace from its key."""
     if obj.json is not None:
         return obj.json
     identity = obj.identity

@@ -1,4 +1,4 @@
-"""`-o custom-columns=NAME:.metadata.name,IMAGE:.spec.containers[*].image`: a table with the user's own columns."""
+"""Print tables with user-defined columns, as in `-o custom-columns=NAME:.metadata.name,IMAGE:.spec.containers[*].image`."""
 
 from collections.abc import Iterable
 from typing import NamedTuple
@@ -11,14 +11,14 @@ from backstay.kube.values import JsonObject
 
 
 class CustomColumn(NamedTuple):
-    """A heading, and the path to the values below it."""
+    """A user-defined column: a heading and the JSONPath that selects its values."""
 
     title: str
     template: Template
 
 
 def read_custom_columns(line: str) -> tuple[CustomColumn, ...]:
-    """The columns in `line`. Raises `FormatError`."""
+    """Parse a `custom-columns` specification, or raise `FormatError` if it is invalid."""
     columns = []
     for element in line.split(","):
         title, colon, path = element.partition(":")
@@ -37,7 +37,7 @@ def draw_custom_columns(
     headers: bool = True,
     arrange: Arrange = in_memory,
 ) -> Iterable[str]:
-    """The text of the table, in parts. A cell is `<none>` if its path finds nothing."""
+    """Render the table as chunks of text. A cell shows `<none>` if its path does not match anything."""
     heading = ([column.title for column in columns],) if headers else ()
     return arrange(heading, ((item, [_cell(column.template, item) for column in columns]) for item in items))
 

@@ -1,7 +1,8 @@
-"""Field selectors, as users type them after `--field-selector`: `metadata.name=web,status.phase!=Running`.
+r"""Parse and evaluate `--field-selector` expressions, such as `metadata.name=web,status.phase!=Running`.
 
-The API server supports only a few fields of each kind, but backstay supports all fields. A missing field counts as an empty string;
-a few missing fields count as `false` or `0`, as in the API server. `\\,`, `\\=` and `\\\\` stand for the characters themselves.
+Unlike the API server, which supports only a few fields per kind, backstay supports all fields. A missing field is
+treated as an empty string, except for a few fields that default to `false` or `0` as in the API server. Use `\,`, `\=`
+and `\\` for a literal comma, equals sign and backslash.
 """
 
 import re
@@ -16,12 +17,12 @@ _PLACES = {
     "status.successful": (("status", "succeeded"),),
     "source": (("source", "component"), ("reportingComponent",)),
 }
-"""The places of fields that have another name in the selector than in the object."""
+"""The object paths of the selector fields whose names differ from their location in the object."""
 _TERM = re.compile(r"([\w.\-/]+)(==|!=|=)((?:\\[\\,=]|[^\\,=])*)")
 
 
 class FieldTerm(NamedTuple):
-    """One field, and the value that it must have or must not have."""
+    """One term of a field selector, which requires a field to equal or not equal a value."""
 
     path: str
     value: str
@@ -29,11 +30,11 @@ class FieldTerm(NamedTuple):
 
     @property
     def places(self) -> tuple[tuple[str, ...], ...]:
-        """The paths at which an object may have the field."""
+        """The paths at which the field may be stored in an object."""
         return _PLACES.get(self.path) or (tuple(self.path.split(".")),)
 
     def fits(self, item: JsonObject) -> bool:
-        """Whether the object matches the term."""
+        """Check whether the object satisfies this term."""
         found = next((value for path in self.places if (value := part(item, *path)) is not None), None)
         text = str(found).lower() if isinstance(found, bool) else str(found)
         if found is None:
@@ -42,17 +43,17 @@ class FieldTerm(NamedTuple):
 
 
 class FieldSelector(NamedTuple):
-    """Terms that must all match; without terms, every object matches."""
+    """A field selector whose terms must all match. An empty selector matches every object."""
 
     terms: tuple[FieldTerm, ...] = ()
 
     def fits(self, item: JsonObject) -> bool:
-        """Whether the object matches."""
+        """Check whether the object satisfies every term of the selector."""
         return all(term.fits(item) for term in self.terms)
 
 
 def read_field_selector(line: str) -> FieldSelector:
-    """Parse `line`. Raises `FormatError` if it is not a field selector."""
+    """Parse a field selector, or raise `FormatError` if it is invalid."""
     terms, position = [], 0
     while position < len(line):
         found = _TERM.match(line, position)

@@ -1,10 +1,13 @@
-"""JSON as `kubectl get -o json` prints it: sorted keys, four spaces, and the escapes and numbers of Go's encoder."""
+"""Format JSON as `kubectl get -o json` does, with sorted keys, four-space indentation, and Go's string escapes and
+number formats.
+"""
 
 import math
 from json.encoder import encode_basestring
 from typing import Any
 
-# Go escapes the first five. The others are control characters for terminals, which JSON allows unescaped.
+# Go's JSON encoder escapes the first five characters. The rest are terminal control characters, which JSON would
+# otherwise leave unescaped.
 _ESCAPES = {
     ord(char): f"\\u{ord(char):04x}" for char in ("<", ">", "&", "\u2028", "\u2029", *map(chr, range(0x7F, 0xA0)))
 }
@@ -12,20 +15,20 @@ _INDENT = "    "
 
 
 def json_of(value: Any) -> str:
-    """`value`, which is plain JSON, on several lines, without a final line break."""
+    """Format a JSON value with indentation and without a trailing newline."""
     return "".join(_write(value, "\n", _INDENT, ": ", []))
 
 
 def compact_json(value: Any) -> str:
-    """`value` on one line without spaces, as JSONPath templates print a map or a list."""
+    """Format `value` as compact single-line JSON, which is how JSONPath templates print maps and lists."""
     return "".join(_write(value, "", "", ":", []))
 
 
 def number_text(value: float) -> str:
-    """A number as Go's JSON encoder writes it: `1`, `0.5`, `1e-7`, `1e+21`.
+    """Format a number as Go's JSON encoder does, such as `1`, `0.5`, `1e-7` or `1e+21`.
 
-    Integers outside int64 become floats. No server accepts integers that are too large for a float, or infinity: such integers are
-    printed unchanged, and infinity is printed as `null`.
+    Integers outside the int64 range are converted to floats. Integers that are too large for a float are printed
+    unchanged and infinity is printed as `null`, although the API server accepts neither.
     """
     value = _as_go_holds(value)
     if isinstance(value, int):
@@ -44,7 +47,11 @@ def number_text(value: float) -> str:
 
 
 def shortest_text(value: float) -> str:
-    """A number as Go's `%v` writes it: floats and integers outside int64 get an exponent below 1e-4 and from a million on."""
+    """Format a number as Go's `%v` does.
+
+    Floats, and integers outside the int64 range, use exponent notation if their magnitude is below 1e-4 or at least
+    1e6.
+    """
     value = _as_go_holds(value)
     if isinstance(value, int):
         return str(value)
@@ -63,7 +70,7 @@ def _as_go_holds(value: float) -> float:
 
 
 def _parts(value: float) -> tuple[str, str, int]:
-    """The sign, the shortest digits that identify `value`, and the exponent of the first digit."""
+    """Return the sign of `value`, its shortest round-trip digits, and the decimal exponent of the first digit."""
     mantissa, _, power = repr(abs(value)).partition("e")
     whole, _, fraction = mantissa.partition(".")
     exponent = int(power or 0) + len(whole) - 1
@@ -73,7 +80,10 @@ def _parts(value: float) -> tuple[str, str, int]:
 
 
 def _write(value: Any, line: str, indent: str, colon: str, parts: list[str]) -> list[str]:
-    """Append `value` to `parts`. `line` is the line break and indent of the surrounding value, empty for one-line output."""
+    """Append the JSON text of `value` to `parts`.
+
+    `line` is the newline and indentation of the enclosing value, or an empty string for single-line output.
+    """
     if isinstance(value, str):
         parts.append(_text(value))
     elif isinstance(value, dict) and value:

@@ -1,8 +1,11 @@
-"""Label selectors, as users type them after `-l` and as objects contain them in `matchLabels` and `matchExpressions`.
+"""Parse `-l` label selectors, and format the `matchLabels` and `matchExpressions` selectors in objects.
 
-app=web,tier!=cache    equality      app in (web, api)     one of these
-app                    exists        app notin (db)        missing, or none of these
-!app                   is missing    weight>3, weight<9    numbers
+app=web,tier!=cache    equality and inequality
+app in (web, api)      the label has one of the values
+app notin (db)         the label is missing or has none of the values
+app                    the label exists
+!app                   the label is missing
+weight>3, weight<9     numeric comparison
 """
 
 import re
@@ -13,14 +16,14 @@ from backstay.errors import FormatError
 
 
 class Requirement(NamedTuple):
-    """A condition on one label. `operator` is spelled as in `matchExpressions`, including `Gt` and `Lt`."""
+    """A condition on one label. `operator` uses the names from `matchExpressions`, including `Gt` and `Lt`."""
 
     name: str
     operator: str
     values: tuple[str, ...] = ()
 
     def fits(self, labels: dict[str, Any]) -> bool:
-        """Whether `labels` meet the condition."""
+        """Check whether `labels` satisfies this requirement."""
         value = labels.get(self.name)
         if self.operator == "Exists":
             return value is not None
@@ -50,12 +53,12 @@ class Requirement(NamedTuple):
 
 
 class LabelSelector(NamedTuple):
-    """Requirements that must all match. Without requirements, every object matches."""
+    """A label selector whose requirements must all match. An empty selector matches every object."""
 
     requirements: tuple[Requirement, ...] = ()
 
     def fits(self, labels: Any) -> bool:
-        """Whether an object with these labels (None: no labels) matches."""
+        """Check whether the selector matches the given labels. None is treated as an empty set of labels."""
         given = labels if isinstance(labels, dict) else {}
         return all(requirement.fits(given) for requirement in self.requirements)
 
@@ -68,7 +71,7 @@ _TOKEN = re.compile(r"\s*(==|!=|=|!|,|\(|\)|<|>|[^\s,()=!<>]+)")
 
 
 def read_label_selector(line: str) -> LabelSelector:
-    """Parse `line`. Raises `FormatError` if it is not a label selector."""
+    """Parse a label selector, or raise `FormatError` if it is invalid."""
     tokens = list(_tokens(line))
     requirements = []
     position = 0
@@ -95,7 +98,7 @@ def _tokens(line: str) -> Iterator[str]:
 
 
 def _check(line: str, requirement: Requirement) -> None:
-    """Refuse names and values that no label can have: such a selector is a mistake and would silently match nothing."""
+    """Reject invalid label names and values, which would otherwise make the selector silently match no objects."""
     if _NAME.fullmatch(requirement.name) is None:
         raise _problem(line, f"{requirement.name!r} is not a valid label name")
     for value in requirement.values:
@@ -157,9 +160,10 @@ def _problem(line: str, why: str) -> FormatError:
 
 
 def selector_text(selector: Any) -> str:
-    """The selector of an object (`matchLabels`, `matchExpressions`) as one line; empty if it has no conditions.
+    """Format an object's `matchLabels` and `matchExpressions` selector on one line.
 
-    The parts are sorted by label, as the API server prints them; an invalid operator gives `<error>`.
+    Requirements are sorted by label name, as the API server does. Return an empty string for an empty selector, or
+    `<error>` if an operator is invalid.
     """
     if not isinstance(selector, dict):
         return ""

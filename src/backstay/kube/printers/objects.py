@@ -1,4 +1,4 @@
-"""How `kubectl get` prepares objects for printing: managed fields are hidden, several objects become one list."""
+"""Prepare objects for printing as `kubectl get` does, by hiding `managedFields` and wrapping multiple objects in a List."""
 
 from collections.abc import Callable, Iterable, Iterator
 
@@ -6,7 +6,7 @@ from backstay.kube.values import JsonObject
 
 
 def without_managed_fields(item: JsonObject) -> JsonObject:
-    """`item` without `metadata.managedFields`; `item` itself stays unchanged."""
+    """Return `item` without `metadata.managedFields`. The argument is not modified."""
     metadata = item.get("metadata")
     if not isinstance(metadata, dict) or "managedFields" not in metadata:
         return item
@@ -14,12 +14,14 @@ def without_managed_fields(item: JsonObject) -> JsonObject:
 
 
 def as_list(items: Iterable[JsonObject]) -> JsonObject:
-    """The List that `kubectl` prints for several objects."""
+    """Wrap objects in the `List` that kubectl prints for multiple results."""
     return {"apiVersion": "v1", "items": list(items), "kind": "List", "metadata": {"resourceVersion": ""}}
 
 
 def list_in_parts(items: Iterable[JsonObject], write: Callable[[JsonObject], str], between: str) -> Iterator[str]:
-    """The text of `write` for the List of `items`, item by item; `between` separates two items."""
+    """Serialise a List of `items` incrementally with `write`, yielding one chunk per item. `between` is the separator
+    between items.
+    """
     head, tail = write(as_list([{}])).split("{}", 1)
     head = head[: head.rindex("\n") + 1]
     is_empty = True

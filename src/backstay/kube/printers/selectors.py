@@ -1,4 +1,4 @@
-"""A label selector and a field selector together, as a list request has them."""
+"""The combined label and field selectors of a list request."""
 
 from typing import NamedTuple
 
@@ -9,23 +9,26 @@ lazy from backstay.kube.printers.columns import part
 
 
 class Selectors(NamedTuple):
-    """Both selectors; either may be empty."""
+    """A label selector and a field selector, either of which may be empty."""
 
     labels: LabelSelector
     fields: FieldSelector
 
     @property
     def is_empty(self) -> bool:
-        """Whether every object matches."""
+        """Whether both selectors are empty and therefore match every object."""
         return not self.labels.requirements and not self.fields.terms
 
     @property
     def name(self) -> str | None:
-        """The only name that can match; None if there are more."""
+        """The name that the field selector requires, or None if it does not require a specific `metadata.name`."""
         return next((term.value for term in self.fields.terms if term.path == "metadata.name" and term.is_equal), None)
 
     def fit(self, obj: KubernetesObject) -> bool:
-        """Whether the object matches. Redact a Secret first: otherwise, somebody could guess its values with selectors."""
+        """Check whether the object matches both selectors.
+
+        The caller must redact Secrets first, because selectors could otherwise be used to guess their values.
+        """
         if self.is_empty:
             return True
         if obj.json is None:

@@ -1,6 +1,7 @@
-"""`--sort-by`: orders objects by the value at a path; numbers and quantities by size.
+"""The `--sort-by` option, which sorts objects by the value at a JSONPath.
 
-All other strings are compared character by character, as in kubectl 1.37: `web-10` comes before `web-2`.
+Numbers and quantities are sorted numerically. Other strings are sorted lexicographically as in kubectl 1.37, so
+`web-10` precedes `web-2`.
 """
 
 from collections.abc import Callable
@@ -11,9 +12,9 @@ from backstay.kube.quantities import quantity
 
 
 def sorting_key(path: str) -> Callable[[Any], tuple[int, float, str]]:
-    """A key function for `sorted` over the JSON of objects.
+    """Return a key function that sorts JSON objects by the value at `path`.
 
-    Objects without a value at `path` come first. Raises `FormatError` if `path` is not a path.
+    Objects without that value sort first. Raise `FormatError` if `path` is invalid.
     """
     template = read_template(relaxed(path))
 

@@ -1,4 +1,4 @@
-"""The tables of `kubectl get`: one below the other for mixed kinds, with namespaces, labels and kinds on request.
+"""Render `kubectl get` tables, one per kind, with optional namespace and label columns and kind prefixes.
 
 NAMESPACE    NAME       READY   STATUS    RESTARTS   AGE
 production   pod/web    1/1     Running   0          5d
@@ -14,21 +14,23 @@ from backstay.kube.values import JsonObject
 lazy from backstay.kube.printers.json_text import shortest_text
 
 UNREADABLE = "$unreadable"
-"""The field with a one-word reason why an object could not be decoded. The object's row shows only its name and this reason."""
+"""The field that holds the error code of an object that could not be decoded. The object's row shows only its name and
+this code.
+"""
 
 
 class Section(NamedTuple):
-    """The objects of one resource, and how they are shown."""
+    """The objects of one resource type and the columns with which to display them."""
 
     columns: tuple[Column, ...]
     items: Iterable[JsonObject]
     prefix: str
-    """The prefix of names if kinds are mixed: `pod`, `deployment.apps`."""
+    """The prefix that is added to names when the output contains several kinds, such as `pod` or `deployment.apps`."""
     namespaced: bool = True
 
 
 class Options(NamedTuple):
-    """What the user asked for."""
+    """The table display options that the user selected."""
 
     wide: bool = False
     show_labels: bool = False
@@ -40,21 +42,21 @@ class Options(NamedTuple):
 
 type Row = list[str]
 Arrange = Callable[[Sequence[Row], Iterable[tuple[JsonObject, Row]]], Iterable[str]]
-"""Turns the heading and the rows, each with its object, into lines. `in_memory` is such a function."""
+"""A function that lays out a heading and (object, row) pairs as lines of text. `in_memory` is one implementation."""
 
 
 def in_memory(heading: Sequence[Row], rows: Iterable[tuple[JsonObject, Row]]) -> Iterable[str]:
-    """Lines in the order of the rows."""
+    """Align the heading and rows in memory, keeping the rows in their original order."""
     return (aligned([*heading, *(row for _, row in rows)]),)
 
 
 def draw(sections: Sequence[Section], options: Options, context: Context) -> str:
-    """The tables of all `sections` that have objects, separated by blank lines."""
+    """Render a table for each non-empty section, separated by blank lines."""
     return "".join(drawn(sections, options, context, in_memory))
 
 
 def drawn(sections: Iterable[Section], options: Options, context: Context, arrange: Arrange) -> Iterator[str]:
-    """The text of `draw` in parts; the items of each section are read once, one after the other."""
+    """Render the same output as `draw` as a stream of chunks. The items of each section are iterated only once."""
     with_namespace = is_later = False
     for section in sections:
         # Like `kubectl`, keep the namespace column in every section after the first namespaced kind, even if it is empty there.
@@ -72,7 +74,7 @@ def drawn(sections: Iterable[Section], options: Options, context: Context, arran
 
 
 def cells_of(section: Section, context: Context) -> tuple[list[str], list[tuple[JsonObject, Row]]]:
-    """The titles of all columns of a section, and its objects with their cells, for callers that draw tables of their own."""
+    """Return a section's column titles and its (object, cells) pairs, for callers that render their own tables."""
     columns = list(section.columns)
     return [column.title for column in columns], list(_rows(section.items, columns, section, Options(), context, False))
 
@@ -109,7 +111,9 @@ def _rows(
 
 
 def row_of(columns: Sequence[Column], item: JsonObject, context: Context) -> list[Cell]:
-    """The cells of an object. If it could not be decoded, they are its name and the reason."""
+    """Return the cells of an object's row. For an object that could not be decoded, only the name and the error code
+    are filled in.
+    """
     why = text(item, UNREADABLE)
     if not why:
         return [column.cell(item, context) for column in columns]
@@ -129,7 +133,7 @@ def _cells(
 
 
 def cell_text(cell: Cell) -> str:
-    """A cell as text: empty for None, booleans in lower case."""
+    """Format a cell value. None becomes an empty string, and booleans are lower case."""
     if cell is None:
         return ""
     if isinstance(cell, bool):

@@ -1,13 +1,15 @@
-"""Chooses how a string is written in YAML: plain, quoted, or as a block of lines.
+r"""Choose the YAML scalar style for a string: plain, quoted or literal block.
 
-`kubectl` prints through a Go library that follows YAML 1.1 with exceptions of its own. A string stays plain only if it reads
-back as the same string. Strings that could be read as a number, a time, a boolean or null are quoted:
+The rules match the Go library that kubectl uses, which follows YAML 1.1 with some deviations. A string is left unquoted
+only if it would be parsed back as the same string, so strings that look like a number, time, boolean or null are
+quoted:
 
-    nginx    "true"    "1e3"    "12:30:45"    'a: '    "tab\\t"    |-
+    nginx    "true"    "1e3"    "12:30:45"    'a: '    "tab\t"    |-
                                                                     two
                                                                     lines
 
-`preferred` chooses the style by the meaning; then `Possible` tells which styles the characters allow.
+`preferred` picks a style based on how the string would be parsed, and `Possible` lists the styles that its characters
+allow.
 """
 
 import calendar
@@ -45,7 +47,7 @@ _ESCAPES = {
 
 
 class Style(Enum):
-    """The ways to write a string."""
+    """A YAML scalar style."""
 
     PLAIN = "plain"
     SINGLE = "single"
@@ -54,7 +56,7 @@ class Style(Enum):
 
 
 class Possible(NamedTuple):
-    """The styles that the characters of a string allow."""
+    """The YAML scalar styles that can represent a given string."""
 
     plain: bool
     single: bool
@@ -63,14 +65,14 @@ class Possible(NamedTuple):
 
 
 def is_break(character: str) -> bool:
-    """Whether the character is a line break in YAML 1.1."""
+    """Check whether the character is a line break in YAML 1.1."""
     return character in _BREAKS
 
 
 def choose(text: str, *, is_key: bool) -> Style:
-    """The style of `text`. `is_key` tells that `text` is a key on the same line as its value."""
+    """Choose the scalar style for `text`. Set `is_key` if `text` is a mapping key on the same line as its value."""
     if _NEXT_LINE in text or (is_key and text == _MERGE):
-        return Style.DOUBLE  # `kubectl` writes such a string without quotes, which changes its meaning
+        return Style.DOUBLE  # kubectl leaves these strings unquoted, which changes their meaning.
     possible = _possible(text)
     style = preferred(text)
     if is_key and possible.multiline:
@@ -85,20 +87,20 @@ def choose(text: str, *, is_key: bool) -> Style:
 
 
 def is_short_key(text: str) -> bool:
-    """Whether `text` can be written as `key:`. A long key, or a key with line breaks, needs a `?` before it."""
+    """Check whether `text` can be written as a simple `key:`. Long and multi-line keys require the explicit `?` indicator."""
     return len(text.encode("utf-8", "replace")) <= 128 and not _possible(text).multiline
 
 
 def preferred(text: str) -> Style:
-    """The preferred style, by the meaning of `text` alone."""
+    """Return the preferred style for `text`, without checking whether its characters allow that style."""
     if "\n" in text:
         return Style.LITERAL
     return Style.DOUBLE if _has_other_meaning(text) else Style.PLAIN
 
 
 def escaped(text: str) -> str:
-    """Return `text` with the escapes that a string in double quotes requires."""
-    # The library looks for a byte order mark only at the start, and if there is one, escapes every character.
+    """Escape `text` for use in a double-quoted YAML string."""
+    # Match the Go YAML library, which escapes every character if the string starts with a byte order mark.
     if text.startswith(_BYTE_ORDER_MARK):
         return "".join(map(_escape, text))
     return _NEEDS_ESCAPE.sub(lambda found: _escape(found[0]), text)
@@ -115,7 +117,7 @@ def _escape(character: str) -> str:
 
 
 def _has_other_meaning(text: str) -> bool:
-    """Whether `text`, written plain, would not be read as a string."""
+    """Check whether `text` would be parsed as a type other than a string if it were unquoted."""
     if not text or text in _WORDS:
         return True
     first = text[0]
@@ -148,7 +150,7 @@ def _days(year: int, month: int) -> int:
 
 
 def _possible(text: str) -> Possible:
-    """The styles that libyaml allows for the characters of `text`, in a block context."""
+    """Return the styles that libyaml allows for `text` in a block context."""
     if not text:
         return Possible(plain=True, single=True, block=False, multiline=False)
     breaks = [character for character in _BREAKS if character in text]
@@ -167,7 +169,7 @@ def _possible(text: str) -> Possible:
 
 
 def _is_printable(text: str) -> bool:
-    if text.isascii():  # ten times faster than the regular expression
+    if text.isascii():  # This ASCII fast path is ten times faster than the regular expression.
         return not text.encode().translate(None, _PRINTABLE_ASCII)
     return _UNPRINTABLE.search(text) is None
 

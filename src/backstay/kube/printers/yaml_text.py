@@ -1,13 +1,15 @@
-"""YAML byte for byte as `kubectl get -o yaml` prints it.
+"""Produce YAML that matches the output of `kubectl get -o yaml` byte for byte.
 
-`kubectl` converts the JSON to YAML. Keys are sorted in natural order (`port-2` before `port-10`), lists are not indented below
-their key, long strings are folded after column 80, and numbers have Go's format. There is one difference: `kubectl` turns U+0085,
-which occurs in text converted from other encodings, into a space; this module keeps it.
+Keys are sorted in natural order (`port-2` before `port-10`), lists are not indented under their key, long strings are
+folded after column 80, and numbers use Go's format:
 
     metadata:
       finalizers:
       - kubernetes
       name: web
+
+As an exception, this module preserves U+0085, which occurs in text converted from other encodings, whereas kubectl
+replaces it with a space.
 """
 
 import functools
@@ -23,16 +25,18 @@ _WIDTH = 80
 _INDENT = 2
 _STEP = " " * _INDENT
 _AFTER_LONG_KEY = ": "
-"""The text before a value whose key is written on a separate line, after `?`."""
+"""The text that precedes a value whose key is written on a separate line with the `?` indicator."""
 _CACHED_KEYS = 64
-"""The order and the text of the keys are cached for mappings of up to this size, because objects of one kind share them."""
+"""The maximum size of a mapping whose sorted and formatted keys are cached. Caching is effective because objects of the
+same kind have the same keys.
+"""
 _SINGLE_SPACE = re.compile("(?<=[^ ]) (?=[^ ])")
 _FIRST_SPACE = re.compile("(?<=[^ ]) (?=.)")
 _UNICODE_BREAKS = re.compile("([\u2028\u2029]+)")
 
 
 def yaml_of(value: Any) -> str:
-    """`value`, which is plain JSON, as YAML with a final line break."""
+    """Format a JSON value as YAML, with a trailing newline."""
     if not isinstance(value, dict | list) or not value:
         return _leaf(value, 0, "")
     parts: list[str] = []
@@ -41,9 +45,10 @@ def yaml_of(value: Any) -> str:
 
 
 def _write_collection(value: dict[str, Any] | list[Any], start: str, indent: str, parts: list[str]) -> None:
-    """Append the lines of a non-empty mapping or list to `parts`. The first line starts with `start` instead of `indent`.
+    """Append the lines of a non-empty mapping or list to `parts`. The first line is prefixed with `start` instead of
+    `indent`.
 
-    The recursion takes one call per level, so every value that Python's JSON reader accepts can be written.
+    Each nesting level uses only one stack frame, so any value that Python's JSON parser accepts can be written.
     """
     entries: Iterable[tuple[Any, str]]
     if isinstance(value, list):
@@ -57,7 +62,7 @@ def _write_collection(value: dict[str, Any] | list[Any], start: str, indent: str
             start = indent
         if not isinstance(element, (dict, list)) or not element:
             parts += (start, label, _leaf(element, len(indent) + len(label), indent))
-        elif len(label) == _INDENT:  # after `- ` or `: `, a collection starts on the same line
+        elif len(label) == _INDENT:  # After `- ` or `: `, a nested collection starts on the same line.
             _write_collection(element, start + label, indent + _STEP, parts)
         else:
             inner = indent if isinstance(element, list) else indent + _STEP
@@ -66,7 +71,7 @@ def _write_collection(value: dict[str, Any] | list[Any], start: str, indent: str
 
 
 def _labels(keys: Sequence[str]) -> list[tuple[str, str]]:
-    """Return the sorted keys, each with the text before its value."""
+    """Sort the keys and pair each with its formatted label, such as `name: `."""
     return [(key, _label(key)) for key in sorted(keys, key=_natural)]
 
 
@@ -79,7 +84,7 @@ def _label(key: str) -> str:
 
 
 def _leaf(value: Any, column: int, indent: str) -> str:
-    """Return a scalar or an empty collection that starts at `column`, including the end of its last line."""
+    """Format a scalar or empty collection that starts at `column`, including the trailing newline."""
     if not isinstance(value, str):
         return f"{_literal(value)}\n"
     if len(value) <= _WIDTH and " " not in value and value.isprintable():
@@ -89,12 +94,12 @@ def _leaf(value: Any, column: int, indent: str) -> str:
 
 @functools.lru_cache(maxsize=4096)
 def _word(text: str) -> str:
-    """Return the line for a string that cannot be folded, and is therefore written the same way at every position."""
+    """Format a string that cannot be folded. The result can be cached because it does not depend on the position."""
     return _string(text, 0, "")
 
 
 def _string(text: str, column: int, indent: str) -> str:
-    """Return a string that starts at `column` in a collection at `indent`, including the end of its last line."""
+    """Format a string that starts at `column` in a collection indented by `indent`, including the trailing newline."""
     style = choose(text, is_key=False)
     indent += _STEP
     if style is Style.LITERAL:
@@ -120,14 +125,14 @@ def _on_one_line(text: str, style: Style) -> str:
 
 
 def _folded(text: str, column: int, indent: str, foldable: re.Pattern[str]) -> str:
-    """Replace the first `foldable` space beyond the width of each line with a line break. `text` starts at `column`."""
+    """Wrap `text`, which starts at `column`, by breaking each line at the first `foldable` space past the maximum width."""
     parts: list[str] = []
     start = 0
     while True:
         space = foldable.search(text, start + max(0, _WIDTH + 1 - column))
         if space is None:
             return "".join(parts) + text[start:]
-        # A backslash protects a space at the start of a line.
+        # Escape a leading space on the continuation line with a backslash so that it is preserved.
         margin = indent + "\\" if text[space.end()] == " " else indent
         parts += (text[start : space.start()], "\n", margin)
         start = space.end()
@@ -135,7 +140,7 @@ def _folded(text: str, column: int, indent: str, foldable: re.Pattern[str]) -> s
 
 
 def _hints(text: str) -> str:
-    """The indicators after `|`: the indent if the text begins with spaces, and how its final line breaks are kept."""
+    """Return the indentation and chomping indicators that follow `|` in a literal block scalar."""
     indent = str(_INDENT) if text[0] == " " or is_break(text[0]) else ""
     if not is_break(text[-1]):
         return indent + "-"
@@ -158,7 +163,7 @@ def _literal(value: Any) -> str:
 
 
 def _compare(left: str, right: str) -> int:
-    """Compare in natural order: digits count as numbers, and letters come after everything else."""
+    """Compare two keys in natural order. Digit sequences are compared numerically, and letters sort after other characters."""
     for index, (one, other) in enumerate(zip(left, right, strict=False)):
         if one == other:
             continue
@@ -169,7 +174,7 @@ def _compare(left: str, right: str) -> int:
         first, first_end = _number(left, index)
         second, second_end = _number(right, index)
         if "0" in (one, other) and _follows_digit(left, index):
-            # Within a longer number, a zero counts like any other digit: the longer number is greater.
+            # A zero in the middle of a number is significant, so the number with more digits is greater.
             first += 10 ** (first_end - index)
             second += 10 ** (second_end - index)
         for this, that in ((first, second), (first_end, second_end)):
@@ -181,7 +186,7 @@ def _compare(left: str, right: str) -> int:
 
 def _number(text: str, start: int) -> tuple[int, int]:
     end = start
-    # No key has longer numbers; reading more would only cost time.
+    # Limit the number of digits to bound the cost. Real keys do not contain numbers this long.
     while end < len(text) and text[end].isdecimal() and end - start < 400:
         end += 1
     return (int(text[start:end]) if end > start else 0), end

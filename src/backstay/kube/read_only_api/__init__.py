@@ -1,9 +1,9 @@
-"""One state of a cluster as a read-only Kubernetes API, for kubectl, helm and other clients.
+"""Serve a cluster's objects at one revision through a read-only Kubernetes API, for kubectl, Helm and other clients.
 
-    server (TLS, the token, watches) --> api (which answer) --> request_info (what a path asks for)
-                                                            --> discovery (the types and their versions)
-                                                            --> access (what is allowed, and the reviews that ask)
-                                                            --> pages (the objects) --> representations (whole, table, metadata)
+    server (TLS, token, watches) --> api (routing) --> request_info (path parsing)
+                                                   --> discovery (types and API versions)
+                                                   --> access (authorisation, access reviews)
+                                                   --> pages (pagination) --> representations (object, table, metadata)
 
-`api` and all that it calls are synchronous, and know no socket.
+`api` and the modules that it calls are synchronous and independent of the HTTP transport.
 """

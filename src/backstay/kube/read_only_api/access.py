@@ -1,6 +1,8 @@
-"""What the API allows, and the reviews with which clients ask for that beforehand (`kubectl auth can-i`, k9s).
+"""Authorisation rules for the read-only API, and the access reviews that clients such as `kubectl auth can-i` and k9s
+use to query them.
 
-Without the values of Secrets, a Secret is refused and not emptied: somebody might apply the emptied one to a cluster.
+When Secret values are hidden, a request for a Secret is denied instead of returning an emptied Secret, which a user
+might apply to a cluster.
 """
 
 import json
@@ -23,7 +25,7 @@ _ACCESS, _RULES, _SELF = REVIEWS = (
     Resource("authorization.k8s.io", "selfsubjectrulesreviews", "SelfSubjectRulesReview", False, ""),
     Resource("authentication.k8s.io", "selfsubjectreviews", "SelfSubjectReview", False, ""),
 )
-"""The only types that a client may create. Such an object is a question, and is never stored."""
+"""The review types, which are the only resources that a client may create. Reviews are queries and are not stored."""
 
 READ_ONLY = (
     "this backup is read-only, so writes are rejected, including the dry-run requests from `kubectl diff`. To "
@@ -36,18 +38,22 @@ SECRETS_HIDDEN = (
     "its releases), start `backstay kube shell` with --show-secrets"
 )
 NOT_MISSING = "Secrets are hidden without --show-secrets, so they may appear to be missing"
-"""`kubectl describe` passes over a refusal, and calls the Secret "not found". It does print a warning."""
+"""A warning that accompanies denied Secret requests, because `kubectl describe` ignores the denial and reports the
+Secret as "not found", but does print warnings.
+"""
 _NO_LOGS = "logs are not available from a backup because they are stored on the nodes, not in etcd"
 _NOTHING_RUNS = "this is a backup, so there is no running container or node to connect to"
 _CONNECTING = ("exec", "attach", "portforward", "proxy")
 
 _SPEC, _RESOURCE_ATTRIBUTES, _NON_RESOURCE_ATTRIBUTES = 2, 1, 2
 _ATTRIBUTES = {2: "verb", 3: "group", 5: "resource", 6: "subresource"}
-"""The numbers of fields in a SelfSubjectAccessReview. The verb has the same number in both kinds of attributes."""
+"""The protobuf field numbers of a SelfSubjectAccessReview's attributes. `verb` has the same number in resource and
+non-resource attributes.
+"""
 
 
 def refusal(verb: str, group: str, resource: str, subresource: str, *, show_secrets: bool) -> str:
-    """Why a request is refused; empty if it is allowed."""
+    """Return the reason for denying a request, or an empty string if it is allowed."""
     if subresource == "log":
         return _NO_LOGS
     if subresource in _CONNECTING:
@@ -60,9 +66,10 @@ def refusal(verb: str, group: str, resource: str, subresource: str, *, show_secr
 
 
 def review(kind: Resource, body: bytes, resources: Iterable[Resource], *, show_secrets: bool) -> JsonObject:
-    """The answer to one of the `REVIEWS`. Raises `Failure`.
+    """Return the response to one of the `REVIEWS`, or raise `Failure` if the request is malformed.
 
-    It is about whole objects. If k9s heard that it may list Secrets, it would take the refusal for an empty list.
+    Permissions are reported for full objects, not tables. If k9s were told that it can list Secrets, it would display
+    the subsequent denial as an empty list.
     """
     answer: JsonObject = {"kind": kind.kind, "apiVersion": f"{kind.group}/v1", "metadata": {}}
     if kind == _SELF:
@@ -81,7 +88,7 @@ def review(kind: Resource, body: bytes, resources: Iterable[Resource], *, show_s
 
 
 def _attributes(body: bytes) -> JsonObject:
-    """What a SelfSubjectAccessReview asks for. Clients send it as JSON or as protobuf."""
+    """Extract the request attributes from a SelfSubjectAccessReview in JSON or protobuf form."""
     try:
         encoding, body = encoding_of(body)
         if encoding is not Encoding.PROTOBUF:

@@ -1,4 +1,4 @@
-"""Answers a request to the API."""
+"""Request routing and handling for the read-only Kubernetes API."""
 
 import functools
 from collections.abc import Mapping, Sequence
@@ -31,12 +31,15 @@ _Query = Mapping[str, str]
 _YES = ("true", "True", "1")
 _LONGEST_NUMBER = 9
 _PLAIN = {"/healthz": b"ok", "/livez": b"ok", "/readyz": b"ok", "/openapi/v2": b""}
-"""The answers that are not JSON. kubectl fetches the schemas before it writes, and would fail there, without our reason for
-refusing the write. So it gets an empty document."""
+"""The response bodies of the non-JSON endpoints.
+
+`/openapi/v2` returns an empty document because kubectl fetches the schemas before a write. An error at that stage would
+hide the message that explains why writes are rejected.
+"""
 
 
 class Answer(NamedTuple):
-    """A complete answer."""
+    """A non-streaming HTTP response."""
 
     body: JsonObject | bytes
     warnings: Sequence[str] = ()
@@ -45,7 +48,9 @@ class Answer(NamedTuple):
 
 
 class Watch(NamedTuple):
-    """The beginning of a watch, after which nothing happens for `seconds`; 0 is until the client leaves."""
+    """The response to a watch request: the initial events, after which the connection stays idle for `seconds`, or
+    until the client disconnects if `seconds` is 0.
+    """
 
     events: Sequence[JsonObject]
     warnings: Sequence[str]
@@ -53,15 +58,18 @@ class Watch(NamedTuple):
 
 
 class Api:
-    """The API of one state. Sources are not thread-safe, so only one thread may call it."""
+    """A read-only Kubernetes API for one revision of a source. It must be called from a single thread because sources
+    are not thread-safe.
+    """
 
     def __init__(self, objects: Objects, clock: Clock, *, show_secrets: bool) -> None:
-        self._objects = objects.at(objects.revision)  # a running etcd moves on, but all answers show one state
+        # Pin the revision so that responses stay consistent while a running etcd changes.
+        self._objects = objects.at(objects.revision)
         self._clock, self._show_secrets = clock, show_secrets
         self._pages = Pages(self._objects, show_secrets=show_secrets)
 
     def answer(self, request: Request, body: bytes) -> Answer | Watch:
-        """The answer to an authenticated request."""
+        """Handle an authenticated request and return the response."""
         try:
             try:
                 self._objects.source.require_unchanged()
@@ -106,12 +114,13 @@ class Api:
         return access.refusal(verb, info.group, info.resource, info.subresource, show_secrets=self._show_secrets)
 
     def _about(self, path: str) -> Answer:
-        """What the server says about itself."""
+        """Handle the version, health and OpenAPI endpoints."""
         path = path.rstrip("/")
         if path == "/version":
             return Answer(_version(self._objects.release))
         if path == "/openapi/v3":
-            return Answer({"paths": {}}, [access.NO_SCHEMAS])  # `kubectl explain` would pass over a refusal
+            # Use a warning, because `kubectl explain` would not show the message of an error response.
+            return Answer({"paths": {}}, [access.NO_SCHEMAS])
         if path not in _PLAIN:
             raise unknown_path()
         return Answer(_PLAIN[path], media_type="text/plain")
@@ -135,7 +144,7 @@ class Api:
         return Answer(shown.listed(page.objects, {"resourceVersion": revision, **more}), page.warnings)
 
     def _watch(self, info: RequestInfo, served: ServedType, shown: Representation, query: _Query) -> Watch:
-        """A client that has not listed before expects the existing objects as events."""
+        """Handle a watch request. If the client has not listed the objects first, they are sent as initial `ADDED` events."""
         seconds, asked = _number(query, "timeoutSeconds"), query.get("sendInitialEvents")
         if not (query.get("resourceVersion", "") in ("", "0") if asked is None else asked in _YES):
             return Watch((), (), seconds)
@@ -159,7 +168,11 @@ class Api:
 
 
 def _version(release: Release) -> JsonObject:
-    """The answer for `/version`. Typed clients require every field; a backup does not tell how its API server was built."""
+    """Return the `/version` response.
+
+    A backup does not record the API server's build details, but typed clients require every field, so placeholders are
+    used.
+    """
     major, minor = release
     return {
         "major": str(major),
@@ -178,9 +191,10 @@ def _number(query: _Query, name: str) -> int:
 
 
 def require_fields(selector: FieldSelector, served: ServedType, objects: Objects) -> None:
-    """Raise `Failure`, in the words of an API server, unless the type's schema or one of its objects has each field.
+    """Raise `Failure` with the API server's message if a selector field is in neither the type's schema nor any of its
+    objects.
 
-    Otherwise a selector with an unknown field would return an empty list, which looks like a valid result.
+    A selector with an unknown field would otherwise return an empty list, which looks like a valid result.
     """
     message = message_name(served.api_version, served.resource.kind)
     for term in selector.terms:

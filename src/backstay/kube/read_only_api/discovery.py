@@ -1,8 +1,8 @@
-"""The types that the API serves, their versions, and the documents that list them.
+"""API discovery: the resource types and versions that the read-only API serves, and the documents that list them.
 
-An API server converts an object to every version of its type. backstay converts only as far as `kube.conversion` can, so it offers
-fewer versions: one for a built-in type, and for a type whose definition needs a webhook. Alpha and beta types are off in most
-clusters, and would hide custom types of the same name; they are offered only if an object is stored.
+Unlike a real API server, backstay offers only the versions that `kube.conversion` can produce. Built-in types, and
+custom types that need a conversion webhook, are served in a single version. Alpha and beta types are offered only if
+they have stored objects, because most clusters disable them and they would shadow custom types with the same name.
 """
 
 import re
@@ -21,7 +21,7 @@ from backstay.kube.schema.versions import is_served
 from backstay.kube.values import JsonObject
 
 AGGREGATED = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
-"""The media type of a document with all groups. It spares a client a request and a TLS handshake for each group."""
+"""The media type for aggregated discovery, which saves the client a request and a TLS handshake per API group."""
 
 _STABLE = ("v2", "v1")
 _UNSTABLE = ("v1beta3", "v1beta2", "v1beta1", "v1alpha3", "v1alpha2", "v1alpha1")
@@ -30,24 +30,24 @@ _STABILITY = (None, "beta", "alpha")
 
 
 class ServedType(NamedTuple):
-    """A resource in one version."""
+    """A resource type in a specific API version."""
 
     resource: Resource
     version: str
 
     @property
     def api_version(self) -> str:
-        """`v1`, `apps/v1`."""
+        """The `apiVersion` string, such as `v1` or `apps/v1`."""
         return _api_version(self.resource.group, self.version)
 
     @property
     def stored(self) -> ServedType:
-        """The type as which its objects are stored. It differs only for `events.k8s.io`."""
+        """The type under which the objects are stored in etcd. It differs from the served type only for `events.k8s.io`."""
         return ServedType(self.resource._replace(group=""), "v1") if self.resource.group == events.GROUP else self
 
 
 class Discovery:
-    """The types of `objects`."""
+    """The discovery information for the resource types in a source."""
 
     def __init__(self, objects: Objects) -> None:
         objects.learn(objects.undefined)
@@ -63,14 +63,14 @@ class Discovery:
             types.setdefault(served.resource.resource, served)
 
     def find(self, info: RequestInfo) -> ServedType:
-        """The type that a request names. Raises `Failure`."""
+        """Return the resource type that a request refers to, or raise `Failure` if it is not served."""
         served = self._types(info).get(info.resource)
         if served is None or (info.namespace and not served.resource.namespaced):
             raise unknown_path()
         return served
 
     def document(self, path: str, info: RequestInfo) -> JsonObject:
-        """The answer for a path that names no resource. Raises `Failure`."""
+        """Return the discovery document for an API root, group or version. Raise `Failure` if the group or version is unknown."""
         if info.version:
             listed = [_resource(served.resource) for _, served in sorted(self._types(info).items())]
             return _typed("APIResourceList", groupVersion=_api_version(info.group, info.version), resources=listed)
@@ -81,7 +81,7 @@ class Discovery:
         return _typed("APIGroupList", groups=[self._group(name) for name in self._groups if name])
 
     def aggregated(self, path: str) -> JsonObject:
-        """The core group for `/api`, or all other groups for `/apis`, with their resources."""
+        """Return the aggregated discovery document, which covers the core group for `/api` and the other groups for `/apis`."""
         groups = [
             {
                 "metadata": {"name": name},
@@ -114,7 +114,9 @@ class Discovery:
 
 
 def priority(version: str) -> tuple[int, int, int, str]:
-    """Sorts versions as Kubernetes prefers them: v2, v1, v2beta1, v1beta2, v1alpha1, then any other name."""
+    """Return a sort key that orders API versions by Kubernetes priority: v2, v1, v2beta1, v1beta2, v1alpha1, then any
+    other name.
+    """
     found = _VERSION.fullmatch(version)
     if found is None:
         return len(_STABILITY), 0, 0, version
@@ -137,7 +139,7 @@ def _custom_versions(resource: Resource, objects: Objects) -> list[str]:
 
 
 def _known(resource: Resource, versions: tuple[str, ...], objects: Objects) -> Iterator[str]:
-    """Those of `versions` in which the cluster's release has the resource."""
+    """Yield the `versions` in which the cluster's Kubernetes release serves the resource."""
     for version in versions:
         api_version = _api_version(resource.group, version)
         message = shipped_table().find(message_name(api_version, resource.kind))
@@ -146,24 +148,28 @@ def _known(resource: Resource, versions: tuple[str, ...], objects: Objects) -> I
 
 
 def _stored_version(resource: Resource, objects: Objects) -> str | None:
-    """The version of the first object; empty if that cannot be decoded, and None if there is no object."""
+    """Return the API version of the resource's first object, an empty string if it cannot be decoded, or None if there
+    are no objects.
+    """
     first = next(objects.objects(Choice(resource)), None)
     return None if first is None else text(first.json, "apiVersion").rpartition("/")[2]
 
 
 def _named(resource: Resource) -> Resource:
-    """`resource` with a kind, which clients need. It is unknown if neither a definition nor an object can be decoded."""
+    """Return `resource` with a kind, which clients require. If no CRD or object could be decoded, the kind is derived
+    from the singular name.
+    """
     return resource._replace(kind=resource.kind or resource.singular.capitalize())
 
 
 def _resource(resource: Resource) -> JsonObject:
-    """An entry of an APIResourceList."""
+    """Build the APIResourceList entry for a resource."""
     names = {"name": resource.resource, "singularName": resource.singular, "kind": resource.kind}
     return {**names, "namespaced": resource.namespaced, **_use_of(resource)}
 
 
 def _described(served: ServedType) -> JsonObject:
-    """An entry of the aggregated document."""
+    """Build the aggregated discovery entry for a resource."""
     resource = served.resource
     return {
         "resource": resource.resource,

@@ -1,4 +1,4 @@
-"""The group `events.k8s.io`. It has the Events of the core group, with other names for some fields."""
+"""The `events.k8s.io` API group, which exposes the core group's Events with some fields renamed."""
 
 from backstay.kube.printers.field_selectors import FieldSelector
 from backstay.kube.values import JsonObject
@@ -17,13 +17,13 @@ _IN_CORE = {new: old for old, new in _RENAMED.items()}
 
 
 def from_core(event: JsonObject) -> JsonObject:
-    """An Event of the core group as `events.k8s.io/v1` has it."""
+    """Convert a core Event to `events.k8s.io/v1`."""
     renamed = {_RENAMED.get(name, name): value for name, value in event.items() if value != ""}
     return {**renamed, "apiVersion": f"{GROUP}/v1"}
 
 
 def core_selector(selector: FieldSelector) -> FieldSelector:
-    """A selector of this group, with the field names of the core group."""
+    """Translate the field names in an `events.k8s.io` field selector to those of core Events."""
     terms = []
     for term in selector.terms:
         first, dot, rest = term.path.partition(".")

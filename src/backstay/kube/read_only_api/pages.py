@@ -1,7 +1,7 @@
-"""Reads the objects of a request, a page at a time, in the version that the client has asked for.
+"""Read the objects for an API request one page at a time, converted to the requested API version.
 
-The state never changes, so the token of the next page is only a position. The reading of a list pauses between its pages;
-starting again for each page would take quadratic time.
+The data does not change, so the continue token is just an offset. The iterator of a list is kept between pages, because
+restarting it for each page would take quadratic time.
 """
 
 import itertools
@@ -21,27 +21,27 @@ from backstay.kube.values import PROBLEMS, KubernetesObject
 _WITHOUT_KEY = ("encrypted", "key-missing", "plugin-failed")
 _MOST_PAUSED = 8
 _MOST_NAMED = 20
-"""A client prints each warning."""
+"""The maximum number of objects that get an individual warning, because clients print every warning."""
 
 
 class Page(NamedTuple):
-    """Objects, including those that cannot be decoded."""
+    """One page of results, including objects that cannot be decoded."""
 
     objects: list[KubernetesObject]
     warnings: list[str]
     next_position: int = 0
-    """Where the next page begins; 0 if this is the last one."""
+    """The offset of the next page, or 0 if this is the last page."""
 
 
 class Pages:
-    """The objects of a state. Without `show_secrets`, no value of a Secret leaves it."""
+    """A paginated reader for the objects at one revision. Secret values are redacted unless `show_secrets` is set."""
 
     def __init__(self, objects: Objects, *, show_secrets: bool) -> None:
         self._objects, self._show_secrets = objects, show_secrets
         self._paused: dict[tuple[Choice, int], Iterator[KeyValue]] = {}
 
     def one(self, served: ServedType, namespace: str, name: str) -> Page:
-        """One object. Raises `Failure`."""
+        """Return a single object, or raise `Failure` if it does not exist or cannot be decoded."""
         resource = served.resource
         found = self._objects.get(resource, name, namespace) if namespace or not resource.namespaced else None
         if found is None:
@@ -53,7 +53,10 @@ class Pages:
         return Page([found], _warnings([found]))
 
     def page(self, served: ServedType, namespace: str, selectors: Selectors, position: int = 0, limit: int = 0) -> Page:
-        """At most `limit` matching objects from `position` on; all of them if `limit` is 0. Raises `Failure`."""
+        """Return up to `limit` matching objects starting at `position`, or all of them if `limit` is 0.
+
+        Raise `Failure` if the encryption key is missing or wrong.
+        """
         choice = Choice(served.resource, namespace or None, selectors.name)
         items = self._paused.pop((choice, position), None)
         if items is None:
@@ -67,19 +70,25 @@ class Pages:
             self._require_key(found, served)
             if is_matching := selectors.fit(found):
                 matching.append(found)
-            if found.json is None or (is_matching and found.problem is not None):  # unknown is not "no match"
+            # Always warn about an undecodable object, because it might have matched the selectors.
+            if found.json is None or (is_matching and found.problem is not None):
                 faulty.append(found)
         return Page(matching, _warnings(faulty))
 
     def _require_key(self, found: KubernetesObject, served: ServedType) -> None:
-        """Fail a list whose key is missing or wrong, as an API server does. Most clients would show it as empty."""
+        """Fail the list request if the encryption key is missing or wrong, as the API server does. Most clients would
+        otherwise show an empty list.
+        """
         code = found.problem.code if found.problem is not None else ""
         if code in _WITHOUT_KEY or (code == "decryption-failed" and not self._is_only_damaged(served)):
             way = "start `backstay kube shell` with the --encryption-config that the cluster used at that time"
             raise Failure(HTTPStatus.INTERNAL_SERVER_ERROR, f"{_warning(found)}; {way}")
 
     def _is_only_damaged(self, served: ServedType) -> bool:
-        """Whether only one object of a type cannot be decrypted, and another one shows that the key is right."""
+        """Check whether a decryption failure is caused by a single corrupt object rather than a wrong key.
+
+        This is assumed if exactly one object of the type fails to decrypt and at least one other succeeds.
+        """
         encrypted = (obj for obj in self._objects.objects(Choice(served.resource)) if obj.encrypted)
         is_readable = Counter(obj.json is not None for obj in encrypted)
         return is_readable[False] == 1 and is_readable[True] > 0

@@ -1,4 +1,4 @@
-"""The forms in which a client can ask for objects, with the header Accept: whole, as a table, or only their metadata."""
+"""The response formats that a client can request with the `Accept` header: full objects, a table, or metadata only."""
 
 from collections.abc import Sequence
 from datetime import datetime
@@ -21,7 +21,7 @@ _JSON = ("application/json", "application/*", "*/*", "")
 
 
 class Form(Enum):
-    """A form, with its name in the parameter `as` of the header Accept."""
+    """A response format. The value is the `as` parameter of the `Accept` header."""
 
     WHOLE = ""
     TABLE = "Table"
@@ -29,7 +29,7 @@ class Form(Enum):
 
 
 def form_of(accept: str) -> Form:
-    """The first form in the header Accept that the API has. Raises `Failure`."""
+    """Return the first supported format in an `Accept` header, or raise `Failure` if there is none."""
     for offer in accept.split(","):
         media_type, *rest = (part.strip() for part in offer.split(";"))
         parameters = dict(part.partition("=")[::2] for part in rest)
@@ -40,21 +40,24 @@ def form_of(accept: str) -> Form:
 
 
 class Representation:
-    """Objects of one type in one form. `include` is what each row of a table has of its object: None, Metadata or Object."""
+    """A renderer for objects of one type in one response format.
+
+    `include` is the `includeObject` setting for table rows: `None`, `Metadata` or `Object`.
+    """
 
     def __init__(self, form: Form, served: ServedType, objects: Objects, now: datetime, include: str) -> None:
         self._form, self._served, self._objects = form, served, objects
         self._context, self._include = Context(now), include
 
     def single(self, found: KubernetesObject) -> JsonObject:
-        """One decoded object, as the answer to a get or in an event of a watch."""
+        """Render one decoded object for a get response or a watch event."""
         assert found.json is not None
         if self._form is Form.TABLE:
             return self._table([found], {"resourceVersion": str(found.mod_revision)}, is_single=True)
         return self._item(found.json)
 
     def listed(self, found: Sequence[KubernetesObject], metadata: JsonObject) -> JsonObject:
-        """A list. Only a table has a place for objects that cannot be decoded."""
+        """Render a list response. Objects that cannot be decoded are included only in the table format."""
         if self._form is Form.TABLE:
             return self._table(found, metadata)
         head = self.without_content(metadata)
@@ -62,7 +65,7 @@ class Representation:
         return {**head, "kind": f"{head['kind']}List", "items": items}
 
     def without_content(self, metadata: JsonObject) -> JsonObject:
-        """An object that has only its type and `metadata`, as a bookmark of a watch does."""
+        """Return an object that has only type information and `metadata`, as used for watch bookmarks."""
         if self._form is Form.WHOLE:
             return {"kind": self._served.resource.kind, "apiVersion": self._served.api_version, "metadata": metadata}
         return {"kind": self._form.value, "apiVersion": _META, "metadata": metadata}

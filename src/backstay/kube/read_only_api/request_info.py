@@ -1,18 +1,18 @@
-"""What the path of a request for objects names.
+"""Parse the URL paths of Kubernetes API requests.
 
-/api/v1/namespaces/shop/pods/web/log          pods in `shop`, the name `web`, the subresource `log`
-/apis/apps/v1/deployments                     deployments.apps in all namespaces
-/api/v1/namespaces/shop                       the namespace `shop` itself
+/api/v1/namespaces/shop/pods/web/log    the `log` subresource of the pod `web` in `shop`
+/apis/apps/v1/deployments               Deployments in all namespaces
+/api/v1/namespaces/shop                 the namespace `shop` itself
 """
 
 from typing import NamedTuple
 
 _OF_A_NAMESPACE = ("status", "finalize")
-"""The subresources of a namespace, which stand where the resources in that namespace do."""
+"""The subresources of a namespace, which appear in the same path position as the resources inside the namespace."""
 
 
 class RequestInfo(NamedTuple):
-    """The parts of a path; each is empty if the path does not have it."""
+    """The components of an API request path. Missing components are empty strings."""
 
     group: str
     version: str
@@ -23,7 +23,7 @@ class RequestInfo(NamedTuple):
 
 
 def read_path(path: str) -> RequestInfo | None:
-    """The parts of `path`; None unless it is `/api`, `/apis` or below them."""
+    """Split an API request path into its components, or return None if it is not under `/api` or `/apis`."""
     root, *rest = path.strip("/").split("/")
     if root not in ("api", "apis"):
         return None

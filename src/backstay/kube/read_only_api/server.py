@@ -1,6 +1,8 @@
-"""Serves the API on loopback. Other users of the host can connect, so every request needs a random token.
+"""Serve the read-only Kubernetes API on the loopback interface.
 
-Clients send a token only over TLS. The certificate is made for this one server, and its key is on the disk only while it is loaded.
+Every request must include a random bearer token, because other users on the host can also connect. TLS is required
+because clients do not send tokens without it. Each server generates its own certificate, and the private key is written
+to disk only for as long as it takes to load it.
 """
 
 import asyncio
@@ -32,19 +34,19 @@ from backstay.server.http.messages import Exchange, Headers, Response, TooLarge
 
 HOST = "127.0.0.1"
 _LARGEST_BODY_BYTES = 3 << 20
-"""The limit of an API server."""
+"""The maximum request body size, which matches the limit of the Kubernetes API server."""
 _LIFETIME = timedelta(days=365)
 
 
 class Endpoint(NamedTuple):
-    """All that a client needs to use the server."""
+    """The URL, certificate and token that a client needs to connect to the server."""
 
     url: str
     certificate: bytes
     token: str
 
     def kubeconfig(self, context: str) -> bytes:
-        """A kubeconfig with one context, and a cluster of the same name."""
+        """Generate a kubeconfig with a single context and a cluster of the same name."""
         cluster = {"server": self.url, "certificate-authority-data": base64.b64encode(self.certificate).decode()}
         content = {
             "apiVersion": "v1",
@@ -54,12 +56,15 @@ class Endpoint(NamedTuple):
             "clusters": [{"name": context, "cluster": cluster}],
             "users": [{"name": USER, "user": {"token": self.token}}],
         }
-        return json.dumps(content, indent=2).encode() + b"\n"  # JSON is YAML too
+        return json.dumps(content, indent=2).encode() + b"\n"  # JSON is valid YAML.
 
 
 @contextlib.asynccontextmanager
 async def serving(api: Api, private_directory: Path, now: datetime) -> AsyncIterator[Endpoint]:
-    """Serve `api` on a free port during the block. Raises the errors of `translated` for `private_directory`."""
+    """Serve `api` on a free port for the duration of the context.
+
+    The TLS key is written temporarily to `private_directory`. I/O errors there are converted by `translated`.
+    """
     tls, certificate = _tls(private_directory, now)
     token, numbers = secrets.token_urlsafe(32), itertools.count(1)
     worker = ThreadPoolExecutor(1, "kube-api")
@@ -71,11 +76,11 @@ async def serving(api: Api, private_directory: Path, now: datetime) -> AsyncIter
         yield Endpoint(f"https://{HOST}:{listener.sockets[0].getsockname()[1]}", certificate, token)
     finally:
         listener.close()
-        worker.shutdown(cancel_futures=True)  # the caller closes the source next
+        worker.shutdown(cancel_futures=True)  # Wait for the worker to stop, because the caller closes the source next.
 
 
 class _Requests:
-    """Checks the token of each request, and sends the answer that `worker` computes."""
+    """A request handler that checks the bearer token and computes the response on the `worker` thread."""
 
     def __init__(self, api: Api, token: str, worker: ThreadPoolExecutor) -> None:
         self._api, self._authorization, self._worker = api, f"Bearer {token}".encode(), worker
@@ -117,7 +122,7 @@ async def _watch(exchange: Exchange, watch: Watch) -> None:
 
 
 def _headers(media_type: str, warnings: Sequence[str]) -> Headers:
-    """The headers of an answer that no client may keep on its disk. A warning is a quoted string (RFC 7234, section 5.5)."""
+    """Build response headers that forbid caching. Each warning is encoded as a quoted string (RFC 7234, section 5.5)."""
     quoted = (json.dumps(warning.encode("unicode_escape").decode()) for warning in warnings)
     warning_headers = (("Warning", f"299 - {warning}") for warning in quoted)
     return (("Content-Type", media_type), ("Cache-Control", "no-store"), *warning_headers)
@@ -133,7 +138,8 @@ def _tls(private_directory: Path, now: datetime) -> tuple[ssl.SSLContext, bytes]
     certificate = generate.certificate_pem(generate.issue(SERVER, key, (HOST,), validity, None, os.urandom))
     context, file = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), private_directory / "server.pem"
     with translated(file):
-        file.write_bytes(generate.key_pem(key) + certificate)  # `ssl` loads a key only from a file
+        # The `ssl` module can load a private key only from a file.
+        file.write_bytes(generate.key_pem(key) + certificate)
         context.load_cert_chain(file)
         file.unlink()
     return context, certificate

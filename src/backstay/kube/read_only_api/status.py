@@ -1,4 +1,4 @@
-"""A failed request, which the API answers with a `Status` object. Clients print its message."""
+"""API errors, which are returned as Kubernetes `Status` objects whose message the client prints."""
 
 from http import HTTPStatus
 
@@ -16,7 +16,7 @@ _REASONS = {
 
 
 class Failure(Exception):
-    """A request has no answer. `details` name the object."""
+    """Raised when an API request fails. `details` identifies the affected object."""
 
     def __init__(self, code: HTTPStatus, message: str, details: JsonObject | None = None) -> None:
         super().__init__(message)
@@ -34,5 +34,5 @@ class Failure(Exception):
 
 
 def unknown_path() -> Failure:
-    """The failure of a request for something that the API does not have, in the words of an API server."""
+    """Return the 404 error that the Kubernetes API server uses for an unknown path."""
     return Failure(HTTPStatus.NOT_FOUND, "the server could not find the requested resource")

@@ -1,4 +1,4 @@
-"""Asks the API server whether the user may do everything that the plan needs, before anything is written."""
+"""Check with the API server that the user has every permission that the restore plan needs, before any changes are made."""
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -15,7 +15,7 @@ _MOST_NAMED = 5
 
 
 class Right(NamedTuple):
-    """A verb on a resource, in one namespace or in the whole cluster."""
+    """An RBAC permission: a verb on a resource, in one namespace or cluster-wide."""
 
     verb: str
     group: str
@@ -28,7 +28,10 @@ class Right(NamedTuple):
 
 
 def require_rights(api: ApiServer, plan: Plan) -> None:
-    """Raise `ApiForbidden` if the user lacks rights. If the server cannot answer, the user counts as having the right."""
+    """Raise `ApiForbidden` if the user is missing a permission that the plan needs.
+
+    A permission is assumed to be granted if its access review request fails.
+    """
     needed: dict[Right, list[Right]] = {}
     for right in sorted(set(_needed(plan))):
         needed.setdefault(right._replace(namespace=""), []).append(right)
@@ -47,7 +50,9 @@ def require_rights(api: ApiServer, plan: Plan) -> None:
 
 
 def _missing(api: ApiServer, everywhere: Right, rights: list[Right]) -> list[Right]:
-    """Those of `rights` that the user lacks. A user with the right `everywhere`, for the whole cluster, lacks none of them."""
+    """Return the permissions in `rights` that the user does not have. The cluster-wide permission `everywhere` is
+    checked first because it covers all of them.
+    """
     if _is_allowed(api, everywhere):
         return []
     return [right for right in rights if right == everywhere or not _is_allowed(api, right)]

@@ -1,4 +1,4 @@
-"""Finds the objects of the selection that the running cluster has and the source lacks, and deletes them for --prune."""
+"""Find selected objects that exist in the live cluster but not in the source, and delete them if `--prune` is given."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
@@ -33,11 +33,11 @@ STORAGE = ("PersistentVolumeClaim", "PersistentVolume", "VolumeSnapshot", "Volum
 HOLD_DATA = (*STORAGE, *CONTAINERS)
 _ONLY_IF_NAMED = "so --prune deletes it only if you specify it as TYPE/NAME"
 _API_SERVERS = ("kube-apiserver", "k3s", "kubelite")
-"""The field managers that create the built-in roles."""
+"""The field manager names of the API servers, which create the built-in roles."""
 
 
 class Cascade:
-    """The objects that Kubernetes deletes together with an owner, a namespace, a CRD, a Service or a ServiceAccount."""
+    """An index of the objects that Kubernetes deletes along with an owner, namespace, CRD, Service or ServiceAccount."""
 
     def __init__(self, objects: Iterable[Addition]) -> None:
         self._dependents: dict[Reference, list[Addition]] = {}
@@ -47,11 +47,13 @@ class Cascade:
                 self._dependents.setdefault(parent, []).append(obj)
 
     def at_risk(self, deleted: Addition) -> list[Addition]:
-        """The objects that go with `deleted`, or would go if their other owners were deleted too."""
+        """Return the dependents of `deleted`, including those that would be deleted only if their other owners were
+        deleted too.
+        """
         return self._follow([deleted], spares_shared=False)
 
     def taken(self, deleted: Iterable[Addition]) -> list[Addition]:
-        """The other objects that go with all of `deleted`."""
+        """Return the additional objects that Kubernetes will delete if all of `deleted` are deleted."""
         return self._follow(deleted, spares_shared=True)
 
     def _follow(self, deleted: Iterable[Addition], *, spares_shared: bool) -> list[Addition]:
@@ -68,13 +70,15 @@ class Cascade:
 
 
 def _outlives(obj: Addition, parent: Reference, gone: set[Reference]) -> bool:
-    """Whether `parent` is an owner of the object, and another owner stays."""
+    """Check whether the object survives the deletion of its owner `parent` because it has another owner that remains."""
     all_owners = [references for _, references in owners(obj.identity, obj.living)]
     return any(parent in owner for owner in all_owners) and any(map(gone.isdisjoint, all_owners))
 
 
 def why_incomplete(objects: Objects) -> str:
-    """Why an object that the source lacks may have existed all the same; empty if nothing suggests that."""
+    """Return the reason the source may be missing objects that existed in the cluster, or an empty string if it appears
+    to be complete.
+    """
     source = objects.source
     if damage := [finding for finding in source.findings if finding.severity is Severity.ERROR]:
         return f"it is corrupt ({damage[0].code}), so objects may be missing"
@@ -86,24 +90,26 @@ def why_incomplete(objects: Objects) -> str:
 
 
 class Additions:
-    """Compares the names in the cluster with those in `objects`."""
+    """A search for objects that exist in the live cluster but not in the source `objects`."""
 
     def __init__(self, objects: Objects, wanted: Wanted, living: Living, served: Served) -> None:
         self._objects, self._wanted, self._living, self._served = objects, wanted, living, served
         self._named = {_name(identity) for identity in map(objects.layout.identify, wanted.keys) if identity}
         seek = None
         if wanted.namespace is not None:
-            # Objects of other namespaces are neither listed nor pruned, unless they are named.
+            # Objects in other namespaces are not listed or pruned unless the user specified them by name.
             seek = objects.seek({wanted.namespace, *(namespace for _, namespace, _ in self._named if namespace)})
         self._stored = {_name(head.identity) for head in objects.heads(seek=seek)}
         self._context = ExportContext(exists=lambda *_: True, has_selector=self._has_selector, release=served.release)
         self._cascade = Cascade(())
         self._older: Addition | None = None
         self._users: dict[Reference, str] = {}
-        """The objects that a patch or an excluded object refers to, each with a description of that user."""
+        """The objects that a patch or an excluded object refers to, each mapped to a description of the referring object."""
 
     def find(self, plan: Plan, *, prunes: bool) -> None:
-        """Fill `plan.added` and `plan.unlisted`."""
+        """Find the objects that were added since the backup and record them in `plan.added`. Types that cannot be
+        listed are recorded in `plan.unlisted`.
+        """
         plan.added += filter(
             self._is_added, self._list(self._living, self._groups(), self._has_chosen_type, plan.unlisted)
         )
@@ -128,7 +134,9 @@ class Additions:
                 addition.is_pruned = not addition.why
 
     def add_dependents(self, plan: Plan) -> None:
-        """Add what Kubernetes deletes together with the pruned objects, so that it is shown and saved too."""
+        """Add the objects that Kubernetes will delete along with the pruned objects to the plan, so that they are also
+        displayed and saved.
+        """
         listed = {addition.reference: addition for addition in plan.added}
         for obj in self._cascade.taken(plan.pruned):
             if obj.identity.kind in HOLD_DATA or self._creator(obj) in (Creator.NOBODY, Creator.HISTORY):
@@ -136,7 +144,11 @@ class Additions:
         plan.added = list(listed.values())
 
     def _find_users(self, plan: Plan, present: Sequence[Addition]) -> Iterator[tuple[Reference, str]]:
-        """Patched and excluded objects differ from the source on purpose, so they may need objects that it lacks."""
+        """Yield the objects that patched or excluded objects refer to.
+
+        Patched and excluded objects intentionally differ from the source, so they may depend on objects that the source
+        does not contain.
+        """
         for step in plan.steps:
             if step.unpatched is not None:
                 new = _referred(step.identity, step.stored) - _referred(step.identity, step.unpatched)
@@ -149,7 +161,7 @@ class Additions:
     def _list(
         self, living: Living, groups: Sequence[str], is_wanted: Callable[[str, Endpoint], bool], unlisted: list[str]
     ) -> Iterator[Addition]:
-        """The objects of the wanted types. Types that cannot be listed are appended to `unlisted`."""
+        """Yield the live objects of the wanted types. Types that cannot be listed are appended to `unlisted`."""
         for group in groups:
             try:
                 types = list(self._served.stored_types(group))
@@ -186,11 +198,11 @@ class Additions:
         if obj.identity.group_resource == CONTENTS and (
             (CONTENTS, "", obj.identity.name.removesuffix(RESTORED_SUFFIX)) in self._stored
         ):
-            return False  # an earlier restore has made it for a snapshot of the source
+            return False  # An earlier restore created this VolumeSnapshotContent for a snapshot in the source.
         return not controller_of(obj.living) and self._creator(obj) is Creator.NOBODY
 
     def _is_displaced(self, obj: Addition) -> bool:
-        """Whether it is a volume that --replace takes from its claim, and keeps on purpose."""
+        """Check whether the object is a PersistentVolume that `--replace` unbinds from its PVC and deliberately retains."""
         claim = claim_named_by(obj.living) if obj.identity.kind == "PersistentVolume" else None
         return claim is not None and Reference("", "PersistentVolumeClaim", *claim) in self._wanted.replaceable
 
@@ -199,18 +211,21 @@ class Additions:
         return bool(name) and is_terminating(self._living.referred(Reference("", "Namespace", "", name)))
 
     def _is_older(self, obj: Addition) -> bool:
-        """Whether the object was last written before the revision of the source, which a complete source would then have."""
+        """Check whether the object was last written at or before the source's revision, in which case a complete source
+        would contain it.
+        """
         version = text(obj.living, "metadata", "resourceVersion")
         return version.isdecimal() and int(version) <= self._objects.revision
 
     def _creator(self, obj: Addition) -> Creator:
-        """Who has created the object. An object that is being deleted is still in force, so it counts like any other."""
+        """Determine who created the object. A terminating object is classified like any other, because it is still in effect."""
         identity, metadata = obj.identity, mapping(obj.living, "metadata")
         whole = {**obj.living, "metadata": {**metadata, "deletionTimestamp": ""}}
         creator = creator_of(identity, whole, left_out(identity, whole, self._context), self._context)
         managers = {text(entry, "manager") for entry in mappings(metadata, "managedFields")}
         if managers and managers.isdisjoint(_API_SERVERS) and is_authored(identity, whole, self._context):
-            return Creator.NOBODY  # also a copy of a built-in role, which has its label
+            # This includes a user's copy of a built-in role, which has the same bootstrapping label.
+            return Creator.NOBODY
         return creator
 
     def _has_chosen_type(self, kind: str, endpoint: Endpoint) -> bool:
@@ -230,7 +245,7 @@ class Additions:
         if is_record(endpoint.group, endpoint.resource):
             return False
         resource = identity_of(kind, endpoint, {}).group_resource
-        # An aggregated API may keep its objects outside this etcd. Then no backup has them, however old they are.
+        # An aggregated API may store its objects outside this etcd, in which case they are not in any backup.
         is_known = self._objects.resources.of_kind(endpoint.group, kind) is not None
         return is_known or bool(self._living.referred(Reference("apiextensions.k8s.io", _DEFINITION, "", resource)))
 
@@ -276,7 +291,7 @@ class Additions:
 
 
 def prune(api: ApiServer, additions: Sequence[Addition], wait_seconds: float) -> None:
-    """Delete the objects, and wait until they are gone. An object that stays gets the reason as `why`."""
+    """Delete the objects and wait for them to disappear. If an object remains, the reason is stored in its `why` attribute."""
     waiting = []
     for addition in additions:
         try:
@@ -304,8 +319,11 @@ def prune(api: ApiServer, additions: Sequence[Addition], wait_seconds: float) ->
 
 
 def _delete(api: ApiServer, addition: Addition) -> str:
-    """Delete the object if it still has the content that was saved. Returns why that failed."""
-    for _ in range(_TRIES):  # a controller may write its status in between
+    """Delete the object unless it has changed since it was saved. Return the reason for a failure, or an empty string
+    on success.
+    """
+    # Retry on conflict, because a controller may update the status between the read and the delete.
+    for _ in range(_TRIES):
         found = api.get(addition.path)
         if found is None:
             return ""

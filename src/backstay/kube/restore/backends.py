@@ -1,4 +1,4 @@
-"""Advice about a server that the API server calls in vain: an admission webhook, a conversion webhook or an aggregated API."""
+"""Suggest fixes when the API server cannot reach an admission webhook, a conversion webhook or an aggregated API."""
 
 import re
 from collections.abc import Iterator
@@ -20,7 +20,7 @@ _WEBHOOKS, _DEFINITIONS, _APIS = "admissionregistration.k8s.io", "apiextensions.
 
 
 class Backend(NamedTuple):
-    """A server that does not answer. `last_resort` says what a person can decide if it cannot be started."""
+    """An unreachable webhook or aggregated API server. `last_resort` describes the operator's option if it cannot be started."""
 
     title: str
     services: tuple[Reference, ...]
@@ -28,7 +28,9 @@ class Backend(NamedTuple):
 
 
 def failed_backend(api: ApiServer, text: str, api_version: str = "") -> Backend | None:
-    """The server that the API server's message `said` blames, or else the aggregated server of `api_version`."""
+    """Identify the unreachable backend from the API server's error message `said`, falling back to the aggregated API
+    for `api_version`.
+    """
     with suppress(errors.ApiForbidden, TypeUnavailable):
         if found := _ADMISSION.search(text):
             return next(_admission_webhooks(api, found[1]), None)
@@ -40,7 +42,7 @@ def failed_backend(api: ApiServer, text: str, api_version: str = "") -> Backend 
 
 
 def backend_remedy(api: ApiServer, backend: Backend) -> str:
-    """What to do about the server."""
+    """Return advice on how to bring an unreachable backend back into service."""
     start = advice("start the backend of {}", backend.title)
     with suppress(errors.ApiForbidden, TypeUnavailable):
         for service in backend.services:

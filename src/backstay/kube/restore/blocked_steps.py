@@ -1,4 +1,4 @@
-"""Passes the problem of an object on to the objects that depend on it, so that the restore does not wait for them."""
+"""Propagate an object's failure to the objects that depend on it, so that the restore does not wait for them."""
 
 from collections import Counter
 from collections.abc import Callable, Sequence
@@ -16,12 +16,12 @@ from backstay.kube.safe_access import mapping
 
 
 def waiting_text(blocker: Step) -> str:
-    """The problem of a step that `blocker` holds up."""
+    """Return the failure message for a step that is blocked by `blocker`."""
     return f"it depends on {blocker.reference}, which is not restored"
 
 
 def settle_exclusions(plan: Plan, stays_missing: Callable[[Reference], bool]) -> None:
-    """Hold back the objects that cannot do without an excluded one, and warn about those that can."""
+    """Skip the objects that require an excluded object, and warn about those that only refer to one."""
     users: dict[Reference, Step] = {}
     for step in (step for step in plan.steps if step.may_be_created or (step.is_awaited and step.is_expected)):
         if lacking := next(filter(stays_missing, requirements(step)), None):
@@ -39,7 +39,9 @@ def settle_exclusions(plan: Plan, stays_missing: Callable[[Reference], bool]) ->
 
 
 def settle_unreadable(plan: Plan, living: Living) -> None:
-    """Hold back the custom objects that may own a missing object that cannot be decoded: an operator would invent it."""
+    """Skip custom resources that may own a missing object that cannot be decoded, because their Kubernetes operator
+    would replace it with a new one.
+    """
     lost = {
         step.identity.namespace: step.reference
         for step in plan.steps
@@ -56,7 +58,7 @@ def settle_unreadable(plan: Plan, living: Living) -> None:
 
 
 def hold_back_blocked(plan: Plan) -> None:
-    """Take the writes that have a problem out of the plan, and those that would wait for them."""
+    """Remove the writes that cannot succeed from the plan, along with the writes that depend on them."""
     if not any(step.problem for step in plan.attempted):
         return
     schedule = Schedule(plan.attempted)
@@ -70,9 +72,10 @@ def hold_back_blocked(plan: Plan) -> None:
 
 
 def hold_back_for_finalizers(plan: Plan, held: Sequence[Obstacle]) -> None:
-    """Take the objects that finalizers keep out of the plan, and the workloads.
+    """Remove the objects that are blocked by finalizers from the plan, and defer all workloads.
 
-    One of these may be the missing controller. Its first act would be to delete what the held objects stand for.
+    A workload may be the finalizer's missing controller, which would immediately delete the resources that the
+    terminating objects represent.
     """
     reasons = {obstacle.reference: f"blocked by {', '.join(foreign_finalizers(obstacle.living))}" for obstacle in held}
     reasons |= {Reference.to(one.container): f"it is waiting for {one.reference}" for one in held if one.container}
@@ -90,7 +93,7 @@ def hold_back_for_finalizers(plan: Plan, held: Sequence[Obstacle]) -> None:
 
 
 def drop_unused_revisions(plan: Plan) -> None:
-    """Take the revisions of workloads that do not go back out of the plan."""
+    """Remove the rollout revisions of workloads that will not be restored from the plan."""
     staying = {step.reference for step in plan.steps if step.action is Action.CONFLICT or step.problem}
     for step in plan.of(Action.CREATE):
         if step.creator is Creator.HISTORY and any(owner in staying for _, owner in step.owners):
@@ -98,7 +101,7 @@ def drop_unused_revisions(plan: Plan) -> None:
 
 
 def drop_surplus_pods(plan: Plan) -> None:
-    """Do not expect more Pods than a patched workload has replicas."""
+    """Limit the number of expected pods to the replica count of a patched workload."""
     steps = {step.reference: step for step in plan.steps}
     expected = Counter[Reference]()
     for pod in plan.steps:
@@ -112,7 +115,9 @@ def drop_surplus_pods(plan: Plan) -> None:
 
 
 def fail_dependents(plan: Plan) -> None:
-    """Give a problem to the objects that cannot be linked, or that no controller will create, because another is missing."""
+    """Mark an object as failed if its owner or namespace could not be restored, so that it cannot be linked or
+    recreated by a controller.
+    """
     absent = {step.reference: step for step in plan.steps if step.problem and step.was_missing and not step.is_created}
     for step in plan.steps:
         if not step.problem and (blocker := next(filter(None, map(absent.get, _parents(step))), None)):

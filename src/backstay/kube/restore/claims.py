@@ -1,7 +1,8 @@
-"""Says for each claim of a finished plan which data it will have: its old disk, an empty one, or an unknown one.
+"""Predict which data each PVC in a restore plan will have: its original disk, an empty disk, or an unknown disk.
 
-A claim that names no volume does not always get an empty disk. Kubernetes first looks for a volume that is reserved for the claim,
-then for a free one of its class, and only then provisions a new one, which a `dataSource` fills.
+A PVC that does not specify a volume does not necessarily get an empty disk. Kubernetes first looks for a volume that is
+reserved for the PVC, then for an available volume of the same class. Only then does it provision a new volume, which is
+populated from the `dataSource` if there is one.
 """
 
 from collections.abc import Iterator
@@ -21,7 +22,7 @@ _RESCUE = (
 
 
 class Claims:
-    """The claims of `plan`, among the volumes that the cluster has and gets."""
+    """A predictor that matches the PVCs in `plan` against the cluster's existing and restored volumes."""
 
     def __init__(self, plan: Plan, volumes: Volumes, *, is_copy: bool) -> None:
         self._plan, self._volumes, self._is_copy = plan, volumes, is_copy
@@ -32,7 +33,7 @@ class Claims:
         }
 
     def settle(self) -> None:
-        """Set `fate` and `volume` of the claims that are created, and of those that exist without their old disks."""
+        """Set `fate` and `volume` for each PVC that will be created or that exists without its original disk."""
         for step in self._plan.of(Action.CREATE, Action.KEEP, Action.CONFLICT):
             old = text(step.unpatched or step.stored, "spec", "volumeName")
             if step.identity.group_resource != "persistentvolumeclaims":
@@ -49,7 +50,7 @@ class Claims:
         self._plan.warnings += self._volumes_on_nodes()
 
     def _note(self, claim: Step, old: str, fate: Fate | None, volume: str) -> None:
-        """A `fate` of None means that the claim has its old disk already."""
+        """Record the predicted outcome for a PVC. A `fate` of None means that the PVC already has its original disk."""
         claim.fate, claim.volume = fate, volume
         if not old:
             return
@@ -61,7 +62,7 @@ class Claims:
         claim.remedy = self._way_to_data(claim, old)
 
     def _way_to_data(self, claim: Step, old: str) -> str:
-        """Where the data of a deleted volume may still be."""
+        """Return advice on recovering the data of a volume that has been or is being deleted."""
         of_volume = self._volumes.fate(old, claim.identity.namespace, claim.identity.name)
         if of_volume is Fate.DELETED:
             return f"{claim.identity.name}: {where_data_may_lie(self._volumes.stored(old))}"
@@ -95,7 +96,7 @@ class Claims:
         return name not in self._coming or is_same_disk(self._coming[name], self._volumes.stored(old))
 
     def _without_volume(self, claim: Step, old: str, otherwise: Fate) -> tuple[Fate, str]:
-        """The fate of a claim for which Kubernetes chooses the volume."""
+        """Predict the outcome for a PVC that does not specify a volume, so that Kubernetes chooses one."""
         living = (volume for volume in self._volumes.listed or () if not is_terminating(volume))
         unbound = [
             volume for volume in (*living, *self._coming.values()) if not text(volume, "spec", "claimRef", "uid")
@@ -120,7 +121,10 @@ class Claims:
 
 
 def _may_bind(claim: JsonObject, volume: JsonObject) -> bool:
-    """Whether the volume is free, and may fit. A claim without a class gets the cluster's default, which may be any."""
+    """Check whether the volume is available and could satisfy the PVC.
+
+    A PVC without a storage class is assumed to match any class, because it gets the cluster's default.
+    """
     wanted, offered = mapping(claim, "spec"), mapping(volume, "spec")
     own_class = text(offered, "storageClassName")
     has_modes = all(mode in (offered.get("accessModes") or ()) for mode in wanted.get("accessModes") or ())

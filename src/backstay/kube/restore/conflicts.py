@@ -1,4 +1,4 @@
-"""Compares an object of the source with the object of the same name in the running cluster, and decides what to do."""
+"""Compare an object in the source with the live object of the same name, and decide which restore action to take."""
 
 import re
 from typing import NamedTuple
@@ -14,7 +14,7 @@ from backstay.kube.safe_access import mapping, mappings, text
 from backstay.kube.values import Identity, JsonObject, KubernetesObject
 
 UNFINISHED = "backstay-unfinished"
-"""The field manager of an object that does not have its status and its former field managers back yet."""
+"""The field manager that marks a restored object until its status and original field managers have been restored."""
 
 CHANGED_SINCE_PLAN = "the object was modified after the restore was planned"
 STILL_THERE = "the old object is still being deleted"
@@ -24,7 +24,7 @@ _AGGREGATION_CONTROLLER = "clusterrole-aggregation-controller"
 
 
 class Verdict(NamedTuple):
-    """What to do about an object, and the fields that differ."""
+    """The restore action for an object, with the reason and the fields that differ."""
 
     action: Action
     why: str = ""
@@ -39,7 +39,9 @@ def judge(
     *,
     is_patched: bool = False,
 ) -> Verdict:
-    """What to do about `stored`. `living` is the cluster's object of this name."""
+    """Decide which restore action to take for `stored`. `living` is the live object with the same name, or None if
+    there is none.
+    """
     if living is None:
         return Verdict(Action.CREATE)
     metadata = mapping(living, "metadata")
@@ -68,16 +70,20 @@ def judge(
 def differences(
     identity: Identity, stored: JsonObject, living: JsonObject, context: ExportContext, *, is_patched: bool = False
 ) -> tuple[FieldChange, ...]:
-    """The fields that a restore would have to change in `living`."""
-    compare = drift if context.keeps_addresses else written_fields  # another cluster has other addresses and volumes
+    """Return the fields that a restore would have to change in the live object `living`."""
+    # Ignore addresses and volumes when restoring to a different cluster.
+    compare = drift if context.keeps_addresses else written_fields
     fields = compare(identity, stored, living, context)
-    if volume := text(living, "spec", "volumeName"):  # an export for another cluster does not have it
+    # Report the live `volumeName`, which the comparison strips when the target is a different cluster.
+    if volume := text(living, "spec", "volumeName"):
         fields = tuple(field._replace(after=volume) if field.path == "spec.volumeName" else field for field in fields)
     return without_completions(identity, fields) if is_patched else fields
 
 
 def without_completions(identity: Identity, fields: tuple[FieldChange, ...]) -> tuple[FieldChange, ...]:
-    """The differences of a patched object, without those that the server makes: it assigns addresses, and tidies empty maps."""
+    """Filter out the differences in a patched object that the API server causes by assigning addresses and normalising
+    empty maps.
+    """
     if not is_of_kubernetes(identity.group):
         return fields
     return tuple(
@@ -89,20 +95,23 @@ def without_completions(identity: Identity, fields: tuple[FieldChange, ...]) -> 
 
 
 def has_changed(planned: JsonObject, found: JsonObject) -> bool:
-    """Whether an object has other content than the plan has shown and saved. Controllers may write its status at any time."""
+    """Check whether an object's content has changed since the plan was made. The status is ignored because controllers
+    can update it at any time.
+    """
     return bool(compare_objects(planned, found, STANDARD))
 
 
 def is_unfinished(living: JsonObject) -> bool:
-    """Whether an earlier run created the object and did not finish it."""
+    """Check whether an earlier restore created the object but did not finish restoring it."""
     return any(text(entry, "manager") == UNFINISHED for entry in mappings(living, "metadata", "managedFields"))
 
 
 def is_recreation(stored: JsonObject, living: JsonObject) -> bool:
-    """Whether `living` was created in the place of `stored`, as by an earlier run, and no other controller has adopted it.
+    """Check whether `living` is a replacement for `stored`, such as one created by an earlier restore, and has not been
+    adopted by another controller.
 
-    Such an object needs what `stored` has needed, also its owners. Otherwise a repeated command would forget what the first one
-    could not restore, and end with status 0.
+    A replacement keeps the dependencies and owners of `stored`. Otherwise, rerunning the command would overlook the
+    objects that the first attempt could not restore, and exit with status 0.
     """
     before, now = (
         (text(owner, "kind"), text(owner, "name")) for owner in (controller_of(stored), controller_of(living))
@@ -112,9 +121,11 @@ def is_recreation(stored: JsonObject, living: JsonObject) -> bool:
 
 
 def has_come_back(needed: KubernetesObject | None, living: JsonObject, context: ExportContext) -> bool:
-    """Whether a needed object may be the work of an earlier run, which has not restored all that this object needs in turn.
+    """Check whether a dependency may have been recreated by an earlier restore, so that its own dependencies may still
+    be missing.
 
-    Classes, roles and definitions do not count, because another cluster has its own, with the same content.
+    Cluster-scoped objects such as classes, ClusterRoles and CRDs are ignored, because another cluster can have its own
+    identical versions.
     """
     if needed is None or needed.json is None or not is_recreation(needed.json, living):
         return False
@@ -125,10 +136,11 @@ def has_come_back(needed: KubernetesObject | None, living: JsonObject, context: 
 
 
 def has_lost_aggregation(stored: JsonObject, living: JsonObject) -> bool:
-    """Whether an aggregated ClusterRole was created again without its `aggregationRule`.
+    """Check whether an aggregated ClusterRole was recreated without its `aggregationRule`.
 
-    The aggregation controller writes with server-side apply. If the role has just been deleted, that creates it, with rules only.
-    A role that anybody else has written does not count: with the `aggregationRule`, the controller would replace its rules.
+    The aggregation controller uses server-side apply, so it can recreate a role that was just deleted, with only the
+    rules. Roles that any other manager has written are excluded, because restoring the `aggregationRule` would make the
+    controller replace their rules.
     """
     writers = {text(entry, "manager") for entry in mappings(living, "metadata", "managedFields")}
     is_same = text(living, "metadata", "uid") == text(stored, "metadata", "uid")
@@ -136,6 +148,6 @@ def has_lost_aggregation(stored: JsonObject, living: JsonObject) -> bool:
 
 
 def _is_made_by_others(identity: Identity) -> bool:
-    """Whether the object is often created again before a restore: a namespace, its ServiceAccount `default`, or a Node."""
+    """Check whether the object is commonly recreated before a restore: a namespace, a `default` ServiceAccount or a Node."""
     is_default_account = (identity.group_resource, identity.name) == ("serviceaccounts", "default")
     return is_default_account or identity.group_resource in ("namespaces", "nodes")

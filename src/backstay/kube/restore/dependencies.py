@@ -1,4 +1,6 @@
-"""The objects that a restore adds because selected ones need them, and those that the restored objects will still lack."""
+"""Limit the side effects of objects that are restored only as dependencies, and find the dependencies that will still
+be missing after a restore.
+"""
 
 from collections.abc import Callable, Iterator
 from functools import cached_property
@@ -31,7 +33,7 @@ from backstay.kube.safe_access import is_true, mapping, mappings, text
 from backstay.kube.values import JsonObject, KubernetesObject
 
 _DEFAULT_CLASS = "kubernetes.io/is-default-class"
-"""How the annotation of a default StorageClass, IngressClass or VolumeSnapshotClass ends."""
+"""The suffix of the annotation that marks a default StorageClass, IngressClass or VolumeSnapshotClass."""
 _AGGREGATION = "aggregate-to-"
 _NOWHERE = "it does not exist in the cluster or in the backup"
 _NOT_DEFAULT = (
@@ -45,13 +47,15 @@ _NOT_AGGREGATED = (
 
 
 class Confinement:
-    """Keeps an object that is only needed from acting on objects that do not name it."""
+    """A filter that prevents an object that is restored only as a dependency from affecting unrelated objects."""
 
     def __init__(self, objects: Objects, living: Living, served: Served) -> None:
         self._objects, self._living, self._served = objects, living, served
 
     def confined(self, kind: str, obj: JsonObject) -> tuple[JsonObject, str]:
-        """The object without the marks by which it does so, and the reason for that change."""
+        """Remove default-class markers and role aggregation labels from the object, and return it with the reason for
+        the change.
+        """
         if kind == "PriorityClass" and is_true(obj, "globalDefault"):
             return {name: value for name, value in obj.items() if name != "globalDefault"}, _NOT_DEFAULT
         if kind == "ClusterRole":
@@ -61,11 +65,16 @@ class Confinement:
         )
 
     def is_aggregated(self, obj: JsonObject) -> bool:
-        """Whether another role takes the rules of this object. A selector may also match by labels that a role does not have."""
+        """Check whether the object is a ClusterRole whose rules are aggregated into another role.
+
+        A selector can also match a role because a label is absent.
+        """
         return text(obj, "kind") == "ClusterRole" and any(self._matching(obj))
 
     def _unaggregated(self, role: JsonObject) -> tuple[JsonObject, str]:
-        """If the cluster's selectors are unknown, any label may be a mark."""
+        """Remove the aggregation labels from a ClusterRole. If the cluster's selectors cannot be read, remove all
+        labels, because any of them could match.
+        """
         read = {requirement.name for selector in self._matching(role) for requirement in selector.requirements}
         confined, why = _without_marks(
             role,
@@ -81,7 +90,10 @@ class Confinement:
 
     @cached_property
     def _selectors(self) -> list[tuple[str, LabelSelector]]:
-        """Those of all aggregated roles, with the role's name. A role of the source may come with this restore or the next."""
+        """The selectors of all aggregated ClusterRoles, each paired with the role's name.
+
+        Roles in the source are included because this restore or a later one may recreate them.
+        """
         stored = (obj.json for obj in self._objects.objects(Choice(self._objects.find("clusterroles"))))
         return [
             (text(role, "metadata", "name"), read_label_selector(selector_text(selector)))
@@ -91,7 +103,7 @@ class Confinement:
 
     @cached_property
     def _present(self) -> list[JsonObject] | None:
-        """The cluster's roles; None if they cannot be listed."""
+        """The ClusterRoles in the live cluster, or None if they cannot be listed."""
         endpoint = self._served.find("rbac.authorization.k8s.io/v1", "ClusterRole")
         try:
             return list(self._living.all(endpoint, "ClusterRole")) if endpoint is not None else []
@@ -109,7 +121,9 @@ def _without_marks(obj: JsonObject, part: str, is_mark: Callable[[str, str], boo
 
 
 class Lacks:
-    """Finds what the written objects of a finished plan refer to, and will not have. The planner warns of excluded objects."""
+    """A search for the dependencies of restored objects that will still be missing after the plan runs. The planner
+    reports excluded objects separately.
+    """
 
     def __init__(
         self,
@@ -125,7 +139,7 @@ class Lacks:
         self._wanted, self._remedies = wanted, remedies
 
     def find(self) -> list[Lack]:
-        """Each missing object once, with the first object that needs it."""
+        """Return each missing dependency once, with the first object that needs it."""
         written = [
             step
             for step in self._steps.values()
@@ -146,7 +160,7 @@ class Lacks:
             ):
                 continue
             if reference.kind == "StorageClass" and has_volume:
-                continue  # only a new volume needs the object of its class
+                continue  # The StorageClass is needed only to provision a new volume.
             planned = self._steps.get(reference)
             if planned is not None and planned.was_missing and not planned.is_expected:
                 yield Lack(reference, step.reference, "it is not restored", planned.remedy)
@@ -154,14 +168,20 @@ class Lacks:
                 yield Lack(reference, step.reference, _NOWHERE, "")
 
     def _needs_no_new_volume(self, step: Step) -> bool:
-        """The claims of a StatefulSet that are restored or exist have their own answer."""
+        """Check whether the object can be restored without provisioning a new volume.
+
+        A StatefulSet qualifies if all of its PVCs exist or are in the plan, because those PVCs are checked separately.
+        """
         if step.identity.group_resource == "statefulsets.apps":
             claims = claims_of_replicas(step.identity, step.stored)
             return all(claim in self._steps or not self._is_missing(claim) for claim in claims)
         return bool(step.volume) or step.identity.group_resource == "persistentvolumes"
 
     def _pull_secrets(self, step: Step) -> Iterator[Lack]:
-        """An account that exists is not changed for one workload: all Pods of that account would get the change."""
+        """Yield the image pull secrets that a workload used to get from its ServiceAccount and will no longer have.
+
+        An existing ServiceAccount is not modified for one workload, because that would affect every pod that uses it.
+        """
         pod, namespace = pod_of(step.identity, step.stored), step.identity.namespace
         reference = account_of(namespace, pod)
         planned = self._steps.get(reference)
@@ -183,9 +203,10 @@ class Lacks:
                 yield Lack(secret, step.reference, _NOWHERE, "")
 
     def _bindings(self, written: list[Step]) -> Iterator[Lack]:
-        """The missing bindings, in any namespace, of the accounts that are written or that written workloads use.
+        """Yield the missing role bindings, in any namespace, of the ServiceAccounts that are restored or that restored
+        workloads use.
 
-        A binding is not restored for one account: it may give rights to others too.
+        These bindings are not restored automatically because they may also grant permissions to other subjects.
         """
         users = {
             step.reference: step.reference for step in written if step.identity.group_resource == "serviceaccounts"
@@ -223,7 +244,9 @@ class Lacks:
 
 
 def _subjects_of_account(account: Reference) -> Iterator[Reference]:
-    """The ways in which a binding can name an account, except the groups that all accounts of the cluster are in."""
+    """Yield the RBAC subjects that match a ServiceAccount, excluding the groups that contain every ServiceAccount in
+    the cluster.
+    """
     yield account
     yield Reference("", "User", "", f"system:serviceaccount:{account.namespace}:{account.name}")
     yield Reference("", "Group", "", f"system:serviceaccounts:{account.namespace}")

@@ -1,7 +1,9 @@
-"""Carries out a plan: eight objects at a time, as `schedule` says, and in rounds until everything is written or no round succeeds.
+"""Execute a restore plan in the order given by `schedule`, writing eight objects at a time.
 
-An object waits for the next round if the server cannot take it yet: a webhook does not run, or a quota is not counted. A refused
-object is tried again only after other objects were written: it may need one of them. Nobody waits for a refused object.
+Writes are attempted in rounds until all succeed or there is no further progress. A temporary failure, such as an
+unavailable webhook or a quota that has not been calculated yet, is retried in the next round. A rejected object is
+retried only after other objects have been written, because it may depend on one of them. The restore does not wait for
+rejected objects.
 """
 
 import time
@@ -26,10 +28,10 @@ def carry_out(
     pause: Callable[[float], None] = time.sleep,
     now: Callable[[], float] = time.monotonic,
 ) -> bool:
-    """Write all objects of the plan.
+    """Write all objects in the plan, giving up if no write succeeds for `wait_seconds`.
 
-    Gives up when no object could be written for `wait_seconds`. Steps that could not be done have a `problem`. Returns whether a
-    later run may do them.
+    Steps that fail have their `problem` attribute set. Return True if some of the failures are temporary, so that
+    rerunning the restore may succeed.
     """
     pool = ThreadPoolExecutor(THREADS)
     rounds, moved = _Rounds(Schedule(plan.attempted), writer, pool), now()
@@ -54,11 +56,11 @@ class _Rounds:
 
     @property
     def is_waiting(self) -> bool:
-        """Whether a task may succeed later."""
+        """Whether any task has failed with a temporary error and may succeed on a retry."""
         return any(isinstance(failure, NotYet) for failure in self._failures.values())
 
     def run(self) -> bool:
-        """Try each open task once. Returns whether one has succeeded."""
+        """Attempt each pending task once, and return True if at least one succeeded."""
         before = len(self._done)
         for batch in self._schedule.batches:
             tasks = [task for task in batch if self._is_due(task)]

@@ -1,7 +1,7 @@
-"""Finds restored objects that still name the former uid of another restored object, in an annotation or anywhere else.
+"""Find restored objects that still contain the old UID of another restored object, for example in an annotation.
 
-The API server gives every object a new uid. The restore writes the new uid into `ownerReferences`. It does not change uids in
-other places, because it does not know what they are used for.
+The API server assigns a new UID to every restored object. The restore updates `ownerReferences`, but leaves UIDs in
+other fields unchanged because their purpose is unknown.
 """
 
 import json
@@ -14,11 +14,11 @@ from backstay.kube.restore.steps import Step
 from backstay.kube.safe_access import mapping, text
 
 _UID = re.compile(r"(?<![\w-])[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}(?![\w-])")
-"""Matches only a whole word: `pvc-` followed by a uid is the name of a volume, which stays valid."""
+"""A pattern that matches a standalone UID. It does not match volume names of the form `pvc-<UID>`, which remain valid."""
 
 
 def note_former_uids(steps: Iterable[Step]) -> None:
-    """Set `former_uids` of every object that is created."""
+    """Set `former_uids` on each step to the restored objects whose old UIDs the step's object contains."""
     created = list(steps)
     by_uid: dict[str, Reference] = {
         text(creation.stored, "metadata", "uid"): creation.reference for creation in created

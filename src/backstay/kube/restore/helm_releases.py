@@ -1,7 +1,9 @@
-"""Keeps a Helm release in one piece. If it has a newer revision than the source, all of it goes back, or nothing is replaced.
+"""Prevent partial rollbacks of Helm releases.
 
-Otherwise Helm's records would contradict the cluster, and the next `helm upgrade` would start from the wrong values.
-The exception is an object that the user names, such as the Secret whose password an upgrade has replaced.
+If a release has a newer revision than the source, either the whole release is rolled back or none of its objects are
+replaced. Otherwise, Helm's release records would not match the cluster, and the next `helm upgrade` would start from
+the wrong values. The exception is an object that the user specifies by name, such as a Secret whose password was
+replaced by an upgrade.
 """
 
 from collections.abc import Iterable
@@ -25,7 +27,10 @@ _SELECT_ALL = "select all of its objects and add --prune and --overwrite"
 
 
 def keep_releases_whole(plan: Plan, objects: Objects, living: Living, helm_options: Command) -> None:
-    """Take partial rollbacks out of `plan`, and fill `plan.helm_advice`. Raises `ApiForbidden` if records cannot be listed."""
+    """Remove partial Helm rollbacks from `plan` and populate `plan.helm_advice`.
+
+    Raise `ApiForbidden` if the plan modifies a release whose release records cannot be listed.
+    """
     replaced = [step.stored for step in plan.of(Action.OVERWRITE, Action.CONFLICT)]
     replaced += [step.stored for step in plan.of(Action.CREATE) if revision_of(step.stored)]
     replaced += [addition.living for addition in plan.added]
@@ -44,9 +49,11 @@ def keep_releases_whole(plan: Plan, objects: Objects, living: Living, helm_optio
                 raise
             continue
         if not present or any(record.get("data") == present[-1].get("data") for record in stored):
-            continue  # Helm has done nothing since the backup; at most, newer records were deleted
+            # Helm has not changed the release since the backup, although newer release records may have been deleted.
+            continue
         name = f"the Helm release {release.name} in {release.namespace}"
-        if is_excerpt(objects):  # it has only the records that a restore has replaced
+        # A partial snapshot contains only the release records that an earlier restore replaced.
+        if is_excerpt(objects):
             has_moved_on = bool(stored) and revision_of(present[-1]) >= revision_of(stored[-1])
             advice = (
                 "was upgraded after these objects were saved; use Helm to make changes to the release"
@@ -85,7 +92,7 @@ def keep_releases_whole(plan: Plan, objects: Objects, living: Living, helm_optio
 
 
 def _leave_children(plan: Plan, absent: set[Reference]) -> None:
-    """Do not wait for the Pods and Endpoints of objects that are not created."""
+    """Stop expecting the pods and Endpoints of objects that will not be created."""
     for step in plan.steps if absent else ():
         if step.is_awaited and not absent.isdisjoint((step.workload, *deleted_with(step.identity, step.stored))):
             step.why, step.is_expected = "its owner is not restored", False
@@ -97,14 +104,16 @@ def _stored_candidates(objects: Objects, release: HelmRelease) -> Iterable[Kuber
 
 
 def _records(release: HelmRelease, candidates: Iterable[JsonObject]) -> list[JsonObject]:
-    """The records of `release`, oldest first."""
+    """Return the Helm release records of `release`, oldest first."""
     return sorted((obj for obj in candidates if revision_of(obj) and release_of(obj) == release), key=revision_of)
 
 
 def _goes_back_whole(
     release: HelmRelease, steps: list[Step], added: list[Addition], stored: list[JsonObject], present: list[JsonObject]
 ) -> bool:
-    """Whether the plan covers every record, and every object in which the two revisions differ."""
+    """Check whether the plan covers every release record and every object that differs between the backed-up and
+    current revisions.
+    """
     old, new = manifests_of(stored[-1]) if stored else [], manifests_of(present[-1])
     if old is None or new is None:
         return False
@@ -121,7 +130,9 @@ def _names(manifest: JsonObject, identity: Identity, release: HelmRelease) -> bo
 
 
 def _removed_by_upgrade(release: HelmRelease, steps: list[Step], record: JsonObject) -> list[Step]:
-    """The missing objects that the present revision lacks. A rollback with Helm 3 fails if one of them exists."""
+    """Return the steps that would create objects that are not part of the current Helm revision. A Helm 3 rollback
+    fails if any of these objects exist.
+    """
     if (manifests := manifests_of(record)) is None:
         return []
     missing = (

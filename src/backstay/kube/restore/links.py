@@ -1,6 +1,7 @@
-"""Connects objects that name each other by uid: an object with its owners, and a PersistentVolume with its claim.
+"""Repair the UID references between objects and their owners, and between PersistentVolumes and their PVCs.
 
-A restored object has a new uid. So an object that outlived it, or that was written before it, needs a patch.
+A restored object gets a new UID, so an object that refers to it must be patched if it survived the deletion or was
+restored first.
 """
 
 from collections.abc import Callable, Container
@@ -16,15 +17,17 @@ LookUp = Callable[[Reference], JsonObject | None]
 
 
 def link_patch(step: Step, found: JsonObject, look_up: LookUp) -> JsonObject:
-    """The merge patch that connects `found`, the cluster's object of `step`; empty if it needs none.
+    """Return a merge patch that repairs the UID references of the live object `found`, or an empty patch if none is
+    needed.
 
-    The patch fails if somebody changes the object first.
+    The patch includes the `resourceVersion`, so it fails if the object is modified concurrently.
     """
     patch: JsonObject = {}
     if (owners := linked_owners(step, found, look_up)) is not None:
         patch["metadata"] = {"ownerReferences": owners}
     claim = claim_of(found, look_up) if step.identity.group_resource == "persistentvolumes" else None
-    # Kubernetes binds a new claim to a volume that is reserved for its name, but not a claim that has lost this volume.
+    # Kubernetes binds a new PVC to a volume that is reserved for its name, but does not rebind a PVC in the `Lost`
+    # phase.
     if text(claim, "status", "phase") == "Lost" and not text(found, "spec", "claimRef", "uid"):
         patch["spec"] = {"claimRef": {"uid": text(claim, "metadata", "uid")}}
     if patch:
@@ -36,7 +39,7 @@ def link_patch(step: Step, found: JsonObject, look_up: LookUp) -> JsonObject:
 
 
 def unlink_patch(step: Step, found: JsonObject, deleted: Container[Reference]) -> JsonObject:
-    """The merge patch that removes the references to `deleted` owners, for which the garbage collector would take the object."""
+    """Return a merge patch that removes the references to `deleted` owners, so that the object is not garbage-collected."""
     uids = {text(owner, "uid") for owner, reference in step.owners if reference in deleted}
     present = mappings(found, "metadata", "ownerReferences")
     kept = [owner for owner in present if text(owner, "uid") not in uids]
@@ -48,14 +51,14 @@ def unlink_patch(step: Step, found: JsonObject, deleted: Container[Reference]) -
 
 
 def claim_of(volume: JsonObject, look_up: LookUp) -> JsonObject | None:
-    """The claim in the cluster that the volume names, if this claim also names the volume."""
+    """Return the live PVC that the volume's `claimRef` refers to, provided that the PVC also refers to the volume."""
     namespace, name = (text(volume, "spec", "claimRef", part) for part in ("namespace", "name"))
     claim = look_up(Reference("", "PersistentVolumeClaim", namespace, name)) if name else None
     return claim if text(claim, "spec", "volumeName") == text(volume, "metadata", "name") else None
 
 
 def linked_owners(step: Step, found: JsonObject, look_up: LookUp) -> list[JsonObject] | None:
-    """The owner references of `found` with those that it lacks; None if it lacks none."""
+    """Return the owner references of `found` with the missing ones added, or None if none are missing."""
     present = references = mappings(found, "metadata", "ownerReferences")
     for owner, reference in step.owners:
         living = look_up(reference)
@@ -64,6 +67,6 @@ def linked_owners(step: Step, found: JsonObject, look_up: LookUp) -> list[JsonOb
             continue
         others = [other for other in references if text(other, "uid") != text(owner, "uid")]
         if is_true(owner, "controller") and controller_of({"metadata": {"ownerReferences": others}}):
-            continue  # another controller has adopted it
+            continue  # Another controller has adopted the object.
         references = [*others, {**owner, "uid": uid}]
     return None if references is present else references

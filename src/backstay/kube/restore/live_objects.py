@@ -1,8 +1,9 @@
-"""The objects of the running cluster, read with one LIST for each kind.
+"""Read and cache the objects of the live cluster, using one LIST request per kind.
 
-If only one namespace is restored, only the objects in it are listed. All other objects are read one by one, so the user needs no
-right to list objects in other namespaces. So are the objects of a type whose list fails: without its conversion webhook, the
-server can still tell which objects are missing. What cannot be read at all raises `TypeUnavailable`.
+If only one namespace is restored, only that namespace is listed and other objects are fetched individually, so the user
+does not need list permissions elsewhere. Objects are also fetched individually if listing their type fails, because the
+API server can still report which objects are missing when a conversion webhook is down. `TypeUnavailable` is raised if
+an object cannot be read either way.
 """
 
 from collections import Counter
@@ -23,24 +24,31 @@ from backstay.kube.values import Identity, JsonObject, KubernetesObject
 _Name = tuple[str, str]
 _Type = tuple[str, str]
 _MOST_FAILED_READS = 5
-"""After so many failures for one type, its other objects are not requested: each failure may take the timeout of a webhook."""
+"""The number of failed reads after which the remaining objects of a type are not requested, because each failure can
+take as long as a webhook timeout.
+"""
 
 
 @dataclass(slots=True)
 class Forecast:
-    """How the cluster will differ when the restore writes: `namespaces` are deleted, and `objects` are changed or gone."""
+    """The expected changes to the cluster by the time the restore starts writing. `namespaces` will have been deleted,
+    and `objects` modified or deleted.
+    """
 
     namespaces: Collection[str] = ()
     objects: dict[Reference, JsonObject | None] = field(default_factory=dict)
 
     def of(self, reference: Reference, present: JsonObject | None) -> JsonObject | None:
-        """What becomes of an object. One that is Terminating stays so, because the plan tells what it waits for."""
+        """Return the expected future version of an object, or None if it will not exist.
+
+        An object that is already Terminating is kept, so that the plan can report what the deletion is waiting for.
+        """
         is_doomed = reference.namespace in self.namespaces and not is_terminating(present)
         return self.objects.get(reference, None if is_doomed else present)
 
 
 class Living:
-    """Objects by type and name. What was read is cached until `forget` is called."""
+    """A cached view of the live cluster's objects, by type and name. `forget` clears the cache."""
 
     def __init__(self, api: ApiServer, served: Served, namespace: str | None = None) -> None:
         self._api = api
@@ -55,7 +63,7 @@ class Living:
 
     @contextmanager
     def assuming(self, forecast: Forecast) -> Iterator[None]:
-        """In this block, objects are as `forecast` says."""
+        """Apply `forecast` to the objects that are read within the context."""
         self._forecast = forecast
         try:
             yield
@@ -63,7 +71,7 @@ class Living:
             self._forecast = Forecast()
 
     def find(self, endpoint: Endpoint, kind: str, namespace: str, name: str) -> JsonObject | None:
-        """One object; None if it does not exist."""
+        """Return the live object with the given type and name, or None if it does not exist."""
         present = self._find(endpoint, kind, namespace, name)
         return self._forecast.of(Reference(endpoint.group, kind, namespace, name), present)
 
@@ -83,18 +91,18 @@ class Living:
         return self._single[path]
 
     def all(self, endpoint: Endpoint, kind: str) -> Iterable[JsonObject]:
-        """All objects of a type, also those of other namespaces."""
+        """Return all objects of a type across all namespaces."""
         if self.namespace is None:
             return self.in_namespace(endpoint, kind)
         return self._foreseen(endpoint, kind, self._api.collection(endpoint.path()))
 
     def of(self, step: Step) -> JsonObject | None:
-        """The object of a step; None if it does not exist."""
+        """Return the live object for a step, or None if it does not exist."""
         endpoint, identity = self.endpoint(step), step.identity
         return self.find(endpoint, identity.kind, identity.namespace, identity.name) if endpoint is not None else None
 
     def beside(self, step: Step) -> list[JsonObject]:
-        """All objects with the type and the namespace of a step."""
+        """Return all live objects that have the same type and namespace as the step's object."""
         endpoint, namespace = self.endpoint(step), step.identity.namespace
         if endpoint is None:
             return []
@@ -103,15 +111,18 @@ class Living:
         return [obj for (place, _), obj in self._listed(endpoint, step.identity.kind).items() if place == namespace]
 
     def endpoint(self, step: Step) -> Endpoint | None:
-        """Where the object of a step is read: in the version in which it is written or was stored, if the server has that."""
+        """Return the API endpoint for reading a step's object, preferring the API version in which it will be written
+        or was stored.
+        """
         version, identity = text(step.body or step.stored, "apiVersion"), step.identity
         found = self._served.find(version, identity.kind) if version else None
         return found or self._served.in_any_version(identity.group, identity.kind)
 
     def read(self, reference: Reference) -> JsonObject | None:
-        """An object that another one refers to; None if it does not exist.
+        """Return the live object for `reference`, or None if it does not exist.
 
-        An object that the user may not read is empty. It is usually a class or a definition, which administrators manage.
+        Return an empty mapping if the user is not allowed to read it, which typically applies to classes and CRDs that
+        administrators manage.
         """
         endpoint = self._served.in_any_version(reference.group, reference.kind)
         if endpoint is None or endpoint.namespaced != bool(reference.namespace):
@@ -122,14 +133,14 @@ class Living:
             return {}
 
     def referred(self, reference: Reference) -> JsonObject | None:
-        """Like `read`, but an object whose type is unavailable is empty too."""
+        """Look up a referenced object as `read` does, but also return an empty mapping if its type is unavailable."""
         try:
             return self.read(reference)
         except TypeUnavailable:
             return {}
 
     def require_conversion(self, step: Step) -> None:
-        """Raise `TypeUnavailable` if a conversion webhook does not give the object of a step in every served version."""
+        """Raise `TypeUnavailable` if the conversion webhook cannot return the step's object in every served version."""
         definition, identity = self.referred(definition_of(step.identity)), step.identity
         if text(definition, "spec", "conversion", "strategy") != "Webhook":
             return
@@ -138,18 +149,23 @@ class Living:
                 self.find(endpoint, identity.kind, identity.namespace, identity.name)
 
     def present(self, obj: KubernetesObject) -> JsonObject | None:
-        """The cluster's object with the name of `obj`, in the same API version; empty if it cannot be read."""
+        """Return the live counterpart of `obj` in the same API version, None if it does not exist, or an empty mapping
+        if it cannot be read.
+        """
         try:
             return self.of(Step(obj.identity, Action.LEAVE, stored=obj.json or {}))
         except errors.ApiForbidden, TypeUnavailable:
             return {}
 
     def has(self, resource: Resource, namespace: str, name: str) -> bool:
-        """Whether the cluster has an object of this name that the user may read."""
+        """Check whether the object exists in the cluster and the user is allowed to read it."""
         return bool(self.referred(Reference(resource.group, resource.kind, namespace, name)))
 
     def lacks(self, reference: Reference) -> bool:
-        """Whether an object of any namespace is known to be missing or Terminating. Lists only metadata, once for each type."""
+        """Check whether an object in any namespace is known to be missing or Terminating.
+
+        Each type is listed only once, and only metadata is requested.
+        """
         key = reference.group, reference.kind
         if key not in self._names:
             self._names[key] = None
@@ -162,7 +178,7 @@ class Living:
         return names is not None and (reference.namespace, reference.name) not in names
 
     def has_anywhere(self, resource: Resource, name: str) -> bool:
-        """Like `has`, in any namespace that is restored."""
+        """Check whether a readable object with this name exists in any of the namespaces being restored."""
         if self.namespace is not None or not resource.namespaced:
             return self.has(resource, (self.namespace or "") if resource.namespaced else "", name)
         with suppress(errors.ApiForbidden, TypeUnavailable):
@@ -171,15 +187,15 @@ class Living:
         return False
 
     def in_namespace(self, endpoint: Endpoint, kind: str) -> list[JsonObject]:
-        """All objects of a type. If one namespace is restored, those of other namespaces are left out."""
+        """Return the objects of a type, limited to the restored namespace if only one is being restored."""
         return self._foreseen(endpoint, kind, self._listed(endpoint, kind).values())
 
     def in_all_namespaces(self) -> Living:
-        """The same objects, without the limit to one namespace."""
+        """Return a view of the cluster that is not limited to one namespace."""
         return self if self.namespace is None else Living(self._api, self._served)
 
     def of_kind(self, kind: str, namespace: str) -> list[JsonObject]:
-        """All objects of a kind of the core group in any one namespace."""
+        """Return all objects of a core-group kind in the given namespace."""
         step = Step(
             Identity(group="", version="v1", resource="", kind=kind, namespace=namespace, name=""), Action.LEAVE
         )
@@ -208,7 +224,7 @@ class Living:
                 self._failures[key] = failure
                 raise
             self._lists[key] = {
-                # A list names the type of its items only once.
+                # Items in a list response do not include `apiVersion` and `kind`.
                 (obj["metadata"].get("namespace", ""), obj["metadata"]["name"]): {
                     "apiVersion": endpoint.api_version, "kind": kind, **obj,
                 }
@@ -218,7 +234,7 @@ class Living:
 
 
 def identity_of(kind: str, endpoint: Endpoint, living: JsonObject) -> Identity:
-    """The identity of an object that `endpoint` has listed."""
+    """Return the identity of an object that was listed from `endpoint`."""
     return Identity(
         group=endpoint.group,
         version=endpoint.api_version.rpartition("/")[2],

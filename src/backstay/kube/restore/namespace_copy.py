@@ -1,7 +1,7 @@
-"""Maps the objects of one namespace to another, for a copy beside the original.
+"""Rewrite the objects of a namespace so that they can be restored under a new name alongside the original.
 
-The copy must not compete with the original. So it gets no volume, address, port or host name of the original, and no mark by
-which a delivery tool would take it for the original. Its CronJobs are suspended.
+To avoid conflicts, the new namespace does not inherit the original's volumes, addresses, ports or hostnames, or the
+labels and annotations that deployment tools use to track it. Its CronJobs are suspended.
 """
 
 import base64
@@ -46,22 +46,24 @@ _OWN_VOLUMES = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NamespaceCopy:
-    """The mapped `objects`, and what a person must know about some of them."""
+    """The rewritten objects of a copied namespace, with notes for the user about individual objects."""
 
     objects: Objects
     original: str
     notes: dict[Reference, list[str]]
     suspended: set[Reference]
     left_out: tuple[tuple[KubernetesObject, str], ...]
-    """The objects of the original that are not copied, each with the reason."""
+    """The objects in the original namespace that are not copied, each with the reason."""
     outside: dict[Reference, list[str]]
-    """The objects outside the original that point into it, with these fields. They do not apply to the copy."""
+    """The objects elsewhere in the cluster that refer to the original namespace, with the referring fields. These
+    objects do not apply to the new namespace.
+    """
 
     def notes_on(self, identity: Identity, obj: JsonObject) -> Iterator[str]:
-        """What a person must know about an object of the copy. `obj` has the user's patches."""
+        """Yield the notes to show the user for an object in the new namespace. `obj` has the user's patches applied."""
         reference = Reference.to(identity)
         if reference not in self.notes:
-            return  # a class or a definition, which the copy shares
+            return  # This is a class or CRD that both namespaces share.
         yield from self.notes[reference]
         if reference in self.suspended and is_true(obj, "spec", "suspend"):
             yield "is suspended so that the same jobs do not run in both the copy and the original"
@@ -70,7 +72,7 @@ class NamespaceCopy:
 
 
 def copy_namespace(objects: Objects, old: str, new: str, excluded: Excluded) -> NamespaceCopy:
-    """The namespace `old` of `objects` under the name `new`, with the classes and definitions that it needs."""
+    """Copy the namespace `old` under the name `new`, including the classes and CRDs that it needs."""
     objects.learn(objects.undefined)
     mapped: dict[bytes, JsonObject] = {}
     notes, suspended, left_out, shared = {}, set(), [], {FIRST_NAMESPACE}
@@ -117,7 +119,10 @@ def copy_namespace(objects: Objects, old: str, new: str, excluded: Excluded) -> 
 
 
 def _pointing_into(objects: Objects, old: str, new: str) -> Iterator[tuple[Reference, list[str]]]:
-    """The objects of the cluster and of other namespaces that name `old`. Pods and revisions only repeat their workloads."""
+    """Yield the cluster-scoped objects and the objects in other namespaces that refer to the namespace `old`.
+
+    Pods and rollout revisions are skipped because they duplicate the references of their workloads.
+    """
     keys = {
         head.key
         for head in objects.heads()
@@ -129,7 +134,8 @@ def _pointing_into(objects: Objects, old: str, new: str) -> Iterator[tuple[Refer
     for obj in objects.objects(only=keys):
         fields = {name: part for name, part in (obj.json or {}).items() if name != "metadata"}
         if obj.identity.kind == "CustomResourceDefinition":
-            fields = {"spec": {"conversion": mapping(fields, "spec", "conversion")}}  # the schema has only descriptions
+            # Skip the CRD's schema, where a match could only be descriptive text.
+            fields = {"spec": {"conversion": mapping(fields, "spec", "conversion")}}
         annotations = mapping(obj.json, "metadata", "annotations")
         fields["metadata"] = {
             "annotations": {name: value for name, value in annotations.items() if name != LAST_APPLIED}
@@ -168,11 +174,11 @@ def _rename(identity: Identity, obj: JsonObject, old: str, new: str) -> None:
         if subject.get("namespace") == old:
             subject["namespace"] = new
     if not is_of_kubernetes(identity.group):
-        obj.pop("status", None)  # it may name the original's resources outside the cluster
+        obj.pop("status", None)  # The status may refer to external resources that belong to the original.
 
 
 def _release(identity: Identity, obj: JsonObject) -> list[str]:
-    """Remove the volume, the addresses and the ports of the original from `obj`. Returns notes about that."""
+    """Remove the original's volume binding, addresses and ports from `obj`, and return notes about the removed fields."""
     spec, pod = mapping(obj, "spec"), pod_of(identity, obj)
     if identity.group_resource == "persistentvolumeclaims":
         for name in ("volumeName", "selector"):
@@ -193,7 +199,7 @@ def _release(identity: Identity, obj: JsonObject) -> list[str]:
 
 
 def _suspend(identity: Identity, obj: JsonObject) -> bool:
-    """Suspend a CronJob, which would repeat the original's work with the same Secrets. Returns whether `obj` has changed."""
+    """Suspend a CronJob so that it does not repeat the original's work with the same Secrets. Return True if `obj` was changed."""
     if identity.group_resource != "cronjobs.batch" or is_true(obj, "spec", "suspend"):
         return False
     obj["spec"] = {**mapping(obj, "spec"), "suspend": True}
@@ -201,9 +207,11 @@ def _suspend(identity: Identity, obj: JsonObject) -> bool:
 
 
 def _untrack(identity: Identity, obj: JsonObject) -> list[str]:
-    """Remove the label by which Argo CD may take the copy for a surplus object of the original's application.
+    """Remove the instance label, which could cause Argo CD to prune the copied object as part of the original
+    application.
 
-    Argo CD does not prune an object that has an owner, and workloads select their Pods and revisions by this label.
+    Objects with an owner keep the label, because Argo CD does not prune them and workloads use the label to select
+    their pods and revisions.
     """
     labels = mapping(obj, "metadata", "labels")
     if gitops.INSTANCE_LABEL not in labels or mappings(obj, "metadata", "ownerReferences"):
@@ -220,7 +228,9 @@ def _untrack(identity: Identity, obj: JsonObject) -> list[str]:
 
 
 def _mentions(identity: Identity, obj: JsonObject, old: str) -> list[str]:
-    """The fields that point to `old`: by a DNS name, the name of an account, or as a namespace."""
+    """Return the paths of the fields that refer to the namespace `old`, whether directly, in a DNS name or in a
+    ServiceAccount name.
+    """
     name = re.escape(old)
     inside = re.compile(
         rf"\w\.{name}(\.svc\b|(?![\w.-]))|serviceaccounts?:{name}(?![\w-])|^{name}/|namespace\W+{name}(?![\w-])"

@@ -1,11 +1,12 @@
-"""Writes one object of a plan into the running cluster.
+"""Write a single object from a restore plan to the live cluster.
 
-1. Create it, as the field manager `backstay-unfinished`.
-2. If it is a custom object, write its status at once, before its operator writes a new status.
-3. If the restore creates its owner later, add the reference to the owner then.
-4. Restore its `managedFields`, which name the manager of each field. A create request cannot set them.
+1. Create the object with the field manager `backstay-unfinished`.
+2. For a custom resource, restore its status immediately, before its Kubernetes operator writes a new one.
+3. If the object's owner is restored later, add the owner reference at that point.
+4. Restore the object's `managedFields`, which cannot be set in a create request.
 
-Each step may be repeated. `NotYet` is raised if a later try may succeed, and `Refused` if the server rejects the object.
+Each step can safely be repeated. `NotYet` is raised if a retry may succeed, and `Refused` if the API server rejects the
+object.
 """
 
 import time
@@ -45,7 +46,7 @@ _PAUSE_SECONDS = 0.1
 
 
 class Writer:
-    """Writes the steps of one plan. It may be used from several threads."""
+    """A writer that applies the steps of a restore plan. It can be used from multiple threads."""
 
     def __init__(
         self,
@@ -65,13 +66,18 @@ class Writer:
         self._uids: dict[Reference, str] = {}
 
     def expect(self, steps: Iterable[Step]) -> None:
-        """Announce the next steps. Owners are looked up anew: the garbage collector would take the child of a deleted one."""
+        """Register the steps that will be written next, and clear the cached owners.
+
+        Owners must be looked up again because an object that refers to a deleted owner would be garbage-collected.
+        """
         self._coming = {step.reference for step in steps if step.may_be_created}
         self._uids.clear()
         self._living.forget()
 
     def patch(self, step: Step, patch: JsonObject) -> None:
-        """Apply a merge patch to the object of a step. Raises `NotYet` and `Refused`."""
+        """Apply a merge patch to the step's object. Raise `NotYet` for a temporary failure, or `Refused` if the patch
+        is rejected.
+        """
         endpoint = self._living.endpoint(step)
         if endpoint is None:
             raise NotYet("the API server does not serve its type yet")
@@ -82,7 +88,9 @@ class Writer:
         step.living = answer.body
 
     def unlink(self, step: Step, deleted: Container[Reference]) -> bool:
-        """Save an object that has outlived its owners from the garbage collector. Returns False if it is too late for that."""
+        """Remove an object's references to deleted owners so that it is not garbage-collected. Return False if it is
+        already deleted or terminating.
+        """
         found = step.living
         for _ in range(_TRIES):
             if found is None or is_terminating(found):
@@ -97,9 +105,10 @@ class Writer:
         return True
 
     def write(self, step: Step) -> None:
-        """Do one step, and record in it what has happened. If an owner is still to come, `link` ends the step.
+        """Execute one step and record the outcome in it. If an owner has not been created yet, `link` completes the
+        step later.
 
-        Raises `NotYet` and `Refused`.
+        Raise `NotYet` for a temporary failure, or `Refused` if the object is rejected.
         """
         with self._type_of(step) as endpoint:
             if step.action is Action.DEFER and self._read(step, endpoint) is None:
@@ -118,16 +127,20 @@ class Writer:
         self._coming.discard(step.reference)
 
     def link(self, step: Step) -> None:
-        """Add the owners that were created after the object, and end the step. Raises `NotYet` and `Refused`."""
+        """Add references to the owners that were created after the object, and complete the step.
+
+        Raise `NotYet` for a temporary failure, or `Refused` if the update is rejected.
+        """
         if step.is_done or not step.action.writes:
             return
         with self._type_of(step) as endpoint:
-            if (found := self._read(step, endpoint)) is not None:  # otherwise the verification creates it again
+            # If the object no longer exists, the verification stage recreates it.
+            if (found := self._read(step, endpoint)) is not None:
                 self._add_owners_and_managers(step, endpoint, found, self._owners(step))
 
     @contextmanager
     def _type_of(self, step: Step) -> Iterator[Endpoint]:
-        """The endpoint for the object. In this block, a failed read raises `NotYet`."""
+        """Provide the API endpoint for the step's object. Within the context, `TypeUnavailable` is converted to `NotYet`."""
         try:
             version = text(step.body, "apiVersion")
             endpoint = self._served.find(version, step.identity.kind) if version else self._living.endpoint(step)
@@ -142,7 +155,7 @@ class Writer:
         return self._api.get(endpoint.path(step.identity.namespace, step.identity.name))
 
     def _owners(self, step: Step) -> Mapping[str, str]:
-        """The present uids of those owners that exist, by their former uids."""
+        """Map the old UID of each owner that exists to its current UID."""
         uids = {}
         for owner, reference in step.owners:
             if reference not in self._uids and reference not in self._coming:
@@ -162,7 +175,7 @@ class Writer:
             self._free_content(step)
         answer = self._post(step, endpoint, _owned(step, uids))
         if answer.status == 422 and "already allocated" in answer.message:
-            # The server also answers like this if the Service exists.
+            # The API server also returns this error if the Service itself already exists.
             if self._read(step, endpoint) is not None:
                 answer = Answer(409, {"reason": "AlreadyExists"})
             else:
@@ -181,7 +194,9 @@ class Writer:
         return self._api.call("POST", endpoint.path(step.identity.namespace) + _first_query(step), body)
 
     def _continue_with_existing(self, step: Step, endpoint: Endpoint, uids: Mapping[str, str]) -> None:
-        """Continue with an object that exists: this run created it but lost the server's answer, or somebody else created it."""
+        """Continue a step whose object already exists, either because the response to an earlier create request was
+        lost or because another client created it.
+        """
         found = self._read(step, endpoint)
         if found is None:
             raise NotYet("it was just deleted")
@@ -208,16 +223,16 @@ class Writer:
         self._remember(step, found)
 
     def _complete_successor(self, step: Step, endpoint: Endpoint, found: JsonObject, uids: Mapping[str, str]) -> None:
-        """Make the object equal to the source that a controller has just created in the place of a removed one."""
+        """Update an object to match the source after a controller recreated it in place of one that the restore removed."""
         step.living = found
         step.is_created = True
         if self._judge(step, found).fields:
-            with suppress(Refused):  # the verification reports what still differs
+            with suppress(Refused):  # The verification stage reports any remaining differences.
                 self._replace(step, endpoint, uids)
         self._finish(step, endpoint, found, uids)
 
     def _complete(self, step: Step, endpoint: Endpoint, living: JsonObject, uids: Mapping[str, str]) -> None:
-        """Finish an object of an interrupted run, or add the missing parts to one that somebody created again."""
+        """Finish an object from an interrupted restore, or add the missing fields to an object that another client recreated."""
         if is_unfinished(living):
             self._finish(step, endpoint, living, uids)
             return
@@ -241,7 +256,9 @@ class Writer:
         self._give_fields_back(step, endpoint, answer.body, uids)
 
     def _finish(self, step: Step, endpoint: Endpoint, living: JsonObject, uids: Mapping[str, str]) -> None:
-        """Do steps 2 to 4 of this module's list. After a CustomResourceDefinition, wait until the server accepts its objects."""
+        """Restore the status, owner references and `managedFields` of a newly created object. For a CRD, also wait
+        until it is established.
+        """
         status = restored_status(step.identity, step.stored, living)
         if endpoint.has_status and status and status != living.get("status"):
             path = endpoint.path(step.identity.namespace, step.identity.name)
@@ -260,7 +277,9 @@ class Writer:
     def _add_owners_and_managers(
         self, step: Step, endpoint: Endpoint, living: JsonObject, uids: Mapping[str, str]
     ) -> None:
-        """In this order, so that an object stays unfinished until it has its owners."""
+        """Add the owner references and then restore `managedFields`, so that the object stays marked as unfinished
+        until it has its owners.
+        """
         for _ in range(_TRIES):
             owners = linked_owners(step, living, lambda owner: {"metadata": {"uid": self._uids.get(owner, "")}})
             answer = Answer(200, living)
@@ -273,7 +292,9 @@ class Writer:
         raise NotYet("other clients keep modifying it")
 
     def _read_after_conflict(self, step: Step, endpoint: Endpoint, answer: Answer) -> JsonObject:
-        """The object, if a patch has failed only because a controller wrote to it first."""
+        """Reread the object after a patch failed with a conflict. Raise an error if the patch failed for another reason
+        or the object was deleted.
+        """
         if answer.status != 409:
             raise failure_of(answer)
         found = self._read(step, endpoint)
@@ -282,7 +303,7 @@ class Writer:
         return found
 
     def _give_fields_back(self, step: Step, endpoint: Endpoint, living: JsonObject, uids: Mapping[str, str]) -> None:
-        """The last request of a step."""
+        """Restore the object's original `managedFields` and mark the step as done."""
         with_status = step.action is not Action.OVERWRITE and _restores_status(step, endpoint)
         for _ in range(_TRIES):
             entries = managers(step.stored, living, uids, with_status=with_status)
@@ -297,26 +318,29 @@ class Writer:
     def _patch_metadata(
         self, step: Step, endpoint: Endpoint, living: JsonObject, manager: str, fields: JsonObject
     ) -> Answer:
-        """The answer has the status 409 if the object is not `living` any more."""
+        """Patch the object's metadata. The response has status 409 if the object has changed since `living` was read."""
         path = endpoint.path(step.identity.namespace, step.identity.name)
         patch = {"metadata": {"resourceVersion": text(living, "metadata", "resourceVersion"), **fields}}
         return self._api.call("PATCH", f"{path}?fieldManager={manager}", patch, content_type=MERGE_PATCH)
 
     def _reserve_volume(self, step: Step) -> None:
-        """Free the volume of a claim before the claim is written, so that it is bound at once."""
+        """Reserve a PVC's volume before the PVC is written, so that it binds immediately."""
         if volume := _volume_of(step):
             reserve_volume(self._api, volume, step.identity)
 
     def _bind_successor(self, step: Step, found: JsonObject) -> None:
-        """Give the old volume to a claim that a controller has just created. Raises `NotYet` until it is bound."""
+        """Bind the original volume to a PVC that a controller has just created. Raise `NotYet` while the PVC is still pending."""
         if not text(found, "spec", "volumeName"):
-            with suppress(WriteFailure):  # Kubernetes has bound it first
+            with suppress(WriteFailure):  # The patch fails if Kubernetes has already bound the PVC.
                 self.patch(step, {"spec": {"volumeName": _volume_of(step)}})
         if text(found, "status", "phase") == "Pending":
             raise NotYet("a controller has created the PVC, but it is not bound yet")
 
     def _free_content(self, snapshot: Step) -> None:
-        """Free the content of a deleted snapshot. If the snapshot exists by now, the content may be bound to it already."""
+        """Release the VolumeSnapshotContent of a deleted snapshot so that it can be rebound.
+
+        This is skipped if the snapshot now exists, because the content may already be bound to it.
+        """
         version, identity = text(snapshot.body, "apiVersion"), snapshot.identity
         own, endpoint = (self._served.find(version, kind) for kind in (identity.kind, "VolumeSnapshotContent"))
         if own is None or endpoint is None or self._read(snapshot, own) is not None:
@@ -343,12 +367,14 @@ class Writer:
 
 
 def _was_released(obstacle: Obstacle) -> bool:
-    """Whether it is an ordinary object whose finalizer was removed. A GitOps tool creates such an object again at once."""
+    """Check whether the blocking object had its finalizer removed and does not hold data. A GitOps tool may recreate
+    such an object immediately.
+    """
     return obstacle.kind is ObstacleKind.FINALIZER and obstacle.identity.kind not in HOLD_DATA
 
 
 def _volume_of(step: Step) -> str:
-    """The volume that a claim must get; empty for other objects."""
+    """Return the name of the volume to which a PVC must be bound, or an empty string for other objects."""
     return text(step.body, "spec", "volumeName") if step.identity.group_resource == "persistentvolumeclaims" else ""
 
 
@@ -357,7 +383,11 @@ def _restores_status(step: Step, endpoint: Endpoint) -> bool:
 
 
 def _first_query(step: Step) -> str:
-    """The server must not drop a misspelt field of a patch. An old object of the source may have fields that it can drop."""
+    """Return the query string for the first write of a step.
+
+    Patched objects that have not been validated use strict field validation, so that a misspelt field is not silently
+    dropped. Other objects do not, because an old object may contain obsolete fields.
+    """
     return f"?fieldManager={UNFINISHED}" + (STRICT if step.is_patched and not step.is_validated else "")
 
 
@@ -367,6 +397,6 @@ def _require_gone(old: JsonObject | None) -> None:
 
 
 def _owned(step: Step, uids: Mapping[str, str]) -> JsonObject:
-    """The body of the request, with references to those owners that exist now. The references have the present uids."""
+    """Return the request body, with references to the owners that currently exist, using their current UIDs."""
     named = [{**owner, "uid": uids[text(owner, "uid")]} for owner, _ in step.owners if text(owner, "uid") in uids]
     return {**step.body, "metadata": {**step.body["metadata"], "ownerReferences": named}} if named else step.body

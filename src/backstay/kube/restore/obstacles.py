@@ -1,6 +1,8 @@
-"""Finds the objects that are in the way of a plan, and the volumes that a deletion in progress would destroy. Changes nothing.
+"""Find the objects that block a restore plan, and the volumes that pending deletions would destroy. This module does
+not modify the cluster.
 
-After an accident, controllers create empty replacements, and hold objects in Terminating. `removal` clears them away.
+After an incident, controllers may create empty replacements or keep objects in the Terminating state. The `removal`
+module removes these objects.
 """
 
 from collections.abc import Iterator, Sequence
@@ -33,7 +35,7 @@ _MOST_NAMED = 5
 
 
 class ObstacleSearch:
-    """Searches the cluster as it is now."""
+    """A search of the live cluster for objects that block a restore."""
 
     def __init__(
         self, api: ApiServer, served: Served, living: Living, excluded: Excluded, *, is_other_cluster: bool
@@ -45,7 +47,9 @@ class ObstacleSearch:
         self._is_other_cluster = is_other_cluster
 
     def find(self, plan: Plan) -> list[Obstacle]:
-        """The obstacles of `plan`. A step whose object must not be replaced gets the reason as its `remedy`."""
+        """Return the objects that block `plan`. If a blocking object must not be replaced, the reason is stored in its
+        step's `remedy`.
+        """
         found = [obstacle for step in plan.steps if (obstacle := self._of_step(step, plan))]
         for step in plan.of(Action.CREATE):
             if step.identity.kind in CONTAINERS and is_terminating(step.living):
@@ -53,7 +57,10 @@ class ObstacleSearch:
         return list({obstacle.reference: obstacle for obstacle in found}.values())
 
     def volumes_at_risk(self, plan: Plan, volumes: Volumes) -> dict[Reference, JsonObject]:
-        """The volumes that the storage deletes when the deletion of a claim of `plan` ends, each with the policy Retain."""
+        """Return the volumes whose disks would be deleted when the deletion of a PVC in `plan` completes.
+
+        Each volume is returned with its reclaim policy changed to Retain.
+        """
         found = {}
         for step in plan.steps:
             if step.identity.kind != _CLAIM or not step.was_missing or step.creator is not Creator.NOBODY:
@@ -62,7 +69,7 @@ class ObstacleSearch:
             for reference in storage_of(step.identity, claim):
                 volume = self._living.referred(reference)
                 if volume is None and is_terminating(claim) and (stored := volumes.stored(reference.name)):
-                    # Only the object is gone: while its claim exists, nobody has told the storage to delete the disk.
+                    # Only the PersistentVolume object was deleted. The disk is not deleted while the PVC still exists.
                     deletion = {"deletionTimestamp": text(claim, "metadata", "deletionTimestamp"), "finalizers": []}
                     volume = {**stored, "metadata": {**stored["metadata"], **deletion}}
                 is_bound = text(volume, "spec", "claimRef", "uid") == text(claim, "metadata", "uid")
@@ -71,7 +78,9 @@ class ObstacleSearch:
         return found
 
     def volumes_behind(self, obstacles: Sequence[Obstacle]) -> Iterator[str]:
-        """The volumes that the storage would delete once `obstacles` no longer hold their namespaces, selected or not."""
+        """Yield the volumes whose disks would be deleted once `obstacles` stop blocking the deletion of their
+        namespaces, including volumes outside the selection.
+        """
         namespaces = {obstacle.identity.namespace for obstacle in obstacles if obstacle.holds_namespace}
         for claim in (claim for namespace in namespaces for claim in self._living.of_kind(_CLAIM, namespace)):
             name = text(claim, "spec", "volumeName")
@@ -100,17 +109,21 @@ class ObstacleSearch:
                 )
             return None
         if step.action is Action.OVERWRITE and not step.fixed_fields:
-            return None  # it is not bound yet, so the update gives it the old volume
+            return None  # The PVC is not bound yet, so an update can assign the original volume.
         obstacle = self._obstacle(step, ObstacleKind.NEW_CLAIM, "it is not bound to its original volume")
         obstacle.displaced_volume = present
         self._compare_sizes(obstacle, old)
-        with suppress(errors.ApiForbidden, TypeUnavailable):  # `access_review` reports missing rights
+        with suppress(errors.ApiForbidden, TypeUnavailable):  # Missing permissions are reported by `access_review`.
             pods = self._living.of_kind("Pod", step.identity.namespace)
             obstacle.pods = tuple({"apiVersion": "v1", **pod} for pod in pods if runs_on(pod, step.identity.name))
         return obstacle
 
     def _compare_sizes(self, claim: Obstacle, old_volume: str) -> None:
-        """Kubernetes skips a reserved volume that is smaller than the claim, and the StatefulSet's next claim may come first."""
+        """Record whether a StatefulSet's template now requests more storage than the PVC's original volume has.
+
+        The StatefulSet may recreate the PVC before the restore does, and Kubernetes does not bind a reserved volume
+        that is too small.
+        """
         volume = self._living.referred(Reference("", "PersistentVolume", "", old_volume))
         capacity = text(volume, "spec", "capacity", "storage")
         endpoint = self._served.find("apps/v1", "StatefulSet")
@@ -140,7 +153,10 @@ class ObstacleSearch:
         return obstacle
 
     def _cautions(self, step: Step, plan: Plan) -> Iterator[str]:
-        """An object that is overwritten only after a person's decision is not deleted without one either."""
+        """Yield the checks that the user must make before the object is replaced.
+
+        An object that requires the user's confirmation to be overwritten also requires it to be deleted.
+        """
         if step.stops_replicas:
             yield "check that the replicas added since the backup can be stopped safely"
         if step.identity.group_resource == "services" and has_addresses(step.living or {}):
@@ -158,11 +174,13 @@ class ObstacleSearch:
         endpoint = self._endpoint(step)
         if step.identity.group_resource == "services":
             uid = text(step.living, "metadata", "uid")
-            with suppress(errors.ApiForbidden, TypeUnavailable):  # the plan of the replacement reports that
+            # The error is reported when the replacement is planned.
+            with suppress(errors.ApiForbidden, TypeUnavailable):
                 others = (obj for obj in self._living.all(endpoint, "Service") if text(obj, "metadata", "uid") != uid)
                 if taken := Addresses(others).taken(step.stored):
                     return str(taken[0])
-        # The server checks a new object before it finds that the name, an address or the quota is taken.
+        # A dry run works even though the object exists, because the API server validates it before checking for name,
+        # address and quota conflicts.
         answer = self._api.call("POST", endpoint.path(step.identity.namespace) + DRY_RUN, step.body)
         is_taken = any(words in answer.message for words in ("already allocated", "exceeded quota"))
         is_accepted = answer.is_success or answer.reason == "AlreadyExists" or is_taken
@@ -181,14 +199,17 @@ class ObstacleSearch:
 
     def _endpoint(self, step: Step) -> Endpoint:
         endpoint = self._living.endpoint(step)
-        assert endpoint is not None  # the object was read there
+        assert endpoint is not None  # The live object was read from this endpoint.
         return endpoint
 
     def _inside(self, container: Step) -> Iterator[Obstacle]:
-        """The objects whose finalizers hold a namespace or a definition, also those that Kubernetes has not marked yet."""
+        """Yield the objects whose finalizers block the deletion of a namespace or CRD, including objects that are not
+        yet marked for deletion.
+        """
         namespace = container.identity.name if container.identity.kind == "Namespace" else ""
         for kind, endpoint in self._types_in(container):
-            with suppress(errors.ApiForbidden, TypeUnavailable):  # the wait for the container reports what remains
+            # Any remaining objects are reported while waiting for the namespace or CRD to be deleted.
+            with suppress(errors.ApiForbidden, TypeUnavailable):
                 for obj in filter(foreign_finalizers, self._api.collection(endpoint.path(namespace))):
                     identity = identity_of(kind, endpoint, obj)
                     if not self._excluded.has(identity):
@@ -216,7 +237,11 @@ class ObstacleSearch:
 
 
 def hold_outgrown_claims(obstacles: Sequence[Obstacle]) -> None:
-    """A claim that its StatefulSet has outgrown is replaced only together with that StatefulSet, whoever allows it."""
+    """Allow a PVC to be replaced only together with its StatefulSet if the StatefulSet now requests more storage than
+    the original volume has.
+
+    This applies even if the user allowed the PVC to be replaced.
+    """
     others = {obstacle.reference: obstacle for obstacle in obstacles}
     for claim in obstacles:
         if claim.outgrown_by is None:
@@ -230,7 +255,9 @@ def hold_outgrown_claims(obstacles: Sequence[Obstacle]) -> None:
 
 
 def requested_size(identity: Identity, statefulset: JsonObject, claim: Reference) -> str:
-    """The size with which a StatefulSet would create `claim` now; empty if it would not."""
+    """Return the storage size that a StatefulSet would request for `claim`, or an empty string if the PVC does not
+    belong to it.
+    """
     if claim not in claims_of_replicas(identity, statefulset):
         return ""
     prefix = claim.name.rpartition("-")[0].removesuffix(f"-{identity.name}")
@@ -240,7 +267,11 @@ def requested_size(identity: Identity, statefulset: JsonObject, claim: Reference
 
 
 def after_removal(obstacle: Obstacle) -> JsonObject | None:
-    """What the plan must assume in the place of an obstacle. A missing volume would look as if its disk were deleted."""
+    """Return the version of a blocking object that the plan should assume after its removal, or None if it will no
+    longer exist.
+
+    A PersistentVolume is kept in the result, because a missing volume would suggest that its disk had been deleted.
+    """
     if obstacle.identity.kind not in ("PersistentVolume", *CONTAINERS):
         return None
     released = {**obstacle.living, "metadata": {**obstacle.living["metadata"], "finalizers": []}}
@@ -248,7 +279,7 @@ def after_removal(obstacle: Obstacle) -> JsonObject | None:
 
 
 def _why_fixed(step: Step) -> str:
-    """The server may refuse an update without saying which of its fields is immutable."""
+    """Describe the fields that an update cannot change. The API server does not always report which field is immutable."""
     paths = [field.path for field in step.fixed_fields]
     if len(paths) == 1:
         return f"{paths[0]} cannot be changed by an update"

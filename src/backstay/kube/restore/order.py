@@ -1,9 +1,10 @@
-"""The order in which a running cluster gets its objects, which differs from the order of an export in two places.
+"""The order in which objects are restored to a live cluster. It differs from the export order in two ways:
 
-services          before configuration: a webhook may have to accept each ConfigMap, and works only with its Service
-custom objects    before workloads: their operator is a workload, and would write a new status before the old status is restored
+* Services precede configuration, because a webhook that must admit each ConfigMap needs its Service.
+* Custom resources precede workloads, because their Kubernetes operator would otherwise write a new status before the
+  old one is restored.
 
-`schedule` refines this order of types for single objects.
+`schedule` refines this order for individual objects.
 """
 
 from backstay.kube.export import sort_key
@@ -11,11 +12,13 @@ from backstay.kube.values import Identity
 
 _NETWORK, CUSTOM, ADMISSION = 55, 75, 99
 _OTHERS = 90
-"""The stage that custom objects have in an export."""
+"""The number of the export stage that contains custom resources."""
 
 
 def rank(identity: Identity) -> tuple[int, int]:
-    """Objects with a lower rank are written first; objects with the same rank are written at the same time."""
+    """Return an object's position in the restore order. Lower ranks are written first, and objects with the same rank
+    are written concurrently.
+    """
     stage, position, *_ = sort_key(identity)
     if identity.group_resource in ("services", "endpoints", "endpointslices.discovery.k8s.io"):
         return _NETWORK, position

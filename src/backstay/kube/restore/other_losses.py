@@ -1,4 +1,4 @@
-"""The objects that are still missing after a restore, because they lie outside its selection."""
+"""Report the objects that are still missing after a restore because they were not selected."""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence, Set
@@ -18,11 +18,11 @@ from backstay.text.plural import counted
 
 _MOST_NAMED = 10
 _OF_CONTROLLERS = ("replicasets", "controllerrevisions", "endpointslices", "nodes")
-"""Their lists are long, and a restore does not create them by themselves."""
+"""Resource types that are not checked, because they are expensive to list and are not restored on their own."""
 
 
 def absent_objects(objects: Objects, living: Living) -> Iterator[KubernetesObject]:
-    """The objects of a source that the cluster lacks. Only these are decoded."""
+    """Yield the objects in a source that are missing from the live cluster, without decoding the others."""
 
     def matters(group: str, resource: str) -> bool:
         return not is_record(group, resource) and resource not in _OF_CONTROLLERS
@@ -37,25 +37,31 @@ def absent_objects(objects: Objects, living: Living) -> Iterator[KubernetesObjec
 
 
 def is_missed(obj: KubernetesObject, context: ExportContext) -> bool:
-    """Whether only a restore brings a deleted object back. A volume whose disk went with its claim is not offered."""
+    """Check whether a deleted object can only be recovered by a restore. Volumes whose disks were deleted with their
+    PVC are excluded.
+    """
     why = left_out(obj.identity, obj.json, context)
     creator = creator_of(obj.identity, obj.json or {}, why, context)
     return creator is Creator.NOBODY and why not in (Left.DATA, Left.UNKNOWN, Left.REMOVED)
 
 
 def without_leftovers(missing: Sequence[KubernetesObject], ending_namespaces: Set[str]) -> list[KubernetesObject]:
-    """Leave out the objects of namespaces that were already being deleted. They can only come back with their namespace."""
+    """Filter out the objects in namespaces that were already being deleted, unless the namespace itself is also in
+    `missing`.
+
+    These objects can only be restored together with their namespace.
+    """
     lost_earlier = ending_namespaces - {obj.identity.name for obj in missing if obj.identity.kind == "Namespace"}
     return [obj for obj in missing if obj.identity.namespace not in lost_earlier]
 
 
 def naming(objects: Sequence[KubernetesObject]) -> list[str]:
-    """The arguments with which one `kube restore` selects `objects`, in all their namespaces."""
+    """Return the `kube restore` arguments that select `objects` across all of their namespaces."""
     return [full_name_of(identity) for identity in _outermost(objects)]
 
 
 def uncovered(objects: Sequence[KubernetesObject], named: Sequence[KubernetesObject]) -> list[Identity]:
-    """Return the `objects` that a restore of `named` does not select."""
+    """Return the identities of the `objects` that a restore of `named` would not select."""
     selected = _outermost(named)
     return [identity for identity in _outermost(objects) if identity not in selected]
 
@@ -63,7 +69,9 @@ def uncovered(objects: Sequence[KubernetesObject], named: Sequence[KubernetesObj
 def with_commands(
     missing: list[KubernetesObject], restore: Command, revoked: Set[Reference], *, is_same_accident: bool
 ) -> OtherLosses:
-    """Describe the `missing` objects: one command for most, and one each for those that could grant access."""
+    """Describe the `missing` objects with the commands that restore them: one for the ordinary objects, and a separate
+    one for each object that could grant access.
+    """
     ordinary = [obj for obj in missing if not requires_name(obj.identity) and Reference.to(obj.identity) not in revoked]
     withheld = uncovered(missing, ordinary)
     return OtherLosses(
@@ -75,7 +83,7 @@ def with_commands(
 
 
 def summary(objects: Sequence[KubernetesObject]) -> str:
-    """The names of `objects` for people, such as `namespaces/pay (4 objects), configmaps/shop/menu`."""
+    """Format a short list of `objects` for display, such as `namespaces/pay (4 objects), configmaps/shop/menu`."""
     names = [
         full_name_of(identity) + (f" ({counted(count, 'object')})" if count > 1 else "")
         for identity, count in _outermost(objects).items()
@@ -85,7 +93,7 @@ def summary(objects: Sequence[KubernetesObject]) -> str:
 
 
 def _outermost(objects: Sequence[KubernetesObject]) -> Counter[Identity]:
-    """A namespace or a definition among `objects` stands for the objects in it. Each name has the number that it stands for."""
+    """Group `objects` under their namespace or CRD if that is also in `objects`, and return the size of each group."""
     identities = {Reference.to(obj.identity): obj.identity for obj in objects}
     return Counter(
         identities.get(Reference("", "Namespace", "", identity.namespace))

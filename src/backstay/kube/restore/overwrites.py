@@ -1,4 +1,6 @@
-"""Tells the conflicts that belong to the accident from later work. Only the first kind is offered for overwriting."""
+"""Distinguish conflicts that the incident caused from changes that users made afterwards. Only the former are offered
+for overwriting.
+"""
 
 from backstay.kube.helm import release_of
 from backstay.kube.history.accidents import Reach
@@ -9,7 +11,10 @@ from backstay.kube.safe_access import text
 
 
 def mark_later_work(plan: Plan, reach: Reach | None) -> None:
-    """Set `is_later_work` in the conflicts that an overwrite would cost somebody's work. `reach` is None without a history."""
+    """Set `is_later_work` on the conflicts where an overwrite would discard changes made after the incident.
+
+    `reach` is None if no history is available.
+    """
     conflicts = [step for step in plan.of(Action.CONFLICT) if step.living and step.fields]
     is_open = any(plan.of(Action.CREATE, Action.FINISH)) or any(map(_is_lost, conflicts))
     for step in conflicts:
@@ -23,18 +28,20 @@ def mark_later_work(plan: Plan, reach: Reach | None) -> None:
 
 
 def _open_conflicts(plan: Plan) -> list[Step]:
-    """The conflicts that an overwrite could end."""
+    """Return the conflicts that an overwrite could resolve."""
     in_the_way = {obstacle.reference for obstacle in plan.obstacles}
     conflicts = [step for step in plan.steps if step.reference not in in_the_way and may_be_overwritten(step)]
-    if plan.helm_advice:  # only a named object may leave its release
+    # An object in a Helm release can be overwritten on its own only if the user specified it by name.
+    if plan.helm_advice:
         return [step for step in conflicts if step.is_named or not release_of(step.stored)]
     return conflicts
 
 
 def offered_overwrites(plan: Plan, *, knows_accident: bool) -> list[Step]:
-    """The conflicts that the whole restore overwrites.
+    """Return the conflicts to offer for overwriting as part of a complete restore.
 
-    Without a history, an edit beside a deletion may be anybody's work. It is offered only if the user can mean nothing else.
+    Without history, an edit found alongside a deletion may be unrelated to the incident. It is then offered only if the
+    user specified the object or nothing was deleted.
     """
     conflicts = _open_conflicts(plan)
     replacements = [step for step in conflicts if is_recreation(step.stored, step.living or {})]
@@ -48,9 +55,10 @@ def offered_overwrites(plan: Plan, *, knows_accident: bool) -> list[Step]:
 
 
 def may_be_overwritten(step: Step) -> bool:
-    """Whether an update ends a conflict that is no later work.
+    """Check whether a conflict can be resolved by an update without discarding later changes.
 
-    Only a name allows fewer replicas, and an older definition, which would take fields from existing objects.
+    Reducing replicas or restoring an older CRD, which could remove fields from existing objects, is allowed only if the
+    user specifies the object by name.
     """
     is_updatable = step.action is Action.CONFLICT and bool(step.living) and not step.fixed_fields
     needs_decision = step.identity.kind == "CustomResourceDefinition" or step.stops_replicas
@@ -62,6 +70,8 @@ def _is_same_object(step: Step) -> bool:
 
 
 def _is_lost(step: Step) -> bool:
-    """Whether another object has taken its place, and nobody has worked on that one since."""
+    """Check whether the object was replaced by a new one that either differs in immutable fields or has not been edited
+    since its creation.
+    """
     living = step.living or {}
     return is_recreation(step.stored, living) and (bool(step.fixed_fields) or not is_edited_since_creation(living))

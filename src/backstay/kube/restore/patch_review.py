@@ -1,6 +1,7 @@
-"""Lets the API server validate each patched object strictly, before anything is written.
+"""Validate patched objects with a strict server-side dry run before any changes are made.
 
-By default, the server drops a field that it does not know. A CronJob with `suspended` instead of `suspend` would then run.
+By default, the API server drops unknown fields, so a CronJob patched with `suspended` instead of `suspend` would still
+run.
 """
 
 import re
@@ -22,20 +23,24 @@ from backstay.kube.values import JsonObject
 
 _DRY_RUN = f"?dryRun=All&fieldManager={MANAGER}{STRICT}"
 _FIRST_STRICT = Release.parse("1.25")
-"""Older servers ignore `fieldValidation`. Their answer to a dry run shows which fields they drop."""
+"""The first Kubernetes release that honours `fieldValidation`. On older releases, dropped fields are detected from the
+dry-run response.
+"""
 _UNKNOWN_FIELD = re.compile(r'unknown field "[^"]*"')
 _SUBSTITUTE = "default"
-"""The namespace in which an object is validated if its own one is still missing."""
+"""The namespace that is used to validate an object whose own namespace does not exist yet."""
 
 
 class PatchReview:
-    """Sends each patched object of a plan as a dry run."""
+    """A validator that submits each patched object in a plan as a dry run."""
 
     def __init__(self, api: ApiServer, served: Served, context: ExportContext) -> None:
         self._api, self._served, self._context = api, served, context
 
     def run(self, plan: Plan) -> None:
-        """Set `is_validated`. Raises `PatchInvalid` if the server refuses an object because of its patches."""
+        """Validate the patched objects and set `is_validated` on their steps. Raise `PatchInvalid` if the API server
+        rejects an object because of a patch.
+        """
         steps = [step for step in plan.attempted if step.is_patched and step.body]
         with ThreadPoolExecutor(THREADS) as pool:
             reasons = list(pool.map(self._review, steps))
@@ -52,7 +57,9 @@ class PatchReview:
             )
 
     def _review(self, step: Step) -> str:
-        """What the patches have made invalid; empty if nothing. A fault that the object has in the source is not theirs."""
+        """Return the validation error that the patches caused, or an empty string. Errors that also occur without the
+        patches are ignored.
+        """
         endpoint = None
         with suppress(TypeUnavailable):
             endpoint = self._served.find(text(step.body, "apiVersion"), step.identity.kind)
@@ -60,7 +67,8 @@ class PatchReview:
             return ""
         answer = self._create(endpoint, step.body)
         if not _is_invalid(answer):
-            # The server decodes an object before admission, which may refuse it for reasons that the restore removes.
+            # An admission denial still means that the object was decoded successfully, and the restore may remove the
+            # cause of the denial.
             step.is_validated = answer.status in (200, 201, 409, 422) or is_denial(answer)
             return self._dropped(step, answer) if answer.is_success and self._served.release < _FIRST_STRICT else ""
         step.is_validated = True
@@ -79,7 +87,9 @@ class PatchReview:
         return answer
 
     def _dropped(self, step: Step, answer: Answer) -> str:
-        """An empty value is dropped from a known field too."""
+        """Report the patched fields that the API server dropped as unknown. Empty values are ignored because they are
+        also dropped from known fields.
+        """
         patched = tuple(change.path for change in step.patched_fields if not change.path.startswith("status"))
         return ", ".join(
             f'unknown field "{change.path}"'
@@ -89,5 +99,8 @@ class PatchReview:
 
 
 def _is_invalid(answer: Answer) -> bool:
-    """An address that is taken is not the fault of a patch: the Service may be the one to overwrite."""
+    """Check whether the response is a validation error.
+
+    An "already allocated" error is not one, because the address may belong to the Service that is being overwritten.
+    """
     return answer.status in (400, 422) and not is_denial(answer) and "already allocated" not in answer.message

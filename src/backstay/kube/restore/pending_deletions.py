@@ -1,4 +1,6 @@
-"""Deals with the deletions that are in progress, before a restore writes: saves their volumes, and ends them or waits for them."""
+"""Handle pending deletions before a restore starts writing: retain the affected volumes, then complete the deletions or
+wait for them.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -24,7 +26,10 @@ _MOST_NAMED = 5
 
 
 def retain_volumes(api: ApiServer, names: Iterable[str], again: Command) -> None:
-    """Retain as many as possible. Raises `RestoreIncomplete` if one fails, because the plan has promised its data."""
+    """Set the reclaim policy of the given volumes to Retain.
+
+    All volumes are attempted. Raise `RestoreIncomplete` if any of them fails, because the plan relies on its data.
+    """
     if failures := list(_retain_each(api, names)):
         raise errors.RestoreIncomplete(
             "no objects were restored, because backstay could not ensure that a volume would be retained when its "
@@ -35,7 +40,11 @@ def retain_volumes(api: ApiServer, names: Iterable[str], again: Command) -> None
 
 
 def end_deletions(api: ApiServer, served: Served, plan: Plan, *, wait_seconds: float, finalizer_seconds: float) -> None:
-    """Remove the allowed finalizers, and wait for the others. Raises `RestoreIncomplete` and `NamespaceEnding`."""
+    """Remove the finalizers that the user allowed to be removed, and wait for the remaining deletions.
+
+    Raise `RestoreIncomplete` if a finalizer cannot be removed, or `NamespaceEnding` if a namespace is still being
+    deleted.
+    """
     held = [obstacle for obstacle in plan.obstacles if obstacle.kind is ObstacleKind.FINALIZER]
     if held or plan.ending_namespaces:
         _reserve_volumes(api, plan)
@@ -60,11 +69,12 @@ def end_deletions(api: ApiServer, served: Served, plan: Plan, *, wait_seconds: f
 
 
 def _reserve_volumes(api: ApiServer, plan: Plan) -> None:
-    """While the restore waits, a controller may create the missing claims. They then get their old volumes."""
+    """Reserve the original volumes for the missing PVCs, in case a controller creates the PVCs while the restore is waiting."""
     for step in plan.of(Action.CREATE, Action.FINISH):
         volume = text(step.body, "spec", "volumeName")
         if volume and step.identity.kind == "PersistentVolumeClaim" and step.obstacle is None:
-            with suppress(WriteFailure, TypeUnavailable):  # the write of the claim tries again, and reports it
+            # The reservation is retried, and any error reported, when the PVC is written.
+            with suppress(WriteFailure, TypeUnavailable):
                 reserve_volume(api, volume, step.identity)
 
 
@@ -78,7 +88,10 @@ def _retain_each(api: ApiServer, names: Iterable[str]) -> Iterator[str]:
 
 
 def _with_dependents(api: ApiServer, served: Served, obstacles: Sequence[Obstacle]) -> list[Obstacle]:
-    """Those whose end may make the garbage collector delete other objects. If a type cannot be listed, any of them may."""
+    """Return the blocking objects whose deletion may cause other objects to be garbage-collected.
+
+    If a type cannot be listed, assume that this applies to all candidates.
+    """
     candidates = [one for one in obstacles if not one.holds_namespace and one.identity.kind not in CONTAINERS]
     if not candidates:
         return []
@@ -111,7 +124,10 @@ def _release(api: ApiServer, obstacle: Obstacle, *, has_dependents: bool) -> Non
 
 
 def _without(backend: Backend) -> str:
-    """The server of a webhook is often the very controller whose cleanup must not run."""
+    """Return advice for proceeding without an unreachable webhook.
+
+    Its backend should not be started, because it is often the same controller whose finalizer cleanup must not run.
+    """
     return advice(
         "{} is not responding. Do not start its backend, because the backend might then run the finalizer's cleanup "
         "and delete resources. Instead, {}. Then rerun the command",

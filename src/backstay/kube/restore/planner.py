@@ -1,6 +1,7 @@
-"""Makes the plan of a restore: compares the chosen objects with the running cluster, and adds missing objects that they need.
+"""Build a restore plan by comparing the selected objects with the live cluster and adding their missing dependencies.
 
-A server-side dry run cannot replace this plan: the server answers 404 for every object in a deleted namespace.
+A server-side dry run cannot replace this comparison, because the API server returns 404 for every object in a deleted
+namespace.
 """
 
 from collections.abc import Iterable, Iterator, Set
@@ -79,11 +80,11 @@ from backstay.kube.volume_snapshots import (
 _IMPOSSIBLE = (Left.NOT_READ, Left.UNKNOWN, Left.REMOVED)
 _CLAIMS, _VOLUMES = "persistentvolumeclaims", "persistentvolumes"
 _ADOPTED = ("pods", "endpointslices.discovery.k8s.io")
-"""Kubernetes' own controllers decide by labels which of these objects are theirs."""
+"""Resource types that the built-in controllers adopt by label, so their owner references do not need to be restored."""
 
 
 class Planner:
-    """Plans the restore of the `wanted` objects into the cluster that `living` and `served` describe."""
+    """A planner for restoring the `wanted` objects to the cluster described by `living` and `served`."""
 
     def __init__(
         self,
@@ -125,18 +126,18 @@ class Planner:
         self._single_overwritten = self._references(overwrite if self._is_undo else wanted.overwritten)
         self._steps: dict[Reference, Step] = {}
         self._referred: dict[Reference, None] = {}
-        """The objects that other objects need, in the order in which they were found."""
+        """The dependencies that still have to be checked, in the order in which they were found."""
         self._called: set[Reference] = set()
-        """The Services of webhooks and of aggregated APIs among them."""
+        """The dependencies that are Services of webhooks or aggregated APIs."""
         self._stored: dict[Reference, KubernetesObject | None] = {}
         self._dropped: dict[Reference, bool] = {}
         self._addresses: Addresses | None = None
         self._ending = namespaces_being_deleted(objects)
 
     def plan(self) -> Plan:
-        """The steps for the chosen objects, for the objects that were deleted with them, and for what they all need.
+        """Build the plan for the selected objects, the objects that were deleted with them, and their dependencies.
 
-        Raises `PatchInvalid`.
+        Raise `PatchInvalid` if a patch cannot be applied or does not match any object.
         """
         chosen = list(choose(self._objects, self._wanted))
         self._access = WithheldAccess(chosen, self._wanted.revoked, self._named, self._living, self.context)
@@ -146,7 +147,8 @@ class Planner:
         self._add_unfinished_relatives()
         while self._referred:
             needed = self._add_needed()
-            # A needed owner must not invent its other children either. Classes, volumes and definitions have none.
+            # Also restore the other dependents of an added owner, so that it does not replace them with new ones.
+            # Classes, volumes and CRDs are skipped because they have no such dependents.
             self._add_dependents(
                 (step for step in needed if step.identity.namespace or not is_of_kubernetes(step.identity.group)),
                 is_dependency=True,
@@ -171,7 +173,7 @@ class Planner:
         return plan
 
     def judge(self, step: Step, living: JsonObject) -> Verdict:
-        """What to do about an object that somebody created since the plan was made."""
+        """Decide which action to take for an object that was created after the plan was made."""
         if not self._is_authored(step, living):
             return Verdict(Action.KEEP)
         return self._verdict(step, living)
@@ -193,7 +195,7 @@ class Planner:
         return (obj := self.stored(step.reference)) is not None and obj.key in self._overwrite
 
     def take_over(self, step: Step) -> None:
-        """Turn a step into a creation: its object has vanished since the plan, or its controller does not create it."""
+        """Change a step into a create, because its object was deleted after planning or its controller did not recreate it."""
         step.why = NOT_RECREATED if step.is_awaited else "it was deleted during the restore"
         step.problem, step.was_missing, step.lacks_only_links = "", True, False
         step.is_created = step.is_done = False
@@ -209,26 +211,30 @@ class Planner:
             step.action, step.is_expected = Action.LEAVE, False
 
     def remaining(self, step: Step) -> tuple[FieldChange, ...]:
-        """The fields in which a written object differs from the source. Contents that others keep up to date are not compared."""
+        """Return the fields in which a restored object still differs from the source. Objects that controllers maintain
+        are not compared.
+        """
         living = step.living or {}
         if (step.creator is not Creator.NOBODY and step.action is not Action.OVERWRITE) or step.lacks_only_links:
             return ()
-        if step.action is Action.OVERWRITE:  # as in the plan: a claim that exists must have its old volume
+        # Use the same comparison as the plan, which requires an existing PVC to have its original volume.
+        if step.action is Action.OVERWRITE:
             fields = differences(step.identity, step.stored, living, self.context)
         else:
             fields = written_fields(step.identity, step.stored, living, self.context)
         if step.is_patched:
             fields = without_completions(step.identity, fields)
         if step.action is Action.FINISH and not self.judge(step, living).fields:
-            fields = ()  # somebody else created it, with additions of their own
+            fields = ()  # Another client created the object, so its extra fields are not reported as differences.
         wanted = restored_status(step.identity, step.stored, living)
-        if wanted is None or step.identity.group_resource == CONTENTS:  # its controller adds to the status
+        # Do not compare the status of a VolumeSnapshotContent, because its controller adds fields to it.
+        if wanted is None or step.identity.group_resource == CONTENTS:
             return fields
         status = compare_objects({"status": wanted}, {"status": living.get("status")})
         return fields + tuple(change for change in status if change not in fields)
 
     def is_obsolete(self, step: Step) -> bool:
-        """Whether the object registers a version of an API that the server does not have any more."""
+        """Check whether the object is an APIService for an API version that the server no longer serves."""
         if step.identity.resource != "apiservices":
             return False
         return not self._served.has(
@@ -236,13 +242,14 @@ class Planner:
         )
 
     def stored(self, reference: Reference) -> KubernetesObject | None:
-        """An object of the source; None if the source does not have it."""
+        """Return an object from the source, or None if the source does not contain it."""
         if reference not in self._stored:
             self._stored[reference] = look_up(self._objects, reference)
         return self._stored[reference]
 
     def _references(self, keys: Iterable[bytes]) -> set[Reference]:
-        _ = self._objects.resources  # only then do the keys of custom objects tell their kinds
+        # Load the CRDs, which are needed to derive the kind of a custom resource from its key.
+        _ = self._objects.resources
         return {Reference.to(identity) for identity in map(self._objects.layout.identify, keys) if identity}
 
     def _add_dependents(self, steps: Iterable[Step], *, is_dependency: bool = False) -> None:
@@ -251,7 +258,9 @@ class Planner:
             self._consider(obj, is_dependency=is_dependency)
 
     def _add_unselected(self) -> None:
-        """Add the objects that a copy lacks, and those that the user has named and another option does not select."""
+        """Add skipped steps for the objects that are omitted from a copied namespace, and for objects that the user
+        specified but another option filters out.
+        """
         for obj, why in self._wanted.not_copied:
             if self._wanted.selects(obj):
                 remedy = (
@@ -266,7 +275,9 @@ class Planner:
                 step.leave_out("it is not selected by -n, -l or --missing-in", self._living.referred(reference))
 
     def _add_unfinished_relatives(self) -> None:
-        """Add the owners of selected objects, and their other children, if an interrupted run has left them unfinished."""
+        """Add the owners of the selected objects, and those owners' other dependents, if an interrupted restore left
+        them unfinished.
+        """
         ancestors: dict[Reference, KubernetesObject] = {}
         waiting = [owner for step in self._steps.values() if step.was_deleted for _, owner in step.owners]
         while waiting:
@@ -279,7 +290,9 @@ class Planner:
                 self._consider(obj)
 
     def _add_needed(self) -> list[Step]:
-        """Add the needed objects that the cluster lacks, has without their old disks, or has got back. Returns their steps."""
+        """Add the dependencies that are missing from the cluster, may be missing their original disks, or were
+        recreated by an earlier restore. Return the new steps.
+        """
         known = len(self._steps)
         while self._referred:
             reference, _ = self._referred.popitem()
@@ -288,7 +301,7 @@ class Planner:
             try:
                 living = self._living.read(reference)
             except TypeUnavailable:
-                living = None  # its own step finds out later
+                living = None  # Treat the object as missing for now. Its own step handles the unavailable type.
             if (
                 is_gone(living)
                 or self._storage.may_lack_old_disk(reference, living)
@@ -307,7 +320,7 @@ class Planner:
         self._referred.update(dict.fromkeys(services))
 
     def _consider(self, obj: KubernetesObject, *, is_dependency: bool = False, is_needed: bool = False) -> None:
-        """Add the step for one object."""
+        """Add a step for `obj` to the plan, unless it is already planned, excluded or withheld."""
         identity, reference = obj.identity, Reference.to(obj.identity)
         if reference in self._steps or self._wanted.excluded.has(identity):
             return
@@ -359,7 +372,9 @@ class Planner:
                     )
 
     def _adapt(self, step: Step, *, is_brought: bool) -> None:
-        """Change an object that would do harm as it is in the source. That comes before the patches, which may undo it."""
+        """Adjust an object that would be harmful if it were restored unchanged. This runs before the user's patches, so
+        that they can override it.
+        """
         if is_brought:
             self._storage.retain(step)
         elif step.is_dependency and not step.identity.namespace and is_gone(self._living.referred(step.reference)):
@@ -385,11 +400,11 @@ class Planner:
             )
 
     def _is_chosen_node(self, step: Step) -> bool:
-        """Whether it is a Node that the user has asked for, by its name or its type."""
+        """Check whether the step is for a Node that the user selected explicitly by name or type."""
         return step.identity.group_resource == "nodes" and (step.is_named or "nodes" in self._wanted.named_types)
 
     def _defer(self, step: Step, why: str) -> None:
-        """Plan an object that cannot be compared, because the server cannot read its type now."""
+        """Defer an object that cannot be compared because the API server cannot currently read its type."""
         step.action, step.is_expected = Action.LEAVE, False
         if step.creator is Creator.NOT_NEEDED:
             step.is_unseen = True
@@ -398,7 +413,8 @@ class Planner:
         if depends_on_storage:
             step.body = {}
         elif step.creator in (Creator.NOBODY, Creator.HISTORY):
-            with suppress(TypeUnavailable):  # the body of a claim depends on its volume
+            # Building the request body of a PVC requires reading its volume, which can also fail.
+            with suppress(TypeUnavailable):
                 step.body = self._body(step)
         if not step.body:
             step.problem, step.cause = why, Cause.OUTAGE
@@ -413,7 +429,7 @@ class Planner:
         self._referred.update(dict.fromkeys(self._access.justified(step, needs(identity, stored))))
         self._refer_to_services(identity.group, stored)
         self._referred.update(dict.fromkeys(self._access.justified(step, uses(identity, stored))))
-        # Include the claims of former replicas, or scaling up would create empty ones.
+        # Include the PVCs of former replicas, because scaling up would otherwise create empty ones.
         if identity.group_resource == "statefulsets.apps":
             heads = self._objects.heads(Choice(self._objects.find(_CLAIMS), identity.namespace))
             claims = (head.identity for head in heads if is_claim_of_a_replica(identity, stored, head.identity.name))
@@ -422,7 +438,11 @@ class Planner:
             self._referred.update((owner, None) for _, owner in step.owners)
 
     def _origin(self, obj: KubernetesObject) -> tuple[Left | None, Creator]:
-        """Why an export would leave the object out, and who creates it again. An object that the user names is always written."""
+        """Return the reason an export would omit the object, and who would recreate it.
+
+        Objects that the user specifies by name are normally written by the restore, even if a controller would recreate
+        them.
+        """
         if obj.problem is not None and obj.problem.code == "unknown-type":
             return Left.UNKNOWN, Creator.NOBODY
         why = Left.ENDING if obj.identity.namespace in self._ending else left_out(obj.identity, obj.json, self.context)
@@ -437,7 +457,7 @@ class Planner:
         return why, creator
 
     def _compare(self, step: Step, *, may_overwrite: bool = False) -> None:
-        """Plan an object that the restore writes itself, unless the cluster has it."""
+        """Plan an object that the restore writes itself, by comparing it with the live object if there is one."""
         identity = step.identity
         if not self._make_body(step):
             return
@@ -465,11 +485,13 @@ class Planner:
         step.is_expected = step.action is not Action.CONFLICT
 
     def _is_definition_ending(self, identity: Identity) -> bool:
-        """Whether the object's CustomResourceDefinition is being deleted. Kubernetes marks its objects only a moment later."""
+        """Check whether the object's CRD is being deleted. Kubernetes marks the CRD's objects for deletion slightly later."""
         return not is_of_kubernetes(identity.group) and is_terminating(self._living.referred(definition_of(identity)))
 
     def _leave(self, step: Step, why: Left, *, may_overwrite: bool) -> None:
-        """Plan an object that an export leaves out. Whether somebody else creates it is checked, here or after the writes."""
+        """Plan an object that an export would omit. Whether it is recreated automatically is checked either here or
+        after the writes.
+        """
         identity, creator = step.identity, step.creator
         living = step.living = self._living.of(step)
         step.was_missing = is_gone(living)
@@ -477,7 +499,7 @@ class Planner:
         if self._was_edited(step):
             self._compare(step, may_overwrite=may_overwrite)
         elif why is Left.DATA:
-            # While its claim exists, nobody has told the storage to delete the data.
+            # The volume's data is not deleted while its PVC still exists.
             claim = claim_of(step.stored, self._living.referred)
             step.why, step.is_expected = (
                 "its reclaim policy is Delete, so the disk is deleted along with its PVC",
@@ -501,7 +523,9 @@ class Planner:
                 self._compare(step)
         else:
             if self.is_other_cluster:
-                step.creator = Creator.ONLY_CONTROLLER  # the object of the backup has the other cluster's certificate
+                # The backed-up object contains the original cluster's certificate, so only its controller may recreate
+                # it.
+                step.creator = Creator.ONLY_CONTROLLER
             step.workload = self._workload(step)
             if step.was_missing:
                 self._referred.update(
@@ -509,7 +533,7 @@ class Planner:
                 )
 
     def _was_edited(self, step: Step) -> bool:
-        """Whether somebody has changed an object that Kubernetes creates, such as a built-in role."""
+        """Check whether an object that Kubernetes creates, such as a built-in role, was modified after the backup."""
         if step.was_missing or self.is_other_cluster or step.creator is Creator.NOT_NEEDED:
             return False
         changes = (Action.CONFLICT, Action.FINISH) if self._is_chosen_node(step) else (Action.CONFLICT,)
@@ -518,14 +542,15 @@ class Planner:
     def _is_authored(self, step: Step, living: JsonObject | None) -> bool:
         if step.creator is Creator.NOBODY or self._is_chosen_node(step):
             return True
-        if controller_of(step.stored):  # also if it is an orphan now
+        # An object that had a controller in the backup is not user-managed, even if it is now orphaned.
+        if controller_of(step.stored):
             return False
         if step.reference in self._single_overwritten:
             return True
         return any(is_authored(step.identity, version, self.context) for version in (step.stored, living))
 
     def _why_not_needed(self, step: Step) -> str:
-        """Why the cluster is whole without an object that an export leaves out; empty if it is not."""
+        """Return the reason the cluster does not need an object that exports omit, or an empty string if it is needed."""
         identity = step.identity
         if step.creator is Creator.NOT_NEEDED:
             return why_not_needed(identity, step.left)
@@ -541,9 +566,9 @@ class Planner:
         return ""
 
     def _drops_children(self, reference: Reference) -> bool:
-        """Whether an object of the source has no use for its former children any more."""
+        """Check whether an owner in the source no longer needs its former dependents."""
         if reference not in self._dropped:
-            self._dropped[reference] = False  # owners may form a circle
+            self._dropped[reference] = False  # Set a placeholder, because owner references can form a cycle.
             obj = self.stored(reference)
             assert obj is not None
             why, creator = self._origin(obj)
@@ -565,7 +590,7 @@ class Planner:
         return self._dropped[reference]
 
     def _workload(self, step: Step) -> Reference | None:
-        """The object that decides how many Pods like this one exist; None for other objects, and for the Pods of a kubelet."""
+        """Return the workload that controls the pod's replica count, or None for static pods and for objects that are not pods."""
         controller = controller_of(step.stored) if step.identity.group_resource == "pods" else {}
         direct = next((reference for owner, reference in step.owners if owner is controller), None)
         if direct is None or direct.kind == "Node":
@@ -583,7 +608,7 @@ class Planner:
         return self._is_excluded(reference) and is_gone(self._living.referred(reference))
 
     def _settle_links(self, step: Step) -> None:
-        """Plan to connect an object that has outlived its owner or its claim with the restored one."""
+        """Plan to relink a surviving object to its restored owner or PVC."""
         if step.action not in (Action.KEEP, Action.LEAVE) or step.left is Left.OF_POD:
             return
         is_adopted = step.identity.group_resource in _ADOPTED and step.creator is not Creator.NOBODY
@@ -604,13 +629,15 @@ class Planner:
             step.workload = None
 
     def _make_body(self, step: Step) -> bool:
-        """Set the object to send. Gives the step up, and returns False, if the server cannot take it."""
+        """Build the step's request body. If the API server does not serve the object's type, defer or skip the step and
+        return False.
+        """
         identity, made = step.identity, self._body(step)
         endpoint = self._endpoint(identity, made)
         if endpoint is None and self._will_be_aggregated(made):
             self._defer(
                 step, "its APIService has not been restored yet"
-            )  # the server of that API may still have the object
+            )  # The aggregated API server may still have the object.
             return False
         if endpoint is None and not self._will_be_defined(identity):
             self._give_up(step, f"the API server does not serve {identity.kind} in version {text(made, 'apiVersion')}")
@@ -623,7 +650,8 @@ class Planner:
     def _body(self, step: Step) -> JsonObject:
         made = body(step.identity, step.stored, self.context)
         if step.creator is Creator.HISTORY and step.identity.resource == "replicasets":
-            made["spec"] = {**mapping(made, "spec"), "replicas": 0}  # its Deployment decides which revision runs
+            # Restore the ReplicaSet with zero replicas, because its Deployment decides which revision runs.
+            made["spec"] = {**mapping(made, "spec"), "replicas": 0}
         if step.identity.group_resource == _CLAIMS:
             old = text(step.stored, "spec", "volumeName")
             if name := self.volumes.name_for(old, step.identity.namespace, step.identity.name):
@@ -631,35 +659,40 @@ class Planner:
         return made
 
     def _give_up(self, step: Step, why: str) -> None:
-        """Leave an object that cannot be restored. That is a problem only if the cluster lacks it."""
+        """Skip an object that cannot be restored. This is reported as a failure only if the object is missing from the cluster."""
         living = self._living.referred(step.reference)
         step.why, step.is_expected, step.is_unseen = why, False, living == {}
         step.problem = why if is_gone(living) else ""
 
     def _endpoint(self, identity: Identity, made: JsonObject) -> Endpoint | None:
-        """Where the object can be created; None if the server does not have its type in a version that fits."""
+        """Return the API endpoint for creating the object, or None if the API server does not serve a compatible
+        version of its type.
+        """
         found = self._served.find(text(made, "apiVersion"), identity.kind)
         if found is not None or is_of_kubernetes(identity.group):
             return found
         definition = self._living.referred(definition_of(identity))
         if text(definition, "spec", "conversion", "strategy") == "Webhook":
-            return None  # only its webhook can convert the object
+            return None  # Another version cannot be used, because only the conversion webhook can convert the object.
         return self._served.in_any_version(identity.group, identity.kind)
 
     def _will_be_defined(self, identity: Identity) -> bool:
-        """Whether the restore also creates the definition of a custom object, or would without --exclude."""
+        """Check whether the restore creates the CRD of a custom resource, or would do so without `--exclude`."""
         step = self._require(definition_of(identity))
         return (step is not None and step.action is not Action.LEAVE) or self._stays_missing(definition_of(identity))
 
     def _will_be_aggregated(self, made: JsonObject) -> bool:
-        """Whether the object belongs to an aggregated API whose APIService is missing."""
+        """Check whether the object belongs to an aggregated API whose APIService is missing."""
         reference = api_service_of(text(made, "apiVersion"))
         found = self.stored(reference)
         is_aggregated = found is not None and any(called_services(reference.group, found.json or {}))
         return is_aggregated and is_gone(self._living.referred(reference))
 
     def _owners(self, identity: Identity, stored: JsonObject) -> Iterator[tuple[JsonObject, Reference]]:
-        """The owners that the source contains. An undo file may lack an owner that the cluster has."""
+        """Yield the object's owners that exist in the source.
+
+        When restoring from an undo file, which may not contain the owner, the live cluster is also checked.
+        """
         for owner, references in owners(identity, stored):
             for reference in references:
                 found, uid = self.stored(reference), text(owner, "uid")
@@ -671,13 +704,13 @@ class Planner:
                     break
 
     def _require(self, reference: Reference) -> Step | None:
-        """Add an object that another object needs. Returns None if the source lacks it, or if it is excluded."""
+        """Add a dependency to the plan and return its step, or None if it is excluded or not in the source."""
         if reference not in self._steps and (found := self.stored(reference)) is not None:
             self._consider(found, is_dependency=not self._is_selected(found), is_needed=True)
         return self._steps.get(reference)
 
     def _is_selected(self, obj: KubernetesObject) -> bool:
-        """Whether an object without a namespace, which another one needs first, has its own turn later."""
+        """Check whether a cluster-scoped dependency is also selected in its own right."""
         wanted = self._wanted
         is_in_reach = not obj.identity.namespace and (wanted.namespace is None or bool(wanted.resources))
         return obj.key in wanted.keys or (is_in_reach and wanted.missing_in is None and wanted.selects(obj))
@@ -689,7 +722,9 @@ class Planner:
         return self._patcher.preview(found.identity, found.json) if found is not None and found.json else None
 
     def _settle_addresses(self, step: Step) -> None:
-        """Drop assigned addresses that other Services have now. If a requested address is taken, the step is a conflict."""
+        """Drop the automatically assigned addresses that other Services now use. Mark the step as a conflict if an
+        explicitly requested address is in use.
+        """
         if self._addresses is None:
             endpoint = self._served.find("v1", "Service")
             self._addresses = Addresses(self._living.all(endpoint, "Service") if endpoint is not None else ())

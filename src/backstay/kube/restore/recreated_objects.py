@@ -1,4 +1,6 @@
-"""What the source means for an object that was created again. A restore keeps what Kubernetes or Helm has given it."""
+"""Adapt a backed-up object to a live object that was recreated, preserving the values that Kubernetes or Helm has
+assigned since.
+"""
 
 from collections.abc import Sequence
 
@@ -18,7 +20,10 @@ _TAINTS_OF_KUBERNETES = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.i
 
 
 def with_helm_marks(stored: JsonObject, living: JsonObject) -> JsonObject:
-    """`stored` with the marks of Helm that only `living` has. Without its `keep` policy, the next uninstall would delete it."""
+    """Return `stored` with the Helm labels and annotations that only `living` has.
+
+    Losing the `keep` resource policy would cause the next `helm uninstall` to delete the object.
+    """
     if mapping(living, "metadata", "annotations").keys().isdisjoint(_HELM_MARKS["annotations"]):
         return stored
     metadata = dict(mapping(stored, "metadata"))
@@ -29,7 +34,9 @@ def with_helm_marks(stored: JsonObject, living: JsonObject) -> JsonObject:
 
 
 def keep_assigned_addresses(step: Step, living: JsonObject | None) -> bool:
-    """Give the Service of `step` the addresses that Kubernetes has assigned to its successor. Returns whether that changes it."""
+    """Update the step's Service to use the addresses that Kubernetes assigned to the recreated Service. Return True if
+    the step was changed.
+    """
     if step.identity.group_resource != "services" or not living or is_terminating(living):
         return False
     is_patched = step.unpatched is not None and bool(changed_addresses(step.identity, step.unpatched, step.stored))
@@ -44,12 +51,14 @@ def keep_assigned_addresses(step: Step, living: JsonObject | None) -> bool:
 
 
 def is_extended_definition(identity: Identity, fields: Sequence[FieldChange]) -> bool:
-    """Whether a definition that differs in `fields` has all that the source has."""
+    """Check whether the live object is a CRD that only adds fields to the backed-up version."""
     return identity.kind == "CustomResourceDefinition" and all(field.before is MISSING for field in fields)
 
 
 def registered_node(stored: JsonObject, living: JsonObject) -> JsonObject:
-    """The present Node with the labels, taints and people's annotations of `stored`. Its addresses and state stay its own."""
+    """Merge the labels, taints and user annotations of a backed-up Node into the live Node, keeping the live addresses
+    and state.
+    """
     metadata = dict(mapping(stored, "metadata"))
     of_kubelet = {
         name: value for name, value in mapping(living, "metadata", "labels").items() if "kubernetes.io/" in name
@@ -70,7 +79,10 @@ def registered_node(stored: JsonObject, living: JsonObject) -> JsonObject:
 
 
 def _annotations_of_people(node: JsonObject) -> JsonObject:
-    """Those that kubectl has written. The others describe the former registration, such as the address of a tunnel."""
+    """Return the Node annotations that were written with kubectl.
+
+    Other annotations describe the Node's previous registration, such as a tunnel address.
+    """
     entries = (
         entry for entry in mappings(node, "metadata", "managedFields") if text(entry, "manager").startswith("kubectl")
     )

@@ -18,7 +18,9 @@ _REFERENCE_SUFFIXES = ("ref", "refs", "reference", "references")
 
 
 class _Mention(NamedTuple):
-    """A name in an object. `field` is the name of the enclosing field, in lower case and without punctuation."""
+    """A possible reference to another object. `field` is the name of the enclosing field, in lower case and without
+    punctuation.
+    """
 
     name: str
     field: str
@@ -40,7 +42,7 @@ class _Mention(NamedTuple):
 def referred_objects(selected: Iterable[JsonObject], candidates: Sequence[KubernetesObject]) -> list[KubernetesObject]:
     """Return the `candidates` that a selected object refers to, directly or through another candidate.
 
-    Namespaces and CustomResourceDefinitions are never returned, because specifying one selects everything in it.
+    Namespaces and CRDs are not returned, because selecting one would also select all of its objects.
     """
     unrelated = [obj for obj in candidates if obj.identity.kind not in CONTAINERS and not requires_name(obj.identity)]
     related: list[KubernetesObject] = []
@@ -55,7 +57,7 @@ def referred_objects(selected: Iterable[JsonObject], candidates: Sequence[Kubern
 
 
 def _referred_by(referrer: JsonObject, candidates: Sequence[KubernetesObject]) -> list[KubernetesObject]:
-    if revision_of(referrer):  # a Helm release record lists every object of its release
+    if revision_of(referrer):  # A Helm release record refers to every object in its release.
         return [obj for obj in candidates if release_of(obj.json) == release_of(referrer)]
     content = {name: value for name, value in referrer.items() if name != "metadata"}
     mentions: dict[str, list[_Mention]] = {}

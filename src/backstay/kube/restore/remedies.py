@@ -1,4 +1,4 @@
-"""The way to get each object that a plan leaves out, as a command that reads the same state of the same source."""
+"""Suggest commands for restoring the objects that a plan skips, using the same source and restore point."""
 
 from collections.abc import Iterator, Sequence, Set
 
@@ -12,27 +12,33 @@ from backstay.kube.values import Identity
 
 
 class Remedies:
-    """`restore` is the user's command with its source, state and cluster, and without its `selection`."""
+    """A builder of suggested follow-up commands.
+
+    `restore` is the user's command with its source, restore point and cluster options, and `selection` contains its
+    object selection.
+    """
 
     def __init__(self, restore: Command, selection: Command, wanted: Wanted) -> None:
         self.same_command = fragment("{}{}", restore, selection)
         self._restore, self._wanted = restore, wanted
 
     def of_namespace(self, namespace: str) -> Command:
-        """The command that restores a whole namespace."""
+        """Return the command that restores an entire namespace."""
         return fragment("{}{}", self._restore, self._place(namespace))
 
     def by_naming(self, *identities: Identity) -> str:
-        """For an object that the cluster lacks, and those that must come with it."""
+        """Return advice to restore missing objects by specifying them explicitly."""
         return advice("restore it with `{}`", self._naming(*identities))
 
     def by_overwriting(self, identity: Identity) -> str:
-        """For an object that the cluster has in another form."""
+        """Return advice to overwrite a live object with its backed-up version."""
         command = fragment("{} --overwrite {}", self._naming(identity), name_of(identity))
         return advice("restore the backed-up version with `{}`", command)
 
     def replacing(self, plan: Plan, overwrites: Sequence[Step]) -> str:
-        """The same command, with the permission to replace what is in the way of `plan`; empty if nothing is."""
+        """Return the user's command with the `--replace` and `--overwrite` options that would unblock `plan`, or an
+        empty string if none are needed.
+        """
         offered = [obstacle for obstacle in plan.obstacles if obstacle.is_offered]
         replaced = dict.fromkeys(self.argument(obstacle.container or obstacle.identity) for obstacle in offered)
         overwritten = [self.argument(step.identity) for step in overwrites]
@@ -54,11 +60,15 @@ class Remedies:
                 )
 
     def argument(self, identity: Identity) -> str:
-        """The name of an object in the same command."""
+        """Format an object as an argument for the current command, including its namespace only if that differs from
+        the selected namespace.
+        """
         return name_of(identity) if identity.namespace == self._wanted.namespace else full_name_of(identity)
 
     def account_for(self, plan: Plan) -> None:
-        """Give a remedy to each object that is left out or adapted. One that the user has asked for becomes a problem."""
+        """Attach a suggested fix to each skipped or adapted object. A skipped object that the user explicitly requested
+        is marked as failed.
+        """
         for step in plan.steps:
             if step.is_confined:
                 step.remedy = self.by_overwriting(step.identity)
@@ -76,7 +86,10 @@ class Remedies:
         return self.by_naming(step.identity)
 
     def _is_asked_for(self, step: Step) -> bool:
-        """Naming a type does not ask for the objects that controllers have replaced by others."""
+        """Check whether the user explicitly requested the object.
+
+        Specifying a type does not request the objects of that type that controllers have replaced.
+        """
         is_replaced = step.creator not in (Creator.NOBODY, Creator.NOT_NEEDED)
         return step.is_named or (step.identity.group_resource in self._wanted.named_types and not is_replaced)
 
@@ -91,15 +104,15 @@ class Remedies:
 
 
 def name_of(identity: Identity) -> str:
-    """An object as the command line names it: `deployments.apps/web`."""
+    """Format an object as a command-line argument, such as `deployments.apps/web`."""
     return f"{identity.group_resource}/{identity.name}"
 
 
 def full_name_of(identity: Identity) -> str:
-    """Like `name_of`, for a command without -n: `deployments.apps/shop/web`."""
+    """Format an object as a command-line argument that includes its namespace, such as `deployments.apps/shop/web`."""
     return "/".join(filter(None, (identity.group_resource, identity.namespace, identity.name)))
 
 
 def by_replacing(plan: Plan) -> str:
-    """The advice to run `plan.next_command`; empty if there is none."""
+    """Return advice to run `plan.next_command`, or an empty string if there is no such command."""
     return advice("save and replace the blocking objects with `{}`", plan.next_command) if plan.next_command else ""

@@ -1,12 +1,13 @@
-"""Removes the obstacles that the user has allowed. `undo_file` has saved them.
+"""Remove the blocking objects that the user has allowed to be replaced, after `undo_file` has saved them.
 
-    a new claim       retain its volume, reserve the old one, delete the claim, and then the Pods that run on it
-    a finalizer       orphan the dependents, and remove the finalizer
-    storage in use    retain the data, and remove the finalizers; the Pods keep running
-    a fixed field     delete the object without its dependents
+* A recreated PVC: retain its volume, reserve the original volume, and delete the PVC and then the pods that use it.
+* A blocking finalizer: orphan the dependents and remove the finalizer.
+* Storage that is in use: retain the data and remove the finalizers. The pods keep running.
+* An immutable field: delete the object without its dependents.
 
-No volume is deleted, and no workload is scaled. Each request names the version that was checked, so it cannot hit a successor.
-After a kill, the next plan finds the same obstacle, or a missing object.
+Volumes are not deleted and workloads are not scaled. Each request has a precondition on the version that was checked,
+so it cannot affect a replacement object. If the process is killed, the next plan finds either the same blocking object
+or a missing one.
 """
 
 from collections import Counter
@@ -36,7 +37,9 @@ _BUSY = "other clients keep modifying it"
 
 
 class Remover:
-    """Its methods raise `NotYet`, `Refused` and `TypeUnavailable`, and may be repeated."""
+    """A remover for objects that block a restore. Its methods can be retried, and may raise `NotYet`, `Refused` or
+    `TypeUnavailable`.
+    """
 
     def __init__(self, api: ApiServer) -> None:
         self._api = api
@@ -44,7 +47,9 @@ class Remover:
         self._renewals = Counter[Obstacle]()
 
     def remove(self, obstacle: Obstacle, old_volume: str) -> None:
-        """Return when the object of the source can be written. `old_volume` is the volume that a claim must get."""
+        """Remove a blocking object and wait until the backed-up object can be written. For a PVC, `old_volume` is its
+        original volume.
+        """
         if obstacle.kind is ObstacleKind.NEW_CLAIM:
             if not self._displace(obstacle, old_volume):
                 return
@@ -52,14 +57,16 @@ class Remover:
             self._delete(obstacle)
         else:
             self.release(obstacle)
-        # The sooner the object is created, the less likely is a controller to be first.
+        # Poll frequently so that the restore can create the object before a controller does.
         for _ in poll(SystemClock(), timeout=_VANISH_SECONDS, interval=0.05):
             if (found := self._read(obstacle)) is None:
                 return
         raise NotYet(f"{STILL_THERE}; {pending_deletion(found)}", Cause.DELETION)
 
     def renew(self, obstacle: Obstacle, successor: JsonObject) -> bool:
-        """Take `successor` for the obstacle, if a controller has only created the saved object again. Returns whether it has."""
+        """Make `successor` the new blocking object if a controller has just recreated the saved object unchanged.
+        Return True in that case.
+        """
         self._renewals[obstacle] += 1
         if obstacle.kind is not ObstacleKind.FIXED_FIELD or self._renewals[obstacle] > _TRIES:
             return False
@@ -69,7 +76,7 @@ class Remover:
         return True
 
     def release(self, obstacle: Obstacle, *, has_dependents: bool = False) -> None:
-        """Let the deletion of an object end without the cleanup of its finalizers."""
+        """Let an object's deletion complete without running the cleanup of its finalizers."""
         for _ in range(_TRIES):
             if (found := self._read(obstacle)) is None:
                 return
@@ -78,9 +85,9 @@ class Remover:
                 return
             self._retain_data(obstacle, found)
             if not is_terminating(found):
-                self._delete(
-                    obstacle
-                )  # its container is being deleted, and its controller would add the finalizer again
+                # Its namespace or CRD is being deleted. Delete the object first, or its controller would add the
+                # finalizer again.
+                self._delete(obstacle)
             elif has_dependents and "orphan" not in finalizers_of(found):
                 has_dependents = not self._send_delete(obstacle.path, found, "Orphan")
             else:
@@ -88,7 +95,9 @@ class Remover:
         raise NotYet(_BUSY)
 
     def await_controllers(self, obstacles: Sequence[Obstacle], seconds: float) -> list[Obstacle]:
-        """Give other programs time to remove their finalizers. Returns the obstacles that stay, and raises nothing."""
+        """Wait for third-party controllers to remove their finalizers, and return the objects that are still blocked. A
+        timeout is not an error.
+        """
         waiting = list(obstacles)
         for _ in poll(SystemClock(), timeout=seconds, interval=0.5):
             for obstacle in waiting:
@@ -99,7 +108,10 @@ class Remover:
         return waiting
 
     def _displace(self, obstacle: Obstacle, old_volume: str) -> bool:
-        """Returns False if the claim is gone, or can get the old volume as it is."""
+        """Delete a recreated PVC so that the original volume can be rebound.
+
+        Return False if the PVC no longer exists or can use the original volume without being deleted.
+        """
         if (found := self._read(obstacle)) is None:
             return False
         if text(found, "spec", "volumeName") in ("", old_volume) and not is_terminating(found):
@@ -112,7 +124,8 @@ class Remover:
         if obstacle not in self._deleted_claims:
             self._delete(obstacle)
             self._deleted_claims.add(obstacle)
-            # A Pod must not start again with one old and one new volume, or before its Secrets are back.
+            # Delete the pods in a later round, so that they do not restart with a mix of old and new volumes or before
+            # their Secrets are restored.
             raise NotYet(
                 f"{STILL_THERE}; its pods will be deleted after the other objects have been written", Cause.DELETION
             )
@@ -123,7 +136,7 @@ class Remover:
         path = f"/api/v1/namespaces/{claim.identity.namespace}/pods"
         pods = [pod for pod in self._api.collection(path) if runs_on(pod, claim.identity.name)]
         if self._read(claim) is None:
-            return  # these Pods may run on the next claim
+            return  # The PVC has already been deleted, so these pods may be using its replacement.
         planned = set(map(_uid, claim.pods))
         for pod in pods:
             name = text(pod, "metadata", "name")
@@ -136,7 +149,7 @@ class Remover:
                 self._send_delete(f"{path}/{name}", pod, "Background")
 
     def _delete(self, obstacle: Obstacle) -> None:
-        """Begin the deletion. Foreign finalizers go first, so that no program cleans up after the object."""
+        """Start deleting the object. Third-party finalizers are removed first so that their controllers do not run any cleanup."""
         for _ in range(_TRIES):
             if (found := self._read(obstacle)) is None:
                 return
@@ -155,7 +168,8 @@ class Remover:
         if kind == "PersistentVolumeClaim" and (volume := text(found, "spec", "volumeName")):
             retain_volume(self._api, volume)
         elif kind in ("PersistentVolume", "VolumeSnapshotContent") and deletes_data(found):
-            # Whether this write succeeds or not, the next one with this version fails, and the policy is checked again.
+            # The result can be ignored. Either way, the next write with this `resourceVersion` fails and the policy is
+            # checked again.
             patch_version(self._api, obstacle.path, found, {"spec": with_policy_retain(found)["spec"]})
 
     def _remove_finalizers(self, obstacle: Obstacle, found: JsonObject, removed: Sequence[str]) -> None:
@@ -163,7 +177,7 @@ class Remover:
         patch_version(self._api, obstacle.path, found, {"metadata": {"finalizers": kept or None}})
 
     def _send_delete(self, path: str, found: JsonObject, policy: str) -> bool:
-        """Returns False if the object is not `found` any more."""
+        """Delete the object if it still matches the version `found`. Return False if it has changed or no longer exists."""
         version = {name: text(found, "metadata", name) for name in ("uid", "resourceVersion")}
         answer = self._api.call("DELETE", path, {"preconditions": version, "propagationPolicy": policy})
         if not answer.is_success and answer.status not in (404, 409):
@@ -171,14 +185,14 @@ class Remover:
         return answer.is_success
 
     def _read(self, obstacle: Obstacle) -> JsonObject | None:
-        """The very object that the plan has shown; None if it is gone."""
+        """Read the blocking object, or return None if it was deleted or replaced by an object with a different UID."""
         found = self._api.get(obstacle.path)
         obstacle.is_gone = found is None or _uid(found) != _uid(obstacle.living)
         return None if obstacle.is_gone else found
 
 
 def _differs(obstacle: Obstacle, found: JsonObject) -> bool:
-    """Whether `found` has content that is not saved, or a finalizer that the plan has not shown."""
+    """Check whether `found` has content or finalizers that were not in the version that was planned and saved."""
     fields = written_fields(obstacle.identity, obstacle.living, found, ExportContext())
     has_new_finalizer = not set(foreign_finalizers(found)) <= set(finalizers_of(obstacle.living))
     return has_new_finalizer or any(not field.path.startswith("metadata.finalizers") for field in fields)

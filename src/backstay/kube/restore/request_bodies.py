@@ -1,9 +1,11 @@
-"""Makes the objects to send to the API server: the fields that a person would write, and the parts that only a restore can keep.
+"""Build the request bodies for a restore.
 
-annotations    the copy that `kubectl apply` compares with, the revisions of a workload, how a claim and its volume were bound
-finalizers     all of them, because a controller that does not run cannot add its own again
-owners         the same owners under their new uids, so that deleting an owner still deletes its children
-managers       who manages which field, so that the next `apply` of a delivery tool has no conflict
+A body contains the fields that a user would write, plus the following, which an export omits:
+
+* Annotations: the last-applied configuration, workload revisions, and PVC and volume binding details.
+* All finalizers, because a controller that is not running cannot add its finalizer again.
+* Owner references with the owners' new UIDs, so that cascading deletion still works.
+* `managedFields`, so that a deployment tool's next apply does not conflict.
 """
 
 import json
@@ -24,7 +26,9 @@ MANAGER = "backstay"
 STRICT = "&fieldValidation=Strict"
 _ROLLOUT = ("deployment.kubernetes.io/", "deprecated.daemonset.template.generation")
 _BINDING = ("pv.kubernetes.io/bound-by-controller", "volume.kubernetes.io/", "volume.beta.kubernetes.io/")
-"""Without `bind-completed`: Kubernetes calls a new claim with that annotation Lost."""
+"""Prefixes of the volume binding annotations to restore. `bind-completed` is omitted because Kubernetes would mark a
+new PVC that has it as Lost.
+"""
 _FIXED: Mapping[str, tuple[str, ...]] = {
     "services": ("clusterIP", "clusterIPs"),
     "persistentvolumeclaims": (
@@ -34,11 +38,11 @@ _FIXED: Mapping[str, tuple[str, ...]] = {
     SNAPSHOTS: ("source",),
     CONTENTS: ("source", "volumeSnapshotRef"),
 }  # fmt: skip
-"""Fields of a specification that no update can change, and that often differ. An overwrite leaves them, and changes the rest."""
+"""Immutable spec fields that often differ from the backup. An overwrite keeps their live values and updates the other fields."""
 
 
 def body(identity: Identity, stored: JsonObject, context: ExportContext) -> JsonObject:
-    """The object to create, without owners."""
+    """Return the request body for creating the object, without owner references."""
     made = applicable(identity, stored, context)
     resource, spec = identity.group_resource, mapping(made, "spec")
     has_volume = resource == "persistentvolumes" or (resource == "persistentvolumeclaims" and "volumeName" in spec)
@@ -49,15 +53,20 @@ def body(identity: Identity, stored: JsonObject, context: ExportContext) -> Json
     if "status" in made:
         made["status"] = status_for(stored, {})
     if resource == "clusterroles.rbac.authorization.k8s.io" and stored.get("rules"):
-        made["rules"] = stored["rules"]  # of an aggregated role too: its controller may have lost its own rights
+        # Restore the rules of aggregated roles too, because the aggregation controller may have lost its own
+        # permissions.
+        made["rules"] = stored["rules"]
     is_retained = text(stored, "spec", "persistentVolumeReclaimPolicy") == "Retain"
     if is_retained and text(stored, "status", "phase") == "Released" and "claimRef" in spec:
-        made["spec"] = {**spec, "claimRef": stored["spec"]["claimRef"]}  # with its uid, so no new claim gets the data
+        # Keep the UID in `claimRef` so that a new PVC cannot bind to the volume's data.
+        made["spec"] = {**spec, "claimRef": stored["spec"]["claimRef"]}
     return _for_same_cluster(resource, stored, made) if context.keeps_addresses else made
 
 
 def restored_status(identity: Identity, stored: JsonObject, living: JsonObject) -> Any:
-    """The status that a new object gets back; None if its controller must find it out, as that of a snapshot must."""
+    """Return the status to restore on a recreated object, or None if its controller must compute the status, as for a
+    VolumeSnapshot.
+    """
     if identity.group_resource == CONTENTS:
         return {"snapshotHandle": handle_of(stored)}
     is_computed = is_of_kubernetes(identity.group) or identity.group_resource == SNAPSHOTS
@@ -65,7 +74,7 @@ def restored_status(identity: Identity, stored: JsonObject, living: JsonObject) 
 
 
 def _for_same_cluster(resource: str, stored: JsonObject, made: JsonObject) -> JsonObject:
-    """Add the parts that refer to the controllers and nodes of the cluster that the object is from."""
+    """Add the finalizers and node assignment that are valid only in the object's original cluster."""
     finalizers = mapping(stored, "metadata").get("finalizers")
     if finalizers and resource != "pods" and not is_terminating(stored):
         made["metadata"] = {**made["metadata"], "finalizers": finalizers}
@@ -74,31 +83,34 @@ def _for_same_cluster(resource: str, stored: JsonObject, made: JsonObject) -> Js
     if resource == "namespaces":
         field = "finalizers"
     elif resource == "pods" and any("f:nodeName" in fields for fields in written):
-        field = "nodeName"  # somebody chose the node; the scheduler's choice has no manager
+        # A `nodeName` with a field manager was set explicitly. The scheduler's assignment has no field manager.
+        field = "nodeName"
     if field in mapping(stored, "spec"):
         made["spec"] = {**mapping(made, "spec"), field: stored["spec"][field]}
     return made
 
 
 def replacement(identity: Identity, made: JsonObject, living: JsonObject) -> JsonObject:
-    """`made` as an update of `living`. The update fails if somebody has changed the object meanwhile."""
+    """Turn `made` into an update of the live object `living`. The update fails if the object is modified concurrently."""
     there = mapping(living, "metadata")
     kept: JsonObject = {name: there[name] for name in ("uid", "resourceVersion", "ownerReferences") if name in there}
     if finalizers := [*there.get("finalizers", ()), *made["metadata"].get("finalizers", ())]:
-        kept["finalizers"] = list(dict.fromkeys(finalizers))  # none is removed, because its cleanup would be skipped
+        # Keep all existing finalizers, because removing one would skip its cleanup.
+        kept["finalizers"] = list(dict.fromkeys(finalizers))
     changed = {**made, "metadata": {**made["metadata"], **kept}}
     spec = mapping(living, "spec")
     if identity.group_resource == "pods":
         changed["spec"] = _with_images(spec, mapping(made, "spec"))
     elif identity.group_resource == "persistentvolumes" and text(living, "status", "phase") == "Bound":
-        changed["spec"] = {**mapping(made, "spec"), "claimRef": spec.get("claimRef")}  # or its claim would be Lost
+        # Keep the live `claimRef`, or the bound PVC would become Lost.
+        changed["spec"] = {**mapping(made, "spec"), "claimRef": spec.get("claimRef")}
     elif fixed := {name: spec[name] for name in _FIXED.get(identity.group_resource, ()) if name in spec}:
         changed["spec"] = {**mapping(made, "spec"), **fixed}
     return changed
 
 
 def _with_images(living: JsonObject, wanted: JsonObject) -> JsonObject:
-    """The specification of a running Pod with the images of `wanted`. An update can take back nothing else."""
+    """Return a running pod's spec with the container images from `wanted`, which are the only part that an overwrite reverts."""
     spec = dict(living)
     for field in living.keys() & {"containers", "initContainers"}:
         images = {text(container, "name"): text(container, "image") for container in mappings(wanted, field)}
@@ -110,7 +122,7 @@ def _with_images(living: JsonObject, wanted: JsonObject) -> JsonObject:
 
 
 def missing_parts(wanted: JsonObject, found: JsonObject) -> JsonObject:
-    """The parts of `wanted` that `found` does not have, as a merge patch."""
+    """Return a merge patch that adds the fields of `wanted` that are missing from `found`."""
     patch = {}
     for name, value in wanted.items():
         there = found.get(name)
@@ -124,9 +136,10 @@ def missing_parts(wanted: JsonObject, found: JsonObject) -> JsonObject:
 def managers(
     stored: JsonObject, living: JsonObject, uids: Mapping[str, str], *, with_status: bool = False
 ) -> list[JsonObject]:
-    """The `managedFields` of `stored`, with the new uids of its owners, and the entries that other managers added to `living`.
+    """Return the `managedFields` of `stored` with updated owner UIDs, plus the entries that other managers have added
+    to `living`.
 
-    The managers of the status are included only `with_status`, if the status was restored.
+    Entries for the status subresource are restored only if `with_status` is set.
     """
     entries = mappings(stored, "metadata", "managedFields")
     own = [entry for entry in entries if with_status or text(entry, "subresource") != "status"]
@@ -134,7 +147,8 @@ def managers(
     for old, new in uids.items():
         fields = fields.replace(_owner_key(old), _owner_key(new))
     former: list[JsonObject] = json.loads(fields) or [
-        # Objects of old servers have no managers. One entry is still needed, to replace the entry of `backstay-unfinished`.
+        # Objects from old API servers have no `managedFields`, but one entry is needed to replace the
+        # `backstay-unfinished` entry.
         {
             "manager": MANAGER, "operation": "Update", "apiVersion": living["apiVersion"], "fieldsType": "FieldsV1",
             "fieldsV1": {"f:metadata": {}},
@@ -148,7 +162,7 @@ def managers(
 
 
 def _owner_key(uid: str) -> str:
-    """The key of an owner in `fieldsV1`, as JSON."""
+    """Return the JSON-encoded `fieldsV1` key of the owner reference with the given UID."""
     return json.dumps(f'k:{{"uid":"{uid}"}}')
 
 

@@ -1,4 +1,4 @@
-"""One restore, from the first request to the last comparison: what `backstay kube restore` does, except for its output."""
+"""Coordinate the planning, execution and verification stages of `backstay kube restore`. Output is handled by the caller."""
 
 from collections.abc import Callable, Set
 from contextlib import suppress
@@ -47,9 +47,10 @@ from backstay.kube.values import KubernetesObject
 
 
 class Restore:
-    """Call `wait_for_namespaces`, `plan`, `prepare`, `run`, `find_other_losses` and `result_check`.
+    """A single restore operation.
 
-    The order matters. A dry run only plans.
+    Call `wait_for_namespaces`, `plan`, `prepare`, `run`, `find_other_losses` and `result_check`, in that order. A dry
+    run only builds the plan.
     """
 
     _planner: Planner
@@ -72,9 +73,11 @@ class Restore:
         selection: Command,
         helm_options: Command,
     ) -> None:
-        """`command` restores from the same state into the same cluster, and `selection` has the user's other words.
+        """Set up a restore.
 
-        `helm_options` make Helm use that cluster.
+        `command` and `selection` are used to suggest follow-up commands: `command` specifies the source, restore point
+        and cluster, and `selection` contains the user's remaining arguments. `helm_options` are the options that point
+        Helm at the same cluster.
         """
         self._remedies = Remedies(command, selection, wanted)
         self._finalizer_seconds = finalizer_seconds
@@ -102,9 +105,10 @@ class Restore:
         self._may_work_later = False
 
     def wait_for_namespaces(self) -> None:
-        """Wait until the needed namespaces that are being deleted are gone, unless there is something to save in them.
+        """Wait for the required namespaces to finish terminating, unless they have volumes to retain or objects that
+        block the restore.
 
-        Raises `NamespaceEnding`.
+        Raise `NamespaceEnding` if a namespace is still being deleted after the timeout.
         """
         if not self._ending_namespaces():
             return
@@ -115,9 +119,11 @@ class Restore:
         self._living.forget()
 
     def plan(self, *, takes_all: bool = False) -> Plan:
-        """The plan, for the cluster as it will be once the way is clear. With `takes_all`, it has what its next command would.
+        """Build the restore plan for the cluster as it will be after the permitted blocking objects are removed.
 
-        Raises `OtherCluster`, `PatchInvalid`, and `ApiForbidden` if the user may not read the objects.
+        With `takes_all`, the plan also includes the replacements and overwrites that it would otherwise only suggest.
+        Raise `OtherCluster` if the backup is from a different cluster, `PatchInvalid` if a patch fails, or
+        `ApiForbidden` if the user cannot read the objects.
         """
         search = ObstacleSearch(
             self._api, self._served, self._living, self._wanted.excluded, is_other_cluster=self._is_other_cluster
@@ -145,7 +151,10 @@ class Restore:
         return plan
 
     def _allow_offered(self, plan: Plan) -> bool:
-        """Allow all of the printed command, or old data would start with a new password. Returns whether it overwrites more."""
+        """Allow all of the suggested replacements and overwrites, and return True if this adds any overwrites.
+
+        They are allowed together because a partial restore could, for example, combine old data with a new password.
+        """
         stored = [self._planner.stored(step.reference) for step in self.offered_overwrites(plan)]
         self._overwrite.update(obj.key for obj in stored if obj is not None)
         for obstacle in plan.obstacles:
@@ -157,7 +166,7 @@ class Restore:
         try:
             return ending_namespaces(self._api, [wanted] if wanted is not None else None)
         except errors.ApiForbidden:
-            return []  # the plan reports the rights that it needs
+            return []  # Missing permissions are reported when the plan is built.
 
     def _plan_after_removal(self, allowed: list[Obstacle], forecast: Forecast, search: ObstacleSearch) -> Plan:
         forecast.objects |= {obstacle.reference: after_removal(obstacle) for obstacle in allowed}
@@ -170,7 +179,7 @@ class Restore:
                 step.held = ""
             if obstacle.container and (container := created.get(Reference.to(obstacle.container))):
                 container.held = ""
-        # An object that could not be created again stays.
+        # Do not remove an object that the restore could not recreate.
         plan.obstacles = [obstacle for obstacle in allowed if obstacle.reference in created or obstacle.container]
         known = {obstacle.reference for obstacle in allowed}
         staying = [obstacle for obstacle in search.find(plan) if obstacle.reference not in known]
@@ -185,7 +194,11 @@ class Restore:
         return self._remedies.replacing(plan, self.offered_overwrites(plan))
 
     def offered_overwrites(self, plan: Plan) -> list[Step]:
-        """Another cluster has its own objects, and an overwrite would apply patches."""
+        """Return the conflicts to suggest overwriting.
+
+        No overwrites are suggested for a different cluster or a copied namespace, which have their own objects, or when
+        patches are given, because an overwrite would apply them.
+        """
         if self._is_other_cluster or self._wanted.patches or self._wanted.copied_from:
             return []
         return offered_overwrites(plan, knows_accident=self._reach is not None)
@@ -234,13 +247,16 @@ class Restore:
         return plan
 
     def prepare(self, plan: Plan, undo_file: Path) -> None:
-        """Check the user's rights, and save what `plan` replaces. Raises `ApiForbidden`, and the errors of writing."""
+        """Check the user's permissions and save the objects that `plan` replaces to the undo file.
+
+        Raise `ApiForbidden` if a permission is missing. Errors from writing the file are propagated.
+        """
         require_rights(self._api, plan)
         if plan.replaced:
             save_replaced(plan, self._objects, self._living, undo_file, LocalDisk())
 
     def abandoned_plan(self) -> Plan:
-        """The plan, for a restore that cannot begin: every object that is missing has a `problem`."""
+        """Return a plan for reporting a restore that could not start, with every missing object marked as failed."""
         self._living.forget()
         plan = self.plan()
         plan.retained = []
@@ -253,10 +269,11 @@ class Restore:
         return plan
 
     def run(self, plan: Plan) -> None:
-        """Carry out `plan`, and verify the result."""
+        """Execute `plan` and verify the result."""
         retain_volumes(self._api, plan.retained, self._remedies.same_command)
         unsettled = _unsettled(plan)
-        prune(self._api, plan.pruned, self._wait_seconds)  # first, because a new quota or webhook may refuse the writes
+        # Prune first, because a newly added quota or webhook could reject the writes.
+        prune(self._api, plan.pruned, self._wait_seconds)
         writer = Writer(self._api, self._served, self._living, self._planner.judge)
 
         def write(steps: list[Step], wait_seconds: float = self._wait_seconds) -> None:
@@ -266,40 +283,50 @@ class Restore:
         deleted = {step.reference for step in plan.of(Action.CREATE)}
         for survivor in (step for step in plan.steps if step.lacks_only_links):
             if not writer.unlink(survivor, deleted) and survivor.creator in (Creator.NOBODY, Creator.HISTORY):
-                self._planner.take_over(survivor)  # now, before its owner
+                # Recreate the object in the first round of writes, before its owner is restored.
+                self._planner.take_over(survivor)
         end_deletions(
             self._api, self._served, plan, wait_seconds=self._wait_seconds, finalizer_seconds=self._finalizer_seconds
         )
-        # Without other writes, nothing is set in motion that could make an unreadable type readable.
+        # Use a short timeout if there are no other writes, because the restore then cannot make an unavailable type
+        # available.
         seconds = self._wait_seconds if plan.writing else min(self._wait_seconds, WAIT_SECONDS)
         write([step for step in plan.attempted if not step.lacks_only_links], seconds)
         for step in plan.of(Action.CONFLICT):
             step.is_expected = False
         fail_dependents(plan)
         self._may_work_later |= Verification(plan, self._planner, self._living, writer, write).run(self._wait_seconds)
-        self._review.run(Plan(list(plan.of(Action.CONFLICT))))  # some conflicts have appeared since the plan
+        # Review the conflicts again, because new ones may have appeared since planning.
+        self._review.run(Plan(list(plan.of(Action.CONFLICT))))
         plan.next_command = self._next_command(plan)
         if _unsettled(plan) - unsettled:
             self._find_new_obstacles(plan)
 
     def _find_new_obstacles(self, plan: Plan) -> None:
-        """Controllers have been faster than the restore, so the advice needs a new look at the cluster."""
+        """Recheck the cluster for blocking objects that controllers created during the restore, and update the
+        suggested command.
+        """
         self._living.forget()
-        with suppress(errors.BackstayError):  # the report of the restore matters more
+        with suppress(errors.BackstayError):  # Ignore errors so that the restore's result is still reported.
             fresh = self.plan()
             done = [obstacle for obstacle in plan.removed if obstacle.is_gone]
             plan.obstacles = done + [obstacle for obstacle in fresh.obstacles if not obstacle.is_allowed]
             plan.next_command = fresh.next_command
             if not plan.next_command and done and fresh.replaced:
-                plan.next_command = self._remedies.same_command  # a controller has created yet another one
+                # A controller has recreated a removed object, so suggest rerunning the same command.
+                plan.next_command = self._remedies.same_command
 
     @property
     def same_command(self) -> Command:
-        """The command that repeats this restore from the same state."""
+        """The command that repeats this restore from the same restore point."""
         return self._remedies.same_command
 
     def outside_objects(self, plan: Plan, accident: LostObjects) -> list[KubernetesObject]:
-        """The objects of `accident` that `plan` lacks, and that only a restore brings back. Raises the errors of the server."""
+        """Return the objects lost in the incident that `plan` does not cover and that will not be recreated
+        automatically.
+
+        API server errors are propagated.
+        """
         planned = {step.reference for step in plan.steps}
         context = self._planner.context
         self._living.forget()
@@ -316,9 +343,10 @@ class Restore:
         return without_leftovers(list(filter(is_lost, wanted)), namespaces_being_deleted(self._objects))
 
     def find_other_losses(self, plan: Plan, accident: LostObjects | None, command: Command) -> None:
-        """Set `plan.other_losses` to what is still missing of the `accident`, or else of the whole source.
+        """Set `plan.other_losses` to the objects from the incident that are still missing, or from the whole source if
+        `accident` is None.
 
-        `command` restores from the state that has these objects.
+        `command` is the restore command for the restore point that contains these objects.
         """
         wanted, living = self._wanted, self._living
         if self._is_other_cluster or wanted.copied_from or wanted.missing_in is not None or is_excerpt(self._objects):
@@ -331,14 +359,15 @@ class Restore:
                 if Reference.to(obj.identity) not in planned and not wanted.excluded.has(obj.identity)
                 if is_missed(obj, self._planner.context) and living.lacks(Reference.to(obj.identity))
             ]
-        except errors.BackstayError as problem:  # the report of the restore matters more
+        except errors.BackstayError as problem:
+            # Record the error instead of raising it, so that the restore's result is still reported.
             plan.why_unsearched = str(problem)
             return
         if missing := without_leftovers(missing, namespaces_being_deleted(self._objects)):
             plan.other_losses = with_commands(missing, command, wanted.revoked, is_same_accident=accident is not None)
 
     def result_check(self, plan: Plan) -> ResultCheck:
-        """What decides the exit status, after `run`."""
+        """Return the `ResultCheck` that determines the exit status. Call this after `run`."""
         return ResultCheck(
             api=self._api,
             remedies=self._remedies,
@@ -350,7 +379,10 @@ class Restore:
         )
 
     def _require_same_cluster(self) -> None:
-        """Compare the uids of the namespace kube-system. A user who may not read it is trusted to have chosen the right context."""
+        """Raise `OtherCluster` if the `kube-system` namespace has different UIDs in the source and the cluster.
+
+        The check is skipped if the user is not allowed to read that namespace.
+        """
         stored, living = self._planner.stored(FIRST_NAMESPACE), self._living.read(FIRST_NAMESPACE)
         uids = [text(obj, "metadata", "uid") for obj in (stored.json if stored is not None else None, living)]
         if all(uids) and uids[0] != uids[1]:
@@ -361,6 +393,6 @@ class Restore:
 
 
 def _unsettled(plan: Plan) -> set[Step]:
-    """The steps that may have an obstacle: conflicts, and claims with a problem."""
+    """Return the steps that may be blocked by an existing object: conflicts and failed PVCs."""
     claims = (step for step in plan.steps if step.problem and step.identity.kind == "PersistentVolumeClaim")
     return {*plan.of(Action.CONFLICT), *claims}

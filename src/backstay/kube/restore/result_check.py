@@ -1,4 +1,4 @@
-"""Turns what a restore has not achieved into an error with the next step, and so decides the exit status."""
+"""Convert the failures and conflicts of a restore into errors with suggested next steps, which determine the exit status."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -19,21 +19,21 @@ _MOST_NAMED = 10
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ResultCheck:
-    """Judges a plan that was carried out."""
+    """A check of the outcome of an executed restore plan."""
 
     api: ApiServer
     remedies: Remedies
     offered: frozenset[Step]
-    """The conflicts that the next command of the plan overwrites."""
+    """The conflicts that the suggested follow-up command would overwrite."""
     earlier: EarlierChanges | None
     prunes: bool
     has_patches: bool
     may_work_later: bool
 
     def require_success(self, plan: Plan) -> None:
-        """Raise `RestoreIncomplete`, `RestoreRefused` or `RestoreConflict` if objects are not as in the source.
+        """Raise `RestoreIncomplete`, `RestoreRefused` or `RestoreConflict` if objects do not match the source.
 
-        What a person has chosen to leave is no error, and neither is later work.
+        Objects that the user chose to keep, and changes made after the incident, are not errors.
         """
         failed = sorted((step for step in plan.steps if step.problem), key=lambda step: step.cause is Cause.OTHER_STEP)
         if failed:
@@ -59,7 +59,10 @@ class ResultCheck:
         self._require_nothing_added(plan)
 
     def remarks(self, plan: Plan) -> Iterator[errors.BackstayError]:
-        """The differences that are probably intended. A person reads them as remarks, and a program as `RestoreConflict`."""
+        """Yield the differences that are probably intentional.
+
+        They are shown as notices to an interactive user, and reported to scripts as `RestoreConflict`.
+        """
         if bindings := plan.revoked_bindings:
             yield errors.RestoreConflict(
                 f"{counted(len(bindings), 'role binding')} had been deleted before the incident, so the restored "
@@ -106,7 +109,9 @@ class ResultCheck:
             )
 
     def _remedy(self, step: Step) -> str:
-        """What to do about one object that the server refuses; empty if nothing is known beyond the server's message."""
+        """Return a suggested fix for an object that failed to restore, or an empty string if there is no advice beyond
+        the error message.
+        """
         if step.remedy and step.cause in (None, Cause.IN_USE):
             return advice("{}: {}", _name(step), step.remedy)
         if step.cause is Cause.REFUSAL:
@@ -141,7 +146,9 @@ def _require_no_conflicts(plan: Plan, remedies: Remedies, offered: frozenset[Ste
         return
     staying = {obstacle.reference: obstacle for obstacle in plan.obstacles if not obstacle.is_gone}
     others = [step for step in conflicts if step.reference not in staying]
-    if plan.next_command and (staying or plan.outside):  # half of its permissions would restore half an accident
+    # Omit the overwrites that the suggested command covers, because applying only some of them would leave the
+    # incident partly restored.
+    if plan.next_command and (staying or plan.outside):
         others = [step for step in others if step not in offered]
     ways = []
     if replaceable := [step for step in others if not step.fixed_fields]:
@@ -150,12 +157,14 @@ def _require_no_conflicts(plan: Plan, remedies: Remedies, offered: frozenset[Ste
         all_of_kind = f", or {fragment('--overwrite {}', kind)} to replace all objects of this type"
         ways.append(
             f"use --dry-run to see the differences; add {fragment('--overwrite {}', first)} to replace {first}"
-            + (all_of_kind if len(replaceable) > 1 and not has_patches else "")  # it would patch the healthy ones too
+            # With patches, overwriting the whole type would also patch the healthy objects.
+            + (all_of_kind if len(replaceable) > 1 and not has_patches else "")
             + ("; patches are also applied to overwritten objects" if has_patches else "")
         )
     if fixed := [step for step in others if step.fixed_fields]:
         ways.append(fixed[0].remedy or _by_patching(fixed[0]))
-    if plan.helm_advice:  # only a named object may leave its release
+    # An object in a Helm release can be overwritten on its own only if the user specified it by name.
+    if plan.helm_advice:
         ways = [*ways, *plan.helm_advice] if conflicts[0].is_named else plan.helm_advice
     for obstacle in [obstacle for obstacle in staying.values() if obstacle.caution][:_MOST_NAMED]:
         option = fragment("--replace {}", remedies.argument(obstacle.identity))
@@ -188,7 +197,7 @@ def _lines(*sentences: str) -> str:
 
 
 def _by_patching(step: Step) -> str:
-    """The ways around an object whose values the server or a webhook does not accept."""
+    """Return the workarounds for an object that the API server or a webhook rejects."""
     way = f"use --patch FILE to change the fields of {_name(step)} that the cluster rejects"
     if step.identity.kind == "Namespace":
         return way

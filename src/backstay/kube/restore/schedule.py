@@ -1,10 +1,11 @@
-"""The order in which single objects are written, and which of them must wait for which.
+"""Schedule the writes of individual objects according to their dependencies.
 
-An object comes after what it needs, and an owner after its children. Otherwise the owner's controller would invent the missing
-children: a Secret with a new password, an empty claim, a first revision. So a child is created without the reference to its owner,
-which the garbage collector cannot object to, and is linked as soon as the owner exists.
+An object is written after its dependencies, and an owner after its dependents. Otherwise the owner's controller would
+create fresh dependents, such as a Secret with a new password, an empty PVC or a first revision. A dependent is
+therefore created without its owner reference, so that it is not garbage-collected, and is linked as soon as the owner
+exists:
 
-    create Secret, create claim, create StatefulSet, link claim, create Database, link Secret, link StatefulSet
+    create Secret, create PVC, create StatefulSet, link PVC, create Database, link Secret, link StatefulSet
 """
 
 from collections.abc import Iterator, Sequence
@@ -33,14 +34,14 @@ _CLAIM = "PersistentVolumeClaim"
 
 
 class Task(NamedTuple):
-    """Writing an object, or linking it to its new owners."""
+    """A unit of work: either writing an object or linking it to its restored owners."""
 
     step: Step
     is_link: bool = False
 
 
 class Schedule:
-    """The tasks for some steps. The tasks of one batch may run at the same time."""
+    """The tasks for a set of restore steps, grouped into ordered batches. The tasks in one batch can run concurrently."""
 
     def __init__(self, steps: Sequence[Step]) -> None:
         self._steps = {step.reference: step for step in steps}
@@ -48,13 +49,14 @@ class Schedule:
         self._blockers: dict[Task, list[Step]] = {}
         for step in steps:
             self._follow_needs(step)
-        for step in steps:  # second, so that a need wins if both orders are impossible
+        # Add ownership constraints second, so that dependencies take precedence if the two would form a cycle.
+        for step in steps:
             self._precede_owners(step)
         self._follow_names(steps)
         self.batches = list(self._batches())
 
     def blockers(self, task: Task) -> Sequence[Step]:
-        """The steps whose objects must exist before the task may run."""
+        """Return the steps whose objects must exist before the task can run."""
         return self._blockers.get(task, ())
 
     def _follow_needs(self, step: Step) -> None:
@@ -69,7 +71,8 @@ class Schedule:
     def _precede_owners(self, step: Step) -> None:
         for owner in self._owners(step):
             is_custom = not is_of_kubernetes(owner.identity.group)
-            # Until its server runs, a webhook may refuse that server's own Deployment or role, which often owns it.
+            # Do not write a webhook before its built-in owner. The owner is often the webhook server's own Deployment
+            # or role, which the webhook could reject while its server is down.
             if is_custom or not _intercepts(step):
                 self._order(step, Task(owner), blocks=is_custom and step.creator is not Creator.HISTORY)
             if owner.may_be_created and step.action is not Action.OVERWRITE:
@@ -78,7 +81,11 @@ class Schedule:
                 self._blockers.setdefault(link, []).append(owner)
 
     def _follow_names(self, steps: Sequence[Step]) -> None:
-        """A custom object comes after the cluster-wide ones that its spec names. Else its operator creates empty ones."""
+        """Order each namespaced custom resource after the cluster-scoped custom resources that its spec refers to by
+        name.
+
+        Its Kubernetes operator would otherwise create empty ones.
+        """
         custom = [step for step in steps if not is_of_kubernetes(step.identity.group)]
         cluster_wide: dict[str, list[Step]] = {}
         for step in custom:
@@ -93,7 +100,7 @@ class Schedule:
                         self._blockers.setdefault(Task(step), []).append(named)
 
     def _order(self, first: Step, second: Task, *, blocks: bool) -> bool:
-        """Put `first` before `second`. Returns False if that would close a circle."""
+        """Order `first` before `second`. Return False if that would create a cycle."""
         seen, waiting = set[Task](), [Task(first)]
         while waiting:
             if (task := waiting.pop()) == second:
@@ -106,7 +113,9 @@ class Schedule:
         return True
 
     def _batches(self) -> Iterator[list[Task]]:
-        """Kahn's algorithm. Of the tasks that are ready, those with the lowest priority number come first."""
+        """Yield batches in topological order, using Kahn's algorithm. Among the ready tasks, the lowest priority number
+        goes first.
+        """
         unmet = {task: len(earlier) for task, earlier in self._after.items()}
         followers: dict[Task, list[Task]] = {}
         for task, earlier in self._after.items():
@@ -130,7 +139,9 @@ class Schedule:
         if step.action is Action.DEFER:
             return _DEFERRED
         if own[0] > CUSTOM and not _intercepts(step) and self._has_custom_ancestor(step):
-            return CUSTOM, *own  # so that the custom object still comes before its operator
+            # Write the dependents of a custom resource early, so that the custom resource still precedes its
+            # Kubernetes operator.
+            return CUSTOM, *own
         return own
 
     def _has_custom_ancestor(self, step: Step) -> bool:
@@ -144,7 +155,7 @@ class Schedule:
 
 
 def requirements(step: Step) -> Iterator[Reference]:
-    """The objects without which the object of a step cannot be created, or would make the API server fail."""
+    """Yield the hard dependencies of a step, without which its object cannot be created or would cause API server errors."""
     identity = step.identity
     if identity.namespace:
         yield Reference("", "Namespace", "", identity.namespace)
@@ -156,10 +167,11 @@ def requirements(step: Step) -> Iterator[Reference]:
 
 
 def _depends_on(step: Step, used: Step) -> bool:
-    """Whether `used` must exist first: a StatefulSet would create an empty claim, and a Pod is refused without its account.
+    """Check whether `used` must exist before the step's object is created.
 
-    A StatefulSet is replaced before its new claims are gone. The present one would create them again, from a template that the
-    old volumes may not fit.
+    A StatefulSet would otherwise create an empty PVC, and a pod is rejected without its ServiceAccount. As an
+    exception, a StatefulSet that is being replaced does not wait for its PVCs to be replaced, because the existing
+    StatefulSet would recreate them from a template that may not fit the original volumes.
     """
     obstacles = [each.obstacle.kind for each in (step, used) if each.obstacle is not None]
     if obstacles == [ObstacleKind.FIXED_FIELD, ObstacleKind.NEW_CLAIM]:
@@ -178,10 +190,10 @@ def _strings(value: object) -> Iterator[str]:
 
 
 def _is_token(step: Step) -> bool:
-    """Kubernetes deletes a token whose account does not exist."""
+    """Check whether the object is a service account token, which Kubernetes deletes if its ServiceAccount does not exist."""
     return text(step.stored, "type") == "kubernetes.io/service-account-token"
 
 
 def _intercepts(step: Step) -> bool:
-    """Whether the object makes the API server check requests, or pass them to another server."""
+    """Check whether the object intercepts API requests, as admission webhooks, admission policies and APIServices do."""
     return rank(step.identity)[0] == ADMISSION or step.identity.resource == "apiservices"

@@ -1,6 +1,6 @@
-"""Chooses the objects of a source to restore, one kind after the other, in the order in which they are written.
+"""Select the objects to restore from a source, one kind at a time, in write order.
 
-Events, Leases and other records of the moment are read only if the user names them.
+Events, Leases and similar transient objects are read only if the user requests them explicitly.
 """
 
 from collections.abc import Collection, Iterator
@@ -21,35 +21,39 @@ from backstay.kube.values import Identity, KubernetesObject
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """What the user wants to restore: everything, unless a field limits it."""
+    """The user's selection of objects to restore. By default, everything is selected."""
 
     resources: tuple[Resource, ...] = ()
     keys: frozenset[bytes] = frozenset()
-    """Single objects, which are restored even if a controller may create them again."""
+    """The etcd keys of individually selected objects, which are restored even if a controller might recreate them."""
     namespace: str | None = None
     labels: LabelSelector | None = None
     missing_in: Objects | None = None
-    """A later state of the cluster. If it is given, only objects that are missing there are restored."""
+    """A later version of the cluster. If set, only the objects that are missing from it are restored."""
     overwritten: frozenset[bytes] = frozenset()
-    """The objects that --overwrite names as TYPE/NAME. They are restored whatever the other fields say."""
+    """The etcd keys of the objects given to `--overwrite` as TYPE/NAME. They are restored regardless of the other filters."""
     replaceable: frozenset[Reference] = frozenset()
-    """The objects that --replace names."""
+    """The objects given to `--replace`."""
     excluded: Excluded = NOTHING
-    """These are not restored, also if other objects need them, and are not pruned."""
+    """The excluded objects, which are not restored, even as dependencies, and are not pruned."""
     patches: tuple[Patch, ...] = ()
     copied_from: str = ""
-    """If the source is a copy of a namespace: the name of the original."""
+    """The name of the original namespace, if the restore copies a namespace."""
     not_copied: tuple[tuple[KubernetesObject, str], ...] = ()
-    """The objects of the original that the copy lacks, each with the reason."""
+    """The objects of the original namespace that are not copied, each with the reason."""
     named_types: frozenset[str] = frozenset()
-    """The types of which the user has asked for all objects. A category such as `all` names no type."""
+    """The resource types that the user explicitly selected in full. Types that are selected only through a category
+    such as `all` are not included.
+    """
     with_volumes: bool = False
-    """Whether the volumes and snapshot contents of another cluster are restored."""
+    """Whether to restore PersistentVolumes and VolumeSnapshotContents from another cluster."""
     revoked: frozenset[Reference] = frozenset()
-    """Access that was revoked just before the incident. It is restored only if it is named or a restored object needs it."""
+    """The objects whose deletion revoked access just before the incident. They are restored only if the user specifies
+    them or a restored object needs them.
+    """
 
     def selects(self, obj: KubernetesObject) -> bool:
-        """Whether the types and labels select an object of the namespace, and no exclusion has it."""
+        """Check whether an object matches the type and label filters and is not excluded. The namespace is not checked."""
         types = {resource.group_resource for resource in self.resources}
         has_labels = self.labels is None or self.labels.fits(mapping(obj.json, "metadata", "labels"))
         has_type = not self.keys and (not types or obj.identity.group_resource in types)
@@ -57,9 +61,9 @@ class Wanted:
 
 
 def choose(objects: Objects, wanted: Wanted) -> Iterator[KubernetesObject]:
-    """The chosen objects of the source.
+    """Yield the selected objects from the source.
 
-    If the user names a Namespace or a CustomResourceDefinition, its objects are included, because they were deleted with it.
+    Specifying a namespace or CRD also selects its objects, because they were deleted with it.
     """
     yield from filter(None, map(objects.read, sorted(wanted.overwritten)))
     for obj in _chosen(objects, wanted):
@@ -76,12 +80,13 @@ def choose(objects: Objects, wanted: Wanted) -> Iterator[KubernetesObject]:
 
 
 def dependents(objects: Objects, wanted: Wanted, deleted: Collection[Reference]) -> Iterator[KubernetesObject]:
-    """The objects that Kubernetes deletes or orphans together with the `deleted` ones, directly or through others.
+    """Yield the objects that Kubernetes directly or indirectly deletes or orphans along with the `deleted` objects.
 
-    An object that cannot be decoded does not show its owners. It counts as a child of every custom object that could own it.
+    The owners of an undecodable object are unknown, so it is treated as a dependent of any custom resource that could
+    own it.
     """
     if not (wanted.resources or wanted.labels):
-        # All objects of the namespace, or of the cluster, are chosen anyway.
+        # Without a type or label filter, the dependents in the selected namespace or cluster are already selected.
         deleted = [reference for reference in deleted if wanted.namespace not in (None, reference.namespace)]
     if not deleted:
         return
@@ -119,12 +124,12 @@ def dependents(objects: Objects, wanted: Wanted, deleted: Collection[Reference])
 
 
 def is_possible_custom_owner(owner: Reference, namespace: str) -> bool:
-    """Whether `owner` is a custom object that can own objects in `namespace`."""
+    """Check whether `owner` is a custom resource that can own objects in `namespace`."""
     return not is_of_kubernetes(owner.group) and owner.namespace in ("", namespace)
 
 
 def _chosen(objects: Objects, wanted: Wanted) -> Iterator[KubernetesObject]:
-    objects.learn(objects.undefined)  # an object without a definition can still be restored if it is stored as JSON
+    objects.learn(objects.undefined)  # An object whose CRD is missing can still be restored if it is stored as JSON.
     for resource in _in_order(objects, wanted):
         is_namespace = wanted.namespace is not None and resource.group_resource == "namespaces"
         namespace = wanted.namespace if resource.namespaced else None
@@ -134,7 +139,8 @@ def _chosen(objects: Objects, wanted: Wanted) -> Iterator[KubernetesObject]:
             if gone is not None and obj.key not in gone:
                 continue
             labels = mapping(obj.json, "metadata", "labels")
-            if wanted.labels is None or obj.json is None or wanted.labels.fits(labels):  # unknown labels may fit
+            # Include undecodable objects, because their labels might match.
+            if wanted.labels is None or obj.json is None or wanted.labels.fits(labels):
                 yield obj
 
 
@@ -160,7 +166,7 @@ def _in_order(objects: Objects, wanted: Wanted) -> list[Resource]:
 
 
 def _gone(objects: Objects, later: Objects, choice: Choice) -> frozenset[bytes]:
-    """The keys of the chosen objects that are missing in the later state, or are being deleted there."""
+    """Return the keys of the selected objects that are missing or terminating in `later`."""
     before = {head.key: head.mod_revision for head in objects.heads(choice)}
     after = {head.key: head.mod_revision for head in later.heads(choice)}
     changed = {key for key, revision in after.items() if before.get(key, revision) != revision}

@@ -1,7 +1,8 @@
-"""The addresses and node ports of Services: those that others have taken since the backup, and those that a restore has changed.
+"""Track the IP addresses and node ports of Services, to detect those that were reallocated since the backup or changed
+by a restore.
 
-The API server assigns an address unless somebody requests one. An assigned address can be replaced by another. A requested address
-may be in firewalls and load balancers, so the restore does not replace it: the user has to decide.
+An address that the API server assigned automatically can be replaced with a new one. An explicitly requested address
+may be configured in firewalls and load balancers, so the restore leaves that decision to the user.
 """
 
 from collections.abc import Iterable, Iterator
@@ -13,7 +14,7 @@ from backstay.kube.values import Identity, JsonObject
 
 
 class Taken(NamedTuple):
-    """An address of a deleted Service that another Service, `holder`, has now. `field` is the field of the specification."""
+    """An address of a deleted Service that is now used by another Service, `holder`. `field` is the name of the spec field."""
 
     field: str
     value: str
@@ -25,7 +26,7 @@ class Taken(NamedTuple):
 
 
 class AddressChange(NamedTuple):
-    """An address that an object had in the source, and the one that it has `now`, which is empty if it has none yet."""
+    """A change to an object's address since the backup. `now` is empty if no address has been assigned yet."""
 
     field: str
     before: str
@@ -36,7 +37,7 @@ class AddressChange(NamedTuple):
 
 
 class Addresses:
-    """The addresses and node ports in the cluster, and the Service that has each of them."""
+    """An index of the cluster IPs and node ports in use, with the Service that holds each of them."""
 
     def __init__(self, services: Iterable[JsonObject]) -> None:
         self._holders = {
@@ -46,7 +47,7 @@ class Addresses:
         }
 
     def taken(self, service: JsonObject) -> list[Taken]:
-        """The addresses of a deleted Service that other Services have now."""
+        """Return the addresses of a deleted Service that other Services now use."""
         requested = requested_addresses(service)
         return [
             Taken(field, value, holder, field in requested)
@@ -56,7 +57,9 @@ class Addresses:
 
 
 def changed_addresses(identity: Identity, stored: JsonObject, living: JsonObject) -> list[AddressChange]:
-    """How the addresses of a Service, an Ingress or a Gateway differ from the source. Empty for other objects."""
+    """Return the addresses of a Service, Ingress or Gateway that have changed since the backup. Return an empty list
+    for other kinds.
+    """
     if identity.kind not in ("Service", "Ingress", "Gateway"):
         return []
     before, now = _by_field(stored), _by_field(living)
@@ -77,7 +80,9 @@ def _by_field(obj: JsonObject) -> dict[str, set[str]]:
 
 
 def with_assigned_addresses(stored: JsonObject, living: JsonObject) -> JsonObject:
-    """The Service `stored` with the addresses of `living`, where nobody has asked for the old ones. Clients use the new ones."""
+    """Return the Service `stored` with its automatically assigned addresses replaced by those of `living`, which
+    clients now use.
+    """
     requested = requested_addresses(stored)
     spec = dict(mapping(stored, "spec"))
     present = mapping(living, "spec")
@@ -96,7 +101,7 @@ def with_assigned_addresses(stored: JsonObject, living: JsonObject) -> JsonObjec
 
 
 def has_addresses(service: JsonObject) -> bool:
-    """Whether clients may use an address that a new Service of this name would not get."""
+    """Check whether the Service has an IP address, node port or external address that clients may depend on."""
     return bool(_by_field(service))
 
 
@@ -105,7 +110,7 @@ def _port(port: JsonObject) -> tuple[object, object]:
 
 
 def without(service: JsonObject, fields: Iterable[str]) -> JsonObject:
-    """The Service without some of its addresses, so that the server assigns new ones."""
+    """Return the Service without the given address fields, so that the API server assigns new addresses."""
     gone = set(fields)
     if "clusterIP" in gone:
         gone.add("clusterIPs")

@@ -1,9 +1,11 @@
-"""Finds the content through which a VolumeSnapshot stands for its old data again, or the reason why there is none.
+"""Choose the VolumeSnapshotContent that reconnects a restored VolumeSnapshot to its original data.
 
-the cluster has                    the snapshot names
-a pre-provisioned content          that content, which is freed from the deleted snapshot
-a content that the controller made a second content with the same handle; the first one stays as it is
-no content                         the content of the source, which is restored too
+The choice depends on what exists in the cluster:
+
+* A pre-provisioned content is released from the deleted snapshot and reused.
+* A content that the controller created is left unchanged, and a second content with the same snapshot handle is
+  created.
+* If there is no content, it is restored from the source.
 """
 
 from collections.abc import Callable
@@ -27,20 +29,22 @@ NOT_RETAINED = "its deletionPolicy is Delete, so the storage snapshot is deleted
 
 
 class Binding(NamedTuple):
-    """The name of the `content` for a snapshot, or `why` it has none."""
+    """The name of the VolumeSnapshotContent to bind a snapshot to (`content`), or the reason there is none (`why`)."""
 
     content: str = ""
     why: str = ""
     is_missing: bool = False
-    """Whether the content must be restored from the source."""
+    """Whether the VolumeSnapshotContent must be restored from the source."""
     second: JsonObject | None = None
-    """The content to create beside the one that the controller has made."""
+    """A second VolumeSnapshotContent to create alongside the one that the controller created."""
 
 
 def bind(
     snapshot: JsonObject, stored: JsonObject | None, find_living: Callable[[Reference], JsonObject | None]
 ) -> Binding:
-    """The binding of a snapshot that the cluster lacks. `stored` is its content in the source."""
+    """Determine how to bind a VolumeSnapshot that is missing from the cluster. `stored` is its VolumeSnapshotContent in
+    the source.
+    """
     name, place = content_name(snapshot), (text(snapshot, "metadata", "namespace"), text(snapshot, "metadata", "name"))
     if not name:
         return Binding(why=NEVER_TAKEN)
@@ -72,7 +76,9 @@ def bind(
 
 
 def why_unbound(snapshot: JsonObject, content: JsonObject | None) -> str:
-    """Why a restored snapshot does not stand for `content`; empty if it does, or will as soon as the controller has seen it."""
+    """Return the reason a restored snapshot is not bound to `content`, or an empty string if it is bound or the
+    controller is about to bind it.
+    """
     if content is None or is_terminating(content):
         return f"its VolumeSnapshotContent {content_name(snapshot)} is missing"
     if text(content, "spec", "volumeSnapshotRef", "uid") not in ("", text(snapshot, "metadata", "uid")):

@@ -1,6 +1,7 @@
-"""Applies the user's patches to the steps of a plan. A patch changes what is created, and what the user has named.
+"""Apply the user's patches to the steps of a restore plan.
 
-Any other object that exists may be in use: a patch for no replicas must not stop the workloads that have survived.
+Patches apply only to objects that are being created or that the user specified by name. Other existing objects may be
+in use: for example, a patch that sets replicas to zero must not stop the workloads that survived.
 """
 
 from collections.abc import Container
@@ -23,7 +24,7 @@ from backstay.kube.values import JsonObject
 
 
 class StepPatches:
-    """The patches of one plan. The `named` objects get them even if they exist."""
+    """The patches for one restore plan. The `named` objects are patched even if they already exist."""
 
     def __init__(
         self, patcher: Patcher, objects: Objects, living: Living, context: ExportContext, named: Container[Reference]
@@ -37,7 +38,7 @@ class StepPatches:
         )
 
     def apply(self, step: Step) -> None:
-        """From here on, the step is about the patched object. Raises `PatchInvalid`."""
+        """Replace the step's object with its patched version. Raise `PatchInvalid` if a patch cannot be applied."""
         try:
             self._apply_patches(step)
         except errors.PatchInvalid:
@@ -46,17 +47,21 @@ class StepPatches:
             _take_off(step)
 
     def preview(self, step: Step) -> None:
-        """Like `apply`, for a step outside the plan. The object's own step reports a patch that cannot be applied."""
+        """Apply the patches to a step that is not part of the plan. Invalid patches are ignored because the object's
+        planned step reports them.
+        """
         with suppress(errors.PatchInvalid):
             if (patched := self._patcher.preview(step.identity, step.stored)) is not step.stored:
                 step.stored, step.unpatched = self._objects.with_defaults(step.identity, patched), step.stored
 
     def spare(self, step: Step, living: JsonObject | None) -> bool:
-        """Take the patches off an object that exists without them, unless it is named. Returns whether the step has changed."""
+        """Remove the patches from a step whose object already exists unpatched and was not specified by name. Return
+        True if the step was changed.
+        """
         if not (step.is_patched and self._is_spared(step, living)):
             return False
         if judge(step.identity, step.stored, living, self._context, is_patched=True).action is Action.KEEP:
-            return False  # an earlier run has created it
+            return False  # An earlier restore already created the patched object.
         _take_off(step)
         return True
 

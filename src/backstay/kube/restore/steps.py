@@ -1,4 +1,4 @@
-"""The plan of a restore: one step for each object, with what will happen, what happened, and why."""
+"""The data model of a restore plan. Each object has one step, which records the planned action, the outcome and the reason."""
 
 import re
 from collections.abc import Iterator
@@ -17,25 +17,27 @@ from backstay.kube.safe_access import text
 from backstay.kube.values import Identity, JsonObject, KubernetesObject
 
 NOT_RECREATED = "its controller did not create it"
-"""The `why` of an object that the restore creates after waiting for a controller in vain."""
+"""The reason that is reported when the restore creates an object itself because its controller did not do so in time."""
 _ADDRESS = re.compile(r"clusterIP|[nN]odePort")
 
 
 class Action(Enum):
-    """What happens to an object. The values are part of the JSON output."""
+    """The action that a restore takes for an object. The values appear in the JSON output."""
 
     CREATE = "create"
     FINISH = "finish"
-    """The object exists, but lacks parts: an earlier run was interrupted, or somebody created it again without them."""
+    """The object exists but is incomplete, because an earlier restore was interrupted or another client recreated it
+    without some fields.
+    """
     OVERWRITE = "overwrite"
     CONFLICT = "conflict"
-    """The cluster has a different object of this name, or an address is taken. Nothing is written."""
+    """The object is not written, because the cluster has a different object with the same name or its address is in use."""
     KEEP = "keep"
-    """The cluster has the object as it is in the source."""
+    """The live object already matches the source."""
     LEAVE = "leave"
-    """The object is not written: a controller takes care of it, nobody needs it, or it cannot be restored."""
+    """The object is not written, because a controller recreates it, it is not needed, or it cannot be restored."""
     DEFER = "defer"
-    """The server cannot read the object's type now. After the other writes, the object is created if it is missing."""
+    """The API server cannot currently read the object's type. The object is created after the other writes if it is missing."""
 
     @property
     def writes(self) -> bool:
@@ -43,56 +45,56 @@ class Action(Enum):
 
 
 class ObjectResult(Enum):
-    """What the verification has seen of an object. The values are part of the JSON output."""
+    """The result of verifying an object after a restore. The values appear in the JSON output."""
 
     RESTORED = "restored"
     PRESENT = "present"
     BY_CONTROLLER = "by-controller"
-    """A controller has created the object again, or a successor."""
+    """A controller has recreated the object or created a replacement."""
     NOT_NEEDED = "not-needed"
-    """The object is missing, and the plan has left it out."""
+    """The object is missing, and the plan skipped it intentionally."""
     DIFFERENT = "different"
     FAILED = "failed"
-    """The object is missing, or does not work."""
+    """The object is missing or unhealthy."""
     UNKNOWN = "unknown"
-    """The restore does not need the object, and could not read whether the cluster has it."""
+    """The restore does not need the object and could not determine whether it exists."""
 
 
 class Cause(Enum):
-    """The kind of a step's problem, which decides the advice."""
+    """The category of a step's failure, which determines the suggested fix."""
 
     REFUSAL = auto()
-    """The API server has rejected the object. The problem is the server's message."""
+    """The API server rejected the object. The step's `problem` is the server's error message."""
     OUTAGE = auto()
-    """A request has failed, and may succeed later. The problem is the server's message."""
+    """A request failed but may succeed later. The step's `problem` is the server's error message."""
     DELETION = auto()
-    """The cluster's object of this name is still being deleted."""
+    """The live object with the same name is still being deleted."""
     EXCLUSION = auto()
-    """The object needs one that the cluster lacks and the user has excluded."""
+    """The object depends on an object that is missing from the cluster and excluded by the user."""
     SCALE_DOWN = auto()
-    """With fewer replicas, the StatefulSet's controller would delete claims."""
+    """Reducing the replica count would cause the StatefulSet controller to delete PVCs."""
     IN_USE = auto()
-    """The deletion of the cluster's object cannot end, because another object uses it."""
+    """The live object's deletion cannot complete because another object is using it."""
     OTHER_STEP = auto()
-    """The object waits for another one, which has a problem."""
+    """The object depends on another object that failed to restore."""
 
 
 class ObstacleKind(Enum):
-    """Why an object of the cluster is in the way. The values are part of the JSON output."""
+    """The reason a live object blocks a restore. The values appear in the JSON output."""
 
     NEW_CLAIM = "new-claim"
-    """It is a claim without the old volume, which still exists."""
+    """The object is a PVC that is not bound to its original volume, although that volume still exists."""
     FINALIZER = "finalizer"
-    """Its deletion waits for another program."""
+    """The object's deletion is waiting for a third-party finalizer."""
     IN_USE = "in-use"
-    """It is a deleted claim, volume or snapshot content, which Kubernetes keeps as long as it is used."""
+    """The object is a terminating PVC, PersistentVolume or VolumeSnapshotContent that Kubernetes keeps while it is in use."""
     FIXED_FIELD = "fixed-field"
-    """It differs in a field that no update can change."""
+    """The object differs from the backup in an immutable field."""
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
 class Obstacle:
-    """An object that the cluster has at `path`, and that must go before the restore can finish."""
+    """A live object that must be removed before the restore can complete. `path` is its API path."""
 
     kind: ObstacleKind
     identity: Identity
@@ -100,16 +102,18 @@ class Obstacle:
     path: str
     why: str
     container: Identity | None = None
-    """The namespace or the definition whose deletion it holds up."""
+    """The namespace or CRD whose deletion this object blocks."""
     pods: tuple[JsonObject, ...] = ()
-    """The Pods that run on a new claim."""
+    """The pods that use the recreated PVC."""
     displaced_volume: str = ""
     starts_rollout: bool = False
-    """Whether it is a workload whose Pods have another template in the source."""
+    """Whether replacing this workload triggers a rollout because its pod template differs in the source."""
     caution: str = ""
-    """What a person must check first. Such an object is replaced only if the user types its name."""
+    """What the user must check before the object is replaced. If this is set, the object is replaced only when
+    specified by name.
+    """
     outgrown_by: Reference | None = None
-    """The StatefulSet that would create a claim which is too large for the old volume, as soon as this one is gone."""
+    """The StatefulSet that would recreate this PVC with a size that exceeds the original volume."""
     size_problem: str = ""
     is_allowed: bool = False
     is_gone: bool = False
@@ -120,17 +124,17 @@ class Obstacle:
 
     @property
     def holds_namespace(self) -> bool:
-        """Whether it goes with its namespace, like all its dependents."""
+        """Whether the object blocks the deletion of its namespace, in which case its dependents are deleted too."""
         return self.container is not None and self.container.kind == "Namespace"
 
     @property
     def is_offered(self) -> bool:
-        """Whether the question on a terminal, and the printed command, would allow it."""
+        """Whether the interactive prompt and the suggested command include this object's replacement."""
         return not (self.is_allowed or self.is_gone or self.caution)
 
     @property
     def saved(self) -> list[tuple[Identity, JsonObject]]:
-        """What goes with it, and no controller creates again."""
+        """The objects to save before removal: the blocking object itself and any of its pods that have no controller."""
         pod = self.identity._replace(resource="pods", kind="Pod")
         bare = [(pod._replace(name=text(obj, "metadata", "name")), obj) for obj in self.pods if not controller_of(obj)]
         return [(self.identity, without_deletion(self.living)), *bare]
@@ -138,105 +142,111 @@ class Obstacle:
 
 @dataclass(slots=True, eq=False)
 class Step:
-    """One object of the source. A run changes `action`, `why`, `fields` and `problem` to what has happened."""
+    """The restore step for one object. Executing the plan updates `action`, `why`, `fields` and `problem` with the
+    actual outcome.
+    """
 
     identity: Identity
     action: Action
     why: str = ""
     stored: JsonObject = field(default_factory=dict)
-    """The object in the source, with the user's patches; empty if it cannot be read."""
+    """The object from the source with the user's patches applied, or an empty mapping if it cannot be read."""
     unpatched: JsonObject | None = None
-    """The object in the source, if a patch has changed it."""
+    """The original object from the source if a patch changed it, otherwise None."""
     patched_fields: tuple[FieldChange, ...] = ()
     body: JsonObject = field(default_factory=dict)
-    """The object as the server gets it, without owners."""
+    """The request body to send to the API server, without owner references."""
     owners: tuple[tuple[JsonObject, Reference], ...] = ()
-    """Each owner reference that the object must get, as in the source, and the object that it refers to."""
+    """The owner references to restore, each as stored in the source and paired with a reference to the owner."""
     former_uids: tuple[Reference, ...] = ()
-    """The restored objects whose former uids this object still contains."""
+    """The restored objects whose old UIDs this object still contains."""
     living: JsonObject | None = None
     fields: tuple[FieldChange, ...] = ()
     fixed_fields: tuple[FieldChange, ...] = ()
-    """The differences that no update takes back. In an overwrite, `fields` has only the others."""
+    """The differences that an update cannot revert. For an overwrite, `fields` contains only the remaining differences."""
     refusal: str = ""
-    """Why the server would refuse the whole update."""
+    """The reason the API server would reject the entire update."""
     needs_deletion: bool = False
-    """Whether a new object would get the `fixed_fields` of the source."""
+    """Whether deleting and recreating the object would restore its `fixed_fields`."""
     problem: str = ""
-    """Why the cluster does not get the object, often in the server's words."""
+    """The reason the object could not be restored, which is often the API server's error message."""
     cause: Cause | None = None
     is_created: bool = False
-    """Whether this run has created the object, which may still lack its owners."""
+    """Whether this restore created the object. Its owner references may not have been added yet."""
     is_done: bool = False
-    """Whether the restore has written all of the object."""
+    """Whether the restore has finished writing the object."""
     creator: Creator = Creator.NOBODY
     left: Left | None = None
-    """Why an export would leave the object out."""
+    """The reason an export would omit the object."""
     is_expected: bool = True
-    """Whether the cluster must have the object, or a successor, in the end."""
+    """Whether the object, or a replacement for it, must exist after the restore."""
     was_missing: bool = False
     workload: Reference | None = None
-    """For a Pod that is left to its controller: the Deployment, or the controller itself."""
+    """The workload that is expected to recreate this pod: its Deployment, or otherwise its direct controller."""
     lacks_only_links: bool = False
-    """Whether the object exists, and only has to be connected with its owner or its claim (`links`)."""
+    """Whether the object exists and only needs to be relinked to its owner or PVC (see `links`)."""
     held: str = ""
-    """What delays the deletion of the cluster's object of this name, and what happens when the deletion goes on."""
+    """A description of what is blocking the deletion of the live object, and what will happen when the deletion proceeds."""
     is_in_doubt: bool = False
-    """Whether somebody changed or added the object just before the state of the source, perhaps in the same accident."""
+    """Whether the object was changed or added just before the restore point, possibly as part of the same incident."""
     is_later_work: bool = False
-    """Whether it is a conflict that the accident does not explain, such as an upgrade since."""
+    """Whether the conflict was caused by a change unrelated to the incident, such as a later upgrade."""
     is_declined: bool = False
-    """Whether a person has seen this conflict, and has chosen to leave it."""
+    """Whether the user reviewed this conflict and chose not to overwrite the object."""
     with_old_addresses: JsonObject | None = None
-    """The Service in the source, if `stored` has taken over the addresses that Kubernetes has assigned since."""
+    """The Service as it is in the source, if `stored` was updated with the addresses that Kubernetes has assigned since."""
     is_named: bool = False
-    """Whether the user has named this very object, as an argument or with --overwrite."""
+    """Whether the user specified this object by name, as an argument or with `--overwrite`."""
     is_dependency: bool = False
-    """Whether the object is in the plan only because another one needs it."""
+    """Whether the object is in the plan only as a dependency of another object."""
     is_withheld: bool = False
     """Whether the object is not restored because it could grant access or intercept requests."""
     is_confined: bool = False
-    """Whether it has lost the marks by which it would act on objects outside the selection."""
+    """Whether the default-class markers or aggregation labels were removed so that the object does not affect
+    unselected objects.
+    """
     is_unseen: bool = False
-    """Whether it is unknown if the cluster has the object."""
+    """Whether the restore could not determine if the object exists in the cluster."""
     is_spared: bool = False
-    """Whether a patch fits the object, and is not applied because the object exists."""
+    """Whether a matching patch was skipped because the object already exists."""
     is_validated: bool = False
-    """Whether the server has checked the patched object for unknown fields."""
+    """Whether the API server has checked the patched object for unknown fields."""
     adaptation: str = ""
-    """How the restore itself makes the object differ from the source, and why."""
+    """A description of how and why the restore deliberately changed the object from its backed-up version."""
     remedy: str = ""
-    """The way to get an object that is left out or adapted."""
+    """Advice on how to restore an object that was skipped or adapted."""
     fate: Fate | None = None
-    """What happens to the data of a claim or a snapshot."""
+    """The expected outcome for the data of a PVC or volume snapshot."""
     prospect: Fate | None = None
-    """For a claim that has another volume now: what has become of its old one."""
+    """What happened to the original volume of a PVC that is now bound to a different one."""
     obstacle: Obstacle | None = None
-    """The object of this name that is removed just before this one is created."""
+    """The live object with the same name that is removed just before this object is created."""
     volume: str = ""
-    """The volume to which a claim must be bound in the end, for its `fate` to be true."""
+    """The volume to which the PVC must be bound for the predicted `fate` to hold."""
     unretained: str = ""
-    """The other cluster's volume or content, as TYPE/NAME, whose policy in the source deletes the data that this object gets."""
+    """The PersistentVolume or VolumeSnapshotContent (as TYPE/NAME) in the original cluster whose backed-up policy would
+    delete this object's data.
+    """
 
     def leave_out(self, why: str, living: JsonObject | None) -> None:
-        """Do not write the object, whether the cluster has it or not. `living` is empty if it cannot be read."""
+        """Mark the object as skipped, whether or not it exists. `living` is an empty mapping if the live object cannot be read."""
         self.action, self.why, self.is_expected, self.living = Action.LEAVE, why, False, living
         self.was_missing, self.is_unseen = is_gone(living), living == {}
 
     @property
     def was_deleted(self) -> bool:
-        """Whether the object of the source may have been deleted, also if the cluster has another one of its name by now."""
+        """Whether the backed-up object may have been deleted, even if another object with the same name now exists."""
         uid = text(self.living, "metadata", "uid")
         return self.was_missing or self.action is Action.DEFER or uid not in ("", text(self.stored, "metadata", "uid"))
 
     @property
     def is_left_out(self) -> bool:
-        """Whether the object stays missing on purpose."""
+        """Whether the object is missing and is intentionally not restored."""
         return self.action is Action.LEAVE and self.was_missing and not self.is_expected and not self.problem
 
     @property
     def is_as_in_source(self) -> bool:
-        """Whether the restore has written the object, and neither its fields nor its data differ from the patched source."""
+        """Whether the restore wrote the object, and its fields and data match the patched source."""
         return (
             self.is_done
             and self.has_old_data
@@ -245,7 +255,7 @@ class Step:
 
     @property
     def new_addresses(self) -> list[AddressChange]:
-        """The addresses of the source that an object has lost, because it was created again."""
+        """The addresses from the source that the object lost when it was recreated."""
         if (
             not self.living
             or self.problem
@@ -256,12 +266,12 @@ class Step:
 
     @property
     def has_old_data(self) -> bool:
-        """Whether the object has its old data in the end, or stands for none."""
+        """Whether the object will have its original data. This is also true for objects that do not represent stored data."""
         return self.fate is None or self.fate.data is Data.OLD
 
     @property
     def stops_replicas(self) -> bool:
-        """Whether the cluster's StatefulSet has replicas with claims that the one of the source does not have."""
+        """Whether restoring the StatefulSet would remove replicas that have PVCs."""
         return set(claims_of_replicas(self.identity, self.living or {})) > set(
             claims_of_replicas(self.identity, self.body)
         )
@@ -272,7 +282,7 @@ class Step:
 
     @property
     def may_be_created(self) -> bool:
-        """Whether the restore creates the object, or will do so if it turns out to be missing."""
+        """Whether the restore will create the object, either unconditionally or if it turns out to be missing."""
         return self.action in (Action.CREATE, Action.DEFER)
 
     @property
@@ -282,7 +292,7 @@ class Step:
 
     @property
     def outcome(self) -> ObjectResult:
-        """The result, after the verification."""
+        """The final result of the step, which is available after verification."""
         if self.problem:
             return ObjectResult.FAILED
         if self.action is Action.CONFLICT or self.lasting_differences or self.is_in_doubt:
@@ -295,7 +305,9 @@ class Step:
 
     @property
     def lasting_differences(self) -> list[str]:
-        """The fields of a written object that differ from the source, without its status and the announced new addresses."""
+        """The fields of a restored object that still differ from the source, excluding its status and address changes
+        that were already reported.
+        """
         is_readdressed = self.identity.group_resource == "services" and bool(self.why)
         paths = [change.path for change in self.fields if self.is_done and not change.path.startswith("status")]
         return [path for path in paths if not (is_readdressed and _ADDRESS.search(path))]
@@ -307,18 +319,18 @@ class Step:
 
 @dataclass(slots=True, kw_only=True)
 class Addition:
-    """An object of the selection that the cluster has at `path`, and the source lacks."""
+    """A selected object that exists in the live cluster but not in the source. `path` is its API path."""
 
     identity: Identity
     living: JsonObject
     path: str
     is_pruned: bool = False
-    """Whether the plan deletes it."""
+    """Whether the plan deletes the object."""
     is_dependent: bool = False
-    """Whether Kubernetes deletes it together with another pruned object."""
+    """Whether Kubernetes deletes the object along with another pruned object."""
     is_gone: bool = False
     why: str = ""
-    """Why --prune leaves it."""
+    """The reason `--prune` did not delete the object."""
 
     @property
     def reference(self) -> Reference:
@@ -326,85 +338,87 @@ class Addition:
 
 
 class Lack(NamedTuple):
-    """An object that the restored `user` needs, and will not have."""
+    """A dependency that the restored object `user` needs but that will still be missing."""
 
     reference: Reference
     user: Reference
     why: str
     remedy: str
     is_revoked: bool = False
-    """Whether it is a withheld binding of the selection for the ServiceAccount of a restored workload."""
+    """Whether the dependency is a selected role binding for a restored workload's ServiceAccount that is withheld
+    because it was deleted before the incident.
+    """
 
 
 class OtherLosses(NamedTuple):
-    """Missing objects outside the selection, and the command that restores them."""
+    """The missing objects outside the selection, and the command that restores them."""
 
     objects: list[KubernetesObject]
     command: str
     is_same_accident: bool
-    """False if no history tells when they were deleted."""
+    """Whether the objects were deleted in the same incident. False if the history does not show when they were deleted."""
     withheld: list[tuple[Identity, str]]
     """The `objects` that `command` omits because they could grant access or intercept requests, each with its own command."""
 
 
 @dataclass(slots=True)
 class Plan:
-    """All steps, in the order of their types."""
+    """A restore plan, with its steps sorted by resource type in write order."""
 
     steps: list[Step]
     obstacles: list[Obstacle] = field(default_factory=list)
     retained: list[str] = field(default_factory=list)
-    """The volumes that get the policy Retain first, because their claims are being deleted."""
+    """The volumes whose reclaim policy is set to Retain before the restore, because their PVCs are being deleted."""
     ending_namespaces: list[str] = field(default_factory=list)
-    """The namespaces whose deletion must end before they can be restored."""
+    """The namespaces that must finish terminating before they can be restored."""
     next_command: str = ""
-    """Repeats the restore, and replaces what is in its way."""
+    """The suggested command that repeats the restore and replaces the blocking objects."""
     outside: list[Step] = field(default_factory=list)
-    """The objects of the same incident that selected objects refer to. They are steps of the whole plan."""
+    """The steps that would restore unselected objects that were lost in the same incident and that selected objects refer to."""
     unrelated: list[KubernetesObject] = field(default_factory=list)
     """The objects that were deleted at about the same time, but that no selected object needs, owns or refers to."""
     whole_command: str = ""
-    """Restores the selection together with the objects `outside` of it."""
+    """The command that restores the selection together with the related objects in `outside`."""
     is_chosen: bool = False
-    """Whether a person at a terminal has seen this plan, and has chosen it."""
+    """Whether the user reviewed and chose this plan interactively."""
     lacks: list[Lack] = field(default_factory=list)
     other_losses: OtherLosses | None = None
     why_unsearched: str = ""
-    """Why the `other_losses` are unknown."""
+    """The reason the search for `other_losses` failed."""
     takes_over_disks: bool = False
-    """Whether this cluster gets disks that another cluster has used."""
+    """Whether the restore gives this cluster disks that another cluster has used."""
     added: list[Addition] = field(default_factory=list)
     unlisted: list[str] = field(default_factory=list)
-    """The types that could not be searched for added objects."""
+    """The resource types that could not be listed when searching for objects added since the backup."""
     unknown_dependents: list[str] = field(default_factory=list)
-    """The types that could not be searched for objects that Kubernetes deletes together with the pruned ones."""
+    """The resource types that could not be listed when searching for the dependents of pruned objects."""
     helm_advice: list[str] = field(default_factory=list)
-    """What to do about each Helm release that the plan does not take back."""
+    """Advice for each Helm release that the plan does not roll back."""
     warnings: list[str] = field(default_factory=list)
-    """What the source or the selection lacks."""
+    """Warnings for the user, such as objects that are missing from the source or the selection."""
 
     def of(self, *actions: Action) -> Iterator[Step]:
-        """The steps with one of these actions."""
+        """Yield the steps that have one of the given actions."""
         return (step for step in self.steps if step.action in actions)
 
     @property
     def writing(self) -> list[Step]:
-        """The steps that change the cluster."""
+        """The steps that write to the cluster."""
         return [step for step in self.steps if step.action.writes]
 
     @property
     def attempted(self) -> list[Step]:
-        """The steps that change the cluster, or may do so."""
+        """The steps that write to the cluster, including deferred steps that may do so."""
         return [step for step in self.steps if step.action.writes or step.action is Action.DEFER]
 
     @property
     def revoked_bindings(self) -> list[Lack]:
-        """The withheld bindings without which a restored workload may not work."""
+        """The withheld role bindings that a restored workload may need."""
         return [lack for lack in self.lacks if lack.is_revoked]
 
     @property
     def is_complete(self) -> bool:
-        """Whether the plan is known to make the selection equal to the source."""
+        """Whether the plan is known to make all selected objects match the source."""
         return (
             self.added == self.pruned
             and not self.revoked_bindings
@@ -421,18 +435,20 @@ class Plan:
 
     @property
     def unretained(self) -> list[str]:
-        """The volumes and contents by which the other cluster would delete data that this one takes over."""
+        """The PersistentVolumes and VolumeSnapshotContents in the original cluster whose policies could delete data
+        that this cluster takes over.
+        """
         taking = (step for step in self.steps if step.action is not Action.LEAVE)
         return sorted({step.unretained for step in taking} - {""})
 
     @property
     def pruned(self) -> list[Addition]:
-        """The objects that are deleted."""
+        """The added objects that the plan deletes."""
         return [addition for addition in self.added if addition.is_pruned]
 
     @property
     def removed(self) -> list[Obstacle]:
-        """The obstacles that may be removed."""
+        """The blocking objects that the user has allowed the restore to remove."""
         return [obstacle for obstacle in self.obstacles if obstacle.is_allowed]
 
     @property
@@ -441,7 +457,7 @@ class Plan:
 
     @property
     def replaced(self) -> list[tuple[Identity, JsonObject]]:
-        """The objects of the cluster that are overwritten or deleted."""
+        """The live objects that the plan overwrites or deletes."""
         overwritten = [(step.identity, step.living or {}) for step in self.of(Action.OVERWRITE)]
         pruned = [(addition.identity, addition.living) for addition in self.pruned]
         return overwritten + pruned + [saved for obstacle in self.removed for saved in obstacle.saved]

@@ -1,6 +1,7 @@
-"""The steps of a plan whose objects stand for data on a storage: claims and their volumes, snapshots and their contents.
+"""Plan the restore of storage objects: PVCs, PersistentVolumes, VolumeSnapshots and VolumeSnapshotContents.
 
-Such an object is created only in a form that gives it its old data, or that does not pretend to.
+These objects are restored only in a form that either reconnects them to their original data or makes clear that they do
+not have it.
 """
 
 from collections.abc import Callable, Container, Iterator, Set
@@ -41,7 +42,11 @@ _BIND_BY_HAND = (
 
 
 class StorageSteps:
-    """`stored` gives an object of the source. `require` adds it to the plan, and gives its step unless it is excluded."""
+    """The planning rules for storage objects.
+
+    `stored` looks up an object in the source. `require` adds an object to the plan and returns its step, or None if it
+    is excluded.
+    """
 
     def __init__(
         self,
@@ -58,7 +63,7 @@ class StorageSteps:
         self._living, self._served, self._wanted, self._remedies = living, served, wanted, remedies
         self._stored, self._require, self._named, self._is_other_cluster = stored, require, named, is_other_cluster
         self.second_contents: list[Step] = []
-        """The steps for contents that the source does not have. They have no body yet."""
+        """The steps for additional VolumeSnapshotContents that are not in the source. Their request bodies are built later."""
         self.volumes = Volumes(
             self._living_volume,
             self._stored_volume,
@@ -70,15 +75,15 @@ class StorageSteps:
         )
 
     def is_foreign(self, step: Step) -> bool:
-        """Whether the object is a volume or a content of another cluster."""
+        """Check whether the object is a PersistentVolume or VolumeSnapshotContent from another cluster."""
         return self._is_other_cluster and step.identity.group_resource in (_VOLUMES, CONTENTS)
 
     def is_brought(self, reference: Reference) -> bool:
-        """Whether the user wants this volume or content, even if it is foreign."""
+        """Check whether the user requested this volume or snapshot content, by name or with `--with-volumes`."""
         return self._wanted.with_volumes or reference in self._named
 
     def retain(self, step: Step) -> None:
-        """Give a foreign object the policy Retain."""
+        """Set the policy of a volume or snapshot content from another cluster to Retain."""
         if (retained := with_policy_retain(step.stored)) != step.stored:
             step.unretained = name_of(step.identity) if deletes_data(step.stored) else ""
             step.stored = retained
@@ -87,9 +92,11 @@ class StorageSteps:
             )
 
     def keep_retained(self, step: Step) -> None:
-        """Leave the policy Retain to a volume or a content that has it now.
+        """Keep the Retain policy of a live PersistentVolume or VolumeSnapshotContent instead of restoring the backed-up
+        policy.
 
-        That is how people save data from a deletion, and nothing can prove that no deletion is about to begin.
+        Operators set Retain to protect data from a deletion, and the restore cannot rule out that a deletion is
+        imminent.
         """
         if self._would_end_retention(step):
             step.stored = with_policy_retain(step.stored)
@@ -98,7 +105,7 @@ class StorageSteps:
             )
 
     def require_retention(self, step: Step) -> None:
-        """Raise `PatchInvalid` if a patch undoes `keep_retained`."""
+        """Raise `PatchInvalid` if a patch would remove the Retain policy that `keep_retained` preserved."""
         if step.is_patched and self._would_end_retention(step):
             raise errors.PatchInvalid(
                 f"a patch removes the Retain policy from {name_of(step.identity)}",
@@ -117,7 +124,9 @@ class StorageSteps:
         return not is_terminating(living) or (resource == _VOLUMES and is_same_disk(step.stored, living))
 
     def may_lack_old_disk(self, reference: Reference, living: JsonObject | None) -> bool:
-        """Whether a needed claim or volume that exists must get a step, because it may not have its disk of the source."""
+        """Check whether an existing PVC or PersistentVolume may not have its original disk, and therefore needs a step
+        in the plan.
+        """
         is_storage = not reference.group and reference.kind in ("PersistentVolume", "PersistentVolumeClaim")
         if not (is_storage and living) or (found := self._stored(reference)) is None or found.json is None:
             return False
@@ -132,7 +141,7 @@ class StorageSteps:
         return self._is_other_cluster or volume is None or self.may_lack_old_disk(_volume(old), volume)
 
     def leave_foreign(self, step: Step) -> None:
-        """Plan a foreign object that is not brought."""
+        """Skip a volume or snapshot content from another cluster that the user did not request."""
         step.leave_out("its data belongs to another cluster", self._living.referred(step.reference))
         step.was_missing |= (
             bool(step.living) and step.identity.resource == _VOLUMES and not is_same_disk(step.stored, step.living)
@@ -140,12 +149,15 @@ class StorageSteps:
         step.remedy = self._way_to_get(step.identity)
 
     def restored_volume(self, name: str) -> KubernetesObject | None:
-        """The volume of the source, if a restore may create it."""
+        """Return the PersistentVolume from the source if the restore is allowed to create it, or None otherwise."""
         is_withheld = self._is_other_cluster and not self.is_brought(_volume(name))
         return None if is_withheld or self._is_excluded(name) else self._stored(_volume(name))
 
     def needs_of_claim(self, claim: Step) -> Iterator[Reference]:
-        """Its volume, or else what fills its new one. A claim that only waits for its old volume is no conflict."""
+        """Yield a PVC's volume or, if it will get a new volume, its data source.
+
+        A PVC that is only waiting for its original volume is replanned so that it is not a conflict.
+        """
         old, present = text(claim.body, "spec", "volumeName"), text(claim.living, "spec", "volumeName")
         is_unbound = not present or text(claim.living, "status", "phase") == "Pending"
         lacks_only_volume = present in ("", old) and {field.path for field in claim.fields} <= {"spec.volumeName"}
@@ -158,7 +170,7 @@ class StorageSteps:
             yield source
 
     def _bind_claim(self, claim: Step, old: str) -> None:
-        """Plan a claim that exists without a volume. Kubernetes binds it by itself if the old volume is reserved for it."""
+        """Plan an existing PVC that is not bound. Kubernetes binds it automatically if the original volume is reserved for it."""
         volume = self.volumes.with_disk_of(old)
         holder = mapping(volume, "spec", "claimRef")
         is_reserved = bool(holder) and text(holder, "uid") in ("", text(claim.living, "metadata", "uid"))
@@ -173,7 +185,10 @@ class StorageSteps:
             claim.volume = old
 
     def why_without_data(self, step: Step) -> str:
-        """Why a missing volume, snapshot or content would not stand for its old data; empty if it would, and for other objects."""
+        """Return the reason a missing volume, snapshot or snapshot content cannot be reconnected to its data.
+
+        Return an empty string if it can be, and for other objects.
+        """
         resource = step.identity.group_resource
         if resource == "persistentvolumeclaims":
             return ""
@@ -193,7 +208,10 @@ class StorageSteps:
         return step.problem
 
     def report_deleted_data(self, step: Step, planned: Container[Reference]) -> None:
-        """Give a problem to a volume that went with its claim, unless that claim exists, is `planned`, or is not in the source."""
+        """Mark a volume as failed if its data was deleted along with its PVC.
+
+        This is skipped if the PVC still exists, is in `planned`, or is not in the source.
+        """
         if not (step.left is Left.DATA and step.action is Action.LEAVE and step.was_missing):
             return
         claim = Reference("", "PersistentVolumeClaim", *(claim_named_by(step.stored) or ("", "")))
@@ -204,7 +222,10 @@ class StorageSteps:
             )
 
     def _check_content(self, step: Step) -> str:
-        """Why a missing content is not restored. While its snapshot exists, nobody has told the storage to delete the data."""
+        """Return the reason a missing VolumeSnapshotContent cannot be restored, or an empty string if it can.
+
+        Its data is not deleted while its VolumeSnapshot still exists.
+        """
         stored = step.unpatched or step.stored
         snapshot = self._living.referred(Reference(step.identity.group, "VolumeSnapshot", *snapshot_named_by(stored)))
         uid = text(stored, "spec", "volumeSnapshotRef", "uid")
@@ -212,14 +233,15 @@ class StorageSteps:
             step.remedy = _TRY_LATER_BACKUP
             return NEVER_TAKEN
         if uid and not is_gone(snapshot) and text(snapshot, "metadata", "uid") == uid:
-            step.body["spec"] = step.stored["spec"]  # the snapshot is still bound to it, in this form
+            # Keep the original spec, because the existing snapshot is still bound to this content.
+            step.body["spec"] = step.stored["spec"]
         elif not is_retained(stored) and not step.is_named:
             step.remedy = self._way_to_get(step.identity)
             return NOT_RETAINED
         return ""
 
     def _bind(self, step: Step) -> str:
-        """Make a missing snapshot name the content with its old data. Returns why it is not restored."""
+        """Point a missing VolumeSnapshot at the content that has its original data. Return the reason if it cannot be restored."""
         reference = content_reference(content_name(step.stored))
         stored = self._stored(reference) if reference.name else None
         binding = bind(step.stored, stored.json if stored is not None else None, self._living.referred)
@@ -247,7 +269,7 @@ class StorageSteps:
         return ""
 
     def _way_to_get(self, *identities: Identity) -> str:
-        """For an object that is restored only if the user names it, and so takes the responsibility."""
+        """Return advice for restoring storage objects that require the user to request them explicitly."""
         naming = self._remedies.by_naming(*identities)
         if self._is_other_cluster:
             return advice("when the old cluster has stopped using this storage, add --with-volumes, or {}", naming)
@@ -258,7 +280,9 @@ class StorageSteps:
         return found is not None and self._wanted.excluded.has(found.identity)
 
     def _stored_volume(self, name: str) -> JsonObject | None:
-        """The volume without patches: the policy that it had has decided what happened to its data."""
+        """Return the unpatched PersistentVolume from the source, because its original reclaim policy determined what
+        happened to its data.
+        """
         found = self._stored(_volume(name))
         return None if found is None else found.json
 
@@ -274,7 +298,7 @@ class StorageSteps:
             return self._living.find(endpoint, "PersistentVolume", "", name) if endpoint is not None else None
         except errors.ApiForbidden:
             if self._is_other_cluster and not self._wanted.with_volumes:
-                return None  # `Claims` then calls the data unknown, because it cannot list the volumes either
+                return None  # `Claims` cannot list the volumes either, so it will report the data as unknown.
             raise
 
 

@@ -1,4 +1,6 @@
-"""Deletions that cannot end by themselves, because Kubernetes protects storage that is in use. A restore does not wait for them."""
+"""Detect deletions that are stuck because Kubernetes protects storage that is in use, so that the restore does not wait
+for them.
+"""
 
 from contextlib import suppress
 
@@ -21,12 +23,12 @@ _BOUND_TO = {
         "VolumeSnapshot",
     ),
 }
-"""For each finalizer: the field that names the object for which it waits, and the group and the kind of that object."""
+"""For each protection finalizer, the spec field that refers to the object it waits for, and that object's group and kind."""
 _DEEPEST_OWNER = 5
 
 
 def report_if_stuck(step: Step, living: Living) -> None:
-    """Give `step` a problem if its object in the cluster stays Terminating until a person acts."""
+    """Mark `step` as failed if its live object will stay Terminating until an operator intervenes."""
     deletion = pending_deletion(step.living)
     for finalizer in deletion.finalizers if deletion is not None else ():
         if finalizer in _BOUND_TO:
@@ -51,7 +53,7 @@ def _bound_object(step: Step, living: Living, field: str, group: str, kind: str)
 
 
 def runs_on(pod: JsonObject, claim: str) -> bool:
-    """Whether a Pod keeps this claim of its namespace from being deleted. One without a node does not."""
+    """Check whether a pod blocks the deletion of the given PVC in its namespace. An unscheduled pod does not."""
     claims = (text(volume, "persistentVolumeClaim", "claimName") for volume in mappings(pod, "spec", "volumes"))
     return claim in claims and bool(text(pod, "spec", "nodeName"))
 
@@ -65,7 +67,7 @@ def _pod_of_claim(claim: Reference, step: Step, living: Living) -> Reference | N
 
 
 def _stays(obj: JsonObject | None, step: Step, living: Living, depth: int = _DEEPEST_OWNER) -> bool:
-    """Whether an object is known to exist, and is not about to go with its namespace or its owners."""
+    """Check whether an object is known to exist and is not about to be deleted along with its namespace or owners."""
     if not obj or is_terminating(obj) or not depth:
         return False
     namespace = text(obj, "metadata", "namespace")

@@ -1,4 +1,4 @@
-"""Finds out whether the objects that were left to controllers are back, under their own names or under new ones."""
+"""Check whether controllers have recreated the objects that the restore left to them, under the same or new names."""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -16,11 +16,11 @@ _FAMILIES = {
     "secrets": ("annotations", "kubernetes.io/service-account.name"),
     "resourceclaims.resource.k8s.io": ("annotations", "resource.kubernetes.io/pod-claim-name"),
 }
-"""For types with generated names: the part of the metadata that an object shares with its successor."""
+"""For types with generated names, the label or annotation that an object has in common with its replacement."""
 
 
 def absent(steps: Sequence[Step], living: Living) -> Iterator[Step]:
-    """Those of `steps` for which the cluster has neither the object nor a successor."""
+    """Yield the steps for which neither the object nor a replacement exists in the cluster."""
     workloads: dict[Reference, list[Step]] = {}
     families: dict[tuple[str, str], set[str]] = {}
     for step in steps:
@@ -47,7 +47,9 @@ def absent(steps: Sequence[Step], living: Living) -> Iterator[Step]:
 
 
 def _family(step: Step, obj: JsonObject) -> str:
-    """What an object of the step's type shares with its successor; empty if the successor has the same name."""
+    """Return the value that links an object with a generated name to its replacement, or an empty string if the
+    replacement has the same name.
+    """
     if step.identity.group == "scheduling.k8s.io":
         return text(controller_of(obj), "name")
     path = _FAMILIES.get(step.identity.group_resource)
@@ -59,7 +61,7 @@ def _whole(objects: Sequence[JsonObject]) -> Iterator[JsonObject]:
 
 
 def _workload_uid(pod: JsonObject, living: Living) -> str:
-    """The uid of the Pod's controller; for a Pod of a Deployment, that of the Deployment."""
+    """Return the UID of the pod's Deployment or, if it has none, of its direct controller."""
     owner = controller_of(pod)
     if text(owner, "kind") != "ReplicaSet":
         return text(owner, "uid")
@@ -71,7 +73,10 @@ def _workload_uid(pod: JsonObject, living: Living) -> str:
 
 
 def _wanted(workload: JsonObject | None, before: int) -> int:
-    """How many of its former Pods a workload needs now. A rollout has more for a while, and nodes come and go."""
+    """Return the number of pods to expect for a workload, capped at the number in the backup (`before`).
+
+    The backup may contain more pods because of a rollout in progress or nodes that have since been removed.
+    """
     kind, spec, status = text(workload, "kind"), mapping(workload, "spec"), mapping(workload, "status")
     wanted = spec.get("replicas")
     if kind == "Job":

@@ -1,7 +1,7 @@
-"""Waits until namespaces that are being deleted are gone, and finds out what delays their deletion.
+"""Wait for terminating namespaces to be deleted, and diagnose what is delaying them.
 
-Until a namespace is gone, the server refuses every new object in it. A finalizer that nobody removes, or a webhook whose server is
-gone, can keep a namespace forever.
+The API server rejects new objects in a terminating namespace. A finalizer that is never removed, or a webhook whose
+server no longer exists, can block the deletion indefinitely.
 """
 
 import re
@@ -23,7 +23,7 @@ _MOST_NAMED = 5
 
 
 def ending_namespaces(api: ApiServer, names: Collection[str] | None) -> list[str]:
-    """Those of `names` that are being deleted; None stands for all namespaces."""
+    """Return the namespaces in `names` that are being deleted. If `names` is None, all namespaces are checked."""
     found = (
         api.collection("/api/v1/namespaces")
         if names is None
@@ -41,7 +41,10 @@ def wait_until_gone(
     pause: Callable[[float], None] = time.sleep,
     now: Callable[[], float] = time.monotonic,
 ) -> None:
-    """Return when the namespace is gone or new. Raises `NamespaceEnding` if its conditions stay the same for `wait_seconds`."""
+    """Wait until the namespace has been deleted or recreated.
+
+    Raise `NamespaceEnding` if its status conditions do not change for `wait_seconds`.
+    """
     moved, before = now(), None
     while is_terminating(namespace := api.get(f"/api/v1/namespaces/{name}")):
         conditions = [
@@ -84,7 +87,7 @@ def _still_there(api: ApiServer, served: Served, name: str, text: str) -> errors
 
 
 def _held(api: ApiServer, served: Served, plural: str, group: str, namespace: str) -> dict[str, str]:
-    """The objects of one resource that finalizers keep, with their finalizers."""
+    """Return the objects of one resource type that are blocked by finalizers, mapped to those finalizers."""
     endpoint = served.of_resource(group, plural)
     found = api.collection(endpoint.path(namespace)) if endpoint is not None else []
     resource = f"{plural}.{group}" if group else plural

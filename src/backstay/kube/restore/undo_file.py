@@ -1,4 +1,6 @@
-"""Saves the objects that a restore overwrites or deletes, as an excerpt from which `kube restore` puts them back."""
+"""Save the objects that a restore overwrites or deletes to an undo file, a partial snapshot from which `kube restore`
+can restore them.
+"""
 
 import json
 from collections.abc import Iterator
@@ -24,17 +26,20 @@ from backstay.sources.selection import Selection
 
 
 def save_replaced(plan: Plan, objects: Objects, living: Living, file: Path, disk: Disk) -> None:
-    """Write `file`, which only its owner can read. Raises the errors of `durable_file`."""
+    """Write the objects that `plan` replaces to the undo file, which is readable only by its owner.
+
+    Errors from `durable_file` are propagated.
+    """
     saved = {Reference.to(identity): obj for identity, obj in plan.replaced}
     needed = (reference for identity, obj in plan.replaced for reference in needs(identity, obj))
     definitions = {reference for reference in needed if reference.kind == "CustomResourceDefinition"}
     context = {reference: obj for reference in (FIRST_NAMESPACE, *definitions) if (obj := living.referred(reference))}
     objects.learn(resources_of(context[reference] for reference in definitions & context.keys()))
-    layout = Layout()  # with the default prefix, so that the file can be read without options
+    layout = Layout()  # Use the default key prefix so that the file can be read without extra options.
     by_key: dict[bytes, JsonObject] = {}
     for reference, obj in (context | saved).items():
         resource = objects.resources.of_kind(reference.group, reference.kind)
-        if resource is None:  # of an aggregated API, in a namespace that is being deleted
+        if resource is None:  # This can happen for an object of an aggregated API in a terminating namespace.
             raise RestoreRefused(
                 f"no changes were made, because backstay does not recognise the type of {reference} and therefore "
                 "cannot save it to the undo file",
@@ -48,7 +53,7 @@ def save_replaced(plan: Plan, objects: Objects, living: Living, file: Path, disk
 
 
 def saved_objects(directory: Path) -> Iterator[tuple[Path, list[JsonObject]]]:
-    """The readable undo files of `directory` with their objects, newest first. Their names are their times."""
+    """Yield the readable undo files in `directory` with their objects, newest first according to the timestamps in their names."""
     with suppress(BackstayError, OSError, ValueError):
         for file in sorted(file_status.glob(directory, "[0-9]*.db"), reverse=True):
             with open_direct(str(file)) as source:
@@ -57,10 +62,11 @@ def saved_objects(directory: Path) -> Iterator[tuple[Path, list[JsonObject]]]:
 
 
 def replaced_versions(directory: Path) -> set[tuple[str, str]]:
-    """The uid and the resourceVersion of each object in the undo files of `directory`."""
+    """Return the UID and `resourceVersion` of each object in the undo files in `directory`."""
     return {
         (text(obj, "metadata", "uid"), text(obj, "metadata", "resourceVersion"))
         for _, saved in saved_objects(directory)
         for obj in saved
-        if text(obj, "kind") != "CustomResourceDefinition"  # it may be there only to explain another object
+        # Skip CRDs, which may have been saved only to describe another object's type.
+        if text(obj, "kind") != "CustomResourceDefinition"
     }

@@ -1,7 +1,7 @@
-"""Finds out what an overwrite would change in an existing object, and which differences it would leave.
+"""Determine what an overwrite would change in an existing object, and which differences would remain.
 
-No table can list every immutable field: definitions and webhooks add their own. So the API server gets each update as a dry run.
-If it gives no answer about the update, the plan shows the request.
+Each update is sent to the API server as a dry run, because CRDs and webhooks can add immutable fields that a static
+table could not list. If the dry run is inconclusive, the plan shows the request as it would be sent.
 """
 
 import re
@@ -27,19 +27,22 @@ from backstay.kube.values import JsonObject
 DRY_RUN = f"?dryRun=All&fieldManager={MANAGER}"
 _TRIES = 5
 _UNCHANGEABLE = re.compile(r"immutable|may not change|updates to .* are forbidden")
-"""The server's words about fields that are fixed when the object is created."""
+"""A pattern that matches the API server's error messages about immutable fields."""
 _NO_RIGHT = re.compile(r"cannot update resource")
 
 
 class UpdateReview:
-    """Reviews each conflict and each overwrite once."""
+    """A dry-run check of the conflicts and overwrites in a plan. Each step is checked only once."""
 
     def __init__(self, api: ApiServer, living: Living, context: ExportContext) -> None:
         self._api, self._living, self._context = api, living, context
         self._reviewed: set[Step] = set()
 
     def run(self, plan: Plan) -> None:
-        """Set `fixed_fields`. An overwrite that would change nothing, or that the server refuses, becomes a conflict."""
+        """Check the conflicts and overwrites in `plan` and set their `fixed_fields`.
+
+        An overwrite becomes a conflict if it would have no effect or the API server rejects it.
+        """
         steps = [
             step
             for step in plan.of(Action.CONFLICT, Action.OVERWRITE)
@@ -53,7 +56,11 @@ class UpdateReview:
             list(pool.map(lambda step: self._review(step, changes_admission=changes_admission), steps))
 
     def _review(self, step: Step, *, changes_admission: bool) -> None:
-        """With `changes_admission`, the plan may remove the webhook or the policy that objects to the update now."""
+        """Check one step's update with a dry run.
+
+        If `changes_admission` is set, admission denials are ignored because the plan may remove the webhook or policy
+        that causes them.
+        """
         living, endpoint = step.living or {}, self._living.endpoint(step)
         request = result = replacement(step.identity, step.body, living)
         if step.action is Action.OVERWRITE and (claims := deleted_claims(step, request)):
@@ -84,11 +91,16 @@ class UpdateReview:
             if answer.status != 409:
                 break
             with suppress(TypeUnavailable):
-                living = self._api.get(path) or living  # a controller has written its status
+                # Reread the object, because a controller has probably updated its status.
+                living = self._api.get(path) or living
         return answer
 
     def _note_refusal(self, step: Step, endpoint: Endpoint, answer: Answer) -> None:
-        """The server checks a new object before it finds that the name is taken. So `AlreadyExists` shows that it would take it."""
+        """Record a rejected update, and check whether deleting and recreating the object would work.
+
+        The API server validates a new object before checking its name, so an `AlreadyExists` response to a dry-run
+        create means that the object is valid.
+        """
         step.needs_deletion = (not is_denial(answer) and _UNCHANGEABLE.search(answer.message) is not None) or (
             self._api.call("POST", endpoint.path(step.identity.namespace) + DRY_RUN, step.body).reason
             == "AlreadyExists"
@@ -107,7 +119,7 @@ class UpdateReview:
 
 
 def deleted_claims(step: Step, request: JsonObject) -> list[str]:
-    """The claims that a StatefulSet loses by this update."""
+    """Return the names of the PVCs that Kubernetes would delete if the StatefulSet were updated with `request`."""
     if text(request, "spec", "persistentVolumeClaimRetentionPolicy", "whenScaled") != "Delete":
         return []
     staying = set(claims_of_replicas(step.identity, request))
@@ -115,7 +127,9 @@ def deleted_claims(step: Step, request: JsonObject) -> list[str]:
 
 
 def _is_forbidden(answer: Answer) -> bool:
-    """Whether admission rejects the update for good. Missing rights are reported by `access_review`."""
+    """Check whether admission control permanently rejects the update. Missing permissions are reported separately by
+    `access_review`.
+    """
     is_rejected = is_denial(answer) or (answer.status == 403 and not _NO_RIGHT.search(answer.message))
     return is_rejected and isinstance(failure_of(answer), Refused)
 

@@ -1,10 +1,11 @@
-"""Looks at the cluster after the writes, until every object of the plan is accounted for or nothing changes any more.
+"""Verify a restore by polling the cluster until every object in the plan is accounted for or progress stops.
 
-    written or kept           it exists, is not being deleted, has its owners, and works (`health`)
-    left to a controller      it exists, or a successor does (`successors`)
+* An object that was written or kept must exist, must not be terminating, must have its owners and must be healthy (see
+  `defect`).
+* An object that was left to a controller must exist or have a replacement (see `successors`).
 
-The restore writes an object that has vanished since the plan, and one that its controller does not create in time. Any other
-object that is not well gets a `problem`.
+The restore itself creates an object that was deleted after planning or that its controller does not create in time. Any
+other failure is recorded in the step's `problem`.
 """
 
 import time
@@ -27,7 +28,7 @@ from backstay.kube.values import JsonObject
 from backstay.kube.volume_snapshots import SNAPSHOTS, content_name
 
 WAIT_SECONDS = 10.0
-"""How long a controller gets for an object that the restore can also write itself."""
+"""The time to wait for a controller to create an object before the restore creates it instead."""
 _FIRST_PAUSE_SECONDS, _LONGEST_PAUSE_SECONDS = 0.1, 2.0
 _CONDITIONS = {
     "customresourcedefinitions.apiextensions.k8s.io": "Established",
@@ -36,7 +37,7 @@ _CONDITIONS = {
 
 
 class Verification:
-    """The verification of one plan. `write` carries out more steps."""
+    """The verification of an executed restore plan. `write` is a callback that executes additional steps."""
 
     def __init__(
         self, plan: Plan, planner: Planner, living: Living, writer: Writer, write: Callable[[list[Step]], None]
@@ -55,10 +56,13 @@ class Verification:
         pause: Callable[[float], None] = time.sleep,
         now: Callable[[], float] = time.monotonic,
     ) -> bool:
-        """Set `problem`, `fields` and `living` of the steps. Returns whether it gave up after `wait_seconds` without progress."""
+        """Poll the cluster and update each step's `problem`, `fields` and `living`.
+
+        Return True if verification timed out after `wait_seconds` without progress.
+        """
         max_wait = min(wait_seconds, WAIT_SECONDS)
         if not self._plan.writing or any(step.problem for step in self._plan.attempted):
-            wait_seconds = max_wait  # nothing was set in motion, or the writes have waited already
+            wait_seconds = max_wait  # Use the short timeout if there were no writes or the writes have already waited.
         watched = [step for step in self._plan.steps if step.is_expected and not step.problem]
         looked_at, fewest = watched, len(watched)
         begun = moved = now()
@@ -82,7 +86,7 @@ class Verification:
             if is_over and looked_at is watched:
                 return True
             if not unwell or is_over:
-                looked_at = watched  # the last look is at everything
+                looked_at = watched  # The final check covers all objects.
                 continue
             workloads = {step.workload for step in unwell} - {None}
             looked_at = [step for step in watched if step.problem or step.workload in workloads]
@@ -90,7 +94,7 @@ class Verification:
             seconds = min(2 * seconds, _LONGEST_PAUSE_SECONDS)
 
     def _check(self, steps: Sequence[Step]) -> tuple[list[Step], list[Step]]:
-        """The steps that are not well, and those of them whose objects are missing and can be written."""
+        """Check the steps once. Return those that have a problem, and the subset whose objects are missing and can be created."""
         self._living.forget()
         missing = []
         for step in steps:
@@ -101,7 +105,9 @@ class Verification:
                 step.problem, step.cause = failure.why, Cause.OUTAGE
         if self._has_linked:
             self._has_linked = False
-            self._living.forget()  # Pods are counted by the owners of their ReplicaSets
+            # Reload the objects, because pods are counted through the owner references of their ReplicaSets, which may
+            # have just changed.
+            self._living.forget()
         by_type: dict[str, list[Step]] = {}
         for step in steps:
             if step.is_awaited:
@@ -111,7 +117,7 @@ class Verification:
         return [step for step in steps if step.problem], missing
 
     def _inspect(self, step: Step) -> bool:
-        """Check an object that is written or kept. Returns whether it exists."""
+        """Verify an object that was written or kept, and return True if it exists."""
         found = self._living.of(step)
         if (deletion := pending_deletion(found)) is not None:
             step.problem = f"it is being deleted; {deletion}"
@@ -122,7 +128,8 @@ class Verification:
         is_replaced = text(step.living, "metadata", "uid") not in ("", text(found, "metadata", "uid"))
         step.living = found
         if is_replaced and (step.lacks_only_links or step.action is Action.KEEP):
-            verdict = self._planner.judge(step, found)  # the plan has compared another object
+            # Compare again, because the object was replaced after the plan was made.
+            verdict = self._planner.judge(step, found)
             if verdict.action is Action.CONFLICT:
                 step.action, step.why, step.fields = verdict
                 step.lacks_only_links = step.is_done = False
@@ -135,7 +142,9 @@ class Verification:
         return True
 
     def _check_awaited(self, steps: Sequence[Step]) -> list[Step]:
-        """Check the objects of one type that are left to controllers. Returns the missing ones that can be written."""
+        """Verify the objects of one type that were left to controllers, and return the missing ones that the restore
+        can create itself.
+        """
         try:
             lacking = [step for step in absent(steps, self._living) if not self._planner.is_obsolete(step)]
         except TypeUnavailable as failure:
@@ -147,7 +156,10 @@ class Verification:
         return [step for step in lacking if step.creator is Creator.CONTROLLER]
 
     def _link(self, step: Step) -> str:
-        """Connect the object with its owners or its claim; returns why that failed. Raises `TypeUnavailable`."""
+        """Link the object to its owners or PVC, and return an error message if that fails.
+
+        Raise `TypeUnavailable` if an owner or the PVC cannot be read.
+        """
         try:
             if patch := link_patch(step, step.living or {}, self._living.read):
                 self._writer.patch(step, patch)
@@ -168,7 +180,10 @@ class Verification:
 
 
 def defect(step: Step, found: JsonObject, look_up: LookUp, *, is_other_cluster: bool = False) -> str:
-    """Why `found`, the cluster's object of `step`, does not work yet; empty if it works, or if it did not work in the backup."""
+    """Return the reason the live object `found` is not healthy yet.
+
+    Return an empty string if it is healthy or was already unhealthy in the backup.
+    """
     resource, stored = step.identity.group_resource, step.stored
     if (condition := _CONDITIONS.get(resource)) is not None:
         return (
@@ -197,7 +212,11 @@ def defect(step: Step, found: JsonObject, look_up: LookUp, *, is_other_cluster: 
 
 
 def _unbound(stored: JsonObject, claim: JsonObject | None, subject: str) -> str:
-    """A claim that does not name a volume gets a new one, and may stay unbound until a Pod uses it."""
+    """Return an error message if a PVC that was bound in the backup is not bound now.
+
+    A PVC that does not specify a volume is ignored, because it gets a new volume and may stay unbound until a pod uses
+    it.
+    """
     phase = text(claim, "status", "phase")
     if text(stored, "status", "phase") != "Bound" or not text(claim, "spec", "volumeName") or phase == "Bound":
         return ""

@@ -1,6 +1,7 @@
-"""The two changes that a restore makes to a volume that exists: it retains the volume, or reserves it for a claim.
+"""Update existing PersistentVolumes during a restore, either to retain their data or to reserve them for a PVC.
 
-Each write names the version that was checked, because a wrong one would let the storage delete a disk.
+Each write is conditional on the `resourceVersion` that was checked, because acting on stale information could cause a
+disk to be deleted.
 """
 
 from backstay.kube.api_server import ApiServer
@@ -17,7 +18,10 @@ _TRIES = 6
 
 
 def retain_volume(api: ApiServer, name: str) -> bool:
-    """Give a volume the policy Retain. Returns False if the storage may have deleted its disk. Raises `WriteFailure`."""
+    """Set a volume's reclaim policy to Retain. Return False if its disk may already have been deleted.
+
+    Raise `WriteFailure` if the update fails.
+    """
     for _ in range(_TRIES):
         volume = api.get(f"{_VOLUMES}/{name}")
         if volume is None or not loses_data(volume):
@@ -30,7 +34,10 @@ def retain_volume(api: ApiServer, name: str) -> bool:
 
 
 def reserve_volume(api: ApiServer, name: str, claim: Identity) -> bool:
-    """Make a volume wait for the next claim of this name. Returns False if the volume is gone. Raises `WriteFailure`."""
+    """Reserve a volume for the next PVC with the given name. Return False if the volume is missing or terminating.
+
+    Raise `WriteFailure` if the volume cannot be reserved.
+    """
     for _ in range(_TRIES):
         volume = api.get(f"{_VOLUMES}/{name}")
         if volume is None:
@@ -44,7 +51,10 @@ def reserve_volume(api: ApiServer, name: str, claim: Identity) -> bool:
 
 
 def patch_version(api: ApiServer, path: str, version: JsonObject, patch: JsonObject) -> bool:
-    """Apply a merge patch. Returns False if the object is not `version` any more. Raises `WriteFailure`."""
+    """Apply a merge patch if the object still has the `resourceVersion` of `version`.
+
+    Return False if the object has changed or no longer exists, and raise `WriteFailure` for other errors.
+    """
     metadata = {**mapping(patch, "metadata"), "resourceVersion": text(version, "metadata", "resourceVersion")}
     answer = api.call(
         "PATCH", f"{path}?fieldManager={MANAGER}", {**patch, "metadata": metadata}, content_type=MERGE_PATCH
@@ -55,7 +65,9 @@ def patch_version(api: ApiServer, path: str, version: JsonObject, patch: JsonObj
 
 
 def _is_reserved(api: ApiServer, volume: JsonObject, claim: Identity) -> bool:
-    """Whether the volume waits for the claim, or has it. Raises `WriteFailure` if it must not be freed."""
+    """Check whether the volume is already reserved for or bound to the PVC. Raise `WriteFailure` if it cannot safely be
+    released.
+    """
     name = text(volume, "metadata", "name")
     uid = text(volume, "spec", "claimRef", "uid")
     if (holder := claim_named_by(volume)) is None:

@@ -1,7 +1,9 @@
-"""Finds out which claims can get their old disks in the target cluster, and makes the patches that free their PersistentVolumes.
+"""Determine which PVCs can get their original disks in the target cluster, and build the patches that release their
+PersistentVolumes.
 
-A volume with the policy `Retain` outlives its claim. It stays `Released`, with the uid of the deleted claim, until somebody removes
-that uid; then a new claim of the same name gets the volume. With the policy `Delete`, the storage is told to delete the data.
+A volume with the `Retain` policy outlives its PVC. It stays `Released` until the deleted PVC's UID is removed from its
+`claimRef`, after which a new PVC with the same name can bind to it. With the `Delete` policy, the storage backend
+deletes the data.
 """
 
 from collections.abc import Callable, Container, Sequence
@@ -18,7 +20,7 @@ _SHARED = ("ReadWriteMany", "ReadOnlyMany")
 
 
 class Data(Enum):
-    """The data that a claim or a snapshot has after the restore. The values are part of the JSON output."""
+    """The data that a PVC or volume snapshot will have after the restore. The values appear in the JSON output."""
 
     OLD = "old"
     EMPTY = "empty"
@@ -26,7 +28,7 @@ class Data(Enum):
 
 
 class Fate(Enum):
-    """What happens to the data of a claim or a snapshot. The names are part of the JSON output."""
+    """The outcome for the data of a PVC or volume snapshot. The names appear in the JSON output."""
 
     KEPT = Data.OLD, "recovers its original data"
     FOUND_AGAIN = Data.OLD, "is bound to a recreated volume, which recovers the original data if the disk still exists"
@@ -81,9 +83,10 @@ Find = Callable[[str], JsonObject | None]
 
 
 class Volumes:
-    """The volumes of the target cluster (`living`) and of the source (`stored`), by name.
+    """A lookup of PersistentVolumes by name in the target cluster (`living`) and in the source (`stored`).
 
-    `list_living` gives all volumes of the cluster, or None if the user may not list them. The user has `named` and `excluded` some.
+    `list_living` returns all volumes in the cluster, or None if the user is not allowed to list them. `named` and
+    `excluded` identify the volumes that the user specified or excluded.
     """
 
     def __init__(
@@ -104,25 +107,31 @@ class Volumes:
 
     @cached_property
     def listed(self) -> Sequence[JsonObject] | None:
-        """All volumes of the cluster; None if they are unknown."""
+        """All PersistentVolumes in the cluster, or None if they cannot be listed."""
         return self._list_living()
 
     def fate(self, volume: str, namespace: str, claim: str) -> Fate:
-        """Whether this claim, which the cluster does not have, can get the disk of `volume`."""
+        """Determine whether a PVC that is missing from the cluster can get the disk of `volume`."""
         key = volume, namespace, claim
         if key not in self._fates:
             self._fates[key] = self._judge(*key)
         return self._fates[key]
 
     def name_for(self, volume: str, namespace: str, claim: str) -> str:
-        """The volume that the claim must name to get its old disk. Empty if there is none: the claim would wait forever."""
+        """Return the volume name that the PVC must specify to get its original disk.
+
+        Return an empty string if there is no such volume, because a PVC that specifies an unavailable volume would stay
+        pending forever.
+        """
         fate = self.fate(volume, namespace, claim) if volume else Fate.UNKNOWN
         if fate is Fate.KEPT:
             return text(self.with_disk_of(volume), "metadata", "name") or volume
         return volume if fate.data is Data.OLD else ""
 
     def with_disk_of(self, volume: str) -> JsonObject | None:
-        """The cluster's volume that has the disk of the source's `volume`. Somebody may have added it under another name."""
+        """Return the live volume that uses the same disk as the source's `volume`. It may have been recreated under a
+        different name.
+        """
         living, stored = self.living(volume), self.stored(volume)
         if stored is None:
             return None if self.is_other_cluster else living
@@ -133,7 +142,9 @@ class Volumes:
         return None if is_shared and claim_named_by(added) != claim_named_by(stored) else added
 
     def doubt_about(self, volume: str) -> Fate | None:
-        """Why a volume that reads like the source's `volume` may still have other data, because it is in another cluster."""
+        """Return the reason an apparently identical volume in another cluster may contain different data, or None if
+        there is no such reason.
+        """
         stored = self.stored(volume) if self.is_other_cluster else None
         if stored is None:
             return None
@@ -143,7 +154,7 @@ class Volumes:
 
     @cached_property
     def _added(self) -> dict[str, JsonObject]:
-        """The volumes that only the cluster has, by their disks."""
+        """The volumes that exist in the cluster but not in the source, keyed by disk."""
         added = (volume for volume in self.listed or () if self.stored(text(volume, "metadata", "name")) is None)
         return {disk: volume for volume in added if (disk := disk_of(volume))}
 
@@ -179,18 +190,24 @@ class Volumes:
 
 
 def deletes_data(obj: JsonObject) -> bool:
-    """Whether the policy of a volume or a snapshot content makes the storage delete the data with the claim or the snapshot."""
+    """Check whether the policy of a PersistentVolume or VolumeSnapshotContent deletes the data when its PVC or snapshot
+    is deleted.
+    """
     return loses_data(obj) if text(obj, "kind") == "PersistentVolume" else not is_retained(obj)
 
 
 def with_policy_retain(obj: JsonObject) -> JsonObject:
-    """A volume or a snapshot content whose data outlives its claim or its snapshot."""
+    """Return a copy of a PersistentVolume or VolumeSnapshotContent with its policy set to Retain."""
     field = "persistentVolumeReclaimPolicy" if text(obj, "kind") == "PersistentVolume" else "deletionPolicy"
     return {**obj, "spec": {**mapping(obj, "spec"), field: "Retain"}}
 
 
 def freeing(obj: JsonObject, field: str) -> list[JsonObject]:
-    """A JSON patch that frees `obj` from the deleted object in `field`; empty if it is free. Fails if another one has it."""
+    """Return a JSON patch that unbinds `obj` from the deleted object referenced in `field`, or an empty list if it is
+    not bound.
+
+    The patch fails if another object has been bound in the meantime.
+    """
     uid = text(obj, "spec", field, "uid")
     if not uid:
         return []

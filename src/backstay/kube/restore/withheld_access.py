@@ -1,4 +1,4 @@
-"""Decides which objects a restore only lists, because they could grant access that the user has not asked for."""
+"""Decide which objects a restore reports instead of restoring, because they could grant access that the user did not request."""
 
 from collections.abc import Iterable, Iterator, Sequence, Set
 
@@ -14,7 +14,11 @@ from backstay.kube.values import Identity, KubernetesObject
 
 
 class WithheldAccess:
-    """The withheld objects of one plan. `revoked` were deleted just before the incident, and the user has specified `named`."""
+    """The objects that a restore plan withholds because they could grant access.
+
+    `revoked` contains the objects that were deleted just before the incident, and `named` contains the objects that the
+    user specified.
+    """
 
     def __init__(
         self,
@@ -30,7 +34,7 @@ class WithheldAccess:
         self._reasons: dict[Identity, str] = {}
 
     def withhold(self, obj: KubernetesObject, *, is_needed: bool) -> bool:
-        """Record the object and return True if it must not be restored."""
+        """Return True and record the reason if the object must be withheld from the restore."""
         reference = Reference.to(obj.identity)
         if reference in self._named:
             return False
@@ -51,13 +55,15 @@ class WithheldAccess:
         return False
 
     def justified(self, step: Step, needed: Iterable[Reference]) -> Iterable[Reference]:
-        """Filter what `step` needs. An object that has survived does not justify restoring revoked access in the selection."""
+        """Filter the dependencies of `step`. If its object survived the incident, selected dependencies whose access
+        was revoked are dropped.
+        """
         if step.was_missing or text(step.living, "metadata", "uid") != text(step.stored, "metadata", "uid"):
             return needed
         return (one for one in needed if one not in self._revoked or one not in self._selected)
 
     def steps(self) -> Iterator[Step]:
-        """Yield a step that lists each withheld object."""
+        """Yield a skipped step for each withheld object, so that it appears in the report."""
         for identity, why in self._reasons.items():
             step = Step(identity, Action.LEAVE, is_withheld=True)
             step.leave_out(why, self._living.referred(step.reference))

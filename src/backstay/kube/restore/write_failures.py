@@ -1,4 +1,4 @@
-"""Why a write has failed, and whether a later try may succeed."""
+"""Classify failed writes to the API server as temporary or permanent."""
 
 import re
 
@@ -10,13 +10,13 @@ _TEMPORARY_WORDS = (
     "being terminated", "being deleted", "exceeded quota", "status unknown for quota", "not yet ready",
     "error looking up service account", "no API token found",
 )  # fmt: skip
-"""An answer with status 403 or 409 and one of these texts means that a later try may succeed."""
+"""Message fragments that mark a 403 or 409 response as temporary."""
 _DENIED = re.compile(r"admission webhook .* denied the request|ValidatingAdmissionPolicy .* denied request")
-"""A webhook may give its denial any status and any words."""
+"""A pattern that identifies admission denials by message, because a webhook can use any status code and reason."""
 
 
 class WriteFailure(Exception):
-    """The object was not written; the text says why."""
+    """Raised when an object could not be written. The message gives the reason."""
 
     def __init__(self, why: str, cause: Cause | None = None) -> None:
         super().__init__(why)
@@ -24,20 +24,20 @@ class WriteFailure(Exception):
 
 
 class NotYet(WriteFailure):
-    """A later try may succeed."""
+    """A temporary write failure that may succeed on a retry."""
 
 
 class Refused(WriteFailure):
-    """The server rejects the object."""
+    """A write failure in which the object was rejected."""
 
 
 def is_denial(answer: Answer) -> bool:
-    """Whether an admission webhook or policy has rejected the request."""
+    """Check whether an admission webhook or policy denied the request."""
     return _DENIED.search(answer.message) is not None
 
 
 def failure_of(answer: Answer) -> WriteFailure:
-    """The exception for an answer that is not a success."""
+    """Return the `WriteFailure` that corresponds to an error response."""
     is_temporary = answer.status in _TEMPORARY or (
         answer.status in (403, 409) and any(words in answer.message for words in _TEMPORARY_WORDS)
     )

@@ -1,7 +1,8 @@
-"""The table of Kubernetes' types: every message that any release from 1.17 on has stored, merged into one.
+"""A merged table of the protobuf messages that Kubernetes has stored in any release since 1.17.
 
-`messages.txt` is the data, written by `tools/kubernetes_table`; `table` reads it. A field number is never reused, so one
-table can read the values of every release. The table also contains how each release prints a field.
+The data is in `messages.txt`, which `tools/kubernetes_table` generates and the `table` module reads. Field numbers are
+never reused, so one table can decode the values of every release. The table also records how each release prints each
+field.
 """
 
 from backstay.kube.schema.table import Field, Table, message_name, shipped_table

@@ -1,17 +1,20 @@
-"""Reads `messages.txt`, and `openshift.txt` of the same format: one line per message, its words separated by spaces.
+"""Parse the protobuf message tables `messages.txt` and `openshift.txt`.
+
+Each line describes one message as space-separated words:
 
     core.v1.CSI 1.21 - 1:name:string:o 2:size:int64:po:1.24 3:tags:{string:o
 
-    message    first release (`-`: the oldest), last release (`-`: the newest still has it), then the fields:
-    number:json name:type:flags:since:until:was     empty parts at the end are omitted
+The line starts with the message name, its first release (`-` for the oldest) and its last release (`-` if it still
+exists). Each remaining word is a field in the form `number:json name:type:flags:since:until:was`, with trailing empty
+parts omitted:
 
-    type           string bytes bool int32 int64 double, a message, or `{` and the type of a map's values
+    type           string bytes bool int32 int64 double, a message name, or `{` and a map's value type
     flags          r repeated   p pointer   o omitempty   z omitzero   i inline
-    since, until   first and last release that has the field; empty: the same as the message
-    was            1.33=o      the flags up to and including 1.33; commas separate several entries, oldest first
+    since, until   the first and last release with the field; if empty, the same as for the message
+    was            earlier flags, comma-separated and oldest first: 1.33=o means `o` up to and including 1.33
 
-Names are short: `core.v1.Pod` for `k8s.io.api.core.v1.Pod`, `meta.v1.Time` for `k8s.io.apimachinery.pkg.apis.meta.v1.Time`. The
-file is read as a whole because it is small; the fields of a message are parsed on demand.
+Names are abbreviated, so `k8s.io.api.core.v1.Pod` becomes `core.v1.Pod` and `k8s.io.apimachinery.pkg.apis.meta.v1.Time`
+becomes `meta.v1.Time`. The files are small enough to be read in full, but the fields of a message are parsed on demand.
 """
 
 import functools
@@ -28,11 +31,11 @@ _DIRECTORIES = {
     "flowcontrol.apiserver.k8s.io": "flowcontrol",
     "internal.apiserver.k8s.io": "apiserverinternal",
 }
-"""Groups whose package is not named after the first label of the group."""
+"""The protobuf package names of the API groups whose package is not named after the group's first label."""
 
 
 class Field(NamedTuple):
-    """A field as one release prints it. If `is_map`, `type` is the type of the map's values."""
+    """A protobuf field as a particular Kubernetes release prints it. For a map, `type` is the value type."""
 
     number: int
     json: str
@@ -44,11 +47,11 @@ class Field(NamedTuple):
     omits_zero: bool
     is_inline: bool
     is_known: bool
-    """Whether the release has the field. If not, the field is printed only if the stored object contains it."""
+    """Whether the field exists in the release. If it does not, it is printed only when the stored object contains it."""
 
 
 class Message(NamedTuple):
-    """A message, and the first and last release that have it; `until` is None if the newest release still has it."""
+    """A protobuf message and the range of Kubernetes releases that have it. `until` is None if the newest release still has it."""
 
     name: str
     since: Release
@@ -56,11 +59,11 @@ class Message(NamedTuple):
     words: tuple[str, ...]
 
     def fields(self, release: Release) -> tuple[Field, ...]:
-        """The fields of the message as `release` prints them."""
+        """Return the message's fields as the given release prints them."""
         return tuple(_field(word, release) for word in self.words)
 
     def since_of_fields(self) -> dict[int, Release]:
-        """The first release of each field that was added to the message later, by the number of the field."""
+        """Return the release that introduced each field that is newer than the message, keyed by field number."""
         found = {}
         for word in self.words:
             parts = word.split(":")
@@ -70,7 +73,7 @@ class Message(NamedTuple):
 
 
 class Table:
-    """All messages by their short names."""
+    """The protobuf messages of all known Kubernetes releases, indexed by short name."""
 
     def __init__(self, text: str) -> None:
         lines = (line for line in text.splitlines() if line and not line.startswith("#"))
@@ -78,22 +81,22 @@ class Table:
         self._packages: dict[str, Release] = {}
 
     def find(self, name: str) -> Message | None:
-        """The message `name` (`core.v1.Pod`); None if no release has it."""
+        """Look up a message by its short name, such as `core.v1.Pod`. Return None if it is unknown."""
         line = self._lines.get(name)
         return _message(line) if line is not None else None
 
     def names(self) -> tuple[str, ...]:
-        """Every message, in the order of the file."""
+        """Return the names of all messages, in file order."""
         return tuple(self._lines)
 
     def newest(self) -> Release:
-        """The newest release in the table."""
+        """Return the newest Kubernetes release in the table."""
         return max(
             max((message.since, *message.since_of_fields().values())) for message in map(self._read, self._lines)
         )
 
     def package_since(self, package: str) -> Release | None:
-        """The first release with a message in `package` (`resource.v1`); None if there is none."""
+        """Return the first release that has a message in `package` (such as `resource.v1`), or None if the package is unknown."""
         if not self._packages:
             for name in self._lines:
                 found, since = name.rpartition(".")[0], _release(self._lines[name].split(" ", 2)[1], OLDEST)
@@ -106,13 +109,13 @@ class Table:
 
 @functools.cache
 def shipped_table() -> Table:
-    """The table that is part of backstay."""
+    """Return the message table that is bundled with backstay."""
     files = (pkgutil.get_data(__package__, name) or b"" for name in ("messages.txt", "openshift.txt"))
     return Table(b"".join(files).decode())
 
 
 def message_name(api_version: str, kind: str) -> str:
-    """The message of a kind in an apiVersion: `core.v1.Pod` for `v1` and `Pod`."""
+    """Return the protobuf message name for an API version and kind, such as `core.v1.Pod` for `v1` and `Pod`."""
     group, slash, version = api_version.rpartition("/")
     directory = _DIRECTORIES.get(group) or group.split(".", 1)[0]
     if group.endswith(_OPENSHIFT):

@@ -1,7 +1,7 @@
-"""Which API versions a release of Kubernetes serves, and which it can still read from etcd.
+"""Determine which API versions a Kubernetes release serves, and which it can still read from etcd.
 
-Kubernetes first removes a version from the API. For some more releases, the API server can still read stored objects of this
-version and convert them.
+After a version is removed from the API, the API server can still read and convert stored objects of that version for a
+few more releases.
 """
 
 from backstay.kube.release import Release
@@ -37,18 +37,23 @@ _REMOVED: dict[Release, str] = {
     "certificates.k8s.io/v1beta1:ClusterTrustBundle certificates.k8s.io/v1beta1:PodCertificateRequest",
     Release(1, 42): "resource.k8s.io/v1beta2:DeviceTaintRule",
 }
-"""The first release that no longer serves an API version, or one kind of it."""
+"""The API versions and individual kinds that are no longer served, keyed by the release that removes them."""
 
 _LAST = {word: release for release, words in _REMOVED.items() for word in words.split()}
 
 
 def is_served(api_version: str, kind: str, release: Release) -> bool:
-    """Whether `release` takes objects of this type. Types that are not Kubernetes' own count as served."""
+    """Check whether `release` serves this API version and kind. Types that are not built into Kubernetes are assumed to
+    be served.
+    """
     removed = _LAST.get(api_version) or _LAST.get(f"{api_version}:{kind}")
     return (removed is None or release < removed) and is_readable(api_version, kind, release)
 
 
 def is_readable(api_version: str, kind: str, release: Release) -> bool:
-    """Whether `release` can read stored objects of this type. Unknown types count as readable: the decoder reports them."""
+    """Check whether `release` can read stored objects of this type.
+
+    Unknown types are treated as readable, because the decoder reports them separately.
+    """
     message = shipped_table().find(message_name(api_version, kind))
     return message is None or message.until is None or message.until >= release

@@ -1,1 +1,3 @@
-"""The broken cluster of a lab: its files, its processes, its control plane, and how the judge inspects them."""
+"""The simulated cluster of a lab: its files, processes and control plane, and the helpers that inspect them when the
+lab is graded.
+"""

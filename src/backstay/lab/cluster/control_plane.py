@@ -1,4 +1,4 @@
-"""The usual start of a lab: a server as kubeadm sets it up, whose etcd holds a state of the course's cluster."""
+"""Set up the standard lab environment: a kubeadm-style control plane whose etcd contains the course's sample cluster."""
 
 import hashlib
 import json
@@ -26,13 +26,13 @@ State = Literal["before", "after"]
 
 
 def set_up(scene: Scene, state: State, *etcd_flags: str) -> None:
-    """Create certificates, data and manifests; returns when the API server is ready."""
+    """Create the certificates, etcd data and static pod manifests, and wait until the API server is ready."""
     lay_out(scene, state)
     start(scene, *etcd_flags)
 
 
 def lay_out(scene: Scene, state: State) -> None:
-    """Create everything except the manifests, so that nothing runs yet."""
+    """Create the certificates and etcd data, but not the manifests, so that the control plane does not start yet."""
     make_certificates(scene.path(PKI))
     make_judges_key(scene.path(PKI), scene.place.behind / "keys")
     packaged = scene.place.behind / "state.db"
@@ -42,13 +42,13 @@ def lay_out(scene: Scene, state: State) -> None:
 
 
 def start(scene: Scene, *etcd_flags: str) -> None:
-    """Write the kubelet's manifests, and wait until the API server is ready."""
+    """Write the static pod manifests and wait until the API server is ready."""
     write_manifests(scene, *etcd_flags)
     scene.wait_for(lambda: scene.api_server_status() == 200, READY_SECONDS, "the API server did not become ready")
 
 
 def write_manifests(scene: Scene, *etcd_flags: str) -> None:
-    """Write both manifests atomically."""
+    """Write the etcd and API server manifests, each atomically."""
     scene.manifests.mkdir(parents=True, exist_ok=True)
     write_manifest(scene, manifests.ETCD, manifests.etcd_manifest(scene.settings.ports, *etcd_flags))
     write_manifest(scene, manifests.API_SERVER, manifests.api_server_manifest(scene.settings.ports))
@@ -63,10 +63,10 @@ def write_manifest(scene: Scene, name: str, text: str) -> None:
 
 
 def save_state(path: Path, state: State) -> Path:
-    """Write a state of the course's cluster as a snapshot file that the tools of every release from 3.4 on can restore.
+    """Write the course's sample cluster to a snapshot file that etcd 3.4 and later can restore.
 
-    The packaged snapshot was saved by 3.7 and contains that version, so older servers refuse it. A database that backstay has
-    rebuilt contains no version.
+    The bundled snapshot records that it was saved by etcd 3.7, so older servers reject it. Rebuilding the database with
+    backstay removes that version.
     """
     path.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=path.parent) as directory:
@@ -80,7 +80,7 @@ def save_state(path: Path, state: State) -> Path:
 
 
 def restore(snapshot: Path, target: Path, peer: str) -> None:
-    """Restore a data directory for an etcd with the peer URL `peer`, at the snapshot's own revision."""
+    """Restore a snapshot to a data directory for a member with the peer URL `peer`, without bumping the revision."""
     cluster = snapshot_restore.new_cluster(f"{manifests.MEMBER_NAME}={peer}")
     targets = (Target(manifests.MEMBER_NAME, target),)
     target.parent.mkdir(parents=True, exist_ok=True)
@@ -101,7 +101,7 @@ def take_snapshot(scene: Scene, path: Path) -> Path:
 
 
 def put_aside(scene: Scene, directory: Path) -> None:
-    """Move the manifests away from the kubelet, and wait until nothing runs."""
+    """Move the static pod manifests to `directory` and wait for the control plane to stop."""
     for name in (manifests.API_SERVER, manifests.ETCD):
         (scene.manifests / f"{name}.yaml").rename(directory / f"{name}.yaml")
     scene.wait_for(lambda: not _runs(scene), READY_SECONDS, "the control plane did not stop")
@@ -112,7 +112,7 @@ def _runs(scene: Scene) -> bool:
 
 
 def config_map(namespace: str, name: str, data: Mapping[str, str]) -> tuple[bytes, bytes]:
-    """The key and value of a ConfigMap."""
+    """Return the etcd key and value for a ConfigMap."""
     body = {
         "kind": "ConfigMap",
         "apiVersion": "v1",

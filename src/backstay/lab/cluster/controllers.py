@@ -1,4 +1,4 @@
-"""What Kubernetes' controllers do when an object is created, for the API server of the labs: they create its children, once."""
+"""Simulated Kubernetes controllers for the lab API server. They create an object's dependents once, when the object is created."""
 
 import uuid
 from collections.abc import Iterator
@@ -10,7 +10,7 @@ from backstay.lab.cluster.object_store import ObjectStore
 
 
 def create_children(store: ObjectStore, parent: JsonObject) -> None:
-    """Create the children of a new object, unless they exist."""
+    """Create the dependents of a new object if they do not already exist."""
     is_namespace = parent["kind"] == "Namespace"
     for child in _children(store, parent):
         store.apply(child, text(parent, "metadata", "name" if is_namespace else "namespace"))
@@ -42,7 +42,7 @@ def _children(store: ObjectStore, parent: JsonObject) -> Iterator[JsonObject]:
 
 
 def _newest_replica_set(store: ObjectStore, deployment: JsonObject) -> JsonObject | None:
-    """The ReplicaSet that has the revision of the Deployment, if there is one."""
+    """Return the ReplicaSet for the Deployment's current revision, if there is one."""
     name, namespace = (text(deployment, "metadata", part) for part in ("name", "namespace"))
     revision = "metadata", "annotations", "deployment.kubernetes.io/revision"
     found = store.objects.objects(Choice(store.objects.find("replicasets.apps"), namespace))

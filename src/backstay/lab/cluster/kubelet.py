@@ -1,18 +1,28 @@
-"""A stand-in for the kubelet. It handles static pods as strictly as the real one, but runs plain processes, not containers.
+"""A simulated kubelet that handles static pods as strictly as the real one, but runs plain processes instead of
+containers.
 
-    kubelet = Kubelet(root, {"etcd": [program], ...}, behind)      runs ROOT/etc/kubernetes/manifests until it is closed
+    kubelet = Kubelet(root, {"etcd": [program], ...}, behind)  # runs ROOT/etc/kubernetes/manifests until closed
 
-Like the real kubelet, it reads every file whose name does not begin with a dot. If two files define pods of the same name, the pod
-of the first file runs, and the other pod takes over when the first file is edited. The stand-in creates a missing hostPath if the
-volume's type allows it. It restarts a process that ends, and waits longer each time. After a restart, a container has lost all
-files outside its volumes. With `has_api_server` false it is a kubelet that has never reached an API server: it does not end a pod
-whose manifest is gone, and starts its successor only after a restart of the kubelet and the end of the old process.
+It reproduces the following behaviour of the real kubelet:
 
-The stand-in does not support images, probes, more than one container, or anything about nodes. It reads the directory every three
-seconds; the real kubelet is notified of changes, or reads the directory every twenty seconds. Its longest pause before a restart is
-16 seconds instead of five minutes, and it keeps one log for each pod instead of /var/log/pods.
+* Every file whose name does not start with a dot is read as a manifest.
+* If two files define pods with the same name, the first one runs, and the second takes over when the first file is
+  edited.
+* A missing hostPath is created if the volume type allows it.
+* A process that exits is restarted with an increasing backoff, and loses all files outside its volumes.
+* If `has_api_server` is false, it acts as a kubelet that has never reached an API server. A pod whose manifest was
+  removed is not stopped, and its replacement starts only after the kubelet has restarted and the old process has
+  exited.
 
-`crictl` and the judge read `containers.json` in `behind`. The kubelet ends only processes that it started.
+It differs from the real kubelet as follows:
+
+* Images, probes, multiple containers and node features are not supported.
+* The directory is polled every three seconds, instead of being watched or polled every twenty seconds.
+* The maximum restart backoff is 16 seconds instead of five minutes.
+* Each pod has a single log file instead of a directory in `/var/log/pods`.
+
+`crictl` and the lab's grading code read the container states from `containers.json` in the `behind` directory. The
+kubelet stops only processes that it started.
 """
 
 import json
@@ -32,20 +42,24 @@ from backstay.runtime import file_status
 MANIFESTS = "etc/kubernetes/manifests"
 CONTAINERS = "containers.json"
 REQUEST, STOPPED = "kubelet-request", "kubelet-stopped"
-"""Two files: one with a request by `systemctl` (`start`, `stop` or `restart`), and one that exists while the kubelet is stopped."""
+"""The names of the kubelet's control files. The first holds a `systemctl` request (`start`, `stop` or `restart`), and
+the second exists while the kubelet is stopped.
+"""
 
 RUNNING, EXITED, WAITING = "Running", "Exited", "Waiting"
 
 STOP_SECONDS = 10.0
 STEADY_SECONDS = 10.0
-"""If a program ran at least this long, it is restarted without delay."""
+"""The time for which a process must run for its restart backoff to be reset."""
 _MOST_DOUBLINGS = 30
 _REMEMBERED = 3
 
 
 @dataclass(slots=True)
 class Container:
-    """One start of a pod, as in `containers.json`. Times are seconds since 1970; `log_begins` is an offset in `log`."""
+    """One run of a pod's container, as recorded in `containers.json`. Times are Unix timestamps, and `log_begins` is an
+    offset into the file `log`.
+    """
 
     id: str
     pod: str
@@ -61,7 +75,7 @@ class Container:
     status: int = 0
     problem: str = ""
     failures: int = 0
-    """How often in a row a process of this manifest has ended by itself."""
+    """The number of consecutive times that this manifest's process has exited or failed to start."""
 
 
 @dataclass(slots=True)
@@ -73,10 +87,10 @@ class _Running:
 
 
 class Kubelet:
-    """Runs the manifests below `root` in a thread.
+    """A simulated kubelet that runs the static pod manifests under `root` in a background thread.
 
-    `programs` maps a container's command to a local program. `ports` are the ports that pods may use; None allows every port.
-    Logs are in `logs`/POD.log.
+    `programs` maps a container's command to a local executable. `ports` lists the ports that pods may use, or is None
+    to allow all ports. Each pod logs to `POD.log` in the `logs` directory.
     """
 
     def __init__(
@@ -102,9 +116,9 @@ class Kubelet:
         self._restart_seconds = restart_seconds
         self.has_api_server = True
         self._orphans: set[str] = set()
-        """The pods that have no manifest any more, and are older than the last restart of the kubelet."""
+        """The pods that were started before the kubelet's last restart and whose manifests no longer exist."""
         self._queues: dict[str, list[str]] = {}
-        """For each pod name, the identities of its manifests. The first manifest runs, the others wait."""
+        """The manifest identities for each pod name. Only the first manifest runs, and the others are queued."""
         self._running: dict[str, _Running] = {}
         self._failures: dict[str, int] = {}
         self._attempts: dict[str, int] = {}
@@ -112,28 +126,28 @@ class Kubelet:
         self._lock = threading.Lock()
         self._is_paused = is_paused
         self._is_over = threading.Event()
-        (behind / CONTAINERS).unlink(missing_ok=True)  # a killed kubelet may have left an outdated file
+        (behind / CONTAINERS).unlink(missing_ok=True)  # Remove any stale file left by a kubelet that was killed.
         self._thread = threading.Thread(target=self._work, name="kubelet", daemon=True)
         self._thread.start()
 
     def pause(self) -> None:
-        """Ignore the manifests until `go_on`; running pods keep running."""
+        """Stop processing manifests until `go_on` is called. Running pods are not affected."""
         with self._lock:
             self._is_paused = True
 
     def go_on(self) -> None:
-        """Follow the manifests again."""
+        """Resume processing manifests."""
         with self._lock:
             self._is_paused = False
 
     def process(self, name: str) -> subprocess.Popen[bytes] | None:
-        """The process of a pod; None if it does not run."""
+        """Return a pod's process, or None if it is not running."""
         found = self._running.get(name)
         process = found.process if found is not None else None
         return process if process is not None and process.poll() is None else None
 
     def close(self, *, kill: bool = True) -> None:
-        """Stop the thread and every process."""
+        """Stop the kubelet thread and all pod processes."""
         self._is_over.set()
         self._thread.join()
         self._end_all(kill=kill)
@@ -148,7 +162,7 @@ class Kubelet:
                 return
 
     def _handle_request(self) -> None:
-        """Handle a request by `systemctl`. Pods keep running while the kubelet is stopped, as with the real one."""
+        """Handle a pending `systemctl` request. As with the real kubelet, pods keep running while it is stopped."""
         try:
             asked = (self._behind / REQUEST).read_text()
             (self._behind / REQUEST).unlink()
@@ -168,7 +182,7 @@ class Kubelet:
         return {name for name, running in self._running.items() if running.pod.identity not in identities}
 
     def _synchronize(self) -> bool:
-        """Start and stop pods to match the manifests; returns whether anything changed."""
+        """Start and stop pods to match the manifests, and return True if anything changed."""
         pods = {pod.identity: pod for pod in read_pods(self.root / MANIFESTS)}
         has_changed = self._update_queues(pods)
         for name, running in list(self._running.items()):
@@ -189,7 +203,7 @@ class Kubelet:
         return has_changed
 
     def _update_queues(self, pods: Mapping[str, Pod]) -> bool:
-        """Remove deleted manifests from their queues, and append new ones."""
+        """Remove deleted manifests from the per-pod queues and append new ones."""
         before = {name: list(queue) for name, queue in self._queues.items()}
         for queue in self._queues.values():
             queue[:] = [pod_name for pod_name in queue if pod_name in pods]
@@ -209,7 +223,7 @@ class Kubelet:
         return time.monotonic() - running.started >= pause
 
     def _note_exit(self, name: str, running: _Running) -> bool:
-        """Record that a process has ended by itself."""
+        """Record that a pod's process has exited on its own."""
         if running.container.state != RUNNING:
             return False
         assert running.process is not None
@@ -271,7 +285,7 @@ class Kubelet:
         return process
 
     def _refuse_foreign_address(self, pod: Pod, ports: frozenset[int]) -> None:
-        """Raise `OSError` if a flag of the pod has an address outside the lab."""
+        """Raise `OSError` if one of the pod's flags refers to an address outside the lab."""
         words = command_of(pod, self.root, self._behind / "containers" / pod.name)
         found = fence.foreign_address(addresses.of_server(words[1:], {}), ports, str(self._behind))
         if found is not None:
@@ -298,13 +312,14 @@ class Kubelet:
                 process.kill()
             process.wait()
             container.status = process.returncode
-        del self._running[name]  # only now: a server still answers while it shuts down
+        # Remove the pod only after its process has exited, because a server still responds while it shuts down.
+        del self._running[name]
         container.state, container.ended = EXITED, container.ended or time.time()
         self._failures.pop(name, None)
         self._past.append(container)
 
     def _write_containers(self) -> None:
-        """Write `containers.json`: the running containers, and the last few that ended."""
+        """Write the running containers and the most recently exited ones to `containers.json`."""
         pods = {container.pod for container in self._past}
         self._past = [
             container for pod in sorted(pods) for container in [c for c in self._past if c.pod == pod][-_REMEMBERED:]
@@ -320,10 +335,11 @@ class Kubelet:
             partial.write_text(json.dumps({"containers": containers, "waiting": waiting}))
             partial.replace(path)
         except OSError:
-            return  # a full disk, or a directory that is being removed: the file is not essential
+            # The file is not essential, so ignore errors such as a full disk or a directory that is being removed.
+            return
 
 
 def _environment() -> dict[str, str]:
-    """The environment of a container, without variables for the user's own etcd."""
+    """Return the environment for a container, without the user's `ETCD*` environment variables."""
     environment = {key: value for key, value in os.environ.items() if not key.startswith("ETCD")}
     return environment | {"ETCD_UNSUPPORTED_ARCH": os.uname().machine}

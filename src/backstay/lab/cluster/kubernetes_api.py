@@ -1,8 +1,9 @@
-"""The Kubernetes API over the objects in the lab's etcd: discovery, list, get, create, update, patch and delete.
+"""A minimal Kubernetes API backed by the lab's etcd. It supports discovery, list, get, create, update, patch and
+delete.
 
-`tools/api_server.py` serves it. Clients such as `backstay kube restore` notice no difference, but there is no admission
-control and no default values. `controllers` creates the children of a new object, and a PersistentVolumeClaim is bound to the
-volume that it names.
+The API is served by `tools/api_server.py`. It is sufficient for clients such as `backstay kube restore`, but has no
+admission control or defaulting. The `controllers` module creates the dependents of new objects, and a PVC is bound to
+the volume that it specifies.
 """
 
 import json
@@ -29,7 +30,7 @@ _VERSIONS = ("v2", "v1")
 
 
 class _Target(NamedTuple):
-    """The object or the collection at a URL path; `name` is empty for a collection."""
+    """The object or collection that a URL path refers to. `name` is empty for a collection."""
 
     api_version: str
     resource: str
@@ -39,14 +40,14 @@ class _Target(NamedTuple):
 
 
 class KubernetesApi:
-    """Answers requests with the objects of `store`."""
+    """A request handler that serves the Kubernetes API from the objects in `store`."""
 
     def __init__(self, store: ObjectStore) -> None:
         self._store = store
         self.has_controllers = True
 
     def answer(self, method: str, address: str, content: bytes, content_type: str) -> Reply:
-        """The status and the body for one request."""
+        """Handle one request and return the HTTP status and response body."""
         parts = urlsplit(address)
         try:
             body = json.loads(content) if content else None
@@ -58,7 +59,7 @@ class KubernetesApi:
                 return 200, self._read(target, resource)
             query = parse_qs(parts.query)
             if "dryRun" in query:
-                return 200, mapping(body)  # this server validates nothing
+                return 200, mapping(body)  # A dry run always succeeds because this server does not validate objects.
             manager = query.get("fieldManager", ["unknown"])[0]
             return self._write(method, target, resource, body, content_type, manager)
         except Refused as refused:
@@ -68,7 +69,7 @@ class KubernetesApi:
             return status, {"kind": "Status", "status": "Failure", "code": status, "reason": reason, "message": message}
 
     def _discovery(self, words: list[str]) -> JsonObject | None:
-        """The answer to questions about the served types; None if the path names objects."""
+        """Return the response to a discovery request, or None if the path refers to objects."""
         if words == ["version"]:
             return {"gitVersion": f"v{self._store.objects.release}.0"}
         if len(words) > (3 if words[0] == "apis" else 2):

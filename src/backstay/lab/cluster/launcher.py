@@ -1,4 +1,4 @@
-"""Starts the supervisor of a lab, joins its namespaces, and stops it together with any processes that are left over."""
+"""Start a lab's supervisor process, join its Linux namespaces, and stop it along with any remaining lab processes."""
 
 import os
 import signal
@@ -25,9 +25,9 @@ _MODULE = "backstay.lab.cluster.supervisor"
 
 @dataclass(frozen=True, slots=True)
 class Supervisor:
-    """A running supervisor. `room` identifies the lab's own network namespace.
+    """A running lab supervisor. `room` identifies the lab's network namespace.
 
-    If the kernel refused to create one, `room` is "" and `refused` is the reason.
+    If the kernel did not allow the namespace to be created, `room` is empty and `refused` gives the reason.
     """
 
     pid: int
@@ -37,7 +37,7 @@ class Supervisor:
 
 
 def find_supervisor(lab_dir: LabDirectory) -> Supervisor | None:
-    """The supervisor of a lab; None if it does not run."""
+    """Return a lab's supervisor, or None if it is not running."""
     supervisor = read_supervisor(lab_dir)
     if supervisor is None or not _is_it(int(supervisor["pid"]), lab_dir):
         return None
@@ -47,9 +47,10 @@ def find_supervisor(lab_dir: LabDirectory) -> Supervisor | None:
 
 
 def start_supervisor(lab_dir: LabDirectory, *, is_owned: bool, is_isolated: bool = True) -> Supervisor:
-    """Start the supervisor and join its namespaces. Raises `LabFailed`.
+    """Start the supervisor and join its Linux namespaces, or raise `LabFailed`.
 
-    If `is_owned`, the supervisor ends with this process. Unless `is_isolated`, it stays in the namespaces of this process.
+    If `is_owned` is set, the supervisor exits when this process does. If `is_isolated` is false, it stays in this
+    process's namespaces.
     """
     before = read_supervisor(lab_dir)
     is_inside = before is not None and bool(before["room"]) and before["room"] == linux_namespaces.room_of()
@@ -83,11 +84,13 @@ def start_supervisor(lab_dir: LabDirectory, *, is_owned: bool, is_isolated: bool
 
 
 _OWNED: list[subprocess.Popen[bytes]] = []
-"""The supervisors whose standard input this process holds open. Each supervisor ends when its standard input is closed."""
+"""The supervisor processes that this process started. An owned supervisor exits when its standard input is closed, so
+these references keep the pipes open.
+"""
 
 
 def stop_supervisor(lab_dir: LabDirectory) -> bool:
-    """Stop the supervisor of a lab, and all processes of the lab that are left over. Returns whether anything ran."""
+    """Stop a lab's supervisor and any remaining lab processes. Return True if any were running."""
     found = find_supervisor(lab_dir)
     if found is not None:
         descriptor = open_process(found.pid)
@@ -106,15 +109,15 @@ def stop_supervisor(lab_dir: LabDirectory) -> bool:
 
 
 def wait_for(condition: Callable[[], bool], seconds: float) -> bool:
-    """Wait for `condition`; returns whether it became true in time."""
+    """Wait up to `seconds` for `condition` to become true, and return whether it did."""
     return wait_until(condition, SystemClock(), timeout=seconds, interval=_POLL_SECONDS)
 
 
 def _is_it(pid: int, lab_dir: LabDirectory) -> bool:
-    """Whether the process `pid` is the supervisor of the lab at `lab_dir`, and not a later process with the same id."""
+    """Check whether `pid` is still the lab's supervisor rather than another process that reused the PID."""
     for process in _OWNED:
         if process.pid == pid:
-            process.poll()  # reaps a child that has ended, which would stay visible otherwise
+            process.poll()  # Reap the child if it has exited, so that it does not remain as a zombie.
     try:
         words = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
     except OSError:

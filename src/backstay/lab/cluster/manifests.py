@@ -1,6 +1,6 @@
-"""The manifests of a lab's server, in kubeadm's form: etcd and the API server as static pods.
+"""Generate kubeadm-style static pod manifests for a lab's etcd and API server.
 
-The ports differ from the usual ones. Flags that a stand-in would ignore are left out.
+The manifests use non-standard ports and omit the flags that the simulated components would ignore.
 """
 
 from collections.abc import Mapping
@@ -15,7 +15,7 @@ DATA = "/var/lib/etcd"
 
 
 def etcd_manifest(ports: Mapping[str, int], *more: str) -> str:
-    """etcd's manifest; `more` are flags besides the usual ones."""
+    """Return etcd's static pod manifest, with the extra flags in `more`."""
     client, peer = f"https://127.0.0.1:{ports['client']}", f"https://127.0.0.1:{ports['peer']}"
     command = [
         "etcd",
@@ -41,7 +41,7 @@ def etcd_manifest(ports: Mapping[str, int], *more: str) -> str:
 
 
 def api_server_manifest(ports: Mapping[str, int]) -> str:
-    """The API server's manifest."""
+    """Return the API server's static pod manifest."""
     command = [
         "kube-apiserver",
         f"--client-ca-file={PKI}/ca.crt",
@@ -57,7 +57,9 @@ def api_server_manifest(ports: Mapping[str, int]) -> str:
 
 
 def static_pod(name: str, command: list[str], volumes: Mapping[str, str]) -> str:
-    """A manifest; `volumes` maps each volume's name to its path, which is the same on the host and in the container."""
+    """Return a static pod manifest. `volumes` maps each volume name to a path that is the same on the host and in the
+    container.
+    """
     body = {
         "apiVersion": "v1",
         "kind": "Pod",

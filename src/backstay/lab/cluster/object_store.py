@@ -1,7 +1,8 @@
-"""Reads and writes Kubernetes objects in etcd in place of an API server, with that server's flags, certificate and encryption.
+"""Simulates an API server by reading and writing Kubernetes objects directly in etcd, using the API server's flags,
+client certificate and encryption configuration.
 
-A real API server stores built-in kinds as protobuf, but can also read JSON, which this module writes. The module adds
-no defaults and runs no admission control or controllers.
+This module writes JSON, which a real API server can read although it stores built-in kinds as protobuf. The module does
+not apply defaults or run admission control or controllers.
 """
 
 import base64
@@ -32,11 +33,13 @@ CREATED, CONFIGURED, UNCHANGED, REPLACED = "created", "configured", "unchanged",
 
 
 class Refused(Exception):
-    """An error answer of the API server, in kubectl's words."""
+    """An API server error, worded as kubectl would print it."""
 
 
 class ObjectStore:
-    """The objects of a running API server with these `flags`. Use the store in a `with` block, which disconnects from etcd."""
+    """Access to the Kubernetes objects in etcd, configured from the API server's `flags`. Use it as a context manager
+    so that the etcd connection is closed.
+    """
 
     def __init__(self, flags: Mapping[str, str]) -> None:
         authority, certificate, key = (flags.get(f"etcd-{name}", "") for name in ("cafile", "certfile", "keyfile"))
@@ -48,7 +51,7 @@ class ObjectStore:
         self.objects = open_objects(LiveSource(self._client), Settings(decryption=self._decryption))
 
     def apply(self, wanted: JsonObject, namespace: str) -> str:
-        """Like `kubectl apply`: create the object, or change the fields that differ from `wanted`."""
+        """Create the object or update the fields that differ from `wanted`, like `kubectl apply`."""
         resource, name, where = self.address_of(wanted, namespace)
         found = self._find(resource, name, where)
         if found is None:
@@ -61,7 +64,7 @@ class ObjectStore:
         return CONFIGURED
 
     def create(self, wanted: JsonObject, namespace: str) -> str:
-        """Like `kubectl create`. Raises `Refused` if the object exists."""
+        """Create an object, like `kubectl create`. Raises `Refused` if the object already exists."""
         resource, name, where = self.address_of(wanted, namespace)
         if self._find(resource, name, where) is not None:
             raise Refused(f'Error from server (AlreadyExists): {resource.group_resource} "{name}" already exists')
@@ -69,7 +72,7 @@ class ObjectStore:
         return CREATED
 
     def replace(self, wanted: JsonObject, namespace: str) -> str:
-        """Like `kubectl replace`: write the whole object again. Raises `Refused` if it does not exist."""
+        """Overwrite the whole object, like `kubectl replace`. Raises `Refused` if the object does not exist."""
         resource, name, where = self.address_of(wanted, namespace)
         found = self._find(resource, name, where)
         if found is None:
@@ -79,7 +82,7 @@ class ObjectStore:
         return REPLACED
 
     def delete(self, resource: Resource, name: str, namespace: str) -> None:
-        """Delete an object, or a namespace with everything in it. Raises `Refused` if it does not exist."""
+        """Delete an object. Deleting a namespace also deletes its contents. Raises `Refused` if the object does not exist."""
         where = namespace if resource.namespaced else ""
         if (found := self._find(resource, name, where)) is None:
             raise Refused(f'Error from server (NotFound): {resource.group_resource} "{name}" not found')
@@ -94,7 +97,7 @@ class ObjectStore:
             self._release_volumes()
 
     def _release_volumes(self) -> None:
-        """Mark the volumes whose claim is gone, as Kubernetes' volume controller does."""
+        """Mark PersistentVolumes as `Released` if their PVC no longer exists, as the Kubernetes volume controller does."""
         volumes = self.objects.find("persistentvolumes")
         claims = self.objects.find("persistentvolumeclaims")
         for volume in list(self.objects.objects(Choice(volumes))):
@@ -103,7 +106,9 @@ class ObjectStore:
                 self._write(volumes, {**volume.json, "status": {"phase": "Released"}}, volume.identity.name, "")
 
     def address_of(self, wanted: JsonObject, namespace: str) -> tuple[Resource, str, str]:
-        """The resource, name and namespace of a document. Raises `Refused`."""
+        """Return the resource type, name and namespace of a manifest. Raises `Refused` if the kind is unknown or the
+        name is missing.
+        """
         metadata = wanted.get("metadata") or {}
         group, _, _ = str(wanted.get("apiVersion", "")).rpartition("/")
         kind, name = str(wanted.get("kind", "")), str(metadata.get("name", ""))
@@ -166,22 +171,23 @@ def _identity(found: JsonObject) -> dict[str, Any]:
 
 
 def _merged(found: Any, wanted: Any) -> Any:
-    """Merge maps recursively; take every other value from `wanted`."""
+    """Merge two dictionaries recursively. For values that are not dictionaries, `wanted` takes precedence."""
     if isinstance(found, dict) and isinstance(wanted, dict):
         return {**found, **{name: _merged(found.get(name), value) for name, value in wanted.items()}}
     return wanted
 
 
 # --- encryption ---
-#
-# Encrypts values like an API server. `kube.encryption` decrypts them.
+# The following functions encrypt values as the API server does. Decryption is implemented in `kube.encryption`.
 
 
 _BLOCK = 16
 
 
 def sealed(decryption: Decryption | None, group_resource: str, etcd_key: bytes, plain: bytes) -> bytes:
-    """The value as the API server would store it: encrypted by the resource's first provider, or plain if that is `identity`."""
+    """Encrypt a value with the first provider configured for its resource, as the API server does. The value is
+    returned unchanged if that provider is `identity`.
+    """
     providers = decryption.providers(group_resource) if decryption is not None else ()
     first = providers[0] if providers else None
     if not isinstance(first, KeyProvider):

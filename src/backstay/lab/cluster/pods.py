@@ -1,7 +1,8 @@
-"""Reads manifests like the kubelet: every file of the directory, with any extension, unless its name begins with a dot.
+"""Reads static pod manifests as the kubelet does: every file in the directory is read, whatever its extension, unless
+its name starts with a dot.
 
-A container accesses the host through its volumes. If no volume covers a path in its flags, the path exists only inside the
-container and is gone at the next start. This is the most common mistake in manual restores.
+A container accesses the host through its volumes. A path in its flags that is not backed by a volume exists only inside
+the container, so the data is lost on restart. This is the most common mistake in manual restores.
 """
 
 import functools
@@ -18,12 +19,14 @@ import yaml
 from backstay.runtime import file_status
 
 _DIRECTORY_MODE, _FILE_MODE = 0o755, 0o644
-"""The modes of what the kubelet creates for a hostPath. etcd warns about a data directory with this mode."""
+"""The permissions with which the kubelet creates a missing hostPath directory or file. etcd logs a warning if its data
+directory has these permissions.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Volume:
-    """A directory or file of the host, and its path in the container."""
+    """A hostPath volume: a directory or file on the host and its mount path in the container."""
 
     inside: str
     outside: str
@@ -32,7 +35,9 @@ class Volume:
 
 @dataclass(frozen=True, slots=True)
 class Pod:
-    """One manifest. `identity` is a hash of its path and its content, so it stays the same if the same content is written again."""
+    """A static pod manifest. `identity` is a hash of the file's path and content, so it does not change if the file is
+    rewritten with the same content.
+    """
 
     path: Path
     name: str
@@ -40,11 +45,13 @@ class Pod:
     words: tuple[str, ...]
     volumes: tuple[Volume, ...]
     problem: str = ""
-    """Why the pod cannot be started; "" if it can."""
+    """The reason why the pod cannot be started, or an empty string if it can."""
 
 
 def read_pods(directory: Path) -> list[Pod]:
-    """The pods of a directory of manifests, in the order of the file names. Files without a pod are skipped, as by the kubelet."""
+    """Return the pods in a manifest directory, sorted by file name. Like the kubelet, this function skips files that do
+    not define a pod.
+    """
     try:
         files = sorted(path for path in directory.iterdir() if not path.name.startswith("."))
     except OSError:
@@ -53,11 +60,13 @@ def read_pods(directory: Path) -> list[Pod]:
 
 
 def _read_once(path: Path) -> Pod | None:
-    """Parse a file, but only if it has changed: the kubelet reads the directory all the time."""
+    """Parse a manifest, reusing the cached result if the file has not changed, because the kubelet polls the directory
+    continuously.
+    """
     try:
         status = path.stat()
     except OSError:
-        return None  # it was removed in the meantime
+        return None  # The file was removed after the directory was listed.
     return _read(path, status.st_ino, status.st_mtime_ns, status.st_size) if stat.S_ISREG(status.st_mode) else None
 
 
@@ -69,7 +78,7 @@ def _read(path: Path, inode: int, modified: int, size: int) -> Pod | None:
         container = body["spec"]["containers"][0]
         words = tuple(str(word) for part in ("command", "args") for word in container.get(part) or ())
     except OSError, ValueError, yaml.YAMLError, TypeError, KeyError, IndexError, AttributeError:
-        return None  # the real kubelet logs this and continues
+        return None  # The real kubelet logs the error and skips the file.
     if (body.get("apiVersion"), body.get("kind")) != ("v1", "Pod") or not container.get("image"):
         return None
     identity = hashlib.sha256(f"{path}\n{json.dumps(body, sort_keys=True, default=str)}".encode()).hexdigest()
@@ -78,7 +87,7 @@ def _read(path: Path, inode: int, modified: int, size: int) -> Pod | None:
 
 
 def _volumes(spec: Mapping[str, Any], container: Mapping[str, Any]) -> tuple[tuple[Volume, ...], str]:
-    """The mounts, the deepest first, and the problem with them, if any."""
+    """Return the container's volume mounts, longest path first, and an error message that is empty if the mounts are valid."""
     try:
         known = {volume["name"]: volume.get("hostPath") or {} for volume in spec.get("volumes") or ()}
         found = []
@@ -95,10 +104,10 @@ def _volumes(spec: Mapping[str, Any], container: Mapping[str, Any]) -> tuple[tup
 
 
 def command_of(pod: Pod, root: Path, private: Path) -> list[str]:
-    """The pod's command, with the container's paths translated to this machine.
+    """Return the pod's command with container paths translated to local paths.
 
-    A path that a volume covers becomes a path below `root`; every other path becomes a path below `private`. Raises `OSError`
-    in the kubelet's words if the path of a volume does not have its type.
+    Paths that are backed by a volume are mapped under `root`, and other paths are mapped under `private`. Raises
+    `OSError` with the kubelet's error message if a hostPath does not match its declared type.
     """
     for volume in pod.volumes:
         if volume.outside:
@@ -107,12 +116,12 @@ def command_of(pod: Pod, root: Path, private: Path) -> list[str]:
 
 
 def _prepare(volume: Volume, path: Path) -> None:
-    """Create a missing hostPath if its type allows that, and check the type."""
+    """Create a missing hostPath if its type permits creation, then check that the path matches the type."""
     if not file_status.exists(path) and volume.kind in ("", "DirectoryOrCreate"):
         path.mkdir(parents=True)
         path.chmod(_DIRECTORY_MODE)
     elif not file_status.exists(path) and volume.kind == "FileOrCreate":
-        path.touch()  # the kubelet does not create the parents of a file
+        path.touch()  # The kubelet does not create the file's parent directories.
         path.chmod(_FILE_MODE)
     wanted = volume.kind.removesuffix("OrCreate").lower()
     if not {"directory": path.is_dir, "file": path.is_file}.get(wanted, path.exists)():

@@ -1,6 +1,7 @@
-"""Checks whether a cluster runs on a restored state, and if not, which of the known mistakes was made.
+"""Checks whether a lab cluster is running on the restored data and, if it is not, diagnoses which common mistake was
+made.
 
-The mistakes are the same in every lab that ends with a restore, and on real clusters.
+The same mistakes occur in every lab that involves a restore, and on real clusters.
 """
 
 from collections.abc import Mapping
@@ -13,9 +14,11 @@ from backstay.runtime import file_status
 
 _OLD_TOOL = "the data was restored with tools from an older release; use the etcdutl that matches the server version"
 _FOREIGN_MEMBER = ("no leader", "added remote peer", "failed to find remote peer in cluster")
-"""The log lines of an etcd that was restored as a member of a cluster that does not exist."""
+"""The messages that etcd logs if it was restored as a member of a cluster that does not exist."""
 _FULL_BYTES = 400_000
-"""An empty new database is far smaller than this; the databases of all labs are larger."""
+"""The file size above which a database is assumed to contain data. A new, empty database is much smaller, and every
+lab's database is larger.
+"""
 _PASSING = (
     "/registry/events/",
     "/registry/leases/",
@@ -23,11 +26,11 @@ _PASSING = (
     "/registry/peerserverleases/",
     "/registry/ranges/",
 )
-"""Keys that change or expire by themselves."""
+"""The prefixes of keys that change or expire without any user action."""
 
 
 def why_not_on(scene: Scene, wanted: str) -> str:
-    """Why etcd does not write into the host's directory `wanted`; "" if it does."""
+    """Return the reason why etcd is not running on the host directory `wanted`, or an empty string if it is."""
     container = scene.running("etcd")
     if container is None:
         return why_no_etcd(scene)
@@ -50,7 +53,9 @@ def why_not_on(scene: Scene, wanted: str) -> str:
 
 
 def _copy(scene: Scene, container: Container) -> str:
-    """The problem with a second manifest for the same pod name: the kubelet runs the one that it read first."""
+    """Return a diagnosis if more than one manifest defines the etcd pod, otherwise an empty string. The kubelet runs
+    the manifest that it read first.
+    """
     files = [pod.path.name for pod in read_pods(scene.manifests) if pod.name == "etcd"]
     if len(files) < 2:
         return ""
@@ -64,7 +69,7 @@ def _copy(scene: Scene, container: Container) -> str:
 
 
 def why_no_etcd(scene: Scene) -> str:
-    """Why etcd does not run."""
+    """Return the reason why etcd is not running."""
     if not any(pod.name == "etcd" for pod in read_pods(scene.manifests)):
         aside = [path.name for path in file_status.glob(scene.manifests.parent, "*.y*ml")] + [
             path.name for path in file_status.glob(scene.host, "*.y*ml")
@@ -78,7 +83,7 @@ def why_no_etcd(scene: Scene) -> str:
 
 
 def why_no_answer(scene: Scene) -> str:
-    """Why a running etcd does not answer; "" if it does."""
+    """Return the reason why a running etcd is not responding, or an empty string if it is responding."""
     if scene.serves:
         return ""
     log = scene.behind / "etcd.log"
@@ -90,7 +95,9 @@ def why_no_answer(scene: Scene) -> str:
 
 
 def why_not_state_of(scene: Scene, truth: Mapping[str, str], name: str) -> str:
-    """Why etcd does not hold the state `truth`, called `name` in the answer; "" if it does. Keys that expire do not count."""
+    """Describe how etcd's data differs from the expected data `truth`, which the message calls `name`. Returns an empty
+    string if they match. Keys that expire are ignored.
+    """
     values = scene.values
     if values is None:
         return f"etcd is not responding: {scene.error}"
@@ -115,10 +122,10 @@ def why_not_state_of(scene: Scene, truth: Mapping[str, str], name: str) -> str:
 
 
 def lasting(values: Mapping[str, str]) -> dict[str, str]:
-    """The values without keys that servers and leases change by themselves."""
+    """Return `values` without the keys that change automatically, such as events and leases."""
     return {key: value for key, value in values.items() if not key.startswith(_PASSING)}
 
 
 def relative(scene: Scene, path: Path) -> str:
-    """A path relative to the learner's directory."""
+    """Return `path` relative to the learner's directory, or unchanged if it is outside that directory."""
     return str(path.relative_to(scene.host)) if path.is_relative_to(scene.host) else str(path)

@@ -1,7 +1,7 @@
-"""A running lab, for the code that breaks it and the code that judges it: its files, etcd, containers, and expected state.
+"""Gives lab setup and grading code access to a running lab: its files, etcd, containers and expected state.
 
-A `Scene` reads etcd with the judge's own client certificate, so it works even if the learner's certificates are lost. Reading
-changes nothing.
+A `Scene` connects to etcd with a separate client certificate for grading, so it works even if the learner's
+certificates are lost. Reading does not modify the lab.
 """
 
 import functools
@@ -24,27 +24,27 @@ from backstay.lab.state.directories import LabDirectory
 
 ASK_SECONDS = 1.5
 _GIVEN_UP = 2
-"""If a pod has failed this many times in a row, the judge does not wait for its next start."""
+"""The number of consecutive failures after which grading no longer waits for a pod to restart."""
 _LOG_BYTES = 20_000
 _TRUTH = "truth.json"
 
 
 class Scene:
-    """One inspection of a lab. Answers of etcd are cached, so create a new scene for a new inspection."""
+    """A view of a running lab. Responses from etcd are cached, so create a new `Scene` to get current results."""
 
     def __init__(self, lab_dir: LabDirectory, settings: LabSettings, *, host: str = "") -> None:
         self.place = lab_dir
         self.settings = settings
         self.host = lab_dir.host / host
         self.behind = lab_dir.behind / host
-        """The lab's own files about this host: logs, containers, and the expected state."""
+        """The directory for the lab's internal files about this host, such as logs, container status and the expected state."""
         self.error = ""
-        """Why etcd did not answer a request of `values`; "" before the first request."""
+        """The error from a failed attempt to read `values` from etcd, or an empty string if no attempt has failed."""
 
     # --- files and truth ---
 
     def path(self, relative: str) -> Path:
-        """A file of the learner's host."""
+        """Return the full path of a file on the learner's simulated host."""
         return self.host / relative
 
     @property
@@ -54,7 +54,7 @@ class Scene:
 
     @functools.cached_property
     def truth(self) -> Mapping[str, Any]:
-        """The facts that were recorded when the lab was broken."""
+        """The expected values that were recorded for grading when the lab's failure was set up."""
         try:
             stored: dict[str, Any] = json.loads((self.place.behind / _TRUTH).read_bytes())
         except OSError, ValueError:
@@ -62,7 +62,7 @@ class Scene:
         return stored
 
     def remember(self, **facts: Any) -> None:
-        """Record facts for the judge to compare with."""
+        """Record expected values to compare against when the lab is graded."""
         known = {**self.truth, **facts}
         (self.place.behind / _TRUTH).write_text(json.dumps(known))
         self.__dict__.pop("truth", None)
@@ -70,7 +70,9 @@ class Scene:
     # --- etcd ---
 
     def client(self, port: str = "client", *, seconds: float = ASK_SECONDS, trusting: bool = False) -> Client:
-        """A client of the lab's etcd; close it. `trusting`: accept any server certificate."""
+        """Return a client for the lab's etcd, which the caller must close. If `trusting` is set, the server certificate
+        is not verified.
+        """
         keys = self.place.behind / "keys"
         scheme = self.settings.endpoint.partition("://")[0]
         credentials = Credentials()
@@ -86,7 +88,9 @@ class Scene:
 
     @functools.cached_property
     def values(self) -> Mapping[str, str] | None:
-        """The SHA-256 of every value in the running etcd, by key, at one revision; None if etcd does not answer."""
+        """A mapping from each Kubernetes key in etcd to the SHA-256 of its value, read at a single revision, or None if
+        etcd does not respond.
+        """
         try:
             with self.client() as client:
                 return digests(client)
@@ -96,15 +100,15 @@ class Scene:
 
     @property
     def serves(self) -> bool:
-        """Whether etcd answers reads."""
+        """Whether etcd is responding to read requests."""
         return self.values is not None
 
     def takes_writes(self) -> bool:
-        """Whether etcd accepts writes. The check grants and revokes a lease, so it leaves no key behind."""
+        """Check whether etcd accepts writes. The check grants and revokes a lease so that it does not leave a key behind."""
         try:
             with self.client() as client:
                 if not client.maintenance.status().leader:
-                    return False  # without a leader the request would only wait
+                    return False  # Without a leader, a write request would block.
                 client.lease.revoke(client.lease.grant(60).lease_id)
         except BackstayError:
             return False
@@ -114,18 +118,18 @@ class Scene:
 
     @functools.cached_property
     def containers(self) -> tuple[Container, ...]:
-        """The running containers, and the last few that ended."""
+        """The running containers and the most recently exited containers."""
         return read_containers(self.behind)
 
     def running(self, pod: str) -> Container | None:
-        """The running container of a pod."""
+        """Return the running container of a pod, or None if the pod is not running."""
         return next(
             (container for container in self.containers if container.pod == pod and container.state == RUNNING), None
         )
 
     @property
     def etcd_directory(self) -> Path | None:
-        """The data directory that the running etcd really uses; None if no etcd runs."""
+        """The data directory that the running etcd is actually using, or None if etcd is not running."""
         container = self.running("etcd")
         if container is None:
             return None
@@ -133,7 +137,7 @@ class Scene:
         return Path(words[-1]) if words else None
 
     def recent_log(self, pod: str) -> str:
-        """The end of the log of a pod's running container; "" if none runs."""
+        """Return the tail of the log of a pod's running container, or an empty string if the pod is not running."""
         container = self.running(pod)
         if container is None:
             return ""
@@ -142,7 +146,7 @@ class Scene:
             return log.read().decode(errors="replace")
 
     def last_words(self, pod: str) -> str:
-        """The last useful line of a pod's log, shortened."""
+        """Return the last error in the tail of a pod's log, or the last line if there is no error. Long messages are truncated."""
         try:
             lines = (self.behind / f"{pod}.log").read_text(errors="replace").splitlines()[-40:]
         except OSError:
@@ -151,13 +155,15 @@ class Scene:
         return next((_message(line) for line in reversed(relevant or lines) if line.strip()), "")
 
     def api_server_status(self) -> int | None:
-        """The HTTP status of /readyz."""
+        """Return the HTTP status code of the API server's `/readyz` endpoint."""
         return readiness(self.settings.ports["api-server"])
 
     # --- waiting ---
 
     def is_settled(self) -> bool:
-        """Whether the kubelet has applied the manifests, and every pod answers or has failed for a while."""
+        """Check whether the kubelet has applied the current manifests and every pod is either responding or failing
+        persistently.
+        """
         containers = read_containers(self.behind)
         wanted = {pod.name: pod for pod in read_pods(self.manifests)}
         running = {container.pod: container for container in containers if container.state == RUNNING}
@@ -177,14 +183,14 @@ class Scene:
         return True
 
     def wait_settled(self, seconds: float) -> bool:
-        """Wait until the lab is settled, for at most `seconds`; returns whether it is."""
+        """Wait up to `seconds` for the lab's pods to stabilise. Returns False on timeout."""
         return wait_for(self._is_settled_or_gone, seconds)
 
     def _is_settled_or_gone(self) -> bool:
         try:
             return self.is_settled()
         except OSError:
-            return False  # a manifest is being moved right now
+            return False  # A manifest was moved during the check.
 
     def _answers(self, pod: str) -> bool:
         if pod == "kube-apiserver":
@@ -194,13 +200,13 @@ class Scene:
         return Scene(self.place, self.settings).serves
 
     def wait_for(self, condition: Callable[[], bool], seconds: float, otherwise: str) -> None:
-        """Wait until `condition` holds. Raises `TimeoutError`."""
+        """Wait until `condition` is true. Raises `TimeoutError` after `seconds`."""
         if not wait_for(condition, seconds):
             raise TimeoutError(f"{otherwise}; last etcd log line: {self.last_words('etcd')}")
 
 
 def digests(client: Client) -> dict[str, str]:
-    """The SHA-256 of every value, by its key as text."""
+    """Return a mapping from each key under `/registry/` to the SHA-256 of its value."""
     return {
         item.key.decode("utf-8", "surrogateescape"): hashlib.sha256(item.value).hexdigest()
         for page in client.kv.range_pages(b"/registry/")
@@ -209,7 +215,7 @@ def digests(client: Client) -> dict[str, str]:
 
 
 def read_containers(behind: Path) -> tuple[Container, ...]:
-    """The containers in the last `containers.json` of a kubelet."""
+    """Return the containers that the simulated kubelet last recorded in `containers.json`."""
     try:
         return tuple(
             Container(**container) for container in json.loads((behind / CONTAINERS).read_bytes())["containers"]
@@ -223,7 +229,7 @@ def _is_recent(at: float, seconds: float = 8.0) -> bool:
 
 
 def _message(line: str) -> str:
-    """The message in a line of etcd's log, without its time and location."""
+    """Extract the message from an etcd log line, omitting the timestamp and source location."""
     try:
         entry = json.loads(line)
         text = " ".join(str(entry[name]) for name in ("msg", "error") if entry.get(name))

@@ -1,6 +1,7 @@
-"""The settings of a running lab, in a file that its programs, its shell and its judge read: `behind/lab.json`.
+"""The settings of a running lab, which its processes, shell and grader read from `behind/lab.json`.
 
-The file is written at each start, before anything runs. `tools/launcher.py` and `fence.py` read it with the standard library alone.
+The file is written each time the lab starts, before any of its processes run. `tools/gate.py` and `fence.py` read the
+file using only the standard library.
 """
 
 import json
@@ -21,17 +22,19 @@ from backstay.lab.state.directories import LabDirectory, write_whole
 from backstay.runtime.child_processes import python_environment
 
 ETCD, BACKSTAY = "etcd", "backstay"
-"""What runs as etcd: the real one, or backstay's embedded store."""
+"""The etcd implementations that a lab can run: a real etcd or backstay's embedded server."""
 
 PORTS = range(20_000, 32_000)
-"""The ports for labs. They are below the range that kernels use for outgoing connections, so conflicts are rare."""
+"""The port range for labs. It is below the kernel's ephemeral port range, so conflicts are rare."""
 
 _ATTEMPTS = 1000
 
 
 @dataclass(frozen=True, slots=True)
 class LabSettings:
-    """The settings of one start. `programs` maps typed names to commands; `hosts` are the lab's servers, "" if it has only one."""
+    """The settings generated each time a lab starts. `programs` maps command names to command lines. `hosts` lists the
+    simulated hosts; in a single-host lab, the host name is an empty string.
+    """
 
     mark: str
     ports: Mapping[str, int]
@@ -41,15 +44,15 @@ class LabSettings:
     programs: Mapping[str, list[str]]
     interpreter: str = sys.executable
     python: Mapping[str, str] = field(default_factory=dict)
-    """The environment variables that an interpreter needs to find backstay."""
+    """The environment variables that a Python interpreter needs to import backstay."""
     hosts: tuple[str, ...] = ("",)
     look_seconds: float = 3.0
     disk_mebibytes: int = 0
     beside: str = ""
-    """The Python module that runs as one more process of the lab, beside the pods; "" if there is none."""
+    """The Python module to run as an additional process alongside the lab's pods, or an empty string for none."""
     watched_key: str = ""
     until: float = 0.0
-    """When the lab ends by itself, in seconds since 1970."""
+    """The Unix time at which the lab pauses automatically."""
 
 
 def make_settings(
@@ -65,7 +68,7 @@ def make_settings(
     watched_key: str = "",
     until: float = 0.0,
 ) -> LabSettings:
-    """Settings for the next start, with free ports."""
+    """Allocate free ports, then save and return the settings for the lab's next start."""
     ports = dict(zip(port_names, free_ports(len(tuple(port_names))), strict=True))
     settings = LabSettings(
         mark=secrets.token_hex(12),
@@ -92,7 +95,7 @@ def write_settings(lab_dir: LabDirectory, settings: LabSettings) -> None:
 
 
 def read_settings(lab_dir: LabDirectory) -> LabSettings | None:
-    """The settings of the last start; None if they are missing or unreadable."""
+    """Return the settings from the lab's most recent start, or None if they are missing or unreadable."""
     try:
         stored = json.loads((lab_dir.behind / fence.FILE).read_bytes())
         return LabSettings(**{**stored, "hosts": tuple(stored["hosts"])})
@@ -101,7 +104,9 @@ def read_settings(lab_dir: LabDirectory) -> LabSettings | None:
 
 
 def python_path() -> dict[str, str]:
-    """The environment in which a plain interpreter finds backstay and its dependencies, even under another program name."""
+    """Return the environment variables that a Python interpreter needs to import backstay and its dependencies, even if
+    it is started under a different name.
+    """
     home = str(Path(backstay.__file__).resolve().parent.parent)
     given = python_environment()
     path = [home, *(entry for entry in sys.path if entry.endswith(("site-packages", "dist-packages")))]
@@ -112,7 +117,7 @@ def python_path() -> dict[str, str]:
 
 
 def free_ports(count: int, among: Sequence[int] | None = None) -> tuple[int, ...]:
-    """Up to `count` loopback ports on which no program listens now. If `among` is given, only these ports are tried."""
+    """Return up to `count` unused loopback ports. If `among` is given, only those ports are tried."""
     found: set[int] = set()
     for port in among or random.sample(PORTS, _ATTEMPTS):
         with socket.socket() as probe:

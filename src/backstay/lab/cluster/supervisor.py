@@ -1,11 +1,12 @@
-"""The supervisor of a lab: all processes of the lab are its children and end with it.
+"""The lab supervisor, which starts the lab's processes and stops them when it exits.
 
     python -m backstay.lab.cluster.supervisor DIRECTORY [owned] [inside]
 
-The supervisor creates the lab's namespaces if the kernel allows this, mounts the small disk, and runs the kubelets. With `inside`,
-it already runs in the namespaces. It ends at the time in the settings, or on SIGTERM. With `owned`, it also ends when the terminal
-that holds its standard input is closed. If the supervisor is killed, a guard process cleans up (`process_marks`). The supervisor
-does not depend on etcd or the judge, so their errors cannot stop it.
+The supervisor creates the lab's Linux namespaces if the kernel permits it, mounts the size-limited disk and runs the
+kubelets. `inside` means that it is already running in the namespaces. It exits at the configured time limit or on
+SIGTERM. With `owned`, it also exits when the terminal that holds its standard input is closed. If the supervisor is
+killed, a guard process cleans up (see `process_marks`). The supervisor does not depend on etcd or the grader, so errors
+in either cannot stop it.
 """
 
 import contextlib
@@ -31,7 +32,9 @@ from backstay.runtime.child_processes import python_command
 
 FILE = "supervisor.json"
 OPEN_DOOR = "open-door"
-"""A file with one line for each second in which the API server served although the watched key existed."""
+"""The name of a file that contains one line for each second in which the API server was running while the lab's
+`watched_key` existed.
+"""
 BEAT_SECONDS = 1.0
 WARNING_SECONDS = 300.0
 TIME_IS_UP, TERMINAL_GONE, ASKED = "its time limit was reached", "its terminal was closed", "paused"
@@ -42,7 +45,7 @@ _IDLE = "import signal; signal.pause()"
 
 
 def main(directory: str, *, is_owned: bool, is_inside: bool) -> int:
-    """Run the lab until it ends."""
+    """Run the lab until it is stopped or reaches its time limit, and return the exit status."""
     lab_dir = LabDirectory(Path(directory))
     settings = read_settings(lab_dir)
     if settings is None:
@@ -70,7 +73,9 @@ def main(directory: str, *, is_owned: bool, is_inside: bool) -> int:
 
 
 def _bring_disk(lab_dir: LabDirectory, settings: LabSettings, disk: Path) -> bool:
-    """Mount a small disk with the files that it held when the lab ended; returns False if the lab has no disk."""
+    """Mount the lab's size-limited disk and restore the files that it contained when the lab last stopped. Returns
+    False if the lab has no disk or the mount fails.
+    """
     if not settings.disk_mebibytes:
         return False
     disk.mkdir(parents=True, exist_ok=True)
@@ -83,7 +88,7 @@ def _bring_disk(lab_dir: LabDirectory, settings: LabSettings, disk: Path) -> boo
 
 @contextlib.contextmanager
 def _guard(lab_dir: LabDirectory, settings: LabSettings, disk: Path | None) -> Iterator[None]:
-    """Run a second process, which cleans up when the supervisor ends for any reason."""
+    """Run a guard process that cleans up the lab when the supervisor exits for any reason."""
     saved = [str(disk), str(lab_dir.disk)] if disk is not None else []
     command = python_command(process_marks.__name__, settings.mark, *saved)
     with subprocess.Popen(command, stdin=subprocess.PIPE, start_new_session=True) as guard:
@@ -108,7 +113,9 @@ def _kubelet(lab_dir: LabDirectory, settings: LabSettings, host: str) -> Kubelet
 
 
 def _pod_programs(root: Path, lab_dir: LabDirectory, settings: LabSettings) -> dict[str, list[str]]:
-    """Programs below the host's root, under their real names: `doctor` and `recover` identify processes by name."""
+    """Create symlinks with the real component names under the host's root directory, and return the command for each
+    pod. The names matter because `doctor` and `recover` identify processes by name.
+    """
     programs = root / "usr/local/bin"
     programs.mkdir(parents=True, exist_ok=True)
     python = str(Path(sys.executable).resolve())
@@ -133,7 +140,9 @@ def _pod_programs(root: Path, lab_dir: LabDirectory, settings: LabSettings) -> d
 
 
 def _start_beside(lab_dir: LabDirectory, settings: LabSettings) -> None:
-    """Start the lab's extra process besides the pods; the guard ends it with all others."""
+    """Start the lab's additional background process, if it has one. The guard process terminates it together with the
+    lab's other processes.
+    """
     if settings.beside:
         with (lab_dir.behind / "beside.log").open("ab") as log:
             subprocess.Popen(
@@ -143,7 +152,7 @@ def _start_beside(lab_dir: LabDirectory, settings: LabSettings) -> None:
                 stderr=log,
                 env=_pod_environment(lab_dir, settings) | dict(settings.python),
                 start_new_session=True,
-            ).returncode = 0  # otherwise Python warns that the process still runs
+            ).returncode = 0  # Setting `returncode` prevents Python from warning that the subprocess is still running.
 
 
 def _pod_environment(lab_dir: LabDirectory, settings: LabSettings) -> dict[str, str]:
@@ -157,7 +166,9 @@ def _pod_environment(lab_dir: LabDirectory, settings: LabSettings) -> dict[str, 
 
 
 def read_supervisor(lab_dir: LabDirectory) -> dict[str, str | int | bool] | None:
-    """What the last supervisor recorded about itself: pid, room, refused, disk."""
+    """Return the status recorded by the most recent supervisor: its PID (`pid`), network namespace (`room`), any
+    namespace error (`refused`) and whether a disk is mounted (`disk`).
+    """
     try:
         stored: dict[str, str | int | bool] = json.loads((lab_dir.behind / FILE).read_bytes())
     except OSError, ValueError:
@@ -177,7 +188,9 @@ def _write_state(lab_dir: LabDirectory, refused: str, has_disk: bool) -> None:
 
 
 def _wait(lab_dir: LabDirectory, settings: LabSettings, ends: list[str], is_owned: bool) -> str:
-    """Wait until the lab has to end; returns the reason. Time during which the machine slept does not count."""
+    """Wait until the lab must stop, and return the reason. Time during which the machine was suspended does not count
+    towards the time limit.
+    """
     until, last, slept, is_warned = settings.until, time.time(), 0.0, False
     while not ends:
         owner = [sys.stdin] if is_owned else []

@@ -1,4 +1,4 @@
-"""The cluster of docs/course.md, as two snapshots: `before` and `after` the namespace `production` was deleted."""
+"""Two snapshots of the example cluster in docs/course.md, taken `before` and `after` the `production` namespace was deleted."""
 
 import lzma
 from pathlib import Path
@@ -8,5 +8,5 @@ _HERE = Path(__file__).resolve().parent
 
 
 def read_snapshot(name: Literal["before", "after"]) -> bytes:
-    """The snapshot as `etcdctl snapshot save` wrote it."""
+    """Return the decompressed snapshot, as written by `etcdctl snapshot save`."""
     return lzma.decompress((_HERE / f"{name}.db.xz").read_bytes())

@@ -1,1 +1,3 @@
-"""Isolates a lab: the addresses that it may reach, its own network and disk, its marked processes."""
+"""Isolates a lab from the host by restricting the addresses it can reach, giving it a private network and disk, and
+tracking its processes.
+"""

@@ -1,7 +1,9 @@
-"""Finds the addresses in a command line: where etcdctl would connect, and where a server would listen or connect.
+"""Extracts network addresses from a command line: the endpoints that etcdctl would connect to, and the addresses that a
+server would listen on or connect to.
 
-Flags have the form `--name=value` or `--name value`, or come from environment variables that these programs read too. The lab's
-shell (`tools/launcher.py`) and the lab's kubelet use this module before they start a program. Standard library only.
+Flags can have the form `--name=value` or `--name value`, or be set through the environment variables that these tools
+read. The lab's shell (`tools/gate.py`) and kubelet use this module before they start a process. It depends only on the
+standard library.
 """
 
 import re
@@ -19,7 +21,7 @@ _MIRROR = "make-mirror"
 
 
 class Address(NamedTuple):
-    """An address, and the flag that contains it. For a Unix socket, `host` is its path and `port` is 0."""
+    """A network address and the flag that specified it. For a Unix socket, `host` is the socket path and `port` is 0."""
 
     flag: str
     host: str
@@ -27,7 +29,7 @@ class Address(NamedTuple):
 
 
 def of_client(words: Iterable[str], environment: Mapping[str, str]) -> Iterator[Address]:
-    """The addresses to which a client would connect."""
+    """Yield the addresses that a client with these arguments and environment variables would connect to."""
     arguments = list(words)
     for flag, value in _flags([*arguments, *_from(environment, "ETCDCTL_", "BACKSTAY_")]):
         if flag in _ASKED:
@@ -40,23 +42,23 @@ def of_client(words: Iterable[str], environment: Mapping[str, str]) -> Iterator[
 
 
 def of_server(words: Iterable[str], environment: Mapping[str, str]) -> Iterator[Address]:
-    """The addresses on which a server would listen or to which it would connect, including those in its configuration file."""
+    """Yield the addresses that a server would listen on or connect to, including the addresses in its configuration file."""
     for flag, value in _flags([*words, *_from(environment, "ETCD_")]):
         if flag == "config-file":
             yield from of_server(_configured(Path(value)), {})
         elif flag.startswith("discovery") and value and "://" not in value:
             yield Address(flag, value, DEFAULT_PORT)
-        else:  # a Unix socket that the server itself creates is always allowed
+        else:  # Unix sockets that the server creates itself are always allowed.
             yield from (address for address in _all(flag, value) if address.port or flag in _ASKED)
 
 
 def opened(named: Iterable[Address]) -> frozenset[int]:
-    """The ports on which a server would listen; it may also connect to them."""
+    """Return the ports that a server would listen on. The server is also allowed to connect to these ports."""
     return frozenset(address.port for address in named if address.flag.startswith("listen-") and address.port)
 
 
 def _flags(words: Iterable[str]) -> Iterator[tuple[str, str]]:
-    """Flag names without their dashes, each with its value."""
+    """Yield `(name, value)` pairs for command-line flags, with the leading dashes removed."""
     waiting = ""
     for word in words:
         if not word.startswith("-"):
@@ -77,7 +79,7 @@ def _from(environment: Mapping[str, str], *programs: str) -> Iterator[str]:
 
 
 def _configured(path: Path) -> Iterator[str]:
-    """The settings in etcd's configuration file, as flags."""
+    """Yield the settings in an etcd configuration file as command-line flags."""
     try:
         lines = path.read_text(errors="replace").splitlines()
     except OSError:
@@ -88,7 +90,7 @@ def _configured(path: Path) -> Iterator[str]:
 
 
 def _one(flag: str, text: str) -> Address:
-    """One endpoint as clients parse it: a host without a port gets etcd's port."""
+    """Parse an endpoint as etcd clients do, using port 2379 if no port is given."""
     scheme, separator, rest = text.partition(":")
     if separator and scheme in ("unix", "unixs"):
         return Address(flag, rest.removeprefix("//"), 0)

@@ -1,7 +1,7 @@
-"""Lets a browser reach a console that runs in a lab, although the lab has its own network.
+"""Makes a console that runs in a lab's network namespace reachable from a browser on the host.
 
-A socket stays in the network in which it was created. So the command that opens the lab's shell creates one before it enters the
-lab, the shell inherits it, and `backstay console` listens on it.
+A socket remains in the network namespace in which it was created. The command that opens the lab's shell therefore
+creates a socket before it enters the lab. The shell inherits the socket, and `backstay console` listens on it.
 """
 
 import fcntl
@@ -11,11 +11,11 @@ from collections.abc import Mapping
 from backstay import errors
 
 VARIABLE = "LAB_CONSOLE_SOCKET"
-"""The number of the inherited file descriptor."""
+"""The environment variable that contains the file descriptor number of the inherited socket."""
 
 
 def open_socket(environment: Mapping[str, str]) -> socket.socket:
-    """The socket for a new shell. In the shell of another lab, that is the inherited one."""
+    """Create the console socket for a new lab shell, or reuse the inherited socket when called from another lab's shell."""
     if (inherited := _inherited(environment)) is not None:
         return inherited
     created = socket.socket()
@@ -24,7 +24,9 @@ def open_socket(environment: Mapping[str, str]) -> socket.socket:
 
 
 def claim_socket(environment: Mapping[str, str]) -> socket.socket | None:
-    """The inherited socket, for this process alone; None outside a lab's shell. Raises `ListeningFailed`."""
+    """Lock and return the inherited console socket, or return None outside a lab shell. Raises `ListeningFailed` if
+    another console is using the socket.
+    """
     inherited = _inherited(environment)
     if inherited is None:
         return None
@@ -41,5 +43,5 @@ def claim_socket(environment: Mapping[str, str]) -> socket.socket | None:
 def _inherited(environment: Mapping[str, str]) -> socket.socket | None:
     try:
         return socket.socket(fileno=int(environment[VARIABLE]))
-    except KeyError, ValueError, OSError:  # a program in between may have closed it
+    except KeyError, ValueError, OSError:  # An intermediate process may have closed the file descriptor.
         return None

@@ -1,8 +1,8 @@
-"""The fence around a lab: a program in the lab can connect only to the lab's own servers.
+"""A connection filter that allows processes in a lab to connect only to the lab's own servers.
 
-When `backstay` runs in a lab, `__main__` enables the fence. `tools/launcher.py` makes the same check before it starts
-etcdctl. If the kernel gives the lab its own network, nothing else can be reached anyway (`linux_namespaces`). Standard library
-only.
+`__main__` enables the filter when `backstay` runs in a lab, and `tools/gate.py` performs the same check before it
+starts etcdctl. If the lab has its own network namespace, other servers are unreachable anyway (see `linux_namespaces`).
+This module depends only on the standard library.
 
     lab.json in the lab's directory:  {"ports": {"client": 41233, ...}, ...}
 """
@@ -24,7 +24,9 @@ FILE = "lab.json"
 
 
 def enable(directory: str) -> None:
-    """Restrict this process to servers that were started in the lab of `directory`. The restriction cannot be removed."""
+    """Restrict this process to connecting to servers that were started in the lab at `directory`. The restriction
+    cannot be removed.
+    """
     ports = own_ports(directory)
 
     def watch(event: str, arguments: tuple[Any, ...]) -> None:
@@ -50,7 +52,7 @@ def enable(directory: str) -> None:
 
 
 def own_ports(directory: str) -> frozenset[int]:
-    """The ports of the lab's own servers."""
+    """Return the ports allocated to the lab's servers."""
     try:
         return frozenset(json.loads((Path(directory) / FILE).read_bytes())["ports"].values())
     except OSError, ValueError, KeyError:
@@ -58,31 +60,33 @@ def own_ports(directory: str) -> frozenset[int]:
 
 
 def is_own(host: str, port: int, ports: frozenset[int], directory: str) -> bool:
-    """Whether an address belongs to the lab: one of `ports`, a port of a server in the lab, or a socket file in `directory`."""
+    """Check whether an address belongs to the lab. The address must be a loopback port that is in `ports` or used by a
+    lab process, or a Unix socket in the lab's directory.
+    """
     if port == 0:
         return Path(host).resolve().is_relative_to(Path(directory).parent)
     return is_loopback(host) and (port in ports or belongs_to_lab(port, directory))
 
 
 def foreign_address(named: Iterable[Address], ports: frozenset[int], directory: str) -> Address | None:
-    """The first of these addresses that does not belong to the lab."""
+    """Return the first address that does not belong to the lab, or None if all of them do."""
     return next((address for address in named if not is_own(address.host, address.port, ports, directory)), None)
 
 
 def refusal(host: str, port: int) -> str:
-    """Why a program may not connect to an address."""
+    """Return the error message for a blocked connection to an address outside the lab."""
     address = f"{host}:{port}" if port else host
     return f"{address} is not part of this lab and may be a real etcd, so no request was sent"
 
 
 def server_refusal(found: Address) -> str:
-    """Why a server was not started."""
+    """Return the error message for a server that was not started because it uses an address outside the lab."""
     address = f"{found.host}:{found.port}" if found.port else found.host
     return f"{address} is not part of this lab; lab servers may only use 127.0.0.1"
 
 
 def _is_name(host: object) -> bool:
-    """Whether the host is a name that needs a DNS lookup."""
+    """Check whether `host` is a hostname that requires a DNS lookup."""
     text = host.decode(errors="replace") if isinstance(host, bytes) else host
     if not isinstance(text, str) or text in ("", "localhost"):
         return False

@@ -1,12 +1,12 @@
-"""Linux namespaces for a lab: a network with only its own loopback, and, if a lab needs one, a small disk.
+"""Creates Linux namespaces that give a lab a loopback-only network and, if required, a size-limited disk.
 
-    refused = enclose()      moves this process and its future children inside; returns "" or why the kernel refused
-    mount_disk(place, size)  mounts a file system that is visible only inside
-    enter(pid, room)         joins the namespaces of another process, for a second terminal
+    refused = enclose()      moves this process and future children into new namespaces; returns "" or an error
+    mount_disk(path, size)   mounts a file system that is visible only inside the namespaces
+    enter(pid, room)         joins the namespaces of another process, for use by a second terminal
 
-Commands inside can reach no other machine, and on this machine only the ports of the lab. Ordinary users can call
-`enclose` on Linux, if the kernel lets them create user namespaces. Without namespaces, the fence and the lab's tools refuse
-addresses outside the lab. Call `enclose` and `enter` while the process has only one thread.
+Commands in the namespaces can reach only the lab's ports, not other machines or other local services. Unprivileged
+users can call `enclose` if the kernel allows them to create user namespaces. Without namespaces, `fence` and the lab's
+tools reject addresses outside the lab. Call `enclose` and `enter` while the process is single-threaded.
 """
 
 import ctypes
@@ -27,7 +27,7 @@ _REQUEST = struct.Struct("16sH14x")
 
 
 def enclose() -> str:
-    """Create the namespaces and join them; returns why the kernel refused, or ""."""
+    """Create and enter new user, network and mount namespaces. Returns an error message on failure, otherwise an empty string."""
     uid, gid = os.getuid(), os.getgid()
     try:
         _call("unshare", _NEW_USER | _NEW_NET | _NEW_MOUNT)
@@ -42,13 +42,15 @@ def enclose() -> str:
 
 
 def why_not() -> str:
-    """Why this user cannot create such namespaces; "" if it works. A separate process tries it, since it may fail half-way."""
+    """Return the reason why the current user cannot create the lab's namespaces, or an empty string if they can. The
+    test runs in a subprocess because it may fail partway through.
+    """
     tried = subprocess.run([sys.executable, "-I", "-S", __file__], capture_output=True, text=True, check=False)
     return "" if tried.returncode == 0 else tried.stdout.strip() or "not permitted on this system"
 
 
 def mount_disk(mount_point: Path, size_mebibytes: int) -> bool:
-    """Mount a small file system at `mount_point`; returns False if that is refused."""
+    """Mount a tmpfs of the given size at `mount_point`. Returns False if the mount fails."""
     options = f"size={size_mebibytes}m,mode=755".encode()
     try:
         _call("mount", b"tmpfs", bytes(mount_point), b"tmpfs", _NO_SUID | _NO_DEVICES, options)
@@ -58,12 +60,16 @@ def mount_disk(mount_point: Path, size_mebibytes: int) -> bool:
 
 
 def room_of() -> str:
-    """A name for the network namespace of this process. The supervisor records it, because other processes cannot read it."""
+    """Return the identifier of this process's network namespace. The supervisor records the identifier because other
+    processes cannot read it.
+    """
     return os.readlink("/proc/self/ns/net")
 
 
 def enter(pid: int, room: str) -> bool:
-    """Join the namespaces that the process `pid` created and recorded as `room`; returns whether this worked. Raises nothing."""
+    """Join the Linux namespaces of process `pid`, whose network namespace identifier is `room`. Returns False instead
+    of raising an exception on failure.
+    """
     if room == room_of():
         return True
     descriptors = []
@@ -83,7 +89,7 @@ def enter(pid: int, room: str) -> bool:
 
 
 def _call(name: str, *arguments: int | bytes) -> None:
-    """Call a function of the C library. Raises `OSError`."""
+    """Call a C library function and raise `OSError` if it fails."""
     if getattr(ctypes.CDLL(None, use_errno=True), name)(*arguments) != 0:
         number = ctypes.get_errno()
         raise OSError(number, os.strerror(number))

@@ -1,15 +1,15 @@
-"""Finds and ends the processes of a lab by a mark in their environment, even if the process that started them is gone.
+"""Finds and terminates a lab's processes by a marker in their environment, even if their parent has exited.
 
-    BACKSTAY_LAB=DIRECTORY      the process runs in a lab: the learner's shell and everything started in it
-    BACKSTAY_LAB_PROCESS=MARK   the process is a server or tool of the lab and ends with it; the learner's editor has no MARK
+    BACKSTAY_LAB=DIRECTORY      set for the learner's shell and everything that is started from it
+    BACKSTAY_LAB_PROCESS=MARK   set for servers and tools that must stop with the lab, but not for the learner's editor
 
-Only processes with the mark are ever signalled. A pidfd makes sure that the signal reaches the process that was checked.
+Only processes with the marker are signalled. A pidfd ensures that the signal reaches the process that was checked.
 
-    python -m ...marks MARK [FROM TO]    waits until its standard input is closed, then ends all processes with MARK,
-                                        and copies the directory FROM, which is in memory, to TO
+    python -m backstay.lab.isolation.process_marks MARK [FROM TO]
 
-The supervisor of a lab starts this command and holds the other end of its standard input. So no process is left over, however
-the supervisor ends.
+This command waits until its standard input is closed, terminates all processes with MARK and copies the in-memory
+directory FROM to TO. The lab supervisor starts the command and holds the other end of its standard input, so the
+processes are cleaned up however the supervisor exits.
 """
 
 import contextlib
@@ -35,7 +35,7 @@ _POLL_SECONDS = 0.05
 
 
 def marked(mark: str) -> Iterator[int]:
-    """The ids of all running processes with this mark, except the calling process."""
+    """Yield the PIDs of running processes that have this marker in their environment, excluding the calling process."""
     wanted = f"{PROCESS}={mark}".encode()
     for entry in _PROC.iterdir():
         if entry.name.isdigit() and int(entry.name) != os.getpid() and wanted in _environment(int(entry.name)):
@@ -43,7 +43,9 @@ def marked(mark: str) -> Iterator[int]:
 
 
 def end_marked(mark: str) -> int:
-    """End all processes with this mark, first with SIGTERM, then with SIGKILL. Returns how many there were."""
+    """Terminate all processes that have this marker, first with SIGTERM and then with SIGKILL. Returns the number of
+    processes found.
+    """
     signalled: set[int] = set()
     for elapsed in poll(SystemClock(), timeout=STOP_SECONDS + KILL_SECONDS, interval=_POLL_SECONDS):
         running = set(marked(mark))
@@ -59,7 +61,7 @@ def end_marked(mark: str) -> int:
 
 
 def belongs_to_lab(port: int, directory: str) -> bool:
-    """Whether a process in the lab of `directory` listens on this port."""
+    """Check whether a process in the lab at `directory` is listening on `port`."""
     sockets = set()
     for table in ("tcp", "tcp6"):
         with contextlib.suppress(OSError):
@@ -76,7 +78,7 @@ def belongs_to_lab(port: int, directory: str) -> bool:
 
 
 def save_directory(source: Path, target: Path) -> None:
-    """Copy `source`, and rename the complete copy to `target`; this replaces an older copy."""
+    """Copy `source` to a temporary directory and then rename it to `target`, replacing any previous copy."""
     partial = target.with_name(f"{target.name}.new")
     shutil.rmtree(partial, ignore_errors=True)
     shutil.copytree(source, partial, symlinks=True)
@@ -88,7 +90,7 @@ def _environment(pid: int) -> list[bytes]:
     try:
         return (_PROC / str(pid) / "environ").read_bytes().split(b"\0")
     except OSError:
-        return []  # another user's process, or it has ended
+        return []  # The process belongs to another user or has exited.
 
 
 def _holds(entry: Path, sockets: set[str]) -> bool:
@@ -101,7 +103,7 @@ def _holds(entry: Path, sockets: set[str]) -> bool:
 
 
 def signal_marked(pid: int, mark: str, number: signal.Signals) -> None:
-    """Signal exactly this process, if it has the mark."""
+    """Send a signal to a process if it has the marker, using a pidfd to guard against PID reuse."""
     with contextlib.suppress(OSError):
         descriptor = open_process(pid)
         try:
@@ -113,7 +115,8 @@ def signal_marked(pid: int, mark: str, number: signal.Signals) -> None:
 
 def _guard(mark: str, saved: list[str]) -> None:
     for number in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, signal.SIG_IGN)  # the guard ends by itself, after all other processes of the lab
+        # Ignore termination signals because the guard process must outlive the lab's other processes.
+        signal.signal(number, signal.SIG_IGN)
     sys.stdin.buffer.read()
     end_marked(mark)
     if saved:

@@ -1,1 +1,1 @@
-"""The ten labs, one folder each; `backstay.lab.definition` describes the files in a folder."""
+"""The ten labs, each in its own directory. See `backstay.lab.definition` for the directory layout."""

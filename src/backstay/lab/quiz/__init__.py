@@ -1,8 +1,8 @@
-"""Questions about etcd and its backups, judged against a running etcd.
+"""A quiz about etcd and its backups, with answers that are checked against a running etcd.
 
-questions  the questions, and the order in which they are asked
-facts      the right answers, read from the running etcd
-cluster    the etcd that the questions are about: the course's cluster, with random numbers that nobody can memorize
+* `questions`: the questions and the order in which they are asked
+* `facts`: the correct answers, read from the running etcd
+* `cluster`: the course's example cluster, with randomised data so that answers cannot be memorised
 """
 
 from backstay.lab.quiz.cluster import WORLD

@@ -1,6 +1,7 @@
-"""The etcd of the quiz: the course's cluster, as a static pod without certificates, plus a random number of keys.
+"""The etcd instance for the quiz: a static pod without TLS that contains the course's example data and a random number
+of extra keys.
 
-It is created like a lab, in a directory and namespaces of its own, and removed after the last question.
+Like a lab, it runs in its own directory and Linux namespaces. It is removed after the last question.
 """
 
 import random
@@ -15,7 +16,7 @@ _WORDS = ("amber", "birch", "cobalt", "dune", "ember", "fjord", "garnet", "heron
 
 
 def build(scene: Scene) -> None:
-    """Create the data, the extra keys, and two files."""
+    """Start etcd with the example data, add random keys and create one valid and one corrupt snapshot file."""
     packaged = control_plane.save_state(scene.place.behind / "state.db", "before")
     control_plane.restore(packaged, scene.path(DATA), f"http://127.0.0.1:{scene.settings.ports['peer']}")
     scene.manifests.mkdir(parents=True)

@@ -1,4 +1,6 @@
-"""Judges the questions that have a `fact`: reads the right answer, or the requested change, from the running etcd."""
+"""Grades the quiz questions that have a `fact` field by reading the correct answer, or the result of the requested
+change, from the running etcd.
+"""
 
 from collections.abc import Callable
 
@@ -9,7 +11,7 @@ _DEPLOYMENT = b"/registry/deployments/default/nginx"
 
 
 def is_right(fact: str, scene: Scene, answer: str) -> bool:
-    """Whether the answer, or the requested change, matches the etcd."""
+    """Check whether the learner's answer matches the data in etcd, or whether the requested change has been made."""
     if fact == "old_value":
         return answer.strip() == str(scene.truth["old"])
     if fact == "whole_file":

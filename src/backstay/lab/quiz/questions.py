@@ -1,4 +1,4 @@
-"""The questions in `questions.toml`, and their order: questions that were answered wrong come first."""
+"""Loads the quiz questions from `questions.toml` and orders them so that incorrectly answered questions come first."""
 
 import random
 import re
@@ -10,7 +10,9 @@ from pathlib import Path
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """One question about a `section` of the course. If it has a `fact`, `command` shows the right answer."""
+    """A quiz question about a `section` of the course. If `fact` is set, `command` is the command that displays the
+    correct answer.
+    """
 
     number: int
     section: int
@@ -20,21 +22,21 @@ class Question:
     fact: str = ""
     command: str = ""
     is_deed: bool = False
-    """Whether the learner changes etcd instead of answering."""
+    """Whether the question asks the learner to modify etcd instead of typing an answer."""
 
     @property
     def is_judged(self) -> bool:
-        """Whether the program can judge the answer; otherwise the learner judges it."""
+        """Whether the answer can be graded automatically. If it cannot, learners grade it themselves."""
         return bool(self.accept or self.fact)
 
     def accepts(self, answer: str) -> bool:
-        """Whether one of the patterns matches the answer."""
+        """Check whether the answer matches any of the `accept` patterns."""
         words = " ".join(answer.lower().split())
         return any(re.search(pattern, words) for pattern in self.accept)
 
 
 def read_questions(section: int | None = None) -> tuple[Question, ...]:
-    """All questions, or those of one section of the course."""
+    """Return all quiz questions, or only the questions for the given section of the course."""
     text = Path(__file__).with_name("questions.toml").read_text()
     every = (
         Question(**{**entry, "accept": tuple(entry.get("accept", ()))}) for entry in tomllib.loads(text)["question"]
@@ -43,7 +45,9 @@ def read_questions(section: int | None = None) -> tuple[Question, ...]:
 
 
 def choose(questions: Sequence[Question], streaks: Mapping[str, int], count: int) -> list[Question]:
-    """The next questions: first those answered wrong, then new ones, then those with the fewest right answers in a row."""
+    """Select the next `count` questions. Incorrectly answered questions come first, then new questions, then those with
+    the fewest consecutive correct answers.
+    """
 
     def rank(question: Question) -> tuple[int, float]:
         streak = streaks.get(str(question.number))

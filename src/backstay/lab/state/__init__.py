@@ -1,1 +1,1 @@
-"""A learner's data between two commands: the directories of the labs, each attempt, and the progress."""
+"""The learner's data that persists between commands: lab directories, attempts and overall progress."""

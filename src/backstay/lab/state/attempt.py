@@ -1,7 +1,7 @@
-"""One attempt at a lab, as it is saved between two commands: its clock, its hints, its events.
+"""Persists a lab attempt between commands, including its timer, hints and events.
 
-Only the commands write this file, atomically. The supervisor, which may be killed at any time, writes signs of life into another
-file (`beat.json`). The last sign of life tells when an attempt was interrupted.
+The attempt file is written atomically, and only by the commands. The supervisor, which can be killed at any time,
+writes heartbeats to a separate file (`beat.json`). The last heartbeat shows when an attempt was interrupted.
 """
 
 import contextlib
@@ -22,7 +22,7 @@ BEAT = "beat.json"
 
 @dataclass(slots=True)
 class Event:
-    """Something that happened, for the report. `seconds` is the time on the attempt's clock."""
+    """An event in the report of a lab attempt. `seconds` is the attempt's elapsed time when the event occurred."""
 
     seconds: float
     at: float
@@ -31,48 +31,54 @@ class Event:
 
 @dataclass(slots=True)
 class Attempt:
-    """Times are seconds since 1970. Every pause moves `began` forward, so that now - `began` is the time spent."""
+    """The state of one attempt at a lab. Timestamps are Unix times. `began` is moved forward after each pause, so the
+    elapsed time is the current time minus `began`.
+    """
 
     lab: str
     began: float
     is_running: bool = True
     spent: float = 0.0
-    """The seconds on the clock, if the attempt does not run."""
+    """The elapsed time in seconds, valid while the attempt is paused."""
     is_blind: bool = False
     hints: int = 0
     answered: bool = False
     saw_solution: bool = False
     solved_after: float | None = None
     slept: float = 0.0
-    """How long the machine slept, according to the supervisor. The clock does not count this time."""
+    """The number of seconds for which the machine was suspended, as reported by the supervisor. This time is excluded
+    from the elapsed time.
+    """
     checks: int = 0
     held: int = 0
-    """The highest number of facts that held so far. `held_since` is the time when this number was reached."""
+    """The highest number of success conditions met so far. `held_since` is the time at which this number was reached."""
     held_since: float = 0.0
     checks_since: int = 0
     was_offered_help: bool = False
     events: list[Event] = field(default_factory=list)
 
     def seconds(self, now: float) -> float:
-        """The seconds on the attempt's clock."""
+        """Return the elapsed time of the attempt in seconds."""
         return max(0.0, now - self.began) if self.is_running else self.spent
 
     def note(self, what: str, now: float) -> None:
-        """Add an event."""
+        """Record an event in the attempt's history."""
         self.events.append(Event(self.seconds(now), now, what))
 
     def stop(self, at: float) -> None:
-        """Stop the clock at the time `at`, which may be in the past."""
+        """Stop the timer as of `at`, which may be in the past."""
         if self.is_running:
             self.spent, self.is_running = self.seconds(at), False
 
     def go_on(self, now: float) -> None:
-        """Restart the clock where it stopped."""
+        """Resume the timer from where it was stopped."""
         if not self.is_running:
             self.began, self.is_running, self.slept = now - self.spent, True, 0.0
 
     def skip_sleep(self, slept: float) -> bool:
-        """Subtract from the clock the time that the machine has slept since the last call; returns whether it has slept."""
+        """Exclude from the elapsed time any period for which the machine was suspended since the last call. Returns
+        True if there was such a period.
+        """
         missed = slept - self.slept
         if missed > 0:
             self.began, self.slept = self.began + missed, slept
@@ -80,7 +86,9 @@ class Attempt:
 
 
 def read_attempt(lab_dir: LabDirectory) -> Attempt | None:
-    """The attempt at a lab; None if there is none. Raises `LabFailed` if another release wrote it in another format."""
+    """Return the saved attempt for a lab, or None if there is none. Raises `LabFailed` if the file is unreadable or has
+    a different format version.
+    """
     try:
         stored: dict[str, Any] = json.loads((lab_dir.behind / FILE).read_bytes())
     except FileNotFoundError:
@@ -96,19 +104,21 @@ def read_attempt(lab_dir: LabDirectory) -> Attempt | None:
 
 
 def write_attempt(lab_dir: LabDirectory, attempt: Attempt) -> None:
-    """Save the attempt. Raises the errors of the disk; then the old state stays."""
+    """Save the attempt atomically. If a disk error is raised, the previously saved attempt is unchanged."""
     text = json.dumps({"version": VERSION, **asdict(attempt)}, indent=1)
     with durable_file(LocalDisk(), lab_dir.behind / FILE, replaces=True) as file:
         file.write([text.encode()])
-    with contextlib.suppress(OSError):  # for the prompt of the shell, which reads it without starting a program
+    # The shell prompt reads the start time from this file so that it does not have to start a process.
+    with contextlib.suppress(OSError):
         (lab_dir.behind / "clock").write_text(f"{int(attempt.began)}\n")
 
 
 @dataclass(frozen=True, slots=True)
 class Beat:
-    """The last sign of life of a supervisor. `ended` is the reason why the supervisor ended; "" if it runs or was killed.
+    """A supervisor heartbeat. `ended` is the reason why the supervisor exited, or an empty string if it is still
+    running or was killed.
 
-    `slept` is how many seconds the machine has slept since the supervisor was started.
+    `slept` is the number of seconds for which the machine has been suspended since the supervisor started.
     """
 
     at: float
@@ -118,13 +128,13 @@ class Beat:
 
 
 def write_beat(lab_dir: LabDirectory, beat: Beat) -> None:
-    """Save a sign of life. The supervisor does this every second."""
-    with contextlib.suppress(OSError):  # a full disk: the next call may succeed
+    """Write a heartbeat. The supervisor calls this function every second."""
+    with contextlib.suppress(OSError):  # Ignore errors such as a full disk, because the next heartbeat may succeed.
         write_whole(lab_dir.behind / BEAT, json.dumps(asdict(beat)))
 
 
 def read_beat(lab_dir: LabDirectory) -> Beat | None:
-    """The last sign of life; None if no supervisor has run yet."""
+    """Return the supervisor's last heartbeat, or None if no supervisor has run yet."""
     try:
         return Beat(**json.loads((lab_dir.behind / BEAT).read_bytes()))
     except OSError, ValueError, TypeError:
@@ -132,7 +142,7 @@ def read_beat(lab_dir: LabDirectory) -> Beat | None:
 
 
 def now() -> float:
-    """The seconds since 1970. Unlike a monotonic clock, they also count while the machine is switched off."""
+    """Return the current Unix time. Unlike a monotonic clock, it keeps advancing while the machine is powered off."""
     return time.time()
 
 

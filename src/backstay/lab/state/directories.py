@@ -1,9 +1,9 @@
-"""The directories of labs: each lab has its own directory below the state directory of the user.
+"""The directory layout for labs. Each lab has its own directory under the user's state directory.
 
-~/.local/state/backstay/labs/    with mode 0700
-    progress.json                which labs were solved, and how
-    exam/host/                   the learner's files: a server's files, and notes/, which a reset keeps
-    exam/behind/                 the lab's own files: logs, programs for the PATH, and the expected state for the judge
+~/.local/state/backstay/labs/    created with mode 0700
+    progress.json                the learner's results
+    exam/host/                   the simulated host's files, and notes/, which is kept on reset
+    exam/behind/                 internal files: logs, wrapper scripts and the expected state for grading
 """
 
 import contextlib
@@ -29,27 +29,27 @@ class LabDirectory:
 
     @property
     def host(self) -> Path:
-        """The learner's directory."""
+        """The learner's working directory, which simulates the root directory of a host."""
         return self.directory / "host"
 
     @property
     def behind(self) -> Path:
-        """The lab's own directory."""
+        """The directory for the lab's internal files."""
         return self.directory / "behind"
 
     @property
     def disk(self) -> Path:
-        """A copy of the lab's small in-memory disk, made when the lab ended."""
+        """The directory to which the lab's in-memory disk is copied when the lab stops."""
         return self.directory / "disk"
 
     def make(self) -> None:
-        """Create both directories. Raises the errors of the disk."""
+        """Create the lab's directories. File system errors are raised as `BackstayError`."""
         with translated(self.directory):
             for directory in (self.directory, self.host, self.behind, self.host / NOTES):
                 directory.mkdir(mode=0o700, parents=True, exist_ok=True)
 
     def clear(self) -> None:
-        """Remove everything except the learner's notes."""
+        """Delete all of the lab's files except the learner's notes."""
         for directory in (self.behind, self.disk):
             shutil.rmtree(directory, ignore_errors=True)
         if file_status.is_dir(self.host):
@@ -60,22 +60,24 @@ class LabDirectory:
 
 @dataclass(frozen=True, slots=True)
 class LabsDirectory:
-    """The directory of all labs of a user."""
+    """The directory that contains all of a user's labs."""
 
     directory: Path
 
     def of(self, name: str) -> LabDirectory:
-        """The place of one lab."""
+        """Return the directory of the lab `name`."""
         return LabDirectory(self.directory / name)
 
     @property
     def progress(self) -> Path:
-        """The file with the user's progress, which is kept when labs are removed."""
+        """The path of the user's progress file, which is kept when labs are deleted."""
         return self.directory / "progress.json"
 
     @contextlib.contextmanager
     def held(self) -> Iterator[None]:
-        """Keep other commands from starting or stopping labs during this block. Raises `LabBusy`."""
+        """Acquire a lock that prevents other commands from starting or stopping labs. Raises `LabBusy` if the lock is
+        already held.
+        """
         with translated(self.directory):
             self.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
             descriptor = os.open(self.directory / ".lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
@@ -89,7 +91,9 @@ class LabsDirectory:
 
 
 def write_whole(path: Path, text: str, mode: int = 0o600) -> None:
-    """Replace a file atomically; if the disk has no space, the old file stays. Raises `OSError`."""
+    """Replace a file atomically. If the write fails, for example because the disk is full, raise `OSError` and leave
+    the old file unchanged.
+    """
     partial = path.with_name(f".{path.name}.new")
     try:
         partial.write_text(text)
@@ -101,17 +105,17 @@ def write_whole(path: Path, text: str, mode: int = 0o600) -> None:
 
 
 def labs_directory(environment: Mapping[str, str]) -> LabsDirectory:
-    """The directory of this user's labs."""
+    """Return the directory that contains the current user's labs."""
     base = environment.get("XDG_STATE_HOME") or str(machine.home(environment) / ".local/state")
     return LabsDirectory(Path(base) / "backstay" / "labs")
 
 
 def remove(path: Path) -> None:
-    """Remove a file or a directory; it may be missing."""
+    """Remove a file or directory if it exists."""
     if file_status.is_dir(path) and not file_status.is_symlink(path):
         for directory, _, _ in os.walk(path):
             with contextlib.suppress(OSError):
-                os.chmod(directory, 0o700)  # its permissions may have been removed
+                os.chmod(directory, 0o700)  # Restore the directory's permissions in case they were removed.
         shutil.rmtree(path, ignore_errors=True)
     else:
         with contextlib.suppress(OSError):

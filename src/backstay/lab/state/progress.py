@@ -1,6 +1,7 @@
-"""A learner's results in all labs. They are kept when the labs' directories are removed.
+"""Stores a learner's results for all labs. The results are kept when the lab directories are deleted.
 
-{"version": 1, "current": "exam", "labs": {"exam": {"solved_after": 572.0, "hints": 1, "at": 1766500000.0, "seen": false}}}
+{"version": 1, "current": "exam",
+ "labs": {"exam": {"solved_after": 572.0, "hints": 1, "at": 1766500000.0, "seen": false}}}
 """
 
 import fcntl
@@ -17,7 +18,7 @@ VERSION = 1
 
 @dataclass(slots=True)
 class Achievement:
-    """The best result in one lab. `seen`: its solution was shown before the lab was solved."""
+    """The learner's best result in a lab. `seen` is true if the learner viewed the solution before solving the lab."""
 
     solved_after: float | None = None
     hints: int = 0
@@ -27,24 +28,28 @@ class Achievement:
 
 @dataclass(slots=True)
 class Progress:
-    """`current` is the lab that was started last and is not finished; "" if there is none."""
+    """The learner's progress in the labs and the quiz. `current` is the name of the lab in progress, or an empty string
+    if there is none.
+    """
 
     current: str = ""
     labs: dict[str, Achievement] = field(default_factory=dict)
     quiz: dict[str, int] = field(default_factory=dict)
-    """How often in a row each question was answered right, by the number of the question; 0 after a wrong answer."""
+    """The number of consecutive correct answers to each quiz question, keyed by question number. A wrong answer resets
+    the count to 0.
+    """
 
     def of(self, name: str) -> Achievement:
-        """The result in one lab."""
+        """Return the result for a lab, creating an empty one if necessary."""
         return self.labs.setdefault(name, Achievement())
 
     def is_solved(self, name: str) -> bool:
-        """Whether a lab was solved before its solution was shown."""
+        """Check whether the learner solved a lab without first viewing its solution."""
         return name in self.labs and self.labs[name].solved_after is not None
 
 
 def read_progress(labs_dir: LabsDirectory) -> Progress:
-    """The saved progress; empty if the file is missing or unreadable."""
+    """Load the saved progress. Returns empty progress if the file is missing or unreadable."""
     try:
         stored = json.loads(labs_dir.progress.read_bytes())
         labs = {name: Achievement(**lab) for name, lab in stored["labs"].items()}
@@ -55,7 +60,9 @@ def read_progress(labs_dir: LabsDirectory) -> Progress:
 
 @contextmanager
 def edit_progress(labs_dir: LabsDirectory) -> Iterator[Progress]:
-    """Read the progress, and save what the block makes of it. Other terminals wait meanwhile. Raises the errors of the disk."""
+    """Yield the learner's progress for modification and save it when the context exits. A file lock makes other
+    commands wait. Disk errors are propagated.
+    """
     labs_dir.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     with translated(labs_dir.progress), (labs_dir.directory / ".progress.lock").open("a") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)

@@ -1,11 +1,11 @@
-"""The programs on the PATH of a lab's shell, and the stand-ins that its kubelet runs.
+"""The commands on the PATH of a lab's shell, and the simulated components that its kubelet runs.
 
-    gate          runs before etcdctl, etcdutl, etcd and backstay: refuses addresses and paths outside the lab
-    api_server    serves /readyz and the objects in etcd; like the real one, it starts on an empty etcd without an error
-    kubectl       get, apply, create, replace, delete on the objects in etcd, with the API server's certificate and encryption
-    kubeadm       certs check-expiration, certs renew
-    crictl        ps, logs, inspect
-    systemctl     status, start, stop and restart of the kubelet
+* `gate`: wraps etcdctl, etcdutl, etcd and backstay to reject addresses and paths outside the lab
+* `api_server`: serves /readyz and the objects in etcd; like kube-apiserver, it starts without an error on an empty etcd
+* `kubectl`: get, apply, create, replace and delete, using the API server's certificate and encryption configuration
+* `kubeadm`: certs check-expiration and certs renew
+* `crictl`: ps, logs and inspect
+* `systemctl`: status, start, stop and restart for the kubelet
 
-Each one's --help lists its limits.
+Run a simulated command with `--help` to see what it supports.
 """

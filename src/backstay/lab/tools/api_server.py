@@ -1,14 +1,15 @@
-"""A stand-in for kube-apiserver: it is ready while it can read etcd over mTLS, and serves the objects in etcd.
+"""A simulated kube-apiserver that serves the objects in etcd and reports that it is ready while it can read etcd over
+mTLS.
 
     python api_server.py [founding] [watching=KEY=FILE] [library=PATH] --etcd-servers=... --secure-port=...
 
-    founding    an empty etcd gets the four namespaces that every cluster has, so a wrong restore looks healthy
-    watching    while the server runs and KEY exists, FILE gets a line each second
-    library     the PYTHONPATH of backstay; without it, the server serves no objects
+* `founding`: create the four default namespaces if etcd is empty, which makes a failed restore look healthy
+* `watching`: append a line to FILE every second while KEY exists
+* `library`: the PYTHONPATH for importing backstay, which is required to serve objects
 
-The flags that begin with `--` are those of kube-apiserver. Like kube-apiserver, the stand-in reads its certificates and its
---encryption-provider-config once, at the start, and ends if a file is missing. Python runs this file directly, and needs only the
-standard library to start it. The first request for an object loads backstay.
+Flags that start with `--` are kube-apiserver flags. Like kube-apiserver, the simulator reads its certificates and
+`--encryption-provider-config` only once, and exits at startup if a file is missing. This file runs as a script and
+needs only the standard library to start; backstay is imported on the first object request.
 """
 
 import base64
@@ -46,7 +47,7 @@ def print_line(line: str) -> None:
 
 
 class Store:
-    """etcd, through its JSON gateway."""
+    """A minimal etcd client that uses the JSON gateway."""
 
     def __init__(self, flags: dict[str, str]) -> None:
         self._address = flags["etcd-servers"].split(",")[0].partition("//")[2]
@@ -54,7 +55,9 @@ class Store:
         self._trust.load_cert_chain(flags["etcd-certfile"], flags["etcd-keyfile"])
 
     def ask(self, call: str, body: dict[str, Any]) -> dict[str, Any]:
-        """Make one call and return the answer. Raises `OSError` and `http.client.HTTPException`."""
+        """Send a KV request to etcd and return the decoded response. Raises `OSError` or `http.client.HTTPException` on
+        failure.
+        """
         connection = http.client.HTTPSConnection(self._address, timeout=_SECONDS, context=self._trust)
         try:
             connection.request("POST", f"/v3/kv/{call}", json.dumps(body))
@@ -69,12 +72,12 @@ class Store:
             connection.close()
 
     def has(self, key: str, end: str = "") -> bool:
-        """Whether a key exists, or any key from `key` to `end`."""
+        """Check whether `key` exists or, if `end` is given, whether any key exists in the range from `key` to `end`."""
         body: dict[str, Any] = {"key": _coded(key), "limit": 1, "keys_only": True}
         return bool(self.ask("range", body | ({"range_end": _coded(end)} if end else {})).get("kvs"))
 
     def put(self, key: str, value: dict[str, Any]) -> None:
-        """Store an object."""
+        """Write an object to etcd as JSON."""
         self.ask("put", {"key": _coded(key), "value": _coded(json.dumps(value) + "\n")})
 
 
@@ -83,7 +86,7 @@ def _coded(text: str) -> str:
 
 
 def found(store: Store) -> None:
-    """Wait for etcd; then create the first namespaces if it has none."""
+    """Wait for etcd to become available, then create the default namespaces if no namespace exists."""
     while True:
         with contextlib.suppress(OSError, http.client.HTTPException, ValueError):
             if store.has("/registry/namespaces/", "/registry/namespaces0"):
@@ -97,7 +100,7 @@ def found(store: Store) -> None:
 
 
 def watch(store: Store, key: str, file: str) -> None:
-    """Record each second in which clients are served while `key` exists."""
+    """Append a timestamp to `file` every second while `key` exists in etcd."""
     while True:
         with contextlib.suppress(OSError, http.client.HTTPException, ValueError):
             if store.has(key):
@@ -107,7 +110,7 @@ def watch(store: Store, key: str, file: str) -> None:
 
 
 class Objects:
-    """The Kubernetes API of `backstay.lab.cluster.kubernetes_api`, loaded from `library` when it is first used."""
+    """A wrapper for `backstay.lab.cluster.kubernetes_api`, which is imported from the path `library` on first use."""
 
     def __init__(self, flags: dict[str, str], library: str) -> None:
         self._flags = flags
@@ -116,7 +119,7 @@ class Objects:
         self._lock = threading.Lock()
 
     def answer(self, method: str, address: str, content: bytes, content_type: str) -> tuple[int, bytes]:
-        """The status and the body for one request."""
+        """Handle a Kubernetes API request and return the HTTP status and response body."""
         with self._lock:
             if self._api is None:
                 sys.path += self._library.split(os.pathsep)
@@ -126,12 +129,13 @@ class Objects:
 
 
 def handler(store: Store, objects: Objects | None) -> type[http.server.BaseHTTPRequestHandler]:
-    """The request handler; only the first of several failures in a row is logged."""
+    """Return the HTTP request handler class. If consecutive readiness checks fail, only the first failure is logged."""
     failing: list[str] = []
 
     class Handler(http.server.BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
-        disable_nagle_algorithm = True  # headers and body are written separately
+        # Disable Nagle's algorithm because the headers and body are sent in separate writes.
+        disable_nagle_algorithm = True
 
         def do_GET(self) -> None:
             status, body = 200, b"ok"
@@ -156,7 +160,7 @@ def handler(store: Store, objects: Objects | None) -> type[http.server.BaseHTTPR
             content = self.rfile.read(int(self.headers.get("Content-Length") or 0))
             try:
                 status, body = objects.answer(self.command, self.path, content, self.headers.get("Content-Type", ""))
-            except Exception as problem:  # etcd does not answer: the next request may succeed
+            except Exception as problem:  # Keep running if etcd is unavailable, because the next request may succeed.
                 status, body = (
                     500,
                     json.dumps({"kind": "Status", "message": f"{type(problem).__name__}: {problem}"}).encode(),
@@ -179,7 +183,7 @@ def handler(store: Store, objects: Objects | None) -> type[http.server.BaseHTTPR
 
 
 def main(words: list[str]) -> int:
-    """Serve until the process is stopped."""
+    """Serve requests until the process is terminated."""
     flags = {}
     for word in words:
         if word.startswith("--"):

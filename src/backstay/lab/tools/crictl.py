@@ -14,7 +14,7 @@ from backstay.lab.tools import here
 
 
 def main(arguments: list[str]) -> int:
-    """Do what crictl would."""
+    """Run the simulated crictl command and return its exit status."""
     words = [argument for argument in arguments if not argument.startswith("-")]
     scene = here.scene()
     containers = [

@@ -1,4 +1,6 @@
-"""Replaces etcdutl if none is installed: its snapshot commands, run by backstay's, with the same arguments and output."""
+"""A replacement for etcdutl when it is not installed. It forwards snapshot commands to backstay, which accepts the same
+arguments and prints the same output.
+"""
 
 import os
 import sys
@@ -7,7 +9,7 @@ _KNOWN = ("snapshot", "hashkv", "version")
 
 
 def main(arguments: list[str]) -> int:
-    """Become `backstay ...`."""
+    """Replace this process with the equivalent `backstay` command."""
     words = [argument for argument in arguments if not argument.startswith("-")]
     if not words or words[0] not in _KNOWN:
         sys.stdout.write(

@@ -1,4 +1,4 @@
-"""Finds the lab of a program in its shell, from the environment, for the programs beside this module."""
+"""Lets the simulated tools in this package locate their lab from the shell's environment variables."""
 
 import os
 from pathlib import Path
@@ -10,7 +10,7 @@ from backstay.lab.state.directories import LabDirectory
 
 
 def scene() -> Scene:
-    """The lab around this process. Exits the program if there is none."""
+    """Return a `Scene` for the lab in which this process is running, or exit with an error if it is not running in a lab."""
     behind = os.environ.get(process_marks.INSIDE, "")
     lab_dir = LabDirectory(Path(behind).parent)
     settings = read_settings(lab_dir) if behind else None

@@ -11,7 +11,7 @@ _NAMES = {kind.place.replace("/", "-"): kind for kind in ISSUED}
 
 
 def main(arguments: list[str]) -> int:
-    """Do what kubeadm would."""
+    """Run the simulated kubeadm command and return its exit status."""
     words = [argument for argument in arguments if not argument.startswith("-")]
     if words[:2] not in (["certs", "check-expiration"], ["certs", "renew"]):
         sys.stdout.write(f"{__doc__}\n")

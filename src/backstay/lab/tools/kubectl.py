@@ -42,7 +42,7 @@ _FLAGS = ("etcd-servers", "etcd-cafile", "etcd-certfile", "etcd-keyfile", "encry
 
 
 class _Loader(yaml.SafeLoader):
-    """Reads YAML like kubectl: a time is a string."""
+    """A YAML loader that, like kubectl, leaves timestamps as strings."""
 
 
 _Loader.yaml_implicit_resolvers = {
@@ -52,7 +52,7 @@ _Loader.yaml_implicit_resolvers = {
 
 
 def main(arguments: list[str]) -> int:
-    """Do what kubectl would."""
+    """Run the simulated kubectl command and return its exit status."""
     if named := next((argument for argument in arguments if argument.partition("=")[0] in _ELSEWHERE), ""):
         sys.stderr.write(f"error: {named.partition('=')[0]}: this kubectl only works with the lab's cluster\n")
         return 1
@@ -82,7 +82,9 @@ def main(arguments: list[str]) -> int:
 
 
 def api_server_flags(scene: Scene) -> dict[str, str]:
-    """The flags of the running API server. Raises `Refused` with kubectl's words if it does not serve."""
+    """Return the etcd and encryption flags of the running API server. Raises `Refused` with kubectl's error message if
+    the API server is not ready.
+    """
     port, container = scene.settings.ports["api-server"], scene.running("kube-apiserver")
     status = scene.api_server_status() if container is not None else None
     if container is None or status is None:
@@ -96,7 +98,7 @@ def api_server_flags(scene: Scene) -> dict[str, str]:
 
 
 def _get(arguments: list[str], flags: dict[str, str]) -> int:
-    """Run `backstay kube get`, which prints like kubectl."""
+    """Replace this process with `backstay kube get`, whose output matches kubectl's."""
     command = [sys.executable, "-P", "-m", "backstay", "kube", "get", "live", *arguments, "--show-secrets"]
     command += [f"--endpoints={flags['etcd-servers']}", f"--cacert={flags['etcd-cafile']}"]
     command += [f"--cert={flags['etcd-certfile']}", f"--key={flags['etcd-keyfile']}"]
@@ -106,7 +108,7 @@ def _get(arguments: list[str], flags: dict[str, str]) -> int:
 
 
 def _start_job(scene: Scene, arguments: list[str]) -> int:
-    """`create job NAME --from=cronjob/...`: ask the lab's scheduler to start a job, and wait until it ends."""
+    """Handle `create job NAME --from=cronjob/...` by asking the lab's scheduler to run the job and waiting for it to finish."""
     words = [argument for argument in arguments if not argument.startswith("-")]
     if not any(argument.startswith("--from") for argument in arguments) or len(words) < 3 or not scene.settings.beside:
         raise Refused(
@@ -162,7 +164,7 @@ def _delete(store: ObjectStore, arguments: list[str]) -> Iterator[str]:
 
 
 def _parsed(arguments: list[str]) -> tuple[dict[str, Any], list[str]]:
-    """The files, the namespace, and the words that are not options."""
+    """Parse kubectl arguments into a dictionary of options and a list of positional arguments."""
     files, words, namespace, is_recursive = [], [], "", False
     literals = []
     waiting = iter(arguments)
@@ -186,7 +188,9 @@ def _parsed(arguments: list[str]) -> tuple[dict[str, Any], list[str]]:
 
 
 def _given(options: dict[str, Any]) -> Iterator[dict[str, Any]]:
-    """The objects in all files of `-f`; the files of a directory are sorted by name. Raises `Refused` in kubectl's words."""
+    """Yield the objects in the files given with `-f`, reading directories in name order. Raises `Refused` with
+    kubectl's error message on failure.
+    """
     for file in options["files"]:
         path = Path(file)
         if not file_status.is_dir(path):
@@ -201,7 +205,7 @@ def _given(options: dict[str, Any]) -> Iterator[dict[str, Any]]:
 
 
 def _documents(file: str) -> Iterator[dict[str, Any]]:
-    """All objects in a file; lists are split."""
+    """Yield the objects in a YAML or JSON file, expanding `List` kinds into their items."""
     try:
         text = sys.stdin.read() if file == "-" else Path(file).read_text("utf-8")
         for document in yaml.load_all(text, Loader=_Loader):

@@ -1,8 +1,9 @@
-"""Runs before a program of the lab's shell: `python -m backstay.lab.tools.launcher PROGRAM ARGUMENT...`, called by `bin/PROGRAM`.
+"""A wrapper that checks commands in the lab's shell before running them. `bin/PROGRAM` invokes it as
+`python -m backstay.lab.tools.gate PROGRAM ARGUMENT...`.
 
-It adds the lab's endpoint for etcdctl if none is given, and refuses every other address before a connection is made. If a path
-of a real server is typed, it explains that the learner's directory is the host. Then it executes the program. It uses the
-standard library alone, so that it starts fast.
+The wrapper passes the lab's endpoint to etcdctl if none is specified, and rejects addresses outside the lab before any
+connection is made. If the learner types an absolute path from a real server, it explains that the current directory
+simulates the host. It uses only the standard library so that it starts quickly.
 """
 
 import json
@@ -19,7 +20,9 @@ _OFFLINE = ("snapshot status", "snapshot restore", "version", "help", "completio
 
 
 def main(program: str, arguments: list[str]) -> int:
-    """Execute the program, or print why it is not started and return an exit status."""
+    """Replace this process with the requested command. If the command is rejected or cannot be started, print the
+    reason and return an exit status.
+    """
     directory = os.environ[process_marks.INSIDE]
     known = json.loads((Path(directory) / fence.FILE).read_bytes())
     if refusal := refused(program, arguments, directory, frozenset(known["ports"].values())):
@@ -31,7 +34,8 @@ def main(program: str, arguments: list[str]) -> int:
     environment = {name: text for name, text in os.environ.items() if name != "PYTHONPATH"}
     environment |= known["python"] if known["programs"][program][0] == known["interpreter"] else {}
     environment["ETCD_UNSUPPORTED_ARCH"] = os.uname().machine
-    if arguments[:1] != ["lab"]:  # `backstay lab` ends all marked processes, but must not end itself
+    # `backstay lab` terminates all processes that have the lab's marker, so it must not have the marker itself.
+    if arguments[:1] != ["lab"]:
         environment[process_marks.PROCESS] = known["mark"]
     try:
         os.execvpe(command[0], command, environment)
@@ -41,7 +45,7 @@ def main(program: str, arguments: list[str]) -> int:
 
 
 def refused(program: str, arguments: list[str], directory: str, ports: frozenset[int]) -> str:
-    """Why the program is not started; "" if it is."""
+    """Return the reason for rejecting a command, or an empty string if it is allowed."""
     for word in arguments:
         path = word.partition("=")[2] if word.startswith("-") else word
         if path.startswith(_HOST_DIRECTORIES) and not file_status.exists(Path(path)):
@@ -61,7 +65,9 @@ def refused(program: str, arguments: list[str], directory: str, ports: frozenset
 
 
 def _names_one(arguments: list[str]) -> bool:
-    """Whether the learner gave an endpoint. Then the gate adds none, because etcdctl does not accept two."""
+    """Check whether the learner specified an endpoint. If so, the default endpoint must not be added because etcdctl
+    does not accept both.
+    """
     return any(address.flag == "endpoints" for address in addresses.of_client(arguments, os.environ))
 
 

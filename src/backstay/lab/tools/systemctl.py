@@ -8,7 +8,7 @@ from backstay.runtime import file_status
 
 
 def main(arguments: list[str]) -> int:
-    """Do what systemctl would."""
+    """Run the simulated systemctl command and return its exit status."""
     words = [argument.removesuffix(".service") for argument in arguments if not argument.startswith("-")]
     if words[-1:] != ["kubelet"]:
         sys.stderr.write(f"Unit {words[-1] if words else ''}.service could not be found. {__doc__}\n")

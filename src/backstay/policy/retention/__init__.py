@@ -1,5 +1,6 @@
-"""Decides which points of a repository are kept, and why. All functions are pure: nothing here reads or removes anything.
+"""Decides which backups in a repository are retained, and why. All functions are pure and do not read or delete any
+files.
 
-`policy` holds the rules and `points` the input. `decide` finds the reasons to keep each point, `guards` refuses decisions that
-look like a mistake, and `lock_expiry` computes until when an object is locked.
+`policy` defines the rules and `points` defines the input. `decide` finds the reasons to keep each backup, `guards`
+rejects decisions that appear to be mistakes, and `lock_expiry` calculates when object locks expire.
 """

@@ -1,7 +1,8 @@
-"""Finds the reasons to keep each point. A point without a reason may be deleted.
+"""Determines the reasons to retain each backup. A backup that has no reason may be deleted.
 
-The time windows of the rules end at the newest point, not at the present time. So no point expires after backups have stopped.
-A point with a time in the future does not count as the newest. Each cluster is decided separately.
+Retention windows are measured from the newest backup instead of the current time, so backups do not expire after new
+ones stop being taken. A backup that is dated in the future does not count as the newest. Each cluster is evaluated
+separately.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -62,14 +63,18 @@ _SAFEGUARDS = {
 }
 _MOST_WORDS = 3
 _ALSO_FOR_EXTRA = (WITHIN, BEFORE_WINDOW, LINEAGE)
-"""These reasons keep an extra backup for longer: it may have taken over a part of the archive, or have the last data."""
+"""The retention reasons that also apply to extra backups, because an extra backup may be the base for part of the
+change archive or contain a lineage's latest data.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Kept:
-    """The ids of points that are held, pinned by a restore, or `uncompared`: nothing proves that they may expire.
+    """The IDs of backups that must be retained because they have a hold, are pinned by a restore or have not been
+    compared with a later backup (`uncompared`).
 
-    `copied` has the ids of points of which another repository has a complete copy; None if copies do not matter.
+    `copied` contains the IDs of backups that are stored completely in another repository, or is None if that is not
+    required for deletion.
     """
 
     held: Collection[str] = ()
@@ -77,12 +82,14 @@ class Kept:
     copied: Collection[str] | None = None
     uncompared: Collection[str] = ()
     extra: Collection[str] = ()
-    """The extra backups, also those that only a tag calls so."""
+    """The IDs of extra backups, including backups that are identified as extra only by a tag."""
 
 
 @dataclass(frozen=True, slots=True)
 class Decision:
-    """All points, oldest first. `reasons` tells why each point is kept, by its id. A point without a reason may be deleted."""
+    """The result of applying a retention policy. `points` lists all backups, oldest first, and `reasons` maps each
+    backup ID to the reasons for retaining it. A backup that has no reason may be deleted.
+    """
 
     points: tuple[Point, ...]
     times: Mapping[str, datetime]
@@ -90,23 +97,27 @@ class Decision:
 
     @property
     def keep(self) -> tuple[Point, ...]:
-        """The points that stay."""
+        """The backups to retain."""
         return tuple(point for point in self.points if self.reasons[point.id])
 
     @property
     def drop(self) -> tuple[Point, ...]:
-        """The points that may be deleted."""
+        """The backups that may be deleted."""
         return tuple(point for point in self.points if not self.reasons[point.id])
 
 
 def fading_points(decision: Decision) -> tuple[Point, ...]:
-    """The points that are kept without their history: they are older than `Policy.all_within`, and no hold or restore needs it."""
+    """Return the retained backups whose revision history can be discarded because they are older than
+    `Policy.all_within` and no hold, restore or other protection requires it.
+    """
     with_history = {WITHIN, HELD, PINNED, FUTURE, NOT_COPIED, UNCOMPARED, EXTRA}
     return tuple(point for point in decision.keep if not with_history & set(decision.reasons[point.id]))
 
 
 def short_reasons(reasons: Collection[str], policy: Policy) -> list[str]:
-    """The most telling of `reasons`, in a word or two each. A safeguard is named only if nothing else keeps the point."""
+    """Summarise the most important retention reasons in one or two words each. Fallback safeguards are listed only if
+    there is no other reason.
+    """
     words = [word for reason, word in _PROTECTIONS.items() if reason in reasons]
     if MINIMUM_POINTS in reasons:
         words.append("newest" if policy.minimum_points == 1 else f"last {policy.minimum_points}")
@@ -122,7 +133,7 @@ def short_reasons(reasons: Collection[str], policy: Policy) -> list[str]:
 
 
 def only_oldest(decision: Decision, count: int) -> Decision:
-    """The same decision, but only the `count` oldest points are deleted now."""
+    """Return a copy of `decision` that deletes only the `count` oldest expired backups and defers the rest."""
     later = {point.id for point in decision.drop[count:]}
     return replace(
         decision, reasons={name: (LATER,) if name in later else found for name, found in decision.reasons.items()}
@@ -130,7 +141,7 @@ def only_oldest(decision: Decision, count: int) -> Decision:
 
 
 def decide(points: Iterable[Point], now: datetime, policy: Policy, kept: Kept | None = None) -> Decision:
-    """Decide at the time `now`."""
+    """Apply the retention policy to the backups as of `now`."""
     kept = kept or Kept()
     given = tuple(points)
     times = corrected_times(given)
@@ -149,7 +160,8 @@ def decide(points: Iterable[Point], now: datetime, policy: Policy, kept: Kept | 
         if extra:
             _decide_extra(past, extra, times, policy, reasons)
     for name in kept.uncompared:
-        if name in reasons and WITHIN not in reasons[name]:  # a recent backup may still be waiting for its successor
+        # Skip recent backups, because the backup to compare them with may not exist yet.
+        if name in reasons and WITHIN not in reasons[name]:
             reasons[name].append(UNCOMPARED)
     if kept.copied is not None:
         for name in (name for name, found in reasons.items() if not found and name not in kept.copied):
@@ -177,9 +189,10 @@ def _decide_extra(
     policy: Policy,
     reasons: Mapping[str, list[str]],
 ) -> None:
-    """Add the reasons of the `extra` backups.
+    """Add the retention reasons for the `extra` backups.
 
-    Any writer can tag an old backup. So a tag never takes a reason away, or a thief could make the monthly backups expire.
+    Any client with write access can tag an old backup as extra. A tag therefore never removes a reason; otherwise, an
+    attacker could make the monthly backups expire.
     """
     as_regular: dict[str, list[str]] = {point.id: [] for point in past}
     _decide_regular(past, times, policy, as_regular)
@@ -227,7 +240,8 @@ def _decide_cluster(
         keep_newest([point for point in own if times[point.id] <= anchor - policy.minimum_span], MINIMUM_SPAN)
         if _is_filling([times[point.id] for point in own], anchor, policy):
             keep(own[0], OLDEST)
-    # Each lineage separately: if lineage B falsely claims to continue lineage A, its points must not replace those of A.
+    # Apply the rules to each lineage separately, so that a lineage that falsely claims to continue another cannot
+    # displace the other's backups.
     every = [times[point.id] for point in past]
     for own in lineages.values():
         for name, reason in kept_by_rules({point.id: times[point.id] for point in own}, every, policy):
@@ -235,9 +249,11 @@ def _decide_cluster(
 
 
 def kept_by_rules(own: Mapping[str, datetime], every: Sequence[datetime], policy: Policy) -> Iterator[tuple[str, str]]:
-    """The backups among `own` that a rule or a count keeps, each with the reason. `own` has their times by name, oldest first.
+    """Yield the name and reason for each backup in `own` that a duration-based or count-based rule retains. `own` maps
+    names to times, oldest first.
 
-    `every` has the times of all backups of the cluster: they decide where the windows end, and which periods are counted.
+    `every` contains the times of all of the cluster's backups, which determine where the retention windows end and
+    which periods are counted.
     """
     anchor = max(every)
     for rule in policy.rules:
@@ -252,12 +268,12 @@ def kept_by_rules(own: Mapping[str, datetime], every: Sequence[datetime], policy
 
 
 def _buckets(count: Count, times: Iterable[datetime], policy: Policy) -> list[int]:
-    """The periods of `count` that have a backup, the newest first."""
+    """Return the calendar periods of a count-based rule that contain a backup, newest first."""
     return sorted({count.every.bucket(time, policy.zone) for time in times}, reverse=True)
 
 
 def _is_filling(times: Sequence[datetime], anchor: datetime, policy: Policy) -> bool:
-    """Whether backups at `times` do not yet reach as far back as the policy does."""
+    """Check whether the backups at `times` cover less than the policy's full retention period."""
     if times[0] <= anchor - policy.window:
         return False
     longest = max(policy.every_rule, key=lambda rule: rule.within.length, default=None)
@@ -265,5 +281,7 @@ def _is_filling(times: Sequence[datetime], anchor: datetime, policy: Policy) -> 
 
 
 def describe_reason(reason: str) -> str:
-    """Return the text for a reason in messages. The reasons themselves cannot change, because they appear in JSON output."""
+    """Return the user-facing text for a retention reason. The reason strings themselves must not change, because they
+    appear in JSON output.
+    """
     return _DESCRIPTIONS.get(reason, reason)

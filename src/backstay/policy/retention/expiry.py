@@ -1,4 +1,6 @@
-"""Predicts until when a backup stays at least. It may stay longer: when backups pause, or as the last one of its week."""
+"""Predicts the earliest time at which each backup can expire. A backup may be retained longer, for example if no new
+backups are taken or if it is the last backup of its week.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
@@ -8,7 +10,7 @@ from backstay.policy.retention.policy import EXTRA_KEPT, Policy
 
 
 def kept_until(decision: Decision, policy: Policy) -> Mapping[str, datetime]:
-    """The earliest end of each point that a rule keeps for some time, by its id."""
+    """Return the earliest expiry time of each backup that a time-limited rule retains, keyed by backup ID."""
     newest = {point.cluster: decision.times[point.id] for point in decision.points}
     ends = {
         point.id: max(
@@ -28,7 +30,7 @@ def _ends(time: datetime, newest: datetime, reasons: Sequence[str], policy: Poli
         yield time + policy.lineage_grace
     if OLDEST in reasons and not policy.counts:
         yield time + policy.window
-    # In the period of the newest backup, a later one may still replace this one.
+    # The expiry is known only for past periods, because a later backup can still supersede one from the current period.
     for rule in policy.rules:
         is_final = rule.every.bucket(time, policy.zone) < rule.every.bucket(newest, policy.zone)
         if is_final and rule.reason in reasons:

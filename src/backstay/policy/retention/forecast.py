@@ -1,4 +1,4 @@
-"""Predicts when backups will have expired, by applying the rules to the backups that the schedule is going to add. Pure."""
+"""Pure functions that predict when backups will expire by applying the retention rules to future scheduled backups."""
 
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Sequence
@@ -13,10 +13,12 @@ lazy from backstay.policy.retention.decide import Kept, decide
 lazy from backstay.policy.retention.points import Point
 
 NextBackup = Callable[[datetime], datetime]
-"""Returns the time of the first scheduled backup after a time."""
+"""A function that returns the time of the first scheduled backup after the given time."""
 
 _EXACT_BACKUPS = 200
-"""So many future backups are listed one by one. After them, one a day stands for the others, which can only delay an expiry."""
+"""The number of future backups to simulate individually. Beyond this number, one backup per day is simulated, which can
+only make the predicted expiry later.
+"""
 _ALMOST_A_DAY = timedelta(hours=22)
 _MARGIN = timedelta(days=62)
 
@@ -24,7 +26,9 @@ _MARGIN = timedelta(days=62)
 def expiry_of_points(
     ids: Collection[str], points: Sequence[Point], policy: Policy, kept: Kept, next_backup: NextBackup, now: datetime
 ) -> datetime | None:
-    """When `policy` drops the last of these `ids`; None if one of them stays. `points` are those of one cluster, oldest first."""
+    """Predict when the last of the backups in `ids` will expire, or return None if one of them will be retained.
+    `points` contains the backups of one cluster, oldest first.
+    """
     newest = points[-1]
     best = max(point.verified for point in points)
     model = replace(newest, stored=None, verified=best, assessment=NOT_ASSESSED, is_extra=False, replaces_in="")
@@ -40,7 +44,7 @@ def expiry_of_points(
 def expiry_of_files(
     names: Collection[str], files: Sequence[BackupFile], retention: Retention, next_backup: NextBackup, now: datetime
 ) -> datetime | None:
-    """As `expiry_of_points`, for plain files."""
+    """Predict when the last of the plain snapshot files in `names` will expire, or return None if one of them will be retained."""
     revision = max((file.revision or 0 for file in files), default=0) + 1
 
     def have_expired(times: Sequence[datetime]) -> bool:

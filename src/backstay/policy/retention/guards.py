@@ -1,4 +1,6 @@
-"""Refuses decisions that look like a mistake or an attack, until somebody allows each reason by its name."""
+"""Safety checks that block a retention decision if it looks like a mistake or an attack. The operator can override each
+check by name.
+"""
 
 from collections.abc import Collection, Sequence
 from datetime import datetime, timedelta
@@ -14,7 +16,7 @@ LEAST_KEYS_LEFT = 0.5
 
 
 class Guard(Enum):
-    """A reason to refuse a decision. Users type its value to allow the decision in spite of this reason."""
+    """A safety check that can block a retention decision. Its value is the name that the user specifies to override the check."""
 
     WINDOW_REDUCED = "window-reduced"
     HISTORY_REDUCED = "history-reduced"
@@ -25,7 +27,7 @@ class Guard(Enum):
 
 
 class Reach(NamedTuple):
-    """How far back a policy keeps any point, and how far back it keeps every revision."""
+    """The retention periods of a policy: `window` for backups and `history` for their full revision history."""
 
     window: timedelta
     history: timedelta
@@ -41,11 +43,12 @@ def guards_of(
     fading: Sequence[Point] = (),
     extra: Collection[str] = (),
 ) -> tuple[Guard, ...]:
-    """The reasons to refuse a decision. There are none if no point is deleted and no point loses its history (`fading`).
+    """Return the safety checks that a retention decision fails. The result is empty if no backup is deleted or loses
+    its revision history (`fading`).
 
-    `promise` is the reach of the policy, `before` the reach of the previous policy (None for the first). If a
-    cluster loses points or history, its newest point must be verified at least to the level `verified_enough`.
-    The `extra` backups do not count as the newest, because they replace no other.
+    `promise` contains the current policy's retention periods and `before` the previous policy's, or None if there was
+    none. If a cluster loses backups or history, its newest backup must be verified to at least the level
+    `verified_enough`. Backups in `extra` do not count as the newest because they do not supersede other backups.
     """
     drop = decision.drop
     found = []
@@ -55,7 +58,7 @@ def guards_of(
         found.append(Guard.HISTORY_REDUCED)
     if len(drop) > LARGEST_SHARE * len(decision.points):
         found.append(Guard.MANY_POINTS)
-    # The signed time counts too: a storage whose clock is far behind must not make today's points look old.
+    # Also check the signed timestamp, so that a storage service with a slow clock cannot make today's backups look old.
     if any(max(decision.times[point.id], point.signed) > now - YOUNG for point in (*drop, *fading)):
         found.append(Guard.YOUNG_POINTS)
     past = grouped((point for point in decision.points if decision.times[point.id] <= now), lambda point: point.cluster)
@@ -69,11 +72,11 @@ def guards_of(
 
 
 def refusing(guards: Collection[Guard], allowed: Collection[Guard]) -> tuple[Guard, ...]:
-    """The guards that nobody has allowed."""
+    """Return the failed safety checks that the operator has not overridden."""
     return tuple(guard for guard in guards if guard not in allowed)
 
 
 def _shrank(points: Sequence[Point]) -> bool:
-    """Whether the newest point has less than half of the keys of the previous one."""
+    """Check whether the newest backup has fewer than half as many keys as the previous backup."""
     known = [point.keys for point in points if point.keys is not None]
     return len(known) > 1 and known[-1] < LEAST_KEYS_LEFT * known[-2]

@@ -1,4 +1,6 @@
-"""While new backups lack a key or a file, the last one that has it must not expire. For repositories and plain files."""
+"""Prevents the last usable backup from expiring while newer backups are missing an encryption key or a required file.
+Applies to both repositories and plain snapshot files.
+"""
 
 from collections.abc import Mapping
 
@@ -8,9 +10,11 @@ _PASSED = (Answer.YES, Answer.ELSEWHERE)
 
 
 def last_readable(backups: Mapping[str, Assessment]) -> set[str]:
-    """The ids of the `backups`, oldest first, that stay because later ones are unreadable or incomplete.
+    """Return the IDs of backups that must be retained because later backups are unreadable or incomplete. `backups`
+    must be ordered oldest first.
 
-    Unchecked backups stay too, because any of them may be the last with the key.
+    Backups that have not been checked are also retained, because any of them may be the last one that has the
+    encryption key.
     """
     staying, has_failed = _last_complete(backups), False
     for name, assessment in reversed(list(backups.items())):

@@ -1,8 +1,8 @@
-"""Computes until when an object is locked against deletion, from its class and the policy.
+"""Calculates when the object lock on a repository file expires, based on the file's class and the retention policy.
 
-A lock that is too long costs storage, and one that is too short does not protect. So its length depends on the class: a
-history is locked for the time in which every point is kept, and the other objects of a point for the time of the longest rule. The
-end of a lock deletes nothing.
+A lock that is too long wastes storage, and one that is too short does not protect the backup. History files are
+therefore locked for the period in which all backups are retained, and a backup's other files for the duration of the
+longest rule. An expired lock does not cause the file to be deleted.
 """
 
 from datetime import datetime, timedelta
@@ -12,11 +12,13 @@ from backstay.policy.retention.policy import Policy
 MARGIN = timedelta(days=2)
 LOG_LOCK = timedelta(days=2)
 HOLD_LOCK = timedelta(days=45)
-"""Three quarters of it are longer than the time between two monthly runs."""
+"""The duration of the object lock for a retention hold. Three quarters of this duration must exceed the interval
+between monthly runs, so that the lock is renewed in time.
+"""
 
 
 def lock_until(kind: str, committed: datetime, policy: Policy) -> datetime:
-    """The end of the lock of an object. `kind` is the name of its class in the repository format."""
+    """Return the expiry time of an object's lock. `kind` is the name of the object's class in the repository format."""
     if kind == "log":
         return committed + LOG_LOCK
     if kind == "history":
@@ -27,9 +29,10 @@ def lock_until(kind: str, committed: datetime, policy: Policy) -> datetime:
 def renewed_lock(
     locked: datetime | None, now: datetime, length: timedelta, end: datetime | None = None
 ) -> datetime | None:
-    """The new end of a lock that must last until somebody decides, or until `end`. None if the lock `locked` is still long enough.
+    """Return the new expiry time for an object lock that must be maintained until the operator releases it or until
+    `end`. Returns None if the current expiry time `locked` is sufficient.
 
-    A lock cannot be shortened, so it is set for `length`, and renewed when a quarter of that has passed.
+    Because a lock cannot be shortened, it is set for only `length` and renewed after a quarter of that time.
     """
     until = min(filter(None, (now + length, end))).replace(microsecond=0)
     return until if locked is None or locked < min(until, now + 0.75 * length) else None

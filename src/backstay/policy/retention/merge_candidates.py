@@ -1,24 +1,26 @@
-"""Finds state runs that can be merged into one, because no kept point ends between them.
+"""Finds incremental data files that can be merged because no retained backup ends between them.
 
-A point consists of its base and the state runs after it. So the runs of a deleted point are still needed by later points. They
-can be deleted only when a merged run replaces several of them.
+A backup consists of a base file and the incremental files that follow it, so later backups still need the files of a
+deleted backup. Those files can be deleted only after a merged file has replaced them.
 
     kept      base a b c d        merged    base (a b) (c d) e
               base a b                      base (a b)
               base a b c d e
 
-Each run continues exactly one other run, and never changes. So the name of a run identifies all runs before it.
+Each incremental file is immutable and has exactly one predecessor, so its name identifies all of the files before it.
 """
 
 import itertools
 from collections.abc import Iterable, Sequence
 
 Chain = tuple[str, ...]
-"""A base, and the state runs after it, in their order."""
+"""The names of a base data file and the incremental data files that follow it, in order."""
 
 
 def merges(chains: Iterable[Chain]) -> tuple[Chain, ...]:
-    """Groups of two or more runs that can be merged without changing where a chain ends. A run is in one group at most."""
+    """Return groups of two or more data files that can be merged without changing where any chain ends. Each file
+    appears in at most one group.
+    """
     kept = [chain for chain in chains if chain]
     stops = {chain[-1] for chain in kept} | {chain[0] for chain in kept} | _branches(kept)
     found: dict[Chain, None] = {}
@@ -30,7 +32,7 @@ def merges(chains: Iterable[Chain]) -> tuple[Chain, ...]:
 
 
 def _segments(chain: Sequence[str], stops: set[str]) -> Iterable[Chain]:
-    """The runs after the base, in segments. Each segment ends with a run from `stops`."""
+    """Split the incremental data files of a chain into segments that each end with a file in `stops`."""
     start = 1
     for end, run in enumerate(chain[1:], 2):
         if run in stops:
@@ -39,7 +41,7 @@ def _segments(chain: Sequence[str], stops: set[str]) -> Iterable[Chain]:
 
 
 def _branches(chains: Sequence[Chain]) -> set[str]:
-    """Runs after which two chains differ, because two writers made points at the same time."""
+    """Return the data files at which two chains diverge, which happens if two writers took backups concurrently."""
     after: dict[str, str] = {}
     found = set()
     for chain in chains:

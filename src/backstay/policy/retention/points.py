@@ -1,8 +1,9 @@
-"""The input of retention: points, their corrected times, and the lineages that belong together.
+"""The input to retention decisions: backups, their corrected timestamps and groups of related lineages.
 
-The clock of a writer can be wrong. So the signed time of a point is corrected: it is not before the time of the previous point,
-and at most five minutes after the storage's own time. A point from the future is kept, and does not make other points old.
-A few points that are dated ahead of many later ones do not move those.
+Because a writer's clock can be wrong, a backup's signed timestamp is clamped so that it is not earlier than the
+previous backup and at most five minutes later than the storage service's timestamp. A backup that is dated in the
+future is retained and does not make other backups appear old. If a few backups are dated ahead of many later ones, the
+later timestamps are not adjusted.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -16,11 +17,12 @@ STORAGE_TOLERANCE = timedelta(minutes=5)
 
 @dataclass(frozen=True, slots=True)
 class Point:
-    """A committed point. `verified` is the number of the highest level at which the point was verified; -1 if it never was.
+    """A committed backup, as seen by the retention rules. `verified` is the highest verification level that it has
+    passed, or -1 if it has not been verified.
 
-    `stored` is when the point was stored, by the clock of the storage, and `keys` is the number of its keys. Each is None if
-    unknown. `parent` is the older lineage that the point's lineage continues, or empty. If a repair has stored the point in
-    place of a lost one, `replaces_in` is the lineage of that one.
+    `stored` is the storage service's timestamp and `keys` is the number of etcd keys; either is None if unknown.
+    `parent` is the lineage that this backup's lineage continues, or empty if there is none. If a repair created this
+    backup to replace a lost one, `replaces_in` is the lost backup's lineage.
     """
 
     lineage: str
@@ -34,26 +36,32 @@ class Point:
     replaces_in: str = ""
     assessment: Assessment = NOT_ASSESSED
     is_extra: bool = False
-    """Whether its own manifest calls it an extra backup."""
+    """Whether the backup's manifest identifies it as an extra backup."""
 
     @property
     def may_displace(self) -> bool:
-        """Whether it may push other points out. Any writer can claim to replace a backup, and a stale one may have older data."""
+        """Whether this backup can cause older backups to expire. Replacement backups cannot, because any writer can
+        claim to replace a backup. Stale backups cannot either, because they may contain older data.
+        """
         return not (self.replaces_in or self.assessment.is_stale)
 
     @property
     def history(self) -> str:
-        """The lineage to which the data belongs."""
+        """The lineage that the backup's data belongs to. For a replacement backup, this is the lineage of the backup
+        that it replaces.
+        """
         return self.replaces_in or self.lineage
 
     @property
     def id(self) -> str:
-        """The id that users type."""
+        """The backup ID, as used on the command line."""
         return f"{self.lineage}-{self.sequence}"
 
 
 def corrected_times(points: Iterable[Point]) -> Mapping[str, datetime]:
-    """The corrected time of each point, by its id. Within a lineage, only a misdated point is younger than a later one."""
+    """Return the corrected timestamp of each backup, keyed by ID. Within a lineage, timestamps do not decrease, except
+    after a backup that is identified as misdated.
+    """
     times: dict[str, datetime] = {}
     ordered = sorted(points, key=lambda backup: (backup.lineage, backup.sequence))
     for lineage in grouped(ordered, lambda point: point.lineage).values():
@@ -72,7 +80,9 @@ def _dated(point: Point) -> datetime:
 
 
 def _misdated(times: Sequence[datetime]) -> set[int]:
-    """The positions of times from a clock that was ahead: more later times contradict them than they are themselves."""
+    """Return the indices of timestamps that came from a clock that was ahead. A sequence of timestamps is considered
+    wrong if it is followed by a longer sequence of earlier timestamps.
+    """
     misdated: set[int] = set()
     for step in range(1, len(times)):
         first = step
@@ -86,7 +96,7 @@ def _misdated(times: Sequence[datetime]) -> set[int]:
 
 
 def grouped(points: Iterable[Point], of: Callable[[Point], str]) -> Mapping[str, Sequence[Point]]:
-    """The points by the key that `of` returns. Their order stays the same."""
+    """Group backups by the key that `of` returns, preserving their order."""
     found: dict[str, list[Point]] = {}
     for point in points:
         found.setdefault(of(point), []).append(point)
@@ -94,9 +104,10 @@ def grouped(points: Iterable[Point], of: Callable[[Point], str]) -> Mapping[str,
 
 
 def families(points: Sequence[Point]) -> list[set[str]]:
-    """Groups of lineages that form one history: a lineage that no other lineage continues, and all lineages before it.
+    """Group lineages into continuous histories, each consisting of a lineage that has no successor and all of its
+    ancestors.
 
-    If two lineages continue the same lineage, there are two groups, and both contain that lineage. So the rules keep both branches.
+    If two lineages continue the same parent, both groups contain the parent, so the retention rules keep both branches.
     """
     parents = {point.history: "" for point in points}
     for point in points:

@@ -1,8 +1,9 @@
-"""A retention policy: rules that keep some points of a window, and minimums that always hold.
+"""Defines retention policies, which consist of thinning rules and minimums that always apply.
 
-The rule `15m:7d` keeps the last point of every quarter of an hour for seven days. The count `7 daily` keeps the last point of each
-of the last seven days that have one, as restic does. Both count time and not points, so a thousand backups in one hour do not
-push an old one out. A point is kept if any rule or count keeps it.
+The rule `15m:7d` keeps the last backup of every 15 minutes for seven days. The count `7 daily` keeps the last backup of
+each of the last seven days that have a backup, as restic does. Both count time periods instead of backups, so a
+thousand backups in one hour do not cause an older backup to expire. A backup is retained if any rule or count retains
+it.
 """
 
 import re
@@ -13,23 +14,25 @@ from backstay.policy.retention.periods import Period
 
 DAY = timedelta(days=1)
 GRACE = DAY
-"""How long a marked backup can be brought back."""
+"""The grace period during which a backup that is marked for deletion can still be recovered."""
 EXTRA_KEPT = 7 * DAY
-"""How long an extra backup stays, whatever the policy is."""
+"""The retention period for extra backups, which is independent of the policy."""
 CALENDAR = {"hourly": "h", "daily": "d", "weekly": "w", "monthly": "mo", "yearly": "y"}
-"""The words for counts, and their units."""
+"""The period unit for each keyword of a count-based retention rule."""
 
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """Keep the last point of each period `every`, for the time `within`."""
+    """A retention rule that keeps the last backup of each `every` period for the duration `within`."""
 
     every: Period
     within: Period
 
     @classmethod
     def parse(cls, text: str) -> Rule:
-        """The rule in `text`: `15m:7d` is every 15 minutes for 7 days. Raises `ValueError`, also if the two periods are swapped."""
+        """Parse a rule such as `15m:7d` (one backup per 15 minutes for 7 days). Raises `ValueError` if the rule is
+        invalid or its periods are swapped.
+        """
         every, colon, within = text.partition(":")
         if text.isdecimal() and int(text):
             raise ValueError(f"rules specify durations, not backup counts; use 1d:{text}d to keep {text} daily backups")
@@ -47,7 +50,7 @@ class Rule:
 
     @property
     def reason(self) -> str:
-        """Why the rule keeps a point, for people."""
+        """The human-readable reason that is shown for backups retained by this rule."""
         return f"every {self.every} for {self.within}"
 
     def __str__(self) -> str:
@@ -56,23 +59,26 @@ class Rule:
 
 @dataclass(frozen=True, slots=True)
 class Count:
-    """Keep the last point of each of the newest `number` periods that have a point. `word` is a key of `CALENDAR`."""
+    """A retention rule that keeps the last backup of each of the most recent `number` periods that have a backup.
+    `word` is a key of `CALENDAR`, such as `daily`.
+    """
 
     word: str
     number: int
 
     @property
     def every(self) -> Period:
-        """The period."""
         return Period(1, CALENDAR[self.word])
 
     @property
     def within(self) -> Period:
-        """How far back the count reaches if every period has a point."""
+        """The time span that the rule covers if every period has a backup."""
         return Period(self.number, CALENDAR[self.word])
 
     def reason(self, place: int) -> str:
-        """Why the count keeps the point of a period, for people. The newest period has the `place` 1."""
+        """Return the human-readable reason for retaining a period's backup, such as `daily 2 of 7`. `place` is 1 for
+        the most recent period.
+        """
         return f"{self.word} {place} of {self.number}"
 
     def __str__(self) -> str:
@@ -80,16 +86,18 @@ class Count:
 
 
 def read_rules(text: str) -> tuple[Rule, ...]:
-    """One rule, or several with commas or spaces between them. Raises `ValueError`."""
+    """Parse one or more retention rules separated by commas or spaces. Raises `ValueError` if a rule is invalid."""
     return tuple(map(Rule.parse, re.split(r"[,\s]+", text.strip()) if text.count(":") > 1 else [text]))
 
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """Every point younger than `all_within` is kept with its history. The newest point older than `all_within` is kept too.
+    """A retention policy. All backups newer than `all_within` are kept with their revision history, and the newest
+    backup before that period is also kept.
 
-    Older points that are kept can restore only their own revision. The other fields are minimums. One point stays that is at least
-    `minimum_span` older than the newest point. The newest point of every lineage is kept for at least `lineage_grace`.
+    Older backups that are retained can be restored only at their own revision. The remaining limits are minimums: one
+    backup is kept that is at least `minimum_span` older than the newest, and the newest backup of each lineage is kept
+    for at least `lineage_grace`.
     """
 
     rules: tuple[Rule, ...]
@@ -108,12 +116,12 @@ class Policy:
 
     @property
     def window(self) -> timedelta:
-        """The longest time for which the policy keeps any point."""
+        """The longest retention period in the policy."""
         return max([self.all_within, *(rule.within.length for rule in self.every_rule)])
 
     @property
     def every_rule(self) -> tuple[Rule | Count, ...]:
-        """The rules and the counts."""
+        """All of the policy's duration-based and count-based rules."""
         return (*self.rules, *self.counts)
 
 

@@ -1,4 +1,6 @@
-"""The facts for founding a cluster, as the verdict takes them. The lines of --seen show the members on other hosts. Pure."""
+"""Pure functions that convert the information gathered for a bootstrap into the input for the cluster health
+assessment. Members on other hosts are described by `--seen` options.
+"""
 
 from dataclasses import replace
 
@@ -10,11 +12,11 @@ from backstay.verdict.state import HERE, ClusterState, Data, MemberState, RaftLo
 
 
 def state_of(facts: RecoverFacts) -> ClusterState:
-    """The old cluster. This host's member comes first."""
+    """Return the state of the old cluster, with this host's member listed first."""
     own = MemberState(host=HERE, name=facts.cluster_name, status=Status.STOPPED, is_examined=True, data=Data.NONE)
     if facts.own_data is not None and not facts.old.was_emptied:
         own = replace(facts.own_data.member, host=HERE)
-    if facts.is_healthy:  # it has data, even if its disk was emptied before
+    if facts.is_healthy:  # A healthy member has data, even if its disk was wiped earlier.
         own = replace(own, status=Status.SERVES, data=Data.UNKNOWN)
     others = {member.host: member for member in (unasked(other, facts.etcd) for other in facts.old.others)}
     others |= {member.host: member for member in facts.running}
@@ -32,7 +34,7 @@ def state_of(facts: RecoverFacts) -> ClusterState:
 
 
 def source_of(facts: RecoverFacts) -> Source:
-    """The chosen source."""
+    """Convert the chosen recovery source into the `Source` that the health assessment uses."""
     source, elsewhere = facts.source, facts.choice.elsewhere
     return Source(
         host=HERE,

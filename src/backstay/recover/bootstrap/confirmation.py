@@ -1,8 +1,10 @@
-"""Requires that people and the other hosts agree to a recovery. People see the plan before anything changes.
+"""Requires agreement from the operator and the other hosts before a recovery. The operator sees the plan before
+anything is changed.
 
-By typing the name of the cluster, people give up the newer writes and the running members of this member's own cluster. That
-ends no other cluster that serves, and does not replace the votes of other hosts:
-`first_member` decides which votes are needed, so that no second host founds the same cluster.
+By typing the cluster name, the operator accepts the loss of newer writes and of the running members of this member's
+own cluster. The confirmation does not apply to any other cluster that is serving requests, and does not replace the
+votes of other hosts. `first_member` decides which votes are required to prevent two hosts from bootstrapping the same
+cluster.
 """
 
 from datetime import UTC, datetime
@@ -26,20 +28,25 @@ from backstay.verdict.writes import has_log_of, with_other_history
 
 
 def wants_name(facts: RecoverFacts) -> bool:
-    """Whether the user has to type the name of the cluster."""
+    """Check whether the user must confirm the recovery by typing the cluster name."""
     return replaces_served_data(facts) or bool(facts.running) or objection_to(facts) is not None
 
 
 def replaces_served_data(facts: RecoverFacts) -> bool:
-    """Whether the guard wants a name for the member of this host."""
-    if facts.is_reinstalled:  # the other CA proves that an unused cluster has replaced the saved one
+    """Check whether replacing the data of this host's member requires confirmation by name."""
+    # The different CA shows that the backed-up cluster has been replaced by a new, unused one.
+    if facts.is_reinstalled:
         return False
     state = state_of(facts)
     return bool(members_to_confirm(state, state.members[:1]))
 
 
 def refuse_unasked(facts: RecoverFacts, cluster_name: str, gone: tuple[str, ...]) -> None:
-    """Raise `ClusterHealthy`, `MembersRunning`, `DirectoryOutdone`, `HostBound` or `MembersUnaccounted`, unless all agree."""
+    """Raise an error unless the operator and the other hosts have agreed to the recovery.
+
+    The possible errors are `ClusterHealthy`, `MembersRunning`, `DirectoryOutdone`, `HostBound` and
+    `MembersUnaccounted`.
+    """
     _refuse_unknown(facts, gone)
     strangers = [member for member in facts.running if member.serves and not _is_in_own_cluster(facts, member)]
     if cluster_name != facts.cluster_name or any(stranger.name not in gone for stranger in strangers):
@@ -49,14 +56,18 @@ def refuse_unasked(facts: RecoverFacts, cluster_name: str, gone: tuple[str, ...]
             refuse_healthy(facts, cluster_name)
         _refuse_running(facts)
         if (problem := objection_to(facts)) is not None:
-            refuse_bound(facts.voter, facts.votes, gone, facts.now)  # the other data may be that of the founder
+            # Check the votes first, because the conflicting data may belong to the founding member.
+            refuse_bound(facts.voter, facts.votes, gone, facts.now)
             raise problem
-    given_up = {member.name for member in facts.running}  # the user typed the name, or no member is running
+    # At this point, either the user has confirmed the cluster name or no members are running.
+    given_up = {member.name for member in facts.running}
     _refuse_second_founder(facts, given_up.union(gone))
 
 
 def refuse_living_majority(facts: RecoverFacts) -> None:
-    """Raise `ClusterHealthy` while other members serve: then this host can join them, unless they have never had a key."""
+    """Raise `ClusterHealthy` if other members are serving requests. The error suggests joining them, unless their
+    cluster has never contained a key.
+    """
     serving = [member for member in facts.running if member.serves]
     if not serving:
         return
@@ -104,7 +115,7 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
 
 
 def _is_in_own_cluster(facts: RecoverFacts, other: MemberState) -> bool:
-    """Whether the log on this host belongs to a member of the cluster in which `other` runs."""
+    """Check whether the WAL on this host belongs to a member of the same cluster as `other`."""
     owner = facts.old.log_owner
     is_listed = any(member.id == owner.node_id for member in other.lists)
     return not facts.old.was_emptied and is_listed and owner.cluster_id == other.cluster_id
@@ -158,7 +169,7 @@ def _refuse_second_founder(facts: RecoverFacts, gone: set[str]) -> None:
 
 
 def _why_not_counted(facts: RecoverFacts, vote: Vote) -> str:
-    """The reason why the vote of a host does not count."""
+    """Return the reason why a host's vote is not counted."""
     if vote.has_founded:
         return f"{vote.host} already belongs to a cluster that is newer than this host's data"
     if vote.founder not in ("", facts.voter.name):
@@ -178,7 +189,9 @@ def _why_not_counted(facts: RecoverFacts, vote: Vote) -> str:
 
 
 def _vote_commands(facts: RecoverFacts, missing: tuple[str, ...], gone: set[str]) -> str:
-    """The commands for the missing votes. If several members have equal data, every host proposes the same one as the founder."""
+    """Return instructions for obtaining the missing votes. If several members have identical data, every host proposes
+    the member with the lowest ID as the founding member.
+    """
     equal = [
         line for line in facts.seen if line.is_whole and line.log.last == facts.last_entry and line.name not in gone
     ]
@@ -206,12 +219,12 @@ def _all_hosts_first(facts: RecoverFacts) -> str:
 
 
 def _vote_here(facts: RecoverFacts) -> str:
-    """The command by which another host votes for this host."""
+    """Return the command that another host runs to vote for this host as the founding member."""
     return suggest(OWN, "sudo backstay recover --stand-by --for {}", facts.voter.name)
 
 
 def _vote_for(founder: str) -> str:
-    """The commands by which another host founds the cluster."""
+    """Return instructions for bootstrapping the cluster on the host `founder` instead of this one."""
     vote = suggest(OWN, "sudo backstay recover --stand-by --for {}", founder)
     return advice(
         "run `{}` on this host, which prints a --seen option. Then run `sudo backstay recover --seen 'LINE'` on {}, "
@@ -222,7 +235,7 @@ def _vote_for(founder: str) -> str:
 
 
 def objection_to(facts: RecoverFacts) -> BackstayError | None:
-    """The error if the verdict prefers the data of another host, or if that data contradicts the source."""
+    """Return an error if another host has newer data than the recovery source or data that conflicts with it, otherwise None."""
     state, source = state_of(facts), source_of(facts)
     confirm = fragment("--cluster-name {}", facts.cluster_name)
     if (other := _newer_member(state, Request(source=source, is_named=facts.choice.is_named))) is not None:
@@ -251,16 +264,18 @@ def objection_to(facts: RecoverFacts) -> BackstayError | None:
 
 
 def _newer_member(state: ClusterState, request: Request) -> MemberState | None:
-    """The member that the verdict prefers to the source. `_refuse_running` and the votes account for missing members."""
+    """Return the member whose data is newer than the recovery source, if any. Missing members are ignored here because
+    `_refuse_running` and the votes account for them.
+    """
     match verdict := verdicts.if_missing_are_gone(decide(state, request)):
         case verdicts.Bootstrap(newer=newer):
             return newer
         case verdicts.Stranger():
-            return None  # a line of --seen lists no members, and only this host's data is replaced
+            return None  # A `--seen` line does not list members, and only this host's data is replaced.
         case verdicts.Finish() | verdicts.Repair() | verdicts.Reconnect() | verdicts.Refusing() | verdicts.Healthy():
-            return None  # the host's own checks have found these before
+            return None  # The local checks have already detected these cases.
         case verdicts.Choose() | verdicts.Join() | verdicts.NeedsKey() | verdicts.NoSource():
-            return None  # the source is chosen already
+            return None  # The recovery source has already been chosen.
         case _:
             assert_never(verdict)
 

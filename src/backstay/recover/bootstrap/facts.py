@@ -1,6 +1,6 @@
-"""Gathers the facts for founding a cluster on this host, and refuses to replace a healthy cluster.
+"""Gathers the information needed to bootstrap a cluster on this host, and refuses to replace a healthy cluster.
 
-This module verifies the whole snapshot, and asks the other members of the old cluster. It changes nothing.
+This module verifies the entire snapshot and queries the other members of the old cluster. It does not modify anything.
 """
 
 import secrets
@@ -59,23 +59,24 @@ from backstay.verdict.state import Data, EntryId, MemberState
 TOKEN_BYTES = 8
 
 STARTING_SECONDS = 10.0
-"""How long an etcd with little data may take to start."""
+"""The startup timeout for an etcd with a small database."""
 
 _REFUSALS = (
     *REFUSED_AND_ALIVE, errors.EndpointTls, errors.CredentialsInvalid, errors.CredentialsUnreadable
 )  # fmt: skip
-"""A healthy etcd causes these errors too, if our credentials do not fit."""
+"""Errors that a healthy etcd also returns if the client's credentials are wrong."""
 
 
 @dataclass(frozen=True, slots=True)
 class RecoverOptions:
-    """The options of the user. `program` is the etcd that proves the restored directory; None if there is none.
+    """The user's options for a recovery. `program` is the etcd binary used to verify the restored directory, or None if
+    none is available.
 
-    `gone` has the names of members that are lost for good. `seen` describes members on other hosts: the user has pasted the lines
-    that `recover --look` or `--stand-by` printed there.
+    `gone` names the members that are permanently lost. `seen` describes the members on other hosts, parsed from the
+    lines that `recover --look` or `--stand-by` printed there.
 
-    Without a `choice`, the source is exactly `snapshot`. A caller that has chosen the source has also gathered the `host_facts`,
-    and has the `new_files` of a new host.
+    If `choice` is None, `snapshot` is used as the source. A caller that has already chosen the source also provides
+    `host_facts` and, for a new host, `new_files`.
     """
 
     snapshot: Path
@@ -91,34 +92,41 @@ class RecoverOptions:
     new_files: FilesOfNewHost | None = None
     credentials: Credentials = NO_CREDENTIALS
     remembered_members: tuple[Member, ...] = ()
-    """The members that the backups of this host have listed."""
+    """The cluster members recorded in this host's backups."""
     drill_times: DrillTimes | None = None
     is_drilled: bool = False
-    """Whether this release of `program` has served the bytes of the chosen source in a drill."""
+    """Whether the chosen source has passed a restore test with the same etcd version as `program`."""
     keeps_leases: bool = False
     confirmed_age: timedelta | None = None
-    """The age of the source in a plan for all hosts. It decides about the leases, even if the recovery is resumed days later."""
+    """The age of the source when the plan for all hosts was confirmed. It determines how leases are handled, even if
+    the recovery is resumed days later.
+    """
     is_stopped_first: bool = False
-    """For a preview by `recover --hosts`, which stops this host and those in `seen` before it makes the real plan."""
+    """Whether this is a preview for `recover --hosts`, which stops this host and the hosts in `seen` before it creates
+    the actual plan.
+    """
     accounted_for: tuple[str, ...] = ()
-    """For that preview: `ClusterPlan.accounted_for`, which has the peer URLs of the hosts that will be stopped."""
+    """The peer URLs of the hosts that will be stopped, taken from `ClusterPlan.accounted_for`. Used when
+    `recover --hosts` previews a plan.
+    """
     former_members: frozenset[str] = frozenset()
-    """The names of those `remembered_members` that have left the cluster."""
+    """The names of the `remembered_members` that have since left the cluster."""
     keys: Mapping[str, KeyPlan] = field(default_factory=dict)
-    """What the API servers need to decrypt the source, by their hosts."""
+    """The encryption keys that each host's API server needs to decrypt the restored data, keyed by host."""
     pki: PkiWish = PkiWish.NONE
     lockout: Lockout = NO_LOCKOUT
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RecoverFacts(HostFacts):
-    """One recoverable host and one sound source. `running` are the other members that still run.
+    """Information about a recoverable host and a verified recovery source. `running` lists the other members that are
+    still running.
 
-    If a member's log is a part of the source, `adopts_log` is true: the new cluster also keeps log entries that are not marked as
-    committed, as a newly elected leader does. `last_entry` is the last of these entries.
+    `adopts_log` is true if the source includes a member's WAL. In that case, the new cluster also keeps entries that
+    are not marked as committed, as a newly elected leader would. `last_entry` is the last of these entries.
 
-    The hosts elect the host that founds the new cluster (see `first_member`): `voter` is this host, `votes` are the votes of the
-    other hosts, and `now` is the time in seconds, by which votes expire.
+    The hosts elect the one that bootstraps the new cluster (see `first_member`). `voter` is this host, `votes` contains
+    the other hosts' votes, and `now` is the Unix time used to expire votes.
     """
 
     choice: SourceChoice
@@ -134,47 +142,49 @@ class RecoverFacts(HostFacts):
     votes: tuple[Vote, ...]
     now: int
     disagreeing: tuple[str, ...] = ()
-    """Hosts whose committed data differs from the source at the same revision."""
+    """The hosts whose committed data differs from the recovery source at the same revision."""
     agreeing: tuple[str, ...] = ()
     own_data: Survivor | None = None
-    """The line of this host, if the user has given those of others, and the source is a backup."""
+    """A summary of this host's data in `--seen` format. Set only if the source is a backup and the user passed `--seen`
+    for other hosts.
+    """
     served_revision: int = 0
-    """The highest revision of which this host knows that clients may have seen it."""
+    """The highest revision known to this host that clients may have seen."""
     stamp: DataStamp = DataStamp()  # noqa: RUF009 - immutable
     position: DataPosition | None = None
     is_database_removed: bool = False
-    """Whether etcd runs on a database that is no longer in its data directory."""
+    """Whether etcd is running on a database file that is no longer in its data directory."""
     is_reinstalled: bool = False
-    """Whether the host has a new, unused cluster with new keys."""
+    """Whether the host was reinstalled and now has a new, unused cluster with new cryptographic keys."""
 
     @property
     def source(self) -> SourceFacts:
-        """The facts of the chosen source."""
+        """Information about the chosen recovery source."""
         return self.choice.facts
 
     @property
     def adopts_log(self) -> bool:
-        """Whether a member's log is a part of the source."""
+        """Whether the recovery source includes a member's WAL."""
         return self.choice.local.files is not None
 
     @property
     def last_entry(self) -> EntryId:
-        """The last entry of that log."""
+        """The last Raft entry in the recovery source's WAL."""
         return self.choice.last_entry
 
     @property
     def is_healthy(self) -> bool:
-        """Whether the cluster serves, or may serve."""
+        """Whether the cluster is, or may be, serving requests."""
         return bool(self.why_healthy)
 
 
 def gather_facts(
     options: RecoverOptions, host: Host, clock: Clock, progress: Progress, stopped: HostPlan | None = None
 ) -> RecoverFacts:
-    """Look at the host, at the whole snapshot and at the other members.
+    """Inspect the host, verify the entire snapshot and query the other members.
 
-    `stopped` is the plan that has stopped the control plane of this host; None if the control plane runs. Raises as `gather_host`
-    does, and the errors of examining a snapshot.
+    `stopped` is the plan that stopped this host's control plane, or None if the control plane is running. Errors from
+    `gather_host` and from snapshot verification are propagated.
     """
     found = _host_facts(options, host, clock, stopped)
     own = MemberFiles.of(found.data_directory, found.log_directory)
@@ -219,7 +229,7 @@ def gather_facts(
 
 
 class _Agreement(NamedTuple):
-    """The names of the members in --seen whose hash equals that of the source, and of those whose hash differs."""
+    """The names of the `--seen` members whose hash matches the recovery source, and of those whose hash differs."""
 
     agreeing: tuple[str, ...] = ()
     disagreeing: tuple[str, ...] = ()
@@ -229,7 +239,7 @@ def _host_facts(options: RecoverOptions, host: Host, clock: Clock, stopped: Host
     found = options.host_facts or gather_host(
         options.data_dir, host, clock, stopped, skip_preflight=options.skip_preflight, credentials=options.credentials
     )
-    if not found.etcd.version and options.program is not None:  # a systemd unit does not name the release
+    if not found.etcd.version and options.program is not None:  # A systemd unit does not specify the etcd version.
         return replace(found, etcd=replace(found.etcd, version=options.program.version))
     return found
 
@@ -237,7 +247,9 @@ def _host_facts(options: RecoverOptions, host: Host, clock: Clock, stopped: Host
 def _examine_source(
     local: LocalSource, own: MemberFiles, options: RecoverOptions, progress: Progress
 ) -> tuple[SourceChoice, _Agreement]:
-    """Verify the source, unless the caller has done that. Compare a member's data with the lines of --seen."""
+    """Verify the recovery source unless the caller has already done so. If the source is a member's data, also compare
+    it with the hashes in the `--seen` lines.
+    """
     choice = options.choice
     compares_hashes = bool(options.seen) and local.files is not None
     if choice is not None and (not compares_hashes or options.is_stopped_first):
@@ -248,7 +260,8 @@ def _examine_source(
             choice = choice_of(local, store, examined, why_not_all(local, why_incomplete, own))
         if not compares_hashes:
             return choice, _Agreement()
-        # A hash also differs if a database has damaged values. Where the logs were compared, that result counts.
+        # Skip members whose WAL comparison already showed agreement, because corrupt values in a database would also
+        # make the hashes differ.
         unproven = [other for other in options.seen if other.name not in choice.elsewhere.agreeing]
         answers = {other.name: agrees(other, store) for other in unproven}
     return choice, _Agreement(
@@ -260,10 +273,10 @@ def _examine_source(
 def _ask_members(
     found: HostFacts, choice: SourceChoice, options: RecoverOptions, clock: Clock
 ) -> tuple[OldCluster, Maybe[EndpointHealth | None]]:
-    """The old cluster, and the health of this host's member."""
+    """Return the old cluster's membership and the health of this host's member."""
     source = choice.facts
     with ThreadPoolExecutor(1, thread_name_prefix="backstay-own-member") as pool:
-        # An etcd that is starting delays this answer, so the other members are asked meanwhile.
+        # Query the other members concurrently, because a local etcd that is still starting is slow to respond.
         asked = None if options.is_stopped_first else pool.submit(_health, found.etcd, found.data_directory, clock)
         old = find_old_cluster(
             found, source.members, options.seen, clock, source.revision, is_new=choice.replaces_new_cluster
@@ -275,20 +288,22 @@ def _ask_members(
 def _check_peer_settings(
     found: HostFacts, old: OldCluster, options: RecoverOptions, host: Host, clock: Clock
 ) -> tuple[str, ...]:
-    """Raise `StartPrevented` if the other hosts could not join this one. With --skip-preflight, return warnings instead."""
+    """Raise `StartPrevented` if the other hosts would be unable to join this one. With `--skip-preflight`, return
+    warnings instead.
+    """
     joining = [PeerSettings(name=other.name) for other in old.joining if name_of(other) not in options.gone]
     founder = replace(read_peer_settings(found.etcd, host, options.new_files), urls=old.own.peer_urls)
     return refuse_unreachable(find_obstacles([founder], joining, clock.now()), skip=options.skip_preflight)
 
 
 def _new_cluster(old: OldCluster) -> NewCluster:
-    """A cluster of this host's member alone, with new ids."""
+    """Define a new single-member cluster for this host, with new cluster and member IDs."""
     initial_cluster = f"{old.own.name}=" + f",{old.own.name}=".join(old.own.peer_urls)
     return replace(snapshot_restore.new_cluster(initial_cluster, secrets.token_hex(TOKEN_BYTES)), fence=old.fence)
 
 
 def _not_stopped_first(old: OldCluster, options: RecoverOptions) -> OldCluster:
-    """`old` without the members that `recover --hosts` stops before it makes the real plan."""
+    """Return `old` without the members that `recover --hosts` will stop before it creates the actual plan."""
     stopping = set(old.names_at(options.accounted_for))
     if options.is_stopped_first:
         stopping.update(other.name for other in options.seen)
@@ -312,12 +327,12 @@ def _named(options: RecoverOptions, found: HostFacts) -> LocalSource:
 
 
 def refuse_in_use(found: HostFacts, host: Host, clock: Clock) -> None:
-    """Raise `DirectoryInUse` while etcd runs on its data directory."""
+    """Raise `DirectoryInUse` if etcd is running on the data directory."""
     _refuse_running(found, host, clock, None)
 
 
 def _refuse_serving(found: HostFacts, host: Host, clock: Clock, choice: SourceChoice) -> None:
-    """Raise `ClusterHealthy` if the etcd of this host serves. For a recovery from its own data."""
+    """Raise `ClusterHealthy` if this host's etcd is serving requests. Used when recovering from the host's own data directory."""
     health = _health(found.etcd, found.data_directory, clock)
     if isinstance(health, Unknown):
         raise errors.ClusterHealthy(
@@ -330,7 +345,7 @@ def _refuse_serving(found: HostFacts, host: Host, clock: Clock, choice: SourceCh
             ),
         )
     if health is None or (health.alarms and len(choice.facts.members) <= 1):
-        return  # a recovery ends the alarm of a single member, if the guard allows it
+        return  # A recovery can clear the alarm of a single-member cluster, subject to the confirmation checks.
     if refusal := refusal_of(health) or why_api_server_unready(found, host, clock):
         raise errors.ClusterHealthy(
             f"nothing to recover: the cluster that `{found.cluster_name}` belongs to is available, but {refusal}",
@@ -355,9 +370,10 @@ def _refuse_serving(found: HostFacts, host: Host, clock: Clock, choice: SourceCh
 
 
 def _refuse_running(found: HostFacts, host: Host, clock: Clock, choice: SourceChoice | None) -> None:
-    """Raise an error while etcd runs on the directory to recover from, because etcd may still write to its log.
+    """Raise an error if etcd is running on the directory to recover from, because etcd may still write to its WAL.
 
-    A `choice` was read without locks. So an etcd that is alone and does not serve is no obstacle: the recovery stops it first.
+    If `choice` is given, the data has already been read without locking. In that case, a single-member etcd that is not
+    serving requests does not block the recovery, which stops it first.
     """
     database = found.data_directory / "member" / "snap" / "db"
     if not is_locked(database):
@@ -370,7 +386,7 @@ def _refuse_running(found: HostFacts, host: Host, clock: Clock, choice: SourceCh
         if len(choice.facts.members) <= 1:
             return
     if not healthy and not is_locked(database):
-        return  # etcd has crashed again
+        return  # etcd has crashed again and released the lock.
     stand_by = suggest(OWN, "sudo backstay recover --stand-by --for {}", found.cluster_name)
     raise errors.DirectoryInUse(
         f"cannot recover from `{found.data_directory}` while etcd is using this directory",
@@ -388,7 +404,7 @@ def _refuse_running(found: HostFacts, host: Host, clock: Clock, choice: SourceCh
 
 
 def _why_healthy(etcd: Installation, data_directory: Path, clock: Clock) -> str:
-    """The reason why the cluster is or may be healthy; "" if it is not."""
+    """Return the reason why the cluster is or may be healthy, or an empty string if it is not healthy."""
     return _describe_health(_health(etcd, data_directory, clock))
 
 
@@ -401,10 +417,12 @@ def _describe_health(health: Maybe[EndpointHealth | None]) -> str:
 
 
 def _health(etcd: Installation, data_directory: Path, clock: Clock) -> Maybe[EndpointHealth | None]:
-    """None unless the etcd of this host answers reads. Unknown if it may serve, but refuses our credentials.
+    """Return the health of this host's etcd, None if it does not serve reads, or `Unknown` if it may be healthy but
+    rejects the credentials.
 
-    An etcd that does not answer may still be starting, which takes minutes with much data. This function waits
-    only for the single member of a cluster: in a larger cluster, etcd may be silent because the other members are down.
+    An unresponsive etcd may still be starting, which takes minutes with a large database. This function waits for it
+    only in a single-member cluster, because in a larger cluster it may be unresponsive because the other members are
+    down.
     """
     database = data_directory / "member" / "snap" / "db"
     options = with_short_deadline([etcd.endpoint], etcd.credentials)
@@ -420,14 +438,16 @@ def _health(etcd: Installation, data_directory: Path, clock: Clock) -> Maybe[End
         if problem is None:
             return health
         if isinstance(problem, REFUSED_AND_ALIVE) and serves_reads(options, clock=clock) is False:
-            continue  # it refuses our user, but has no quorum either
+            continue  # etcd rejects the credentials, but it has no quorum either.
         if isinstance(problem, _REFUSALS) and lasts(lambda: is_locked(database), clock):
             return Unknown(what="whether etcd is healthy", why=str(problem))
     return None
 
 
 def _running(old: OldCluster, etcd: Installation, clock: Clock) -> tuple[MemberState, ...]:
-    """The other members that run. If they are a majority, this waits until they elect a leader: then no data is lost."""
+    """Return the other members that are running. If they form a majority, wait for them to elect a leader, because then
+    no data has been lost.
+    """
     running: tuple[MemberState, ...] = ()
     for _ in poll(clock, timeout=ELECTION_SECONDS):
         running = who_runs(old.others, etcd, clock)
@@ -438,9 +458,11 @@ def _running(old: OldCluster, etcd: Installation, clock: Clock) -> tuple[MemberS
 
 
 def refresh_facts(facts: RecoverFacts, clock: Clock) -> RecoverFacts:
-    """`facts` with the members that run now: an etcd may have started while somebody read the plan.
+    """Refresh the running members and cluster health in `facts`, because etcd may have started while the operator was
+    reviewing the plan.
 
-    Raises `RecoveryOvertaken` if the member of this host has got other data, because the plan and the guard have not seen that.
+    Raises `RecoveryOvertaken` if the data of this host's member has changed, because the plan and the safety checks did
+    not take the new data into account.
     """
     if has_other_data(facts.data_directory, facts.stamp, was_empty=facts.choice.own_data is Data.NONE):
         raise data_has_changed(facts.cluster_name)
@@ -453,7 +475,7 @@ def refresh_facts(facts: RecoverFacts, clock: Clock) -> RecoverFacts:
 
 
 def _other_directories(data_directory: Path, host: Host) -> tuple[Path, ...]:
-    """Directories beside the data directory that look like data directories: left by somebody's earlier attempt."""
+    """Return sibling directories that look like etcd data directories, which an earlier recovery attempt may have left behind."""
     try:
         beside = sorted(path for path in data_directory.parent.iterdir() if not is_below(path, host.silent_mounts()))
     except OSError:
@@ -466,7 +488,7 @@ def _other_directories(data_directory: Path, host: Host) -> tuple[Path, ...]:
 
 
 def refuse_healthy(facts: RecoverFacts, cluster_name: str) -> None:
-    """Raise `ClusterHealthy` if the cluster is healthy and the user has not typed its name."""
+    """Raise `ClusterHealthy` if the cluster is healthy and the user has not confirmed the recovery by typing its name."""
     if not facts.is_healthy or cluster_name == facts.cluster_name:
         return
     typed = f"`{cluster_name}` does not match the --name of the etcd member on this host; " if cluster_name else ""

@@ -1,6 +1,7 @@
-"""Keeps an interrupted recovery from replacing writes that its plan has not shown.
+"""Prevents a resumed recovery from discarding writes that its plan did not account for.
 
-During the interruption, somebody may repair etcd or mount the right disk, and clients write again. Nobody has agreed to lose that.
+While a recovery is interrupted, an operator may repair etcd or mount the correct disk, after which clients resume
+writing. The operator has not agreed to lose those writes.
 """
 
 from backstay import errors
@@ -13,7 +14,9 @@ from backstay.verdict.state import FIRST_REVISION
 
 
 def refuse_later_writes(work: Work[RecoverPlan]) -> None:
-    """Raise `RecoveryOvertaken` if the member's old data is still in its place, and has got such writes. Changes nothing."""
+    """Raise `RecoveryOvertaken` if the member's old data has not been replaced yet and has received writes since the
+    recovery was planned. This check is read-only.
+    """
     plan = work.plan
     if has_exchanged(work) or position_of(plan.own) == plan.old_position:
         return
@@ -32,25 +35,29 @@ def refuse_later_writes(work: Work[RecoverPlan]) -> None:
 
 
 def _has_outgrown_restore(work: Work[RecoverPlan]) -> bool:
-    """For a source in the member's own directory: whether the member has more writes than the restored data.
+    """Check whether the member has more writes than the restored data. Used when the recovery source is in the member's
+    own directory.
 
-    If it has fewer, somebody has removed the source. Then the restored data may be the last copy, which a rollback would delete.
+    Fewer writes mean that the source has been removed. The restored data may then be the only remaining copy, which a
+    rollback would delete.
     """
     plan = work.plan
     restored = work.journal.result("restore")
     if restored is None:
-        return False  # the restore will read the later writes too
+        return False  # The restore step has not run yet, so it will include the later writes.
     if plan.old_position is None and restored.get("why_incomplete") != "":
-        return False  # the plan has accepted a loss, and has set no limit
+        return False  # The plan accepted data loss without limiting it to a particular revision.
     restored_revision: int = restored["revisions"][0]
     return newest_revision(plan.data_directory, plan.log_directory) > restored_revision
 
 
 def _has_unseen_data(plan: RecoverPlan) -> bool:
-    """For any other source: whether the member has keys of users, at another revision than the plan has seen."""
+    """Check whether the member contains user data at a revision other than the one recorded in the plan. Used when the
+    recovery source is outside the member's directory.
+    """
     if plan.old_position is None:
         return False
     revision = newest_revision(plan.data_directory, plan.log_directory)
     if revision <= FIRST_REVISION or revision == plan.old_position.revision:
         return False
-    return not is_empty_cluster(plan.own)  # a host without data creates one when it boots
+    return not is_empty_cluster(plan.own)  # Ignore an empty cluster, which a host without data creates when it boots.

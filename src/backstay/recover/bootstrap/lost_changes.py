@@ -1,8 +1,10 @@
-"""Finds the changes that a recovery has lost: compares the old data directory, which was moved aside, with the restored snapshot.
+"""Finds the changes lost in a recovery by comparing the old data directory, which was moved aside, with the restored
+snapshot.
 
-It compares the newest state of each key, so it finds every change, even if the old store was compacted after the snapshot.
-Revisions and keys can be compared only within one history. Ids prove nothing: an etcd that starts on an emptied disk computes the
-same cluster id from the same flags. So the data itself must show that one store continues the other.
+The comparison uses the latest version of each key, so it works even if the old database was compacted after the
+snapshot. Revisions and keys are comparable only within the same revision history. Matching cluster IDs do not establish
+that, because an etcd that starts on a wiped disk derives the same ID from the same flags. The data itself must
+therefore show that one database continues the other.
 """
 
 from collections.abc import Iterator
@@ -18,13 +20,13 @@ from backstay.sources import Entry, Selection
 from backstay.sources.stored import StoredSource
 
 LISTED = 20
-"""How many keys of each kind are listed; all are counted."""
+"""The maximum number of keys to list in each category. The counts include all keys."""
 _ANOTHER_CLUSTER = "it may come from another cluster, or from an etcd that was started on a wiped disk"
 
 
 @dataclass(frozen=True, slots=True)
 class Keys:
-    """How many keys, and the first `LISTED` of them."""
+    """A count of keys, and the names of the first `LISTED` keys."""
 
     count: int
     listed: tuple[str, ...]
@@ -35,10 +37,11 @@ _NO_KEYS = Keys(0, ())
 
 @dataclass(frozen=True, slots=True)
 class Loss:
-    """The changes that a recovery has lost.
+    """The changes that were lost in a recovery.
 
-    If the stores cannot be compared, `why_unknown` has the reason, and the other fields mean nothing. `created` keys exist only
-    in the old store, `changed` keys have an older value now, and `deleted` keys exist again.
+    `created` keys exist only in the old data, `changed` keys have reverted to an older value and `deleted` keys exist
+    again. If the databases could not be compared, `why_unknown` contains the reason and the other fields are not
+    meaningful.
     """
 
     why_unknown: str
@@ -49,11 +52,13 @@ class Loss:
     changed: Keys
     deleted: Keys
     skipped_revisions: int = 0
-    """The revisions that earlier recoveries of the old store have skipped since the snapshot. Nobody has written these."""
+    """The number of revisions since the snapshot that were skipped when earlier recoveries bumped the revision. They do
+    not correspond to writes.
+    """
 
     @property
     def revisions(self) -> int:
-        """How many revisions were written after the snapshot."""
+        """The number of revisions that were written after the snapshot."""
         return max(0, self.old_revision - self.snapshot_revision - self.skipped_revisions)
 
 
@@ -66,7 +71,9 @@ def find_loss(
     skip_hash_check: bool,
     unpacking: Unpacking | None = None,
 ) -> Loss:
-    """Compare both stores. If one cannot be read, the result has the reason; no error is raised."""
+    """Compare the snapshot with the old data directory. If either cannot be read, the reason is returned in the result
+    instead of being raised.
+    """
     try:
         with (
             snapshot_restore.open_source(
@@ -74,7 +81,7 @@ def find_loss(
             ) as then,
             open_directory(old_directory, wal_directory=old_log, database_alone=True) as now,
         ):
-            if now.revision < then.revision:  # no need to read every record of both
+            if now.revision < then.revision:  # Return early to avoid reading every record in both databases.
                 why = (
                     f"the old data ends at revision {now.revision}, which is older than the snapshot, so either the "
                     "member was lagging or its disk was wiped"
@@ -90,17 +97,17 @@ def find_loss(
 
 
 def unknown(why: str, old_directory: Path | None) -> Loss:
-    """The result if the stores cannot be compared."""
+    """Return a `Loss` that records why the databases could not be compared."""
     return Loss(why, str(old_directory or ""), 0, 0, _NO_KEYS, _NO_KEYS, _NO_KEYS)
 
 
 def nothing(old_directory: Path) -> Loss:
-    """The result if the old directory itself was restored."""
+    """Return an empty `Loss`, for the case in which the old directory itself was the recovery source."""
     return unknown("", old_directory)
 
 
 def _why_not_later(old: Fingerprint, snapshot: Fingerprint) -> str:
-    """Why the old data cannot show what came after the snapshot; "" if it can."""
+    """Return the reason why the old data is not a continuation of the snapshot, or an empty string if it is."""
     match compare(old, snapshot):
         case Relation.SAME | Relation.AHEAD:
             return ""
@@ -127,7 +134,9 @@ def _keys(source: StoredSource) -> Iterator[Entry]:
 
 
 def _pairs(first: Iterator[Entry], second: Iterator[Entry]) -> Iterator[tuple[Entry | None, Entry | None]]:
-    """Pairs of entries with the same key, from two sorted sequences. None stands for an entry that only the other sequence has."""
+    """Merge two sorted iterators into pairs of entries with the same key. If a key appears in only one iterator, the
+    other element of the pair is None.
+    """
     one, two = next(first, None), next(second, None)
     while one is not None or two is not None:
         if two is None or (one is not None and one.key < two.key):
@@ -142,7 +151,7 @@ def _pairs(first: Iterator[Entry], second: Iterator[Entry]) -> Iterator[tuple[En
 
 
 class _Collected:
-    """Counts keys, and keeps the first ones."""
+    """Counts keys and stores the first `LISTED` of them."""
 
     def __init__(self) -> None:
         self._count = 0

@@ -1,9 +1,12 @@
-"""Writes the data directory of the new cluster beside the old one, and predicts the answers of an etcd on it.
+"""Writes the new cluster's data directory next to the old one, and calculates the responses that etcd should give when
+started on it.
 
-A file or a directory is restored by the step `restore`. An unread backup is restored by `build` before the journal begins, and the
-step only moves the result. So --resume never needs a repository or a key, and a damaged backup leaves nothing to roll back.
+A file or directory source is restored by the `restore` step. A backup that has not been read yet is restored by `build`
+before the journal is created, and the step only moves the result into place. As a result, `--resume` does not need a
+repository or a private key, and a corrupt backup does not leave anything to roll back.
 
-`build` may run while a person reads the plan. It then also restores a file that nothing should change; --resume does that again.
+`build` can run while the operator is reviewing the plan. In that case it also restores a source file that is not
+expected to change; `--resume` restores such a file again.
 """
 
 import json
@@ -41,14 +44,16 @@ _RESULT = "restored.json"
 
 
 def can_be_built(plan: RecoverPlan, choice: SourceChoice) -> bool:
-    """Whether the data can be written before anything is stopped, and without a question for a key."""
+    """Check whether the data can be restored before any component is stopped and without prompting for a decryption key."""
     return plan.is_built or (_is_fixed(choice.local, plan) and not glance(choice.local.path).packed)
 
 
 def build(
     plan: RecoverPlan, choice: SourceChoice, directory: Path, progress: Progress, *, disk: Disk, clock: Clock
 ) -> Path:
-    """Restore `choice` into the temporary `directory`, and return it. Raises the errors of reading and of writing."""
+    """Restore the source `choice` into the temporary `directory` and return the directory. Read and write errors are
+    propagated.
+    """
     began = clock.monotonic()
     if choice.unread is not None:
         record = _record(plan, plan.revision_before)
@@ -69,7 +74,7 @@ def build(
 
 
 def check(work: Work[RecoverPlan]) -> Result:
-    """Raise an error if the snapshot has changed since it was examined, or if there is no room."""
+    """Raise an error if the snapshot is missing or has changed since it was inspected, or if there is not enough disk space."""
     plan = work.plan
     if not file_status.exists(plan.snapshot):
         raise _missing(plan)
@@ -89,7 +94,7 @@ def check(work: Work[RecoverPlan]) -> Result:
 
 
 def restore(work: Work[RecoverPlan]) -> Result:
-    """Put the new directory beside the old one, with the same owner and mode."""
+    """Create the restored data directory next to the old one, with the same owner and permissions."""
     plan = work.plan
     built = plan.snapshot if plan.is_built else work.built
     result = _restore_source(work) if built is None else _move_built(plan, built, work.disk)
@@ -117,7 +122,7 @@ def _move_built(plan: RecoverPlan, built: Path, disk: Disk) -> Result:
 
 def _restore_source(work: Work[RecoverPlan]) -> Result:
     plan = work.plan
-    # A killed run may have left a whole directory, but writing it again costs less than checking it.
+    # An interrupted attempt may have left a complete directory, but rewriting it is cheaper than verifying it.
     for leftover in (plan.data_target, plan.log_target):
         if leftover is not None:
             remove_tree(leftover, work.disk)
@@ -137,7 +142,7 @@ def _restore_local(
     disk: Disk,
     progress: Progress,
 ) -> Result:
-    """`source` has the facts about `local`, if this process has examined it."""
+    """Restore a local source into `target`. `source` is the result of inspecting `local`, if this process has already done so."""
     with reopened(local, unpacking, plan.data_target.parent, progress) as (store, why_incomplete):
         if source is None or source.state != store.state:
             source = snapshot_restore.examine(store, skip_hash_check=plan.skip_hash_check, progress=progress)
@@ -188,7 +193,9 @@ def _result(
 
 
 def _is_fixed(local: LocalSource, plan: RecoverPlan) -> bool:
-    """Whether the source is one file that nothing should change. A log grows, and a database is flushed, until etcd is stopped."""
+    """Check whether the source is a single file that is not expected to change. A member's WAL and database can change
+    until etcd is stopped.
+    """
     return file_status.is_file(local.path) and local.rolled_with is None and local.path.absolute() != plan.own.database
 
 

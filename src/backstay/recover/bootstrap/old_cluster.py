@@ -1,7 +1,9 @@
-"""The cluster of this host before the recovery: its other members with their ids, and those that still run.
+"""Discovers the cluster that this host belonged to before the recovery: its other members, their IDs and which of them
+are still running.
 
-A recovery founds a cluster of this host alone, and gives up the data of the others. So each of them must stop for good, or join.
-This reads the manifest, the database and the log of this host, the source, and the answers of running members.
+A recovery bootstraps a single-member cluster on this host and discards the other members' data, so each of them must
+either join it or be stopped permanently. The information comes from this host's manifest, database and WAL, the
+recovery source and the running members.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -36,14 +38,17 @@ from backstay.verdict.state import FIRST_REVISION, MemberState, Status
 _AT_ONCE_SECONDS = 0.3
 
 FENCED_SINCE = (3, 5, 14)
-"""The first release that ignores messages for another member. In older ones, a removed member can raise the new cluster's term."""
+"""The first etcd release that ignores Raft messages addressed to another member. In older releases, a removed member
+can increase the new cluster's term.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class OldCluster:
-    """`own` is this host's member, `others` are the rest; members that only a manifest names have the id 0.
+    """The cluster's membership before the recovery. `own` is this host's member and `others` are the remaining members.
+    Members that are known only from a manifest have the ID 0.
 
-    `was_emptied` is true if this host has lost the data of the old cluster, and has founded a new cluster of its own.
+    `was_emptied` is true if this host lost the old cluster's data and then created a new cluster of its own.
     """
 
     own: Member
@@ -51,32 +56,32 @@ class OldCluster:
     fence: Fence | None
     was_emptied: bool = False
     log_owner: Metadata = NO_LOG.owner
-    """The member and the cluster to which this host's log belongs."""
+    """The member ID and cluster ID recorded in this host's WAL."""
     unlisted: tuple[Member, ...] = ()
-    """Hosts that stand by for this one, but are not known to be members. Their votes do not count."""
+    """Hosts that are waiting to join this one but are not known to be members. Their votes are not counted."""
 
     @property
     def joining(self) -> tuple[Member, ...]:
-        """The hosts that have to join the new cluster."""
+        """The hosts that need to join the new cluster."""
         return (*self.others, *self.unlisted)
 
     def names_at(self, urls: Collection[str]) -> set[str]:
-        """The names of the other members that have one of these peer URLs."""
+        """Return the names of the other members that have one of the given peer URLs."""
         return {name_of(member) for member in self.others if not set(member.peer_urls).isdisjoint(urls)}
 
 
 @dataclass(frozen=True, slots=True)
 class PresentStore:
-    """The members and the revision of this host's etcd; empty if they cannot be read."""
+    """The member list and revision of this host's etcd. The fields are empty if they cannot be read."""
 
     members: tuple[Member, ...] = ()
     revision: int = 0
     removed: frozenset[MemberId] = frozenset()
-    """The ids of earlier members. Only a database has them."""
+    """The IDs of removed members, which are available only when reading the database file directly."""
 
     @property
     def ids(self) -> dict[str, MemberId]:
-        """The ids of the members by name."""
+        """The member IDs, keyed by member name."""
         return {member.name: member.id for member in self.members if member.name}
 
 
@@ -89,18 +94,20 @@ def find_old_cluster(
     *,
     is_new: bool = False,
 ) -> OldCluster:
-    """Find the old cluster, as completely as the sources allow. Changes nothing and raises nothing.
+    """Determine the old cluster's membership from the available information. This function is read-only and does not
+    raise errors.
 
-    `is_new` is true if this host's data is already known to be a new, empty cluster, whatever its revision.
+    Set `is_new` if this host's data is already known to be a new, empty cluster, regardless of its revision.
     """
     etcd = facts.etcd
     store = present_store(etcd, facts.data_directory, clock)
     present, was_emptied = store.members, _was_emptied(store, source_members, source_revision, is_new=is_new)
-    logged = _several(members_on_disk(etcd)) if not present else ()  # the source may be older than a member's join
+    # Also read the members from disk, because a member may have joined after the recovery source was saved.
+    logged = _several(members_on_disk(etcd)) if not present else ()
     known = known_members(etcd, () if was_emptied else present, (*_several(source_members), *logged))
     log = end_of_log(wal_directory_of(facts)).owner
     own = own_member(etcd, known)
-    own = replace(own, id=log.node_id or own.id)  # etcd takes its id from the log
+    own = replace(own, id=log.node_id or own.id)  # etcd reads its member ID from the WAL.
     elsewhere = [
         member for member in known if member.name != own.name and not set(member.peer_urls) & set(own.peer_urls)
     ]
@@ -110,7 +117,7 @@ def find_old_cluster(
         *(survivor.log.owner.node_id for survivor in seen),
     }
     clusters = [log.cluster_id, *(survivor.log.owner.cluster_id for survivor in seen), _usual_cluster_id(known)]
-    if was_emptied:  # the log is that of the new cluster
+    if was_emptied:  # The local WAL belongs to the newly created cluster, so try its cluster ID last.
         clusters = [*clusters[1:], clusters[0]]
     cluster_id = next((candidate for candidate in clusters if candidate), None)
     is_fenced = bool(others) and cluster_id is not None and ignores_strangers(etcd.version)
@@ -126,9 +133,11 @@ def with_remembered(
     etcd: Installation,
     clock: Clock,
 ) -> OldCluster:
-    """`old` with the remembered members that are `seen`, or run and still belong to it.
+    """Add to `old` the members recorded in backups that were reported with `--seen`, or that are running and still
+    belong to the cluster.
 
-    After an emptied disk, nothing else may name them: the source can be older than their join.
+    After a disk has been wiped, backups may be the only record of these members, because the recovery source can
+    predate their joining.
     """
     listed = (old.own, *old.others)
     forgotten = [member for member in _once_each([*listed, *remembered]) if member not in listed]
@@ -156,34 +165,40 @@ def with_remembered(
 
 
 def still_belongs(lists: Collection[str], own: str, present: Collection[str], *, is_alone: bool) -> bool:
-    """Whether a member which only a backup names, and which `lists` these members, belongs with the member `own`.
+    """Check whether a member that is known only from a backup belongs to the same cluster as the member `own`. `lists`
+    is the member list that it reports.
 
-    It does if it lists `own`. If all disks are emptied, each host may found a cluster of its own, and others may join one of these.
-    So it also does if `own` is alone, and it lists only `present` members: the host of a former one may have another job by now.
+    The member belongs if its list includes `own`. It also belongs if `own` is alone and the list contains only
+    `present` members, because after all disks are wiped, each host may create its own cluster that others then join.
+    Former members are excluded because their hosts may have been repurposed.
     """
     return own in lists or (is_alone and bool(lists) and set(lists) <= set(present))
 
 
 def ignores_strangers(version: str) -> bool:
-    """Whether etcd of this `version` ignores messages for other members (`FENCED_SINCE`). An unknown version counts as too old."""
+    """Check whether this etcd version ignores Raft messages addressed to other members (see `FENCED_SINCE`). An unknown
+    version is treated as too old.
+    """
     numbers = tuple(int(part) for part in version.split(".")[:3] if part.isdigit())
     return numbers >= FENCED_SINCE
 
 
 def answers_at_once(etcd: Installation, clock: Clock) -> bool:
-    """Whether `etcd` serves a read without delay. False proves nothing."""
+    """Check whether etcd serves a read within a very short timeout. A False result does not mean that etcd is down."""
     options = ConnectionOptions.of([etcd.endpoint], etcd.credentials)
     short_timeouts = replace(options, dial_timeout_seconds=_AT_ONCE_SECONDS, command_timeout_seconds=_AT_ONCE_SECONDS)
     return serves_reads(short_timeouts, clock=clock) is True
 
 
 def who_runs(members: Sequence[Member], etcd: Installation, clock: Clock) -> tuple[MemberState, ...]:
-    """The `members` that accept connections at their client or peer port. Without a quorum, etcd opens only the peer port."""
+    """Return the members that accept connections on their client or peer port. Without quorum, etcd opens only the peer port."""
     return tuple(member for member in ask_members(members, etcd, clock) if member.status is not Status.SILENT)
 
 
 def first_answering(urls: Sequence[str], clock: Clock) -> str:
-    """One of `urls` at which something keeps listening; "" for none. An etcd that starts and fails again does not count."""
+    """Return the first URL at which a process is consistently listening, or an empty string if there is none. An etcd
+    that starts and then crashes is ignored.
+    """
     if not urls:
         return ""
     with ThreadPoolExecutor(len(urls), thread_name_prefix="backstay-addresses") as pool:
@@ -193,9 +208,10 @@ def first_answering(urls: Sequence[str], clock: Clock) -> str:
 
 
 def present_store(etcd: Installation, data_directory: Path, clock: Clock) -> PresentStore:
-    """The members and the revision that this host's etcd reports, or those in its database if etcd does not answer.
+    """Return the members and revision that this host's etcd reports, falling back to its database file if etcd does not
+    respond.
 
-    The result is empty if etcd has just created that database.
+    The result is empty if etcd has only just created that database.
     """
     if not is_locked(data_directory / "member" / "snap" / "db"):
         return stored(data_directory)
@@ -214,19 +230,19 @@ def present_store(etcd: Installation, data_directory: Path, clock: Clock) -> Pre
 
 
 def members_on_disk(etcd: Installation) -> tuple[Member, ...]:
-    """The members in the database of `etcd`, or in its log if the database cannot be read."""
+    """Return the members recorded in etcd's database, falling back to its WAL if the database cannot be read."""
     assert etcd.data_dir is not None
     member = etcd.data_dir / "member"
     return stored(etcd.data_dir).members or members_in_log(member, etcd.wal_dir or member / "wal")
 
 
 def stored(data_directory: Path) -> PresentStore:
-    """The members and the revision in the database, also while etcd runs on it."""
+    """Read the members and revision from the database in a data directory. This works even while etcd is running."""
     return stored_in(data_directory / "member" / "snap" / "db")
 
 
 def stored_in(database: Path) -> PresentStore:
-    """Like `stored`, for the file of a database."""
+    """Read the members and revision from a database file. The result is empty if the file cannot be read."""
     try:
         with open_file(database) as store:
             found = PresentStore(members_of(store), store.revision)
@@ -238,10 +254,10 @@ def stored_in(database: Path) -> PresentStore:
 
 
 def _was_emptied(store: PresentStore, source_members: Sequence[Member], source_revision: int, *, is_new: bool) -> bool:
-    """Whether this host founded a cluster of its own after the source was saved.
+    """Check whether this host created a new cluster of its own after the recovery source was saved.
 
-    kubeadm's first host does that if its disk is empty. Its store then has less history than the source, but the source has a
-    member with its address.
+    The first kubeadm control-plane host does so if it starts with an empty disk. Its database then has a lower revision
+    than the source, although the source lists a member with the same peer URL.
     """
     if len(store.members) != 1 or (store.revision >= source_revision and not is_new):
         return False
@@ -250,7 +266,7 @@ def _was_emptied(store: PresentStore, source_members: Sequence[Member], source_r
 
 
 def _named_members(etcd: Installation) -> Iterator[Member]:
-    """The members that --initial-cluster names."""
+    """Return the members listed in `--initial-cluster`."""
     urls: dict[str, list[str]] = {}
     for part in etcd.flags.get("initial-cluster", "").split(","):
         name, equals, url = part.strip().partition("=")
@@ -262,17 +278,21 @@ def _named_members(etcd: Installation) -> Iterator[Member]:
 def known_members(
     etcd: Installation, present: Sequence[Member], source_members: Sequence[Member] = ()
 ) -> tuple[Member, ...]:
-    """All members, including this host's: the `present` ones if there are any, else those in the source and in the manifest."""
+    """Return the cluster's members, including this host's. Uses the `present` members if there are any, otherwise the
+    members in the recovery source and the manifest.
+    """
     return _several(present) if present else _once_each([*_several(source_members), *_named_members(etcd)])
 
 
 def _several(members: Sequence[Member]) -> tuple[Member, ...]:
-    """`members` if there are several. A single member is this host's own, whatever its name was, and is left out."""
+    """Return `members`, or an empty tuple if there is only one. A sole member is assumed to be this host's, regardless
+    of its name.
+    """
     return tuple(members) if len(members) > 1 else ()
 
 
 def _once_each(members: Iterable[Member]) -> tuple[Member, ...]:
-    """The members without duplicates, by name and by address. The first one counts."""
+    """Remove members with a duplicate name or peer URL, keeping the first occurrence."""
     kept: list[Member] = []
     for member in members:
         if not any(name_of(other) == name_of(member) or set(other.peer_urls) & set(member.peer_urls) for other in kept):
@@ -281,7 +301,9 @@ def _once_each(members: Iterable[Member]) -> tuple[Member, ...]:
 
 
 def own_member(etcd: Installation, known: Sequence[Member]) -> Member:
-    """This host's member. Its name and peer addresses come from the flags; without such flags, `known` has the addresses."""
+    """Return this host's member. Its name and peer URLs come from etcd's flags; if no peer URLs are set there, they are
+    taken from `known`.
+    """
     name = etcd.name or DEFAULT_NAME
     was = next((member for member in known if member.name == name), None)
     advertised = etcd.flags.get("initial-advertise-peer-urls", "")
@@ -292,6 +314,8 @@ def own_member(etcd: Installation, known: Sequence[Member]) -> Member:
 
 
 def _usual_cluster_id(members: Sequence[Member]) -> ClusterId | None:
-    """The id of a cluster that was founded with the default token, as kubeadm does. A wrong guess does no harm."""
+    """Guess the cluster ID by assuming that the cluster was bootstrapped with the default token, as kubeadm does. A
+    wrong guess is harmless.
+    """
     founders = [member.id for member in members if member.id == membership.member_id(member.peer_urls, DEFAULT_TOKEN)]
     return membership.cluster_id(founders) if founders else None

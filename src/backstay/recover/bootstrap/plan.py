@@ -1,7 +1,7 @@
-"""The plan for founding a cluster, as a value: --plan prints it, people confirm it, and the journal keeps it.
+"""Builds the plan for bootstrapping a cluster, which `--plan` prints, the operator confirms and the journal stores.
 
-Pure. The plan has everything that is needed to resume the recovery in another process. Seconds are estimates from
-this host's last drill.
+The functions are pure. The plan contains everything needed to resume the recovery in another process. Durations are
+estimated from this host's last restore test.
 """
 
 from collections.abc import Iterator, Sequence
@@ -47,24 +47,28 @@ from backstay.verdict.writes import count_compared_logs, overlaps_every_majority
 __all__ = ["CHANGES", "LOG_BYTES", "Owner", "PlannedStep", "RecoverPlan", "make_plan"]
 
 CHANGES = Changes(bump=DEFAULT_BUMP, clear_alarms=True)
-"""Alarms concern the old disk and the old file. If they were kept, the API server could not write."""
+"""The changes applied during the restore. Alarms are cleared because they refer to the old disk and database, and would
+prevent the API server from writing.
+"""
 
 LOG_BYTES = 64 << 20
-"""The space that etcd reserves for the next file of its log when it starts."""
+"""The disk space that etcd preallocates for its next WAL segment at startup."""
 
 _STOP_SECONDS = 1.5
 _START_SECONDS = 0.5
 _API_SERVER_SECONDS = 2.0
 _RENAME_SECONDS = 0.05
-"""A drill does not measure these. They hold if the kubelet or systemd reacts at once."""
+"""Fixed estimates for the steps that a restore test does not measure. They assume that the kubelet or systemd reacts
+immediately.
+"""
 _K0S_STOP_SECONDS = 35.0
 _K0S_API_SERVER_SECONDS = 15.0
-"""k0s waits for an API server that has lost its etcd, and starts its programs one after the other."""
+"""k0s takes longer because it waits for an API server that has lost its etcd, and starts its components sequentially."""
 
 
 @dataclass(frozen=True, slots=True)
 class OtherHost:
-    """A host of the old cluster that has to join the new one, and an address of its etcd."""
+    """A host from the old cluster that needs to join the new one, and a URL of its etcd."""
 
     name: str
     url: str
@@ -72,21 +76,24 @@ class OtherHost:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RecoverPlan(new_host.InstallingPlan):
-    """The plan of a whole recovery. Revisions are main revisions. Sizes are in bytes.
+    """The plan for recovering a cluster on this host. Revisions are main revisions, sizes are in bytes and IDs are
+    hexadecimal.
 
-    `program` is None if no real etcd will prove the restored directory.
-    `source` is the name of the source for people, and `sources` has its row and those of the runners-up. `snapshot` is its file or
-    directory on this host. If it was fetched, it is in the directory `staging`, which is removed at the end. If `snapshot` is a
-    data directory with a separate log, `snapshot_log` is the place of that log. With `rolled_with`, the file `snapshot` is rolled
-    forward with the log `snapshot_log` of that data directory. `why_incomplete` is empty only if no acknowledged write is lost;
-    `why_others_unknown` is the part of it that concerns other members and sources. `files` are installed on a new host.
-
-    Ids are hex. `founder` is the id of the new member, and `old_member` the id that this host's member had before. `fenced` are the
-    ids of old members that can never serve again, and `fence_cluster` is the id of their cluster. `join_url` is the address at
-    which `others` reach the founder.
-
-    `addresses` are all addresses at which an etcd of another host could answer. If one answers before the data is exchanged, the
-    recovery stops. Only the members in `given_up` may answer: they ran when the user typed the cluster's name.
+    * `program`: the etcd binary that verifies the restored directory, or None for offline verification.
+    * `source`: the display name of the recovery source. `sources` describes it and the next best candidates.
+    * `snapshot`: the source's file or directory on this host. A fetched source is in `staging`, which is removed at the
+      end.
+    * `snapshot_log`: the WAL directory, if `snapshot` is a data directory with a separate WAL. If `rolled_with` is set,
+      the file `snapshot` is rolled forward using this WAL of that data directory.
+    * `why_incomplete`: empty only if no acknowledged write is lost. `why_others_unknown` is the part of the reason that
+      concerns other members and sources.
+    * `files`: the files to install on a new host.
+    * `founder`, `old_member`: the new and previous IDs of this host's member.
+    * `fenced`, `fence_cluster`: the IDs of the old members that can never serve again, and the ID of their cluster.
+    * `join_url`: the address at which the hosts in `others` reach the founding member.
+    * `addresses`: all addresses at which another host's etcd could respond. The recovery stops if one responds before
+      the data directories are swapped, unless the member is in `given_up` because it was running when the user
+      confirmed the cluster name.
     """
 
     snapshot: Path
@@ -117,42 +124,50 @@ class RecoverPlan(new_host.InstallingPlan):
     lasting_keys: int = 0
     is_of_kubernetes: bool = True
     missing_keys: int | None = None
-    """How many keys of `newest_backup` the source lacks, apart from those that expire."""
+    """The number of keys in `newest_backup` that are missing from the recovery source, excluding keys that expire."""
     newest_backup: str = ""
     compared: tuple[str, ...] = ()
-    """The ids of the sources among which this one was chosen, for the `RecoveryRecord`."""
+    """The IDs of the candidate sources that were compared, for the `RecoveryRecord`."""
     continued_backups: tuple[str, ...] = ()
     given_up_backups: tuple[str, ...] = ()
     counted_keys: int | None = None
-    """These three are as in the `RecoveryRecord`."""
+    """`continued_backups`, `given_up_backups` and `counted_keys` are copied to the corresponding fields of the
+    `RecoveryRecord`.
+    """
     is_built: bool = False
-    """Whether `snapshot` is the new data directory itself, which `new_data.build` writes before the journal begins."""
+    """Whether `snapshot` is the already restored data directory, which `new_data.build` writes before the journal is created."""
     is_timed_by_drill: bool = False
     drilled_sha256: str = ""
-    """The checksum of the source, if `program` has served these bytes in a drill. Then it is not started on a copy."""
+    """The source's SHA-256, if the same data has passed a restore test with `program`. In that case, the test is not
+    repeated during the recovery.
+    """
     dropped_ttl: int = 0
-    """The leases with at most this TTL, in seconds, are dropped with their keys."""
+    """The TTL threshold in seconds. Leases with a TTL up to this value are dropped together with their keys."""
     source_age: float = 0.0
-    """The age in seconds that has decided about the leases; 0 if it is unknown."""
+    """The age of the recovery source in seconds, as used to decide which leases to drop, or 0 if unknown."""
     gone: tuple[str, ...] = ()
-    """The names of those `others` that nobody expects: a person has given them up, or they have never run."""
+    """The names of the hosts in `others` that are not expected to join, because the operator has declared them lost or
+    their member never started.
+    """
     old_position: DataPosition | None = None
-    """Of the data that is replaced. None if it serves users: whoever confirms that gives up their further writes too."""
+    """The position of the data that will be replaced. None if etcd is still serving user data, because confirming the
+    recovery then also discards any further writes.
+    """
     pki: PkiAction = PkiAction.NONE
     is_reinstalled: bool = False
     pki_doubt: str = ""
-    """Why the operator has to decide about the keys."""
+    """The reason why the operator must decide whether to restore the saved certificates and keys."""
     omissions: tuple[str, ...] = ()
-    """The parts of the saved control plane that cannot be restored. They are also among the `notices`."""
+    """The parts of the backed-up control plane that cannot be restored. They are also included in `notices`."""
 
     @property
     def expected(self) -> tuple[OtherHost, ...]:
-        """The hosts that have to join the new cluster."""
+        """The hosts that are expected to join the new cluster."""
         return tuple(host for host in self.others if host.name not in self.gone)
 
     @property
     def local(self) -> LocalSource:
-        """The source on this host."""
+        """The location of the recovery source on this host."""
         if self.rolled_with is None:
             return LocalSource(self.snapshot, self.skip_hash_check, self.snapshot_log)
         return LocalSource(
@@ -161,7 +176,7 @@ class RecoverPlan(new_host.InstallingPlan):
 
     @property
     def own(self) -> MemberFiles:
-        """The files of this host's member."""
+        """The paths of the data files of this host's member."""
         return MemberFiles.of(self.data_directory, self.log_directory)
 
     @property
@@ -171,15 +186,16 @@ class RecoverPlan(new_host.InstallingPlan):
 
     @property
     def join_command(self) -> str:
-        """The command with which each other host joins the new cluster."""
-        gone = options("--gone", self.gone if self.expected else ())  # so that those hosts do not expect them either
+        """The command that the other hosts run to join the new cluster."""
+        # Pass on `--gone` so that the joining hosts do not expect the lost members either.
+        gone = options("--gone", self.gone if self.expected else ())
         return suggest(OWN, "sudo backstay recover --join {} --founder {}{}", self.join_url, self.founder, gone)
 
 
 def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, host_root: Path) -> RecoverPlan:
-    """The plan; `began` is a time before the facts were gathered.
+    """Build the recovery plan. `began` must be a time before `facts` was gathered.
 
-    Raises `TargetFull` when the disk has no room for a second store.
+    Raises `TargetFull` if there is not enough disk space to store the restored database next to the old one.
     """
     identifier = began.strftime(ID_FORMAT)
     data_target, log_target, exchanges = target_directories(facts, identifier)
@@ -191,7 +207,8 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
     changes = replace(changes, dropped_ttl=0 if options.keeps_leases else stale_ttl)
     source = facts.source
     if source.trailer is Trailer.NOT_COMPARED and not options.skip_hash_check:
-        source = replace(source, trailer=Trailer.NOT_DUE)  # it was built from a member's database, which has no SHA-256
+        # The source was built from a member's database, which has no SHA-256 trailer.
+        source = replace(source, trailer=Trailer.NOT_DUE)
     restore = snapshot_restore.make_plan(
         source,
         changes,
@@ -281,7 +298,9 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
 
 
 def _with_pki(steps: list[PlannedStep], pki: PkiAction) -> list[PlannedStep]:
-    """The keys change while nothing runs."""
+    """Add the step that restores the certificates and keys, if required. It is placed before the directory swap, while
+    all components are stopped.
+    """
     if pki is not PkiAction.RESTORE:
         return steps
     title = "restore the saved CAs, certificates, kubeconfigs and flags (keeping the replaced files), then restart the kubelet"
@@ -290,7 +309,9 @@ def _with_pki(steps: list[PlannedStep], pki: PkiAction) -> list[PlannedStep]:
 
 
 def _gone(facts: RecoverFacts, options: RecoverOptions) -> tuple[str, ...]:
-    """A member that has never started has no name, so no host is known that could join in its place."""
+    """Return the members that are not expected to join. These include members that never started, because they have no
+    name that would identify a host.
+    """
     seen = {line.name for line in facts.seen}
     lost = (member for member in facts.old.joining if not member.name or member.name in options.gone)
     return tuple(name_of(member) for member in lost if member.name not in seen)
@@ -301,7 +322,9 @@ def _age(choice: SourceChoice, now: datetime) -> timedelta | None:
 
 
 def _rows(choice: SourceChoice, why_others_unknown: str) -> tuple[SourceRow, ...]:
-    """The rows of the choice. Their losses count up to the last write of this member, which may not be the cluster's."""
+    """Return the candidate sources with their estimated data loss. The estimates are relative to this member's last
+    write, so they are omitted if other members may have newer writes.
+    """
     if why_others_unknown:
         return tuple(replace(row, lost_seconds=None, lost_revisions=None) for row in choice.rows)
     best, *others = choice.rows
@@ -316,10 +339,10 @@ def _addresses(facts: RecoverFacts) -> Iterator[OtherHost]:
 
 
 def target_directories(facts: HostFacts, identifier: str) -> tuple[Path, Path | None, tuple[DirectoryExchange, ...]]:
-    """The places of the new directory and its log, and the exchanges that put them into use."""
+    """Return the paths of the new data directory and its WAL, and the directory swaps that put them into use."""
     data, log = facts.data_directory, facts.log_directory
     if facts.is_mount_point:
-        # Nothing can be renamed out of a mount point, so the old and the new data lie inside it.
+        # Files cannot be renamed across a mount point, so keep both the old and the new data inside it.
         target = data / f"recover-{identifier}"
         exchanges = [DirectoryExchange.of(data / "member", identifier, target / "member")]
     else:
@@ -331,31 +354,35 @@ def target_directories(facts: HostFacts, identifier: str) -> tuple[Path, Path | 
     inside = next(
         (directory_exchange for directory_exchange in exchanges if log.is_relative_to(directory_exchange.live)), None
     )
-    if inside is not None and not facts.is_log_on_other_mount:  # no rename leaves a file system
+    if inside is not None and not facts.is_log_on_other_mount:  # A rename cannot cross file systems.
         return target, inside.restored / log.relative_to(inside.live), tuple(exchanges)
     exchanges.append(DirectoryExchange.of(log, identifier))
     return target, exchanges[-1].restored, tuple(exchanges)
 
 
 def _owned_by_etcd(data: Path, log: Path | None) -> tuple[str, ...]:
-    """The paths in the data directory that a recovery replaces. The log comes first, as in `HostMember.exchange_data`."""
+    """Return the paths within the data directory that a recovery replaces. The WAL is listed first, as in
+    `HostMember.exchange_data`.
+    """
     if log is not None and log.is_relative_to(data) and not log.is_relative_to(data / "member"):
         return (str(log.relative_to(data)), "member")
     return ("member",)
 
 
 def staging_beside(data_target: Path, identifier: str) -> Path:
-    """The directory for what a plan has fetched."""
+    """Return the staging directory for the data that a recovery fetches."""
     return data_target.with_name(data_target.name.replace(f"recover-{identifier}", f"source-{identifier}"))
 
 
 def can_be_guarded(facts: HostFacts) -> bool:
-    """Whether etcd's settings are in a manifest or a unit. Those of a container or a pod are not backstay's to change."""
+    """Check whether etcd is configured by a static pod manifest or systemd unit that backstay can edit. backstay does
+    not modify the configuration of other containers or pods.
+    """
     return any(part.name == ETCD and part.supervisor.has_files for part in facts.components)
 
 
 def guard_step(facts: HostFacts) -> PlannedStep:
-    """The step that prevents etcd on this host from founding a new cluster if its disk is empty."""
+    """Return the step that prevents etcd on this host from bootstrapping a new cluster if it starts with an empty disk."""
     where = (
         f"in {facts.etcd.manifest}" if facts.etcd.manifest is not None else f"in the configuration of {facts.etcd.unit}"
     )
@@ -367,7 +394,7 @@ def guard_step(facts: HostFacts) -> PlannedStep:
 
 
 def exchange_title(exchanges: Sequence[DirectoryExchange], adjective: str) -> str:
-    """The step that puts the new data in place, for the plan."""
+    """Return the plan's description of the step that swaps in the new data directory."""
     renames = (one for exchange in exchanges for one in exchange.renames)
     return "move " + "; ".join(
         f"{one.live} to {one.kept} and replace it with the {adjective} directory" for one in renames
@@ -375,12 +402,16 @@ def exchange_title(exchanges: Sequence[DirectoryExchange], adjective: str) -> st
 
 
 def needed_bytes(size: int, local: LocalSource) -> int:
-    """The free space for restoring a database of `size` bytes. Rolling forward writes a temporary file of that size first."""
+    """Return the free disk space required to restore a database of `size` bytes. Rolling forward with a WAL also
+    requires a temporary file of the same size.
+    """
     return size * (1 if local.rolled_with is None else 2) + LOG_BYTES
 
 
 def _why_offline(facts: RecoverFacts, options: RecoverOptions) -> str:
-    """The reason why no real etcd can prove the directory before its use; "" if there is no such reason. Raises `TargetFull`."""
+    """Return the reason why the restored directory cannot be tested with a real etcd before use, or an empty string if
+    it can. Raises `TargetFull` if the restored data does not fit on the disk.
+    """
     needed = needed_bytes(facts.source.file_size, facts.choice.local)
     if facts.choice.unread is not None:
         needed += facts.choice.unread.spilled_bytes
@@ -447,7 +478,8 @@ def _steps(
     else:
         what = f"start {program.title} on a copy of the data, using private ports, and compare the revision, HashKV and keys"
         steps.append(PlannedStep("prove", what, serving))
-    # Restore while everything still runs, so that a failure stops nothing. If etcd writes to the source, stop it first.
+    # Restore before stopping any component, so that a failed restore does not cause downtime. If etcd is writing to the
+    # source, it must be stopped first.
     steps = [check, stop, *steps] if facts.is_source_in_use else [check, *steps, stop]
     steps.append(PlannedStep("exchange", exchange_title(exchanges, "restored"), _RENAME_SECONDS))
     if facts.etcd.start_command:
@@ -490,7 +522,9 @@ def _situation_without_control_plane(facts: RecoverFacts) -> str:
 
 
 def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, options: RecoverOptions) -> list[str]:
-    """Unless the other hosts are recovered by hand, the plan for all hosts says what happens to them."""
+    """Return the notices to show with the plan. Notices about other hosts are included only for a manual host-by-host
+    recovery, because a multi-host plan already covers them.
+    """
     notices, is_by_hand = [*facts.choice.notices, *facts.warnings], not options.is_stopped_first
     if facts.etcd.start_command and facts.etcd.process:
         notices.append("etcd was started manually, so you must stop it first")
@@ -501,7 +535,8 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, option
                 "replace the cluster's data, you must confirm by typing the name of this host's etcd member"
             )
         )
-    if is_by_hand and (objection := objection_to(facts)) is not None:  # a name that is given in advance overrules it
+    # Show the objection as a notice, because passing the cluster name in advance overrides it.
+    if is_by_hand and (objection := objection_to(facts)) is not None:
         notices.append(objection.what)
     if facts.is_database_removed and not facts.etcd.start_command:
         notices.append(
@@ -583,7 +618,7 @@ def _of_others(facts: RecoverFacts, gone: tuple[str, ...]) -> Iterator[str]:
 
 
 def cluster_of(plan: RecoverPlan) -> snapshot_restore.NewCluster:
-    """The cluster that the plan founds."""
+    """Return the configuration of the new cluster that the plan bootstraps."""
     cluster = snapshot_restore.new_cluster(plan.initial_cluster, plan.cluster_token)
     if not plan.fenced:
         return cluster

@@ -1,4 +1,4 @@
-"""The reports of a founded cluster and of a rollback. The JSON output has the same fields.
+"""The reports for a completed recovery and for a rollback. The JSON output has the same fields.
 
 All durations are measured, not estimated.
 """
@@ -22,14 +22,15 @@ from backstay.snapshot.opened import Unpacking
 
 @dataclass(frozen=True, slots=True)
 class RecoverReport:
-    """A recovered control plane. `seconds_to_ready` counts from the start of the recovery to /readyz.
+    """The report for a recovered control plane. `seconds_to_ready` is the time from the start of the recovery until
+    `/readyz` succeeded.
 
-    `proof` is `quarantine` if an etcd verified a copy of the restored data before the data was used. `proven_by` is the name and
-    release of that etcd. Otherwise, `proof` is `offline`.
-    `next_hosts` have to join the founded cluster, each with `next_command`.
+    `proof` is `quarantine` if an isolated etcd verified a copy of the restored data before it was used, and `offline`
+    otherwise. `proven_by` is that etcd's name and version. Each of the `next_hosts` must join the new cluster by
+    running `next_command`.
 
-    `lost_nothing` is true only if it is proven that every acknowledged write is back. `lost_revisions` and `lost_seconds` are those
-    of the plan, for a `loss` that cannot be compared key by key; None if they are unknown too.
+    `lost_nothing` is true only if every acknowledged write is known to be restored. `lost_revisions` and `lost_seconds`
+    are the plan's estimates, for use when `loss` could not be determined key by key; they are None if unknown.
     """
 
     id: str
@@ -55,27 +56,28 @@ class RecoverReport:
     lost_revisions: int | None = None
     lost_seconds: int | None = None
     backups: tuple[str, ...] = ()
-    """The backups that were made of the recovered cluster, as REPO@BACKUP."""
+    """The backups taken of the recovered cluster, in the form REPO@BACKUP."""
     problem: str = ""
-    """The verdict after the recovery, unless it is "healthy"."""
+    """The result of the health assessment after the recovery, or an empty string if the cluster is healthy."""
     source: SourceRow | None = None
     data_directory: str = ""
     why_incomplete: str = ""
-    """If a member's log is a part of the source: why that may lack writes."""
+    """The reason why the recovery source may be missing writes. Set only if the source includes a member's WAL."""
     start_command: str = ""
-    """For an etcd that is started by hand, and so does not run yet: the command that starts it."""
+    """The command that starts etcd. Set only if etcd is started manually and is therefore not running yet."""
     routine_notes: tuple[str, ...] = ()
-    """Those `notes` that leave nothing to do."""
+    """The entries of `notes` that do not require any action."""
     pki: PkiAction = PkiAction.NONE
     omissions: tuple[str, ...] = ()
-    """The parts of the saved control plane that are not back, and any address that must be redirected."""
+    """The parts of the backed-up control plane that were not restored, and any address that must be redirected."""
 
 
 @dataclass(frozen=True, slots=True)
 class RollbackReport:
-    """The old state is back: `restored` are the directories with the old data, `kept` those with the data of the recovery.
+    """The report for a completed rollback. `restored` lists the directories that contain the old data again, and `kept`
+    lists the directories that preserve the recovery's data.
 
-    `notes` say what remains to be done.
+    `notes` describes any remaining actions for the operator.
     """
 
     id: str
@@ -85,12 +87,14 @@ class RollbackReport:
     journal: str
     notes: tuple[str, ...] = ()
     answers: bool = False
-    """Whether etcd, and the API server if there is one, were seen to answer afterwards."""
+    """Whether etcd, and the API server if there is one, responded after the rollback."""
     start_command: str = ""
 
 
 def reminders_after_loss(*, is_of_kubernetes: bool, is_k0s: bool = False) -> tuple[str, ...]:
-    """Without a loss, no client has cached anything that etcd lacks, and its watches start again by themselves."""
+    """Return reminders to restart clients after a recovery that lost data. Restarts are unnecessary if no data was
+    lost, because client caches are still valid and watches resume automatically.
+    """
     if not is_of_kubernetes and not is_k0s:
         return ("restart the clients of this etcd, because they may have cached data that no longer exists",)
     nodes = f"restart the kubelet on every node: `{suggest(ROUTINE, 'sudo systemctl restart kubelet')}`"
@@ -100,7 +104,7 @@ def reminders_after_loss(*, is_of_kubernetes: bool, is_k0s: bool = False) -> tup
 
 
 def report(work: Work[RecoverPlan]) -> RecoverReport:
-    """Make the report from the journal, so that it is the same after a resume."""
+    """Build the recovery report from the journal, so that it is the same if the recovery was resumed."""
     plan, journal = work.plan, work.journal
     work.progress.begin("checking for lost data", None)
     prediction = steps.prediction(journal)
@@ -121,7 +125,8 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
         if file_status.is_dir(aside) and any(aside.iterdir())
         else []
     )
-    restored = journal.result("restore") or {}  # earlier releases did not write the next three fields
+    # Journals written by earlier releases do not contain `notes`, `revisions` or `why_incomplete`.
+    restored = journal.result("restore") or {}
     routine += restored.get("notes", ())
     notes = [*routine, *guarded.get("notes", ())]
     before, after = restored.get("revisions", (plan.revision_before, plan.revision_after))
@@ -177,7 +182,7 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
 
 
 def _for_new_machines(plan: RecoverPlan) -> list[str]:
-    """Nobody expects the hosts that are gone, but a person may replace them."""
+    """Return instructions for joining new machines in place of the permanently lost hosts, in case the operator replaces them."""
     if not plan.gone or plan.manifests is None:
         return []
     repository = next((row.repository for row in plan.sources[:1] if "/" in row.repository), "REPO")
@@ -186,7 +191,9 @@ def _for_new_machines(plan: RecoverPlan) -> list[str]:
 
 
 def _left_by_killed_commands(plan: RecoverPlan) -> list[str]:
-    """A command that is killed just before its journal begins leaves what it has fetched."""
+    """Return warnings about staging directories left by earlier recoveries. A command that is killed before it creates
+    its journal leaves its fetched data behind.
+    """
     own = staging_beside(plan.data_target, plan.id)
     left = sorted(set(file_status.glob(own.parent, own.name.replace(plan.id, "*T*Z"))) - {own})
     return [
@@ -201,14 +208,16 @@ def _loss(plan: RecoverPlan, why_incomplete: str, unpacking: Unpacking | None) -
     if not file_status.exists(first.kept):
         return unknown("there was no old data", None)
     if not any(file_status.glob(first.kept, "**/*.wal")) and plan.log_directory is None:
-        return unknown("the old data has no WAL", first.kept)  # an etcd that found no data leaves an empty database
+        # An etcd that starts without data leaves an empty database.
+        return unknown("the old data has no WAL", first.kept)
     if plan.is_built:
         return unknown(
             "when the recovery was planned, the old data directory was missing or contained an empty cluster",
             first.kept,
         )
     if plan.rolled_with is not None or plan.local.reads_log_of(plan.own) or plan.snapshot == plan.own.database:
-        # The source has everything that can be read in the old data, so a comparison would show nothing.
+        # The source already includes everything that is readable in the old data, so a comparison would not find any
+        # differences.
         return unknown(why_incomplete, first.kept) if why_incomplete else nothing(first.kept)
     return find_loss(
         plan.after_exchange(plan.snapshot),

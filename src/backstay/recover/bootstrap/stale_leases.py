@@ -1,9 +1,10 @@
-"""Decides which leases a recovery drops with their keys, so that no lock returns to an earlier owner. Pure.
+"""Pure functions that decide which leases a recovery drops, together with their keys, so that locks do not revert to a
+previous owner.
 
-A restored lease runs for its whole TTL again. If the lock has changed hands in the writes that are missing, its earlier owner then
-acts as the leader: Patroni, for example, promotes an outdated database. A dropped lease looks like an expired one, which every
-client must handle. Kubernetes has its locks in objects, and uses leases only to let data expire, so its data has no
-`lease_groups`.
+A restored lease is valid for its full TTL again. If the lock changed hands in the lost writes, its previous owner would
+act as the leader; Patroni, for example, would promote an outdated database. A dropped lease looks like an expired one,
+which clients must handle anyway. Kubernetes stores its locks in objects and uses etcd leases only to expire data, so
+its data has no `lease_groups`.
 """
 
 import math
@@ -17,11 +18,15 @@ from backstay.text.plural import counted
 from backstay.text.values import span_text
 
 LOCK_SECONDS = 3600
-"""A lease with a longer TTL is taken for the expiry of data, unless it could have ended since the source was saved."""
+"""The longest TTL that is assumed to belong to a lock. Leases with a longer TTL are assumed to expire data and are
+kept, unless they could have expired since the source was saved.
+"""
 
 
 def longest_stale_ttl(source: SourceFacts, age: timedelta | None, *, is_complete: bool) -> int:
-    """Leases with at most this TTL are stale; 0 if none is. `age` is None if it is unknown."""
+    """Return the longest TTL among the stale leases, or 0 if no lease is stale. `age` is the age of the source, or None
+    if unknown.
+    """
     if is_complete:
         return 0
     longest = max(LOCK_SECONDS, math.ceil(age.total_seconds()) - 1 if age is not None else 0)
@@ -29,7 +34,9 @@ def longest_stale_ttl(source: SourceFacts, age: timedelta | None, *, is_complete
 
 
 def lease_notices(source: SourceFacts, stale_ttl: int, *, is_complete: bool, keeps_all: bool) -> Iterator[str]:
-    """What the plan says about the leases. With `keeps_all`, the user wants the stale ones too."""
+    """Yield the plan's notices about which leases are dropped and kept. `keeps_all` is true if the user asked to keep
+    stale leases too.
+    """
     if is_complete:
         return
     stale = [group for group in source.lease_groups if group.ttl <= stale_ttl]
@@ -49,7 +56,9 @@ def lease_notices(source: SourceFacts, stale_ttl: int, *, is_complete: bool, kee
 
 
 def foreign_lease_notices(keys: Sequence[str], *, is_complete: bool) -> Iterator[str]:
-    """The warning for an etcd that Kubernetes shares with other programs. `keys` are the keys of theirs that have leases."""
+    """Yield a warning if other applications share etcd with Kubernetes and their locks may revert. `keys` lists those
+    applications' keys that are attached to leases.
+    """
     if keys and not is_complete:
         yield (
             "keeps all leases because the data belongs to Kubernetes. Other applications have attached "

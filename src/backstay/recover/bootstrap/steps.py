@@ -1,7 +1,7 @@
-"""The steps that found a cluster on this host.
+"""The steps that bootstrap a cluster on this host, as run by `recovery`.
 
-Each step may run again after any interruption, and `undo` undoes all of them from any state. A step changes the host only through
-`control_plane`. Its result is journalled for later steps. Called by `recovery`.
+Each step can be repeated after an interruption, and `undo` rolls back all steps from any state. Steps modify the host
+only through `control_plane`, and their results are written to the journal for later steps.
 """
 
 from collections.abc import Mapping
@@ -27,9 +27,10 @@ from backstay.snapshot.restore import RestoreResult
 
 
 def prove(work: Work[RecoverPlan]) -> Result:
-    """Start a real etcd on a copy, and compare its answers, unless a drill has done that with the same bytes.
+    """Verify the restored data by starting a real etcd on a copy and checking its responses, unless the same data has
+    already passed a restore test.
 
-    Without an etcd program, the offline proof of the restore counts.
+    If no etcd binary is available, the offline verification performed during the restore is used instead.
     """
     plan, restored = work.plan, work.journal.result("restore") or {}
     if plan.program is not None and plan.drilled_sha256 and plan.drilled_sha256 == restored.get("source_sha256"):
@@ -51,9 +52,10 @@ def prove(work: Work[RecoverPlan]) -> Result:
 
 
 def exchange(work: Work[RecoverPlan]) -> Result:
-    """Exchange the data, unless another host of the old cluster answers: it came back, or has founded the cluster meanwhile.
+    """Swap in the restored data directory, unless another host of the old cluster responds because it has restarted or
+    has bootstrapped the cluster in the meantime.
 
-    Raises `MembersRunning` and `RecoveryOvertaken`.
+    Raises `MembersRunning` or `RecoveryOvertaken`.
     """
     plan = work.plan
     work.progress.begin("querying the other hosts", None)
@@ -75,13 +77,15 @@ def exchange(work: Work[RecoverPlan]) -> Result:
         )
     may_have_run = work.source is None or bool(plan.start_command)
     if may_have_run and all(swap.is_untouched for swap in plan.exchanges):
-        control_plane.stop_again(work)  # the log of a running etcd cannot be applied
+        control_plane.stop_again(work)  # Stop etcd first, because its WAL cannot be replayed while it is running.
         refuse_later_writes(work)
     return control_plane.exchange(work)
 
 
 def install_pki(work: Work[RecoverPlan]) -> Result:
-    """Give the host the saved keys. Every program is stopped, so each reads them when it starts."""
+    """Install the backed-up CAs and keys on the host. All components are stopped first, so they load the new files when
+    they start.
+    """
     control_plane.stop_again(work)
     work.progress.begin("restoring the saved CAs and keys", None)
     work.pki.install(work.clock)
@@ -90,16 +94,17 @@ def install_pki(work: Work[RecoverPlan]) -> Result:
 
 
 def guard_manifest(work: Work[RecoverPlan]) -> Result:
-    """Change etcd's manifest, so that it names only this host as a member."""
+    """Update etcd's manifest to list this host as the only member."""
     (member,) = cluster_of(work.plan).members
     return install_guard(work, member.peer_urls)
 
 
 def start_etcd(work: Work[RecoverPlan]) -> Result:
-    """Start the real etcd on the restored directory, and compare its answers too.
+    """Start the production etcd on the restored directory and verify its responses.
 
-    If an etcd in quarantine has just confirmed HashKV, the keys at the raised revision show that this etcd has the same directory.
-    Before a resume, anything may have happened to that directory.
+    The HashKV comparison is skipped if the isolated test etcd has just passed it, because the keys at the bumped
+    revision show that the directory is the same. It is not skipped after a resume, because the directory may have
+    changed in the meantime.
     """
     component = work.plan.component(ETCD)
     if component is not None:
@@ -128,16 +133,16 @@ ACTS: Mapping[str, Act] = {
 
 
 def prediction(journal: RecoveryJournal) -> Prediction:
-    """The prediction of the restore, from its line in the journal."""
+    """Return the expected etcd responses that the restore step recorded in the journal."""
     result = journal.result("restore")
     assert result is not None, "the restore comes before whatever asks for its result"
     return Prediction(RestoreResult(**result["restored"]), result["resources"])
 
 
 def undo(work: Work[RecoverPlan]) -> tuple[str, ...]:
-    """Stop everything, and put the old directory and the manifests back. Returns the components that run again.
+    """Stop all components and restore the old data directory and manifests. Returns the components that were restarted.
 
-    This does not wait until the old state works, because it may never have worked.
+    The rollback does not wait for them to become healthy, because the old state may not have been healthy.
     """
     control_plane.put_old_data_back(work, written_by="restore")
     _remove_leftovers(work)
@@ -152,17 +157,19 @@ def undo(work: Work[RecoverPlan]) -> tuple[str, ...]:
 
 
 def _remove_leftovers(work: Work[RecoverPlan]) -> None:
-    """Remove directories that only an etcd in quarantine has used. The directories of the real etcd stay."""
+    """Remove temporary directories that were used only by the isolated test etcd. Directories that the production etcd
+    used are kept.
+    """
     plan = work.plan
     targets = [directory for directory in (plan.data_target, plan.log_target) if directory is not None]
-    # Early releases wrote to NAME.part first. The name contains the id of this plan, so no other program uses it.
+    # Early releases wrote to NAME.part first. The name contains this plan's ID, so it cannot belong to another process.
     leftovers = [
         verify.quarantine_directory(plan),
         *(directory.with_name(f"{directory.name}.part") for directory in targets),
     ]
     etcd = plan.component(ETCD)
-    # If the host boots between the exchange and its line in the journal, systemd starts etcd on the restored data.
-    # A person may have started it too.
+    # etcd may have used the restored data even if the swap is not in the journal: systemd starts it if the host reboots
+    # at that point, or the operator may have started it manually.
     may_be_used = (
         etcd is not None
         and etcd.supervisor in (Supervisor.UNIT, Supervisor.K0S, Supervisor.PERSON)

@@ -1,9 +1,9 @@
-"""Describes the data of a member in one line, which the user pastes on another host.
+"""Summarises a member's data in a single line that the user passes to another host with `--seen`.
 
     cp2 member=1f3a cluster=9c01 last=3,13 revision=12 hash=2718 compacted=-1 data=whole state=bound for=cp1 at=20261124T184827Z
 
-`for` and `at` are the vote of a host that stands by (see `first_member`). `log=whole` follows `data=damaged` if only the
-database is damaged.
+`for` and `at` are the vote of a host that is on standby (see `first_member`). `log=whole` follows `data=damaged` if the
+database is corrupt but the WAL is intact.
 """
 
 import re
@@ -31,17 +31,17 @@ from backstay.verdict.state import NO_ENTRY, Data, EntryId, MemberState, RaftLog
 WHOLE, DAMAGED, NONE, IN_USE = "whole", "damaged", "none", "in-use"
 RUNNING, STOPPED, STANDING_BY = "running", "stopped", "standing-by"
 RECOVERING = "recovering"
-"""The state of a host that stands by although it has begun to found a cluster. It may still finish that recovery."""
+"""The state of a standby host that has already started to bootstrap a cluster and may still complete that recovery."""
 BOUND = "bound"
-"""The state of a host that stands by for a named host."""
+"""The state of a standby host that has voted for a specific host to bootstrap the cluster."""
 
 _BEHIND_ALL = 1 << 62
-"""Greater than any index. A log that is read from this index on returns its last entry, even if earlier entries are missing."""
+"""A value greater than any Raft index. Reading a WAL from this index finds its last entry even if earlier entries are missing."""
 _WORD = re.compile(r"([a-z]+)=(\S+)")
 
 
 class HasData(Protocol):
-    """The facts or the plan of a host: the name of its member, and the places of its data."""
+    """An object that provides a host's member name and data paths, such as the gathered host information or a recovery plan."""
 
     @property
     def cluster_name(self) -> str: ...
@@ -53,7 +53,7 @@ class HasData(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class LogEnd:
-    """The member that a log belongs to, and the last entry. Without a log, all numbers are 0."""
+    """The member and cluster that a WAL belongs to, and its last entry. All values are 0 if there is no WAL."""
 
     owner: Metadata
     last: EntryId
@@ -64,7 +64,9 @@ NO_LOG = LogEnd(Metadata(MemberId(0), ClusterId(0)), NO_ENTRY)
 
 @dataclass(frozen=True, slots=True)
 class Survivor:
-    """One host's member. `revision`, `hash` and `compact_revision` cover its committed entries, if `data` is whole."""
+    """A summary of the etcd member on one host. If `data` is `whole`, then `revision`, `hash` and `compact_revision`
+    describe its committed entries.
+    """
 
     name: str
     log: LogEnd
@@ -75,11 +77,11 @@ class Survivor:
     state: str
     founder: str = ""
     at: str = ""
-    """The time of the vote, in the format of a plan's id."""
+    """The time of the vote, in the same format as a recovery plan ID."""
     has_whole_log: bool = False
-    """Whether the log has its end, although `data` is damaged."""
+    """Whether the WAL is complete even though the member's data is corrupt."""
     lacks_preallocation: bool = False
-    """Whether its file ends with the last record. That is normal only in a cluster that was restored."""
+    """Whether the last WAL segment has no preallocated space after its last record, which is normal only in a restored cluster."""
 
     def __str__(self) -> str:
         vote = (f" for={self.founder}" if self.founder else "") + (f" at={self.at}" if self.at else "")
@@ -92,17 +94,17 @@ class Survivor:
 
     @property
     def stands_by(self) -> bool:
-        """Whether the control plane of this member's host is stopped until another host founds the cluster."""
+        """Whether this member's control plane is stopped and waiting for another host to bootstrap the cluster."""
         return self.state in (BOUND, STANDING_BY) and self.founder != self.name
 
     @property
     def is_whole(self) -> bool:
-        """Whether a cluster could be founded from the data of this member."""
+        """Whether this member's data is intact and could be used to bootstrap a cluster."""
         return self.data == WHOLE
 
     @property
     def member(self) -> MemberState:
-        """The member that this line describes."""
+        """This summary converted to a `MemberState`."""
         return MemberState(
             host=self.name,
             name=self.name,
@@ -118,7 +120,7 @@ class Survivor:
 
 
 def parse(line: str) -> Survivor:
-    """Parse a line. Raises `Usage`."""
+    """Parse a `--seen` line. Raises `Usage` if it is incomplete or malformed."""
     name, _, rest = line.strip().partition(" ")
     fields = dict(_WORD.findall(rest))
     try:
@@ -149,7 +151,9 @@ def parse(line: str) -> Survivor:
 
 
 def inspect_member(host: HasData, *, stands_by: bool, progress: Progress) -> Survivor:
-    """Examine this host's member. Changes nothing. Damaged files are part of the result, not an error."""
+    """Inspect this host's member without modifying it. Corruption is reported in the result instead of being raised as
+    an error.
+    """
     log = end_of_log(wal_directory_of(host))
     is_running = is_locked(host.data_directory / "member" / "snap" / "db")
     state = RUNNING if is_running else STANDING_BY if stands_by else STOPPED
@@ -179,37 +183,39 @@ def inspect_member(host: HasData, *, stands_by: bool, progress: Progress) -> Sur
 
 
 def wal_directory_of(host: HasData) -> Path:
-    """The directory with the log of this host's member."""
+    """Return the WAL directory of this host's member."""
     return host.log_directory or host.data_directory / "member" / "wal"
 
 
 def end_of_log(directory: Path) -> LogEnd:
-    """The last entry of the log in `directory`, as far as it can be read."""
+    """Return the owner and the last readable entry of the WAL in `directory`."""
     try:
         names = sorted(path.name for path in directory.iterdir() if parse_segment_name(path.name) is not None)
         log = read_segments(directory, _BEHIND_ALL, newest=copied)
-        if not log.last_term and len(names) > 1:  # the newest segment has no entry yet
+        if not log.last_term and len(names) > 1:  # The newest segment does not contain any entries yet.
             newest = parse_segment_name(names[-1])
             assert newest is not None
             log = read_segments(directory, max(0, newest.first_index - 1), newest=copied)
     except BackstayError, OSError:
         return NO_LOG
-    # If a member has joined later, its log begins with a snapshot from the leader instead of the older entries.
+    # The WAL of a member that joined later starts with a snapshot from the leader instead of the older entries.
     ends = [EntryId(log.last_term, log.last_index)] if log.last_term else []
     ends += [EntryId(snapshot.term, snapshot.index) for snapshot in log.usable_snapshots]
     return LogEnd(log.metadata or NO_LOG.owner, max(ends, default=NO_ENTRY))
 
 
 def read_raft_log(files: MemberFiles) -> RaftLog:
-    """The end of a member's log, as the verdict takes it."""
+    """Return the last entry and the number of uncommitted entries in a member's WAL, for use in the health assessment."""
     return RaftLog(end_of_log(files.log).last, uncommitted_entries(files))
 
 
 def uncommitted_entries(files: MemberFiles) -> int:
-    """How many entries at the end of a member's log are not known to be committed; 0 if the log cannot be read.
+    """Return the number of entries at the end of a member's WAL that are not known to be committed, or 0 if the WAL
+    cannot be read.
 
-    The log gets its mark only with the next write, so a crashed member lacks it even after an idle hour. But etcd applies only
-    committed entries: what is in the database was committed, and no later term can have discarded it.
+    The commit index reaches the WAL only with the next write, so it can lag on a crashed member even after an idle
+    hour. The database's Raft index is therefore used too: etcd applies only committed entries, and a later term cannot
+    discard them.
     """
     try:
         log = read_segments(files.log, _BEHIND_ALL, newest=copied)
@@ -224,9 +230,10 @@ def uncommitted_entries(files: MemberFiles) -> int:
 
 
 def why_log_may_be_cut(directory: Path, *, may_be_restored: bool, last_index: int | None = None) -> str:
-    """Why the last readable entry of a log may not be the last one that etcd wrote; "" if it is.
+    """Return the reason why a WAL may be truncated, or an empty string if its last readable entry is the last one that
+    etcd wrote.
 
-    A caller that has just read the `last_index` passes it.
+    Pass `last_index` if it is already known, to avoid reading it again.
     """
     last = end_of_log(directory).last.index if last_index is None else last_index
     try:
@@ -240,8 +247,8 @@ def why_log_may_be_cut(directory: Path, *, may_be_restored: bool, last_index: in
         )
     if log.findings or log.end is None:
         return "the WAL is corrupt" + "".join(f": {finding.evidence}" for finding in log.findings[:1])
-    # etcd reserves space behind the last record, and gives that space back only when it begins the next file. The first file of
-    # a restored directory, which has more revisions than entries, may have no reserve.
+    # etcd preallocates space after the last record and releases it only when it starts the next segment. The first
+    # segment of a restored directory, which has more revisions than entries, may have no preallocated space.
     name = parse_segment_name(log.end.segment)
     is_restored = may_be_restored and name is not None and not name.sequence and size < SEGMENT_SIZE
     if log.end.offset >= size and not is_restored:
@@ -253,7 +260,9 @@ def why_log_may_be_cut(directory: Path, *, may_be_restored: bool, last_index: in
 
 
 def agrees(survivor: Survivor, store: OpenedStore) -> bool | None:
-    """Whether `store` and `survivor` have the same data at the revision of `survivor`; None if they cannot be compared."""
+    """Check whether `store` has the same HashKV as `survivor` at the survivor's revision. Returns None if they cannot
+    be compared.
+    """
     is_comparable = (
         survivor.is_whole
         and survivor.compact_revision == store.compact_revision

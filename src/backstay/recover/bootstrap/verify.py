@@ -1,7 +1,8 @@
-"""Asks etcd whether it has the data of the snapshot: first an etcd in quarantine, which runs on a copy, then the real etcd.
+"""Verifies that etcd serves the snapshot's data, first with an isolated etcd that runs on a copy and then with the
+production etcd.
 
-The etcd in quarantine gets a copy, because etcd writes its release, its ports and its log into the directory, and the real etcd
-may have an older release. If etcd's access control forbids a comparison, the proof has a note instead.
+The isolated etcd uses a copy because etcd writes its version, ports and WAL to the data directory, and the production
+etcd may be an older version. If etcd's authentication prevents a comparison, the result contains a note instead.
 """
 
 import shutil
@@ -32,7 +33,9 @@ _WANTS_USER = (errors.PermissionDenied, errors.AuthenticationFailed)
 
 @dataclass(frozen=True, slots=True)
 class RecoveryProof:
-    """The comparisons, all of which agree. `notes` name the comparisons that were not possible."""
+    """The result of verifying a recovery. All `comparisons` matched, and `notes` describes the comparisons that could
+    not be made.
+    """
 
     comparisons: tuple[ServerAnswer, ...]
     notes: tuple[str, ...]
@@ -40,16 +43,16 @@ class RecoveryProof:
 
 @dataclass(frozen=True, slots=True)
 class Prediction:
-    """The answers that a server on the restored directory must give."""
+    """The responses expected from an etcd that runs on the restored directory."""
 
     result: RestoreResult
     resources: Mapping[str, int]
 
 
 def prove_in_quarantine(work: Work[RecoverPlan], program: EtcdProgram, prediction: Prediction) -> RecoveryProof:
-    """Start `program` on a copy of the restored directory and compare.
+    """Start `program` in isolation on a copy of the restored directory and compare its responses with `prediction`.
 
-    Raises `EtcdDoesNotStart`, `RecoveryUnproven`, and the errors of copying. The copy is always removed; if this process is
+    Raises `EtcdDoesNotStart`, `RecoveryUnproven` or a file system error. The copy is always removed; if this process is
     killed, the next recovery removes it.
     """
     plan = work.plan
@@ -72,14 +75,14 @@ def prove_in_quarantine(work: Work[RecoverPlan], program: EtcdProgram, predictio
 
 
 def quarantine_directory(plan: RecoverPlan) -> Path:
-    """The place of the copy for the quarantine."""
+    """Return the path of the temporary copy on which the isolated test etcd runs."""
     return plan.data_target.with_name(f"{plan.data_target.name}.quarantine")
 
 
 def compare(
     options: ConnectionOptions, prediction: Prediction, clock: Clock, *, with_hash: bool = True
 ) -> RecoveryProof:
-    """Compare the answers of the server at `options` with `prediction`. Raises `RecoveryUnproven` if they differ."""
+    """Compare the responses of the etcd at `options` with `prediction`. Raises `RecoveryUnproven` if they differ."""
     try:
         with Client(options, clock=clock) as client:
             compared = (ask if with_hash else ask_counts)(client, prediction.result, prediction.resources)
@@ -100,7 +103,7 @@ def compare(
 
 
 def wait_until_serving(work: Work[HostPlan]) -> None:
-    """Wait until the real etcd answers a linearizable read. Raises `ComponentStuck`."""
+    """Wait until the production etcd serves a linearizable read. Raises `ComponentStuck` on timeout."""
     timeout = seconds_to_start(work.plan.data_directory, work.deadlines.etcd)
     options = client_options(work)
     options = replace(
@@ -116,7 +119,8 @@ def wait_until_serving(work: Work[HostPlan]) -> None:
                 client.kv.range(b"health", keys_only=True)
                 return
             except _WANTS_USER:
-                return  # etcd confirms its quorum before it checks permissions
+                # An authentication error counts as success because etcd confirms quorum before it checks permissions.
+                return
             except BackstayError as problem:
                 last_problem = str(problem)
     raise errors.ComponentStuck(
@@ -128,5 +132,5 @@ def wait_until_serving(work: Work[HostPlan]) -> None:
 
 
 def client_options(work: Work[HostPlan]) -> ConnectionOptions:
-    """The connection to the real etcd."""
+    """Return the connection options for the production etcd."""
     return work.etcd.connection(work.plan.client_url, work.credentials)

@@ -1,16 +1,17 @@
-"""Recovery for distributions that restore their etcd with their own commands.
+"""Recovery for Kubernetes distributions that have their own etcd restore commands.
 
-backstay stops nothing on such a host. It writes exactly the file or folder that the distribution's restore expects, and lists the
-commands of the distribution's guide. A command that is typed twice does not damage the old data that the first run has moved aside.
-The tests check the files; of the distributions, only k0s runs in them.
+backstay does not stop any component on these hosts. It writes the file or directory that the distribution's restore
+command expects, and prints the commands from the distribution's documentation. Running a command twice does not harm
+the old data that the first run moved aside. The tests check the generated files, but k0s is the only distribution that
+they run.
 
-procedure   the types that all distributions share
-prepare     recognises the distribution, and writes the snapshot
-rancher     k3s and RKE2: a snapshot, the token, and the settings of a server that joins
-k0s         an archive like that of `k0s backup`
-openshift   a folder like that of `cluster-backup.sh`
-talos       a snapshot
-tar_gz      writes the archives
+* `procedure`: types shared by all distributions
+* `prepare`: detects the distribution and writes the snapshot
+* `rancher`: for k3s and RKE2, a snapshot, the token and the settings for a joining server
+* `k0s`: an archive in the format of `k0s backup`
+* `openshift`: a directory in the format of `cluster-backup.sh`
+* `talos`: a snapshot
+* `tar_gz`: writes the tar archives
 """
 
 from backstay.recover.distributions.prepare import distribution_of, plan_join, prepare, stop_command

@@ -1,12 +1,13 @@
-"""k0s: `k0s restore` on one controller whose data directory has no cluster; the others join with a token, as at their installation.
+"""Recovery for k0s. `k0s restore` is run on one controller whose data directory contains no cluster, and the other
+controllers join with a token, as during installation.
 
-    k0s_backup_ID.tar.gz    etcd-snapshot.db, k0s.yaml, and pki/, manifests/ and helmhome/ of the data directory
+    k0s_backup_ID.tar.gz    etcd-snapshot.db, k0s.yaml, and the data directory's pki/, manifests/ and helmhome/
 
-k0s does not raise the revision, so even its own archive is written again. Its etcd accepts clients only on the loopback address, so
-no host can ask another one for anything.
+k0s does not bump the revision, so even an archive created by `k0s backup` is rewritten. Its etcd listens for clients
+only on the loopback address, so hosts cannot query each other.
 
-k0s deletes the objects of a manifest that is missing. So the files of this host stay where they are, and the archive has no older
-version of them: `k0s restore` copies its files over those in the data directory.
+k0s deletes the objects of any manifest that is missing. This host's files are therefore left in place. The archive does
+not include older versions of them, because `k0s restore` overwrites the files in the data directory.
 """
 
 import contextlib
@@ -48,16 +49,18 @@ _AUTHORITIES = (_AUTHORITY, "pki/sa.key", "pki/etcd/ca.key", "pki/front-proxy-ca
 _MANIFESTS = "manifests/"
 _DIRECTORIES = ("pki/", _MANIFESTS, "helmhome/")
 _DIRECTORY_MODE = 0o751
-"""k0s runs each program as another user, who must reach its own key."""
+"""Directories must be traversable because k0s runs each component as a different user that needs access to its private key."""
 _DEFAULT_SETTINGS = b"apiVersion: k0s.k0sproject.io/v1beta1\nkind: ClusterConfig\nmetadata:\n  name: k0s\n"
-"""A controller runs without a configuration file, but a restore needs one."""
+"""A minimal k0s configuration. A controller can run without a configuration file, but `k0s restore` requires one."""
 _TOKEN_FILE = "/etc/k0s/join-token"
 _NOT_FOR_JOIN = re.compile("token-file")
 _SECRET_NAME = re.compile("SECRET|PASSWORD|TOKEN|KEY", re.IGNORECASE)
 
 
 def plan(reset: Reset) -> RestoreProcedure:
-    """The archive, with the files of this host and those of the backup that belong to the data. Raises `CompanionsMissing`."""
+    """Plan a k0s restore archive that combines this host's files with the backed-up files that match the restored data.
+    Raises `CompanionsMissing` if the cluster's CA is not available.
+    """
     controller = reset.discovery.k0s or USUAL_CONTROLLER
     target = reset.files.path(f"{STATE}/k0s_backup_{reset.id}.tar.gz")
     notes = reset.absent_encryption("/pki/")
@@ -86,14 +89,16 @@ def plan(reset: Reset) -> RestoreProcedure:
         )
 
     def is_wanted(name: str) -> bool:
-        """Whether this file of the backup is restored. If the data is this host's, a missing manifest was removed on purpose."""
+        """Check whether a file from the backup should be restored. When recovering this host's own data, a missing
+        manifest is assumed to have been deleted intentionally.
+        """
         if is_reinstalled:
             return True
         if reset.has_own_log and name.startswith(_MANIFESTS):
             return not reset.files.names(f"{controller.data_dir}/{_MANIFESTS}")
         return not os.path.lexists(reset.files.path(f"{controller.data_dir}/{name}"))
 
-    settings = b""  # they have the address of etcd's member, so those of this host come first
+    settings = b""  # Prefer this host's configuration to the backup's, because it contains the etcd member's address.
     with contextlib.suppress(OSError, ValueError):
         settings = reset.files.read_bytes(controller.configuration)
     has_settings = bool(settings)
@@ -126,9 +131,11 @@ def plan(reset: Reset) -> RestoreProcedure:
 
 
 def refuse_new_authorities(choice: SourceChoice, controller: K0sController, files: HostFiles) -> tuple[str, ...]:
-    """For a recovery that exchanges only etcd's data, and does not use this host's log. Returns warnings.
+    """Check this host's CAs before a recovery that replaces only etcd's data and does not use this host's WAL. Returns
+    any warnings.
 
-    Raises `LayoutUnsupported` if k0s has replaced the keys that the backup has, because only the printed steps restore them.
+    Raises `LayoutUnsupported` if k0s has replaced the CAs that are in the backup, because only the `k0s restore`
+    procedure can restore them.
     """
     try:
         saved = _saved_authorities(choice.local.path, choice.companions())
@@ -150,12 +157,12 @@ def refuse_new_authorities(choice: SourceChoice, controller: K0sController, file
 
 
 def plan_join(controller: K0sController, url: str, files: HostFiles) -> JoinProcedure:
-    """The commands with which this controller copies all data from the controller at `url`."""
+    """Return the commands that join this controller to the cluster at `url` and replicate its data."""
     there = urlsplit(url).hostname or url
     leave = suggest(ROUTINE, "sudo k0s etcd leave --peer-address {}", controller.peer_address or "IP")
     token = suggest(ROUTINE, "sudo k0s token create --role=controller --expiry=1h")
     same = flags(etcd_flags.without(controller.arguments, _NOT_FOR_JOIN))
-    # --force writes a new unit, which has only the variables of --env. No secret is printed.
+    # With --force, k0s writes a new unit that contains only the variables given with --env. Secrets are not printed.
     secret = [name for name, value in controller.variables if "@" in value or _SECRET_NAME.search(name)]
     variables = options("--env", (f"{name}={value}" for name, value in controller.variables if name not in secret))
     install = suggest(ROUTINE, "sudo k0s install controller --force --token-file {}{}{}", _TOKEN_FILE, same, variables)
@@ -196,7 +203,9 @@ def plan_join(controller: K0sController, url: str, files: HostFiles) -> JoinProc
 
 
 def stop_command(files: HostFiles) -> Command:
-    """Stop the controller. Unlike `k0s stop`, systemctl also succeeds if the controller has stopped already."""
+    """Return the command that stops the controller. systemctl is preferred because, unlike `k0s stop`, it succeeds if
+    the controller is already stopped.
+    """
     controller = find_controller(files)
     return (
         control(ServiceManager.SYSTEMD, "stop", _SERVICE)
@@ -233,7 +242,7 @@ def _steps(
             command=suggest(ROUTINE, "sudo mkdir -p {}", posixpath.dirname(controller.configuration)),
             what="for k0s.yaml",
         )
-    # Without this option, the restore writes k0s.yaml into the current directory.
+    # Without `--config-out`, `k0s restore` writes k0s.yaml to the current directory.
     more = fragment(
         "{} --config-out={}",
         more,
@@ -260,7 +269,9 @@ def _steps(
 
 
 def _in_data_directory(companions: Sequence[CompanionFile]) -> Mapping[str, CompanionFile]:
-    """The companions that belong into the archive, by their names in it; none if they do not have the cluster's CA."""
+    """Return the control-plane files to include in the archive, keyed by their path in the archive. The result is empty
+    if the files do not include the cluster's CA.
+    """
     paths = [file.listed.path for file in companions if file.listed.path.endswith(f"/{_AUTHORITY}")]
     return _below(paths[0].removesuffix(_AUTHORITY), companions) if paths else {}
 
@@ -271,16 +282,19 @@ def _below(data_dir: str, companions: Sequence[CompanionFile]) -> Mapping[str, C
 
 
 def _saved_authorities(source: Path, companions: Sequence[CompanionFile]) -> Mapping[str, bytes]:
-    """The keys in `source` if `k0s backup` has written it, otherwise those in the companions."""
+    """Return the backed-up CA keys from `source` if it is a `k0s backup` archive, otherwise from the backup's
+    control-plane files.
+    """
     if _AUTHORITY in (names_in(source) or ()):
         return {name: _file_in(source, name) for name in _AUTHORITIES}
     return {name: file.content for name, file in _in_data_directory(companions).items() if name in _AUTHORITIES}
 
 
 def _has_other_authorities(files: HostFiles, controller: K0sController, saved: Mapping[str, bytes]) -> bool:
-    """Whether this host has none of the `saved` keys, but others. k0s creates all of them anew on an empty disk.
+    """Check whether this host has CA keys and none of them match the `saved` keys, as happens when k0s starts on an
+    empty disk.
 
-    A rotation of the cluster's CA leaves some of them as they are.
+    A rotation of the cluster's CA leaves some of the keys unchanged.
     """
     is_same = []
     for name, key in saved.items():

@@ -1,10 +1,11 @@
-"""OpenShift: `cluster-restore.sh DIR` on one host, after etcd was stopped on all.
+"""Recovery for OpenShift, which runs `cluster-restore.sh DIR` on one host after etcd has been stopped on all hosts.
 
     DIR/snapshot_ID.db
-    DIR/static_kuberesources_ID.tar.gz    static-pod-resources/PROGRAM-pod-REVISION/ of the four static pods
+    DIR/static_kuberesources_ID.tar.gz    static-pod-resources/PROGRAM-pod-REVISION/ for the four static pods
 
-The script takes the last file of each kind in DIR, and opens the archive only after it has moved etcd's data. So DIR is always a
-new folder with exactly these two files, both checked. The script raises the revision itself.
+The script uses the last file of each kind in DIR, and opens the archive only after it has moved etcd's data. DIR is
+therefore always a new directory that contains exactly these two files, both verified. The script bumps the revision
+itself.
 """
 
 import contextlib
@@ -36,15 +37,16 @@ STOP = suggest(ROUTINE, "sudo -E /usr/local/bin/disable-etcd.sh")
 _PARENT, _RESOURCES = posixpath.split(STATIC_POD_RESOURCES)
 _SNAPSHOT = re.compile(r"snapshot(.*)\.db(\.\w+)*")
 _OLD_DATA = "/var/lib/etcd-backup/member"
-"""The script moves etcd's data here, and first deletes what an earlier run has moved here."""
+"""The directory to which `cluster-restore.sh` moves etcd's data, after deleting any data that an earlier run moved there."""
 _OVERRIDE = '{"spec":{"unsupportedConfigOverrides":%s}}'
 _PATCH = "oc patch etcd/cluster --type=merge -p {}"
 
 
 def plan(reset: Reset) -> RestoreProcedure:
-    """The folder, with the resources that belong to the data, or else those of this host. Raises `CompanionsMissing`.
+    """Plan the restore directory, using the static pod resources that match the restored data, or this host's as a
+    fallback. Raises `CompanionsMissing` if none are available.
 
-    The resources have the keys with which the API server has encrypted the data, and OpenShift replaces these keys every week.
+    The resources must match because they contain the API server's encryption keys, which OpenShift rotates every week.
     """
     name = f"reset-{reset.id}"
     target = reset.files.path(f"{STATE}/{name}") if reset.is_on_node else Path.cwd() / name
@@ -118,14 +120,17 @@ def _steps(nodes: Sequence[Node], folder: Path) -> Iterator[Step]:
 
 
 def _resources(companions: Sequence[CompanionFile]) -> Mapping[str, CompanionFile]:
-    """The companions that belong into the archive, by their names in it."""
+    """Return the control-plane files to include in the static pod resources archive, keyed by their path in the archive."""
     own = (file for file in companions if file.listed.path.startswith(f"{STATIC_POD_RESOURCES}/"))
     return {file.listed.path.removeprefix(f"{_PARENT}/"): file for file in own}
 
 
 def _archive_beside(source: Path) -> Path | None:
-    """The archive that `cluster-backup.sh` has written together with a snapshot. Raises `CompanionsMissing` if it is damaged."""
-    with contextlib.suppress(errors.SourceUnknown, OSError):  # a data directory is not a folder with a snapshot
+    """Return the resources archive that `cluster-backup.sh` wrote next to a snapshot, if there is one. Raises
+    `CompanionsMissing` if the archive is corrupt.
+    """
+    # The source may be an etcd data directory instead of a directory that contains a snapshot.
+    with contextlib.suppress(errors.SourceUnknown, OSError):
         source = snapshot_of(source) if file_status.is_dir(source) else source
     named = _SNAPSHOT.fullmatch(source.name)
     if named is None or not file_status.exists(archive := source.with_name(f"static_kuberesources{named[1]}.tar.gz")):

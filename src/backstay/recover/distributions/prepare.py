@@ -1,4 +1,6 @@
-"""Recognises the distribution of a host, writes the snapshot for its restore, and calls the distribution's module."""
+"""Detects a host's Kubernetes distribution, writes the snapshot for its restore command and delegates to the
+distribution's module.
+"""
 
 import contextlib
 import hashlib
@@ -50,17 +52,21 @@ _PLANS: Mapping[Distribution, Callable[[Reset], RestoreProcedure]] = {
     Distribution.TALOS: talos.plan,
 }
 _WITHOUT_BUMP = replace(CHANGES, bump=None, keep_revision=True)
-"""OpenShift raises the revision itself."""
+"""The restore changes for OpenShift, whose restore script bumps the revision itself."""
 
 
 def distribution_of(discovery: EtcdHost) -> Distribution | None:
-    """The distribution of this host; None if etcd does not belong to one of these distributions."""
+    """Return this host's Kubernetes distribution, or None if its etcd is not managed by a distribution with its own
+    restore procedure.
+    """
     name = distribution_name(discovery)
     return Distribution(name) if name else None
 
 
 def stop_command(distribution: Distribution, root: Path) -> Command:  # used by: doctor
-    """The command that stops the etcd of the host below `root`. `distribution` is the result of `distribution_of`."""
+    """Return the command that stops etcd on the host whose root directory is `root`. `distribution` is the result of
+    `distribution_of`.
+    """
     if distribution is Distribution.OPENSHIFT:
         return openshift.STOP
     files = HostFiles(root)
@@ -79,12 +85,14 @@ def prepare(
     disk: Disk | None,
     progress: Progress,
 ) -> DistributionProcedure:
-    """Write what the restore of `distribution` needs, and list the commands. Without a `disk`, only list the commands.
+    """Write the files that the distribution's restore requires and return the commands to run. If `disk` is None, the
+    files are not written.
 
-    The snapshot has the record of this recovery. The distribution's restore keeps it, so every member of the new cluster shows that
-    a person has chosen this data. If nobody types the commands, nothing counts as recovered.
+    The snapshot includes a recovery record, which survives the distribution's restore, so every member of the new
+    cluster shows that the operator chose this data. The cluster is not considered recovered unless the commands are
+    run.
 
-    Raises `CompanionsMissing`, and the errors of reading the source and of writing, such as `TargetExists`.
+    Raises `CompanionsMissing`, or a read or write error such as `TargetExists`.
     """
     files = HostFiles(root)
     discovery = discover(root)
@@ -99,7 +107,8 @@ def prepare(
         nodes = _nodes(facts.members, None if is_remote else _this_node(discovery, files))
         if is_on_node and discovery.chosen is not None:
             nodes = _with_later(nodes, [member for member in present.members if member.name != discovery.chosen.name])
-        local = choice.local if choice is not None else LocalSource(source)  # before rolling forward
+        # Use the original source, from before it was rolled forward with a WAL.
+        local = choice.local if choice is not None else LocalSource(source)
         reset = Reset(
             distribution=distribution,
             id=identifier,
@@ -117,7 +126,8 @@ def prepare(
         bump = bump_after(served, facts.revision)
         record = RecoveryRecord.of(
             choice.compared if choice is not None else (),
-            member=secrets.token_hex(8),  # the distribution computes the id of the member, which is the same each time
+            # Use a random ID, because the distribution derives the same member ID for every restore.
+            member=secrets.token_hex(8),
             source_revision=facts.revision,
             raised_to=facts.revision + bump,
             keys=choice.lasting_keys if choice is not None else 0,
@@ -151,7 +161,9 @@ def prepare(
 
 
 def plan_join(distribution: Distribution, url: str, root: Path) -> JoinProcedure:
-    """How the host below `root` joins the cluster at `url`. Raises `LayoutUnsupported`, `InstallationUnclear`."""
+    """Return the procedure for joining the host at `root` to the cluster at `url`. Raises `LayoutUnsupported` or
+    `InstallationUnclear`.
+    """
     files = HostFiles(root)
     discovery = discover(root)
     if distribution in (Distribution.K3S, Distribution.RKE2):
@@ -166,14 +178,14 @@ def plan_join(distribution: Distribution, url: str, root: Path) -> JoinProcedure
 
 
 def _append_digest(database: Path) -> Path:
-    """Turn a temporary database into a snapshot, as etcd's tools write it: the database, followed by its SHA-256."""
+    """Convert a temporary database into an etcd snapshot by appending its SHA-256, as etcd's tools do."""
     with translated(database), database.open("r+b") as file:
         file.write(hashlib.file_digest(file, "sha256").digest())
     return database
 
 
 def _this_node(discovery: EtcdHost, files: HostFiles) -> Node:
-    """This host, with the name of its member or else its own name. The name is empty if both are unknown."""
+    """Return this host as a `Node`, named after its etcd member or else its hostname. The name is empty if neither is known."""
     name = discovery.chosen.name if discovery.chosen is not None and discovery.chosen.name != DEFAULT_NAME else ""
     with contextlib.suppress(OSError, ValueError):
         name = name or files.read("/etc/hostname").strip()
@@ -181,7 +193,7 @@ def _this_node(discovery: EtcdHost, files: HostFiles) -> Node:
 
 
 def _nodes(members: Sequence[Member], here: Node | None) -> list[Node]:
-    """The hosts of the members in the source, and this host first, because it has the file."""
+    """Return the hosts of the members in the recovery source. This host is listed first because it has the snapshot file."""
     nodes = sorted(map(_node_of, members))
     if here is None or not here.name:
         return nodes or [Node("the first host", "IP1"), Node("each other host", "IP2")]
@@ -190,7 +202,9 @@ def _nodes(members: Sequence[Member], here: Node | None) -> list[Node]:
 
 
 def _with_later(nodes: Sequence[Node], members: Sequence[Member]) -> list[Node]:
-    """`nodes`, and the hosts of those `members` that the source does not list. Unless they stop, they continue the old cluster."""
+    """Add to `nodes` the hosts of any `members` that the recovery source does not list. These hosts must also be
+    stopped, or they would keep the old cluster running.
+    """
     known = list(nodes)
     for node in map(_node_of, members):
         if not any(_is_same_host(node, other) for other in known):
@@ -199,13 +213,16 @@ def _with_later(nodes: Sequence[Node], members: Sequence[Member]) -> list[Node]:
 
 
 def _node_of(member: Member) -> Node:
-    urls = (*member.peer_urls, *member.client_urls)  # the client URL of k0s is a loopback address
+    # Prefer peer URLs because k0s uses a loopback address as its client URL.
+    urls = (*member.peer_urls, *member.client_urls)
     address = next((host for url in urls if (host := urlsplit(url).hostname)), "")
     return Node(member.name or address, address)
 
 
 def _is_same_host(one: Node, other: Node) -> bool:
-    """k3s and RKE2 append eight digits to the name of a host. Two names that differ only in such digits may be two hosts."""
+    """Check whether two nodes are the same host, allowing for the eight hex digits that k3s and RKE2 append to a
+    hostname. Names that have different suffixes may belong to different hosts.
+    """
     short, long = sorted((one.name, other.name), key=len)
     has_same_name = re.fullmatch(rf"{re.escape(short)}(-[0-9a-f]{{8}})?", long, re.IGNORECASE) is not None
     return has_same_name or one.address == other.address != ""

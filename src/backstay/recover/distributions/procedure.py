@@ -1,4 +1,4 @@
-"""The facts that the module of a distribution gets, and the procedure that it returns."""
+"""The input and result types that the distribution-specific recovery modules share."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -21,7 +21,7 @@ _CHUNK_BYTES = 4 << 20
 
 
 class Distribution(Enum):
-    """A distribution that restores its etcd itself."""
+    """A Kubernetes distribution that has its own etcd restore procedure."""
 
     K3S = "k3s"
     RKE2 = "rke2"
@@ -31,13 +31,13 @@ class Distribution(Enum):
 
     @property
     def title(self) -> str:
-        """The name as the distribution writes it."""
+        """The distribution's name with its official capitalisation."""
         return {"rke2": "RKE2", "openshift": "OpenShift", "talos": "Talos"}.get(self.value, self.value)
 
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """A command, and the host on which to type it. `what` explains the command, or says what to wait for."""
+    """A command for the operator to run, and the host to run it on. `what` explains the command or describes what to wait for."""
 
     where: str
     command: str
@@ -46,7 +46,9 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class DistributionProcedure:
-    """The commands to type (`steps`), the file or folder that they need (`file`), and what to know beforehand (`notes`)."""
+    """A restore procedure for the operator: the commands to run (`steps`), the file or directory that they use (`file`)
+    and notes to read first (`notes`).
+    """
 
     distribution: str
     file: str
@@ -59,7 +61,9 @@ class DistributionProcedure:
 
 @dataclass(frozen=True, slots=True)
 class JoinProcedure:
-    """The commands with which this host joins a cluster. First, `settings` must get the `content` with the new `lines`."""
+    """The commands that join this host to a cluster. Before they are run, `content`, which includes the new `lines`,
+    must be written to the configuration file `settings`.
+    """
 
     steps: tuple[Step, ...]
     notes: tuple[str, ...] = ()
@@ -77,11 +81,15 @@ class Node(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Reset:
-    """One restore. `id` makes the names of its files unique, and `source` is the backup's own file or directory.
+    """The input for planning a distribution's restore. `id` makes its file names unique, and `source` is the backup
+    file or directory.
 
-    The first of `nodes` gets the data. `companions` are those of the backup; empty if it has none. `is_on_node` is false if this
-    host does not belong to the distribution, or not yet. `has_own_log` is true if the data ends with the log of this host's
-    member: then the files of this host belong to the data, and those of the backup are outdated. `has_key` looks into the data.
+    * `nodes`: the control-plane hosts. The data is restored on the first one.
+    * `companions`: the backup's control-plane files, if any.
+    * `is_on_node`: false if this host is not, or not yet, a node of the distribution.
+    * `has_own_log`: true if the data includes the WAL of this host's member. This host's files then match the data, and
+      the backup's files are outdated.
+    * `has_key`: checks whether an etcd key exists in the data.
     """
 
     distribution: Distribution
@@ -96,12 +104,14 @@ class Reset:
     has_key: Callable[[bytes], bool]
 
     def companions_of_host(self) -> Sequence[CompanionFile]:
-        """The files that a backup of this host would store now."""
+        """Return the control-plane files that a backup of this host would currently include."""
         found, _ = collect_available(self.files.root, (self.distribution.value,), ())
         return found.files if found is not None else ()
 
     def absent_encryption(self, restored: str) -> list[str]:
-        """A note for each EncryptionConfiguration that this host lacks, unless its path contains `restored`."""
+        """Return a note for each backed-up EncryptionConfiguration that is missing on this host, skipping paths that
+        contain the substring `restored`.
+        """
         paths = (file.listed.path for file in self.companions if file.listed.kind == ENCRYPTION)
         return [
             advice(
@@ -114,7 +124,7 @@ class Reset:
         ]
 
     def lacks(self, what: str, own_backup: str) -> BackstayError:
-        """The error for a restore that cannot begin without `what`."""
+        """Return the error for a restore that cannot start because the files described by `what` are missing."""
         return errors.CompanionsMissing(
             f"restoring {self.distribution.title} requires {what}, which are missing from both the backup and this host",
             where=str(self.source),
@@ -125,7 +135,7 @@ class Reset:
 
 @dataclass(frozen=True, slots=True)
 class RestoreProcedure:
-    """The plan of a distribution. `write` creates `target` from a finished snapshot file."""
+    """A distribution-specific restore plan. `write` creates `target` from the prepared snapshot file."""
 
     target: Path
     write: Callable[[Path, Disk], None]
@@ -134,22 +144,24 @@ class RestoreProcedure:
 
 
 def copy_file(source: Path, target: Path, disk: Disk) -> None:
-    """Copy a file durably; only its owner may read the copy."""
+    """Copy a file durably. The copy is readable only by its owner."""
     with translated(source), source.open("rb") as content, durable_file(disk, target) as file:
         while chunk := content.read(_CHUNK_BYTES):
             file.write([chunk])
 
 
 def move_aside_command(path: str) -> Command:
-    """The command that renames a directory which a guide tells people to delete."""
+    """Return a command that renames a directory, for use where the distribution's documentation says to delete it."""
     return suggest(ROUTINE, "sudo mv {} {}.before-recover-$(date +%s)", path, path)
 
 
 def in_url(host: str) -> str:
-    """A name or an address as a part of a URL."""
+    """Format a hostname or IP address for use in a URL, enclosing IPv6 addresses in brackets."""
     return f"[{host}]" if ":" in host else host
 
 
 def flags(words: Sequence[str]) -> Command:
-    """Words of another command line, each quoted and after a blank. Unlike other values, they may be options."""
+    """Format arguments to append to a command, each quoted and preceded by a space. Unlike other interpolated values,
+    they are allowed to be options.
+    """
     return Command("".join(f" {quoted(word)}" for word in words))

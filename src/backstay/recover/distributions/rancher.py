@@ -1,7 +1,7 @@
-"""k3s and RKE2: one server is reset from a snapshot, and the others join it with an empty `server/db`.
+"""Recovery for k3s and RKE2. One server is reset from a snapshot, and the others rejoin with an empty `server/db`.
 
-The snapshot has the certificate authorities too, encrypted with the token of the cluster. A reset is typed into a shell, so it
-reads the configuration files, but neither the flags nor the variables of the unit.
+The snapshot also contains the certificate authorities, encrypted with the cluster token. Because the reset is run from
+a shell, it reads the configuration files but not the systemd unit's flags or environment variables.
 """
 
 import contextlib
@@ -36,19 +36,23 @@ from backstay.runtime import file_status
 _SERVER_LINE = r"""^ *["']?server["']? *:"""
 _PUT_ASIDE = """sudo sed -E -i "s/^ *[\\"']?server[\\"']? *:/# before the reset: &/" {}"""
 _PUT_BACK = 'sudo sed -i "s/^# before the reset: //" {}'
-"""Before a reset, `_PUT_ASIDE` turns each `_SERVER_LINE` into a comment. After the reset, `_PUT_BACK` restores this line.
+"""`_PUT_ASIDE` comments out the `server` setting before a reset, and `_PUT_BACK` restores it afterwards.
 
-That also works for the indented JSON that Rancher writes, because the server reads it as YAML.
+This also works for the indented JSON that Rancher writes, because the server parses it as YAML.
 """
 
 _NOT_FOR_RESET = re.compile(r"[sdt]|server|data-dir|cluster-(init|reset.*)|etcd-s3.*|datastore-.*|vpn-auth|.*token")
-"""The unit's flags that the reset refuses, that it gets in another way, or whose values are secret."""
+"""Matches the unit's flags that are not passed to the reset command, because it rejects them, receives them in another
+way or would expose secrets.
+"""
 _FLAGS_OF_VARIABLES = {"config-file": "config", "node-name": "node-name", "token-file": "token-file"}
 _TOKENS = frozenset({"token", "t", "token-file"})
 
 
 def plan(reset: Reset) -> RestoreProcedure:
-    """The snapshot with the raised revision and, if the data needs it and this host lacks it, the token of the backup."""
+    """Plan a cluster reset from a snapshot with a bumped revision. The backup's token is also written if the data
+    requires it and this host does not have it.
+    """
     server = _server_of(reset.distribution, reset.files)
     target = reset.files.path(f"{STATE}/reset-{reset.id}.db")
     token_file = target.with_suffix(".token")
@@ -57,7 +61,7 @@ def plan(reset: Reset) -> RestoreProcedure:
     own = _own_token(server, reset.files)
     configured = server.settings.get("token", "").encode()
     if own and _password(configured or own) == _password(own) and (reset.has_own_log or _fits_data(own, reset)):
-        saved = b""  # `token rotate` may have replaced it since the backup
+        saved = b""  # Keep this host's token, because `token rotate` may have replaced the one in the backup.
     editable = [path for path in server.joined_in if _has_server_line(reset.files, path)]
     notes += [
         f"the cluster cannot be reset while `server` is set. Remove that setting from {path} first, and add it back "
@@ -89,9 +93,10 @@ def plan(reset: Reset) -> RestoreProcedure:
 
 
 def plan_join(distribution: Distribution, url: str, files: HostFiles, member: str) -> JoinProcedure:
-    """The settings and commands with which this server copies all data from the server at `url`.
+    """Return the settings and commands that join this server to the cluster at `url` and replicate its data.
 
-    Without the setting `server`, a host with an empty disk starts a new cluster. Without a token, it does not start.
+    Without the `server` setting, a host with an empty disk would create a new cluster. Without a token, the server
+    would not start.
     """
     server = _server_of(distribution, files)
     services = manager_of(files.root)
@@ -103,7 +108,9 @@ def plan_join(distribution: Distribution, url: str, files: HostFiles, member: st
         added["server"] = f"https://{in_url(urlsplit(url).hostname or url)}:{port}"
     if _TOKENS.isdisjoint(server.settings):
         if files.may_exist(own := f"{server.directory}/token"):
-            added["token-file"] = own  # the server has generated this token, and does not read it to join
+            # The server generated this token file but does not read it when joining unless it is configured
+            # explicitly.
+            added["token-file"] = own
         else:
             notes.append(
                 f"before starting the server, add `token:` to {settings}, using the content of {own} from a running server"
@@ -137,7 +144,9 @@ def plan_join(distribution: Distribution, url: str, files: HostFiles, member: st
 
 
 def stop_command(distribution: Distribution, files: HostFiles) -> Command:
-    """Stop a server and its etcd. The etcd of RKE2 runs in a container, which does not end with the service."""
+    """Return the command that stops a server and its etcd. On RKE2, etcd runs in a container that keeps running after
+    the service stops.
+    """
     server = _server_of(distribution, files)
     stop = control(manager_of(files.root), "stop", _service(server))
     if distribution is Distribution.K3S:
@@ -187,7 +196,9 @@ def _steps(reset: Reset, server: Server, file: Path, token: Command) -> Iterator
 
 
 def _flags_of_reset(server: Server) -> Command:
-    """The settings of the unit, as flags. Without its --node-ip, for example, the reset would record a wrong peer address."""
+    """Return the systemd unit's settings as flags for the reset command. Without the unit's `--node-ip`, for example,
+    the reset would record the wrong peer address.
+    """
     words = [
         f"--{flag}={server.variables[name]}" for name, flag in _FLAGS_OF_VARIABLES.items() if name in server.variables
     ]
@@ -195,12 +206,12 @@ def _flags_of_reset(server: Server) -> Command:
     if server.data_dir != server.distribution.usual_directory:
         words.append(f"--data-dir={server.data_dir}")
     if server.settings.get("etcd-s3") == "true":
-        words.append("--etcd-s3=false")  # otherwise it looks for the file in the bucket
+        words.append("--etcd-s3=false")  # Otherwise, the reset would look for the snapshot in the S3 bucket.
     return flags(words)
 
 
 def _server_of(distribution: Distribution, files: HostFiles) -> Server:
-    """The server of this host; on a new host, the server that its configuration files describe."""
+    """Return the settings of this host's k3s or RKE2 server. On a new host, they are read from the configuration files."""
     return k3s_rke2.read_server(files, k3s_rke2.K3S if distribution is Distribution.K3S else k3s_rke2.RKE2)
 
 
@@ -219,12 +230,14 @@ def _own_token(server: Server, files: HostFiles) -> bytes:
 
 
 def _fits_data(token: bytes, reset: Reset) -> bool:
-    """Whether the certificates in the data are encrypted with `token`. The name of their key has a hash of it."""
+    """Check whether the certificates in the etcd data are encrypted with `token`. The etcd key that stores them
+    includes a hash of the token.
+    """
     return reset.has_key(b"/bootstrap/" + hashlib.sha256(_password(token)).hexdigest()[:12].encode())
 
 
 def _has_server_line(files: HostFiles, path: str) -> bool:
-    """Whether `_PUT_ASIDE` removes the setting `server` from this file, and no other one."""
+    """Check whether `_PUT_ASIDE` would remove the `server` setting from this file without affecting other settings."""
     with contextlib.suppress(OSError, ValueError):
         before = files.read(path)
         after = re.sub(f"(?m){_SERVER_LINE}", r"# \g<0>", before)
@@ -234,7 +247,9 @@ def _has_server_line(files: HostFiles, path: str) -> bool:
 
 
 def _password(token: bytes) -> bytes:
-    """The part of a token that encrypts the snapshot. The long form is `K10<hash of the CA>::<user>:<password>`."""
+    """Extract the password, which encrypts the certificates in the snapshot, from a token. A full token has the form
+    `K10<CA hash>::<user>:<password>`.
+    """
     return re.sub(rb"^K10[0-9a-f]*::[^:]*:", b"", token.strip())
 
 
@@ -243,7 +258,9 @@ def _in_yaml(value: str) -> str:
 
 
 def _with_lines(settings: Path, lines: tuple[str, ...]) -> str:
-    """The content of a configuration file with `lines` at its end. Raises `InstallationUnclear` if that is not valid."""
+    """Return the content of a configuration file with `lines` appended. Raises `InstallationUnclear` if the result
+    would not be valid.
+    """
     if not lines:
         return ""
     with translated(settings):

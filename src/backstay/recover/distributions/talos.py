@@ -1,4 +1,6 @@
-"""Talos: all control-plane nodes are wiped, and one is bootstrapped from a snapshot. The nodes have no shell."""
+"""Recovery for Talos, whose nodes have no shell. All control-plane nodes are wiped, and one of them is bootstrapped
+from a snapshot.
+"""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -14,7 +16,7 @@ _NOTES = (
 
 
 def plan(reset: Reset) -> RestoreProcedure:
-    """The snapshot with the raised revision, in the current directory."""
+    """Plan a Talos restore, which writes a snapshot with a bumped revision to the current directory."""
     target = Path.cwd() / f"reset-{reset.id}.db"
     return RestoreProcedure(
         target=target,

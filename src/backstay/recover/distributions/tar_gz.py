@@ -1,4 +1,6 @@
-"""Writes a compressed tar archive durably. Each directory precedes its files, because k0s does not create missing directories."""
+"""Writes gzip-compressed tar archives durably. Directory entries precede their files because k0s does not create
+missing directories.
+"""
 
 import contextlib
 import gzip
@@ -16,7 +18,9 @@ _FASTEST = 1
 
 
 class Archive:
-    """An archive that is being written. Its first `skipped` levels of directories get no entry, so they keep their modes."""
+    """A tar archive that is being written. The top `skipped` directory levels have no entries, so extraction does not
+    change their permissions.
+    """
 
     def __init__(self, archive: tarfile.TarFile, directory_mode: int, skipped: int, time: int) -> None:
         self._archive = archive
@@ -26,13 +30,13 @@ class Archive:
         self._directories: set[PurePosixPath] = set()
 
     def add(self, name: str, content: IO[bytes], size: int, mode: int = 0o600) -> None:
-        """Add a file that belongs to root."""
+        """Add a file that is owned by root."""
         entry = self._entry(name, mode)
         entry.size = size
         self._archive.addfile(entry, content)
 
     def add_companion(self, name: str, file: CompanionFile) -> None:
-        """Add a file or link with its mode and owner."""
+        """Add a control-plane file or symlink, preserving its permissions and owner."""
         entry = self._entry(name, file.listed.mode & 0o777)
         entry.uid = file.listed.uid
         entry.gid = file.listed.gid
@@ -59,7 +63,7 @@ class Archive:
 
 @contextlib.contextmanager
 def new_archive(disk: Disk, target: Path, *, directory_mode: int, skipped: int = 0) -> Iterator[Archive]:
-    """Write the archive `target`, which appears complete or not at all."""
+    """Create the archive `target` atomically."""
     with (
         durable_file(disk, target) as file,
         gzip.GzipFile("", "wb", _FASTEST, cast(BinaryIO, _Sink(file)), mtime=0) as compressed,
@@ -69,11 +73,11 @@ def new_archive(disk: Disk, target: Path, *, directory_mode: int, skipped: int =
 
 
 def names_in(path: Path) -> list[str] | None:
-    """The names in a compressed archive; None if the file is not such an archive, or is damaged."""
+    """Return the member names of a gzip-compressed tar archive, or None if the file is corrupt or not in that format."""
     try:
         with tarfile.open(path, "r:gz") as archive:
             names = archive.getnames()
-            while archive.fileobj.read(1 << 20):  # gzip compares its checksum at the end
+            while archive.fileobj.read(1 << 20):  # Read to the end of the file so that gzip verifies its checksum.
                 pass
     except OSError, EOFError, tarfile.TarError, zlib.error:
         return None

@@ -1,15 +1,15 @@
-"""The parts that all plans share: the facts about the host, and the common steps.
+"""Host inspection and the steps that all recovery plans share.
 
-eligibility      chooses the etcd of this host, and refuses hosts that must not be recovered
-preflight        reasons why the control plane would not start again
-reachability     reasons why the planned members would not reach each other
-facts            the facts of the host; `plan` is the part of every plan that describes the host
-control_plane    stops and starts the control plane
-encryption_keys  adds the keys that the API server needs for the data; `kubernetes_release` compares its release
-lockout          decides about a host with other CAs; `saved_pki` installs what `pki_change` and `manifest_flags` compute
-relocation       gives the saved files the name and address of this host, whether it is new or reinstalled
-client_access    checks that the nodes and users of the saved cluster can connect again
-admin_kubeconfig tries the address at which the administrator's kubectl expects the API server
-new_host         installs the files of a lost host; `kubelet_certificate` adds one that may be missing
-bootstrap_guard  changes the manifest, so that etcd founds no cluster on an empty disk
+* `eligibility`: selects this host's etcd and rejects hosts that must not be recovered
+* `preflight`: finds problems that would prevent the control plane from restarting
+* `reachability`: finds problems that would prevent the planned members from connecting to each other
+* `facts`: gathers information about the host; `plan` is the host-specific part of every plan
+* `control_plane`: stops and starts the control plane
+* `encryption_keys`: adds the keys that the API server needs to decrypt the data; `kubernetes_release` compares versions
+* `lockout`: handles a host with different CAs; `saved_pki` installs the changes from `pki_change` and `manifest_flags`
+* `relocation`: adapts the backed-up files to the name and address of a new or reinstalled host
+* `client_access`: checks that the cluster's nodes and users can reconnect
+* `admin_kubeconfig`: tests the API server address that the administrator's kubectl uses
+* `new_host`: installs the files of a lost host; `kubelet_certificate` adds a certificate that may be missing
+* `bootstrap_guard`: edits the manifest so that etcd does not bootstrap a new cluster on an empty disk
 """

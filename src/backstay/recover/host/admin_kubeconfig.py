@@ -1,6 +1,6 @@
-"""Tries the API server as the administrator's kubectl does: at the address in kubeadm's admin.conf.
+"""Tests the API server at the address in kubeadm's admin.conf, which the administrator's kubectl uses.
 
-That is often the address of a load balancer or of kube-vip, which can be down although every API server is ready.
+That address often belongs to a load balancer or kube-vip, which can be down even if every API server is ready.
 """
 
 import contextlib
@@ -20,9 +20,11 @@ from backstay.runtime.wait import poll
 ADMIN_CONF = "/etc/kubernetes/admin.conf"
 SUPER_ADMIN_CONF = "/etc/kubernetes/super-admin.conf"
 ADMIN_BINDING = "kubeadm:cluster-admins"
-"""Since kubeadm 1.29, admin.conf has its rights from this ClusterRoleBinding."""
+"""The ClusterRoleBinding that grants admin.conf its permissions in kubeadm 1.29 and later."""
 BALANCER_SECONDS = 60.0
-"""After a start, a balancer waits for several good health checks, and kube-vip for the lease of its earlier leader."""
+"""The time to wait for the cluster endpoint after a restart. A load balancer waits for several successful health
+checks, and kube-vip waits for the previous leader's lease to expire.
+"""
 
 _KUBECONFIGS = (
     ADMIN_CONF,
@@ -35,30 +37,36 @@ _REFUSALS = (ConnectionRefusedError, socket.gaierror, ssl.SSLCertVerificationErr
 
 
 class KubectlResult(NamedTuple):
-    """`why` is empty if the `address` works. It `is_refused` if nothing listens there, or if TLS fails."""
+    """The result of testing the admin.conf endpoint. `why` is empty if `address` works. `is_refused` is true if the
+    connection was refused or TLS failed.
+    """
 
     address: str
     why: str = ""
     is_refused: bool = False
     failed_checks: tuple[str, ...] = ()
-    """What /readyz reports as failed. Only an API server names checks, so the address leads to one."""
+    """The checks that `/readyz` reports as failed. If there are any, the address does reach an API server."""
     seconds: float = 0.0
     denial: str = ""
-    """The words with which the API server refuses the administrator."""
+    """The API server's error message if it denies the administrator access."""
     is_authenticated: bool = True
     has_binding: bool | None = None
-    """After a denial: whether `ADMIN_BINDING` exists; None if nobody may ask."""
+    """Whether `ADMIN_BINDING` exists. It is checked only after access is denied, and is None if no available
+    credentials can read it.
+    """
 
     @property
     def problem(self) -> str:
-        """The failure as a sentence; empty if there is none."""
+        """A description of the failure, or an empty string if the endpoint works."""
         return f"{self.address}, the address in {ADMIN_CONF}, is not working: {self.why}" if self.why else ""
 
 
 def try_kubectl(
     host: Host, clock: Clock, *, max_wait: float = 0.0, seconds: float = BUSY_SECONDS
 ) -> KubectlResult | None:
-    """Ask for up to `patience` seconds, and wait `seconds` for each answer. None if this user has no admin.conf to try."""
+    """Poll the admin.conf endpoint for up to `patience` seconds, with a timeout of `seconds` per request. Returns None
+    if the current user has no usable admin.conf.
+    """
     if (access := read_kubeconfig(host, ADMIN_CONF)) is None:
         return None
     result = KubectlResult(access.server)
@@ -72,7 +80,9 @@ def try_kubectl(
 
 
 def with_rights(result: KubectlResult, host: Host, seconds: float) -> KubectlResult:
-    """Add whether a working API server refuses the administrator. /readyz is open to everybody, so it does not show that."""
+    """Update `result` with whether the API server denies the administrator access. `/readyz` does not show this because
+    it requires no permissions.
+    """
     if result.why or (access := read_kubeconfig(host, ADMIN_CONF)) is None:
         return result
     answer = _get(access, "/api/v1/namespaces?limit=1", seconds)
@@ -86,13 +96,16 @@ def with_rights(result: KubectlResult, host: Host, seconds: float) -> KubectlRes
 
 
 def readiness_with_credentials(host: Host, port: int, address: str, seconds: float) -> Answer | None:
-    """The answer of /readyz at an address of this machine, to the first client certificate of this host that it accepts."""
+    """Request `/readyz` at a local address with each of this host's client certificates, and return the first response
+    for which the certificate is accepted.
+    """
     url = f"https://{f'[{address}]' if ':' in address else address}:{port}"
     for file in _KUBECONFIGS:
         access = read_kubeconfig(host, file)
         if access is None or not access.certificate:
             continue
-        # The server's certificate may lack this address. A client certificate gives nothing away, unlike a token.
+        # Skip server verification because the server's certificate may not include this address. Unlike a token, a
+        # client certificate does not disclose a secret.
         own = Access(url, access.context, is_verified=False, certificate=access.certificate, key=access.key)
         answer = _get(own, "/readyz", seconds)
         if answer is not None and answer.status not in CLOSED:
@@ -101,12 +114,12 @@ def readiness_with_credentials(host: Host, port: int, address: str, seconds: flo
 
 
 def read_kubeconfig(host: Host, kubeconfig: str) -> Access | None:
-    """Return the server and credentials in a kubeconfig of the host; None if it cannot be used non-interactively."""
+    """Return the server address and credentials from a kubeconfig on the host, or None if it cannot be used non-interactively."""
     try:
         access = read_access({}, file=host.path(kubeconfig))
     except BackstayError:
         return None
-    return access if access.plugin is None else None  # a login program may wait for a person
+    return access if access.plugin is None else None  # A credential plugin might prompt for user input.
 
 
 def _get(access: Access, path: str, seconds: float) -> Answer | None:
@@ -132,6 +145,8 @@ def _ask(server: ApiServer) -> KubectlResult:
 
 
 def why_kubectl_fails(host: Host, clock: Clock, max_wait: float = 0.0) -> str:
-    """Empty if the address answers within `patience` seconds, or if this user has no admin.conf to try."""
+    """Return the reason why the admin.conf endpoint does not work. Returns an empty string if it responds within
+    `patience` seconds or the current user has no usable admin.conf.
+    """
     result = try_kubectl(host, clock, max_wait=max_wait)
     return result.problem if result is not None else ""

@@ -1,8 +1,9 @@
-"""Guards the manifest or the unit of this host's etcd, and undoes that.
+"""Adds and removes the bootstrap guard, a change to etcd's manifest or systemd unit that prevents it from creating a
+new cluster on an empty disk.
 
-A guarded etcd founds no cluster on an empty disk. The kubelet restarts a pod when its manifest changes, so a manifest is guarded
-while it is outside the kubelet's directory. The original is kept beside the journal. If a host goes back to an empty disk, its etcd
-stays guarded: with the original manifest, etcd would found an empty cluster beside the old one.
+The kubelet restarts a pod when its manifest changes, so the manifest is edited while it is outside the kubelet's
+directory. The original is saved next to the journal. If a rollback returns a host to an empty disk, the guard stays in
+place, because etcd would otherwise create an empty cluster alongside the old one.
 """
 
 import contextlib
@@ -21,11 +22,13 @@ from backstay.runtime import file_status
 
 _ORIGINAL = "etcd.yaml.before"
 _ORIGINAL_ENVIRONMENT = "etcd.env.before"
-"""The names of the originals. An empty original stands for a file that did not exist."""
+"""The file names under which the original configuration is saved. An empty file means that the original did not exist."""
 
 
 def install_guard(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> Result:
-    """Guard etcd against a bootstrap. Settings in an unknown form stay as they are, with a note."""
+    """Configure etcd so that it cannot bootstrap a new cluster. If the configuration cannot be parsed or written, the
+    result contains a note instead.
+    """
     component = work.plan.component(ETCD)
     if component is None or not component.supervisor.has_files:
         return {"notes": []}
@@ -36,7 +39,8 @@ def install_guard(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> Result:
             with translated(manifest):
                 before = _keep_original(work, _ORIGINAL, manifest).decode()
                 rewrite(work.disk, manifest, guarded_manifest(before, work.plan.cluster_name, peer_urls).encode())
-    except (OSError, ValueError, errors.TargetUnwritable) as problem:  # a link may lead to a read-only place
+    except (OSError, ValueError, errors.TargetUnwritable) as problem:
+        # The file may be a symlink to a read-only location.
         return {
             "notes": [
                 "could not add the safeguard that prevents etcd from starting a new, empty cluster if its data is "
@@ -47,7 +51,7 @@ def install_guard(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> Result:
 
 
 def remove_guard(work: Work[HostPlan]) -> None:
-    """Put the original of etcd's manifest, or of its unit's settings, back."""
+    """Restore the original version of etcd's manifest or systemd unit configuration."""
     component = work.plan.component(ETCD)
     if component is None or not component.supervisor.has_files:
         return
@@ -56,7 +60,7 @@ def remove_guard(work: Work[HostPlan]) -> None:
         return
     try:
         guarded = _files_of_unit(work, component.place)
-    except OSError, ValueError:  # `install_guard` has failed with the same error, and has changed nothing
+    except OSError, ValueError:  # `install_guard` failed with the same error and did not change any files.
         return
     for name, path in guarded.items():
         _put_back(work, name, path)
@@ -64,7 +68,7 @@ def remove_guard(work: Work[HostPlan]) -> None:
 
 
 def update_guard(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> None:
-    """After a rollback, remove the guard if the old data is back. If the host had no old data, install the guard."""
+    """After a rollback, remove the bootstrap guard if the old data was restored, or install it if the host had no old data."""
     if has_log(work.plan):
         remove_guard(work)
     else:
@@ -72,7 +76,9 @@ def update_guard(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> None:
 
 
 def discard_original(beside_journal: Path, pki: SavedPki, disk: Disk) -> None:
-    """Forget the unguarded manifest if `pki` has written it, so that the rollback ends with the host's own manifest."""
+    """Delete the saved original manifest if `pki` installed it from the backup, so that a rollback restores the host's
+    own manifest instead.
+    """
     original = beside_journal / _ORIGINAL
     if file_status.exists(original) and original.read_bytes() in pki.installed_files().values():
         with translated(original):
@@ -81,7 +87,9 @@ def discard_original(beside_journal: Path, pki: SavedPki, disk: Disk) -> None:
 
 
 def has_log(plan: HostPlan) -> bool:
-    """Whether the data of this host has a log. Without a log, etcd ignores the other files and founds a new cluster."""
+    """Check whether this host's etcd data includes a WAL. Without a WAL, etcd ignores its other files and bootstraps a
+    new cluster.
+    """
     return any(file_status.glob(plan.log_directory or plan.data_directory / "member" / "wal", "*.wal"))
 
 
@@ -95,7 +103,9 @@ def _guard_unit(work: Work[HostPlan], unit: str, peer_urls: tuple[str, ...]) -> 
 
 
 def _files_of_unit(work: Work[HostPlan], unit: str) -> dict[str, Path]:
-    """The files that the guard of `unit` may change, by the names of their originals."""
+    """Return the files that the bootstrap guard may modify for `unit`, keyed by the names under which their originals
+    are saved.
+    """
     files = _files(work)
     paths = {_ORIGINAL: guard_file(files, unit), _ORIGINAL_ENVIRONMENT: environment_file(files, unit)}
     return {name: path for name, path in paths.items() if path is not None}
@@ -110,7 +120,9 @@ def _parked_manifest(plan: HostPlan, component: Component) -> Path:
 
 
 def _keep_original(work: Work[HostPlan], name: str, path: Path) -> bytes:
-    """The content of `path`, empty if it does not exist. The first call saves this content beside the journal."""
+    """Return the content of `path`, or empty bytes if it does not exist. The first call also saves the content next to
+    the journal.
+    """
     before = path.read_bytes() if file_status.exists(path) else b""
     original = work.journal.path.with_name(name)
     if not file_status.exists(original):
@@ -119,17 +131,18 @@ def _keep_original(work: Work[HostPlan], name: str, path: Path) -> bytes:
 
 
 def _put_back(work: Work[HostPlan], name: str, path: Path) -> None:
-    """Give `path` the content that `_keep_original` has saved, if it has saved any."""
+    """Restore `path` to the content that `_keep_original` saved, if any."""
     original = work.journal.path.with_name(name)
     if not file_status.exists(original):
         return
     before = original.read_bytes()
     if not file_status.exists(path):
-        if before and path.name == DROP_IN:  # the guard of an earlier recovery, which this one has replaced
+        # Recreate the drop-in from an earlier recovery, which this recovery replaced.
+        if before and path.name == DROP_IN:
             rewrite(work.disk, path, before)
     elif not before and path.name == DROP_IN:
         path.unlink()
-        with contextlib.suppress(OSError):  # the directory may have other drop-ins
+        with contextlib.suppress(OSError):  # The directory may contain other drop-in files.
             path.parent.rmdir()
     elif path.read_bytes() != before:
         rewrite(work.disk, path, before)

@@ -7,7 +7,7 @@ from backstay.host.discovery import HostFiles
 from backstay.host.discovery.host_files import Presence
 
 Files = Mapping[str, bytes]
-"""File contents by their paths on the host."""
+"""File contents, keyed by path on the host."""
 
 
 class ChangedFiles(HostFiles):

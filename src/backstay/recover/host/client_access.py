@@ -1,7 +1,7 @@
-"""Checks that the nodes and users of the saved cluster can connect after its control plane was restored.
+"""Checks that the cluster's nodes and users can connect after the control plane has been restored.
 
-They know the server name and the CA that kubeadm publishes in the ConfigMap `cluster-info`. The host's own admin.conf proves
-nothing about that, because a reinstallation may have written another address into it.
+Clients use the server name and CA that kubeadm publishes in the `cluster-info` ConfigMap. Testing the host's admin.conf
+is not sufficient, because a reinstallation may have written a different address to it.
 """
 
 import contextlib
@@ -22,19 +22,21 @@ from backstay.runtime.wait import poll
 
 _CLUSTER_INFO = "/api/v1/namespaces/kube-public/configmaps/cluster-info"
 _DISCOVERY = "/api"
-"""Every authenticated user may read this path, but an anonymous one may not."""
+"""An API path that is readable by any authenticated user but not by anonymous users."""
 _LIST = "/api/v1/namespaces/kube-public/configmaps?limit=1"
 
 
 class ClientAccess(NamedTuple):
-    """The result of the check. All fields are empty if it passed, or if there is no admin.conf or `cluster-info` to check with."""
+    """The result of the client access check. All fields are empty if the check passed or was skipped because admin.conf
+    or `cluster-info` is missing.
+    """
 
     problem: str = ""
-    """Why this host's API server does not work for the clients of the saved cluster."""
+    """The reason why the cluster's existing clients cannot use this host's API server."""
     unrouted: str = ""
-    """The address in `cluster-info`, if it does not lead to the recovered cluster."""
+    """The endpoint in `cluster-info`, if it does not route to the recovered cluster."""
     redirects: tuple[str, ...] = ()
-    """What the operator must do about that address."""
+    """Instructions for the operator to redirect the cluster endpoint to this host."""
 
 
 NOT_CHECKED = ClientAccess()
@@ -43,7 +45,9 @@ NOT_CHECKED = ClientAccess()
 def check_client_access(
     host: Host, address: str, port: int, advertised: str, clock: Clock, max_wait: float = BALANCER_SECONDS
 ) -> ClientAccess:
-    """Check the API server that listens at `address` and `port`, and that other hosts reach at `advertised`."""
+    """Check that the cluster's clients can use the API server that listens on `address` and `port`. `advertised` is the
+    address at which other hosts reach it.
+    """
     admin = read_kubeconfig(host, ADMIN_CONF)
     if admin is None or not admin.certificate:
         return NOT_CHECKED
@@ -90,7 +94,9 @@ def _published_endpoint(access: Access) -> str:
 
 
 def _why_elsewhere(access: Access, revision: int) -> str:
-    """A surviving API server of the old cluster has the same CA, but a lower revision, because a recovery bumps it."""
+    """Return the reason why an endpoint does not reach the recovered cluster, or an empty string if it does. A
+    surviving API server of the old cluster has the same CA but a lower revision, because a recovery bumps the revision.
+    """
     try:
         return "it serves different data" if _revision(access) < revision else ""
     except BackstayError as failure:

@@ -1,6 +1,6 @@
-"""Stops the whole control plane of this host before any data moves, and starts its components again when the data is in place.
+"""Stops this host's control plane before any data is moved, and restarts its components once the new data is in place.
 
-Called by the steps of every plan. Each function may be called again after any interruption.
+The steps of every recovery plan call these functions. Each function can safely be called again after an interruption.
 """
 
 import math
@@ -30,18 +30,20 @@ from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll, wait_until
 
 IN_USE_SECONDS = 1.0
-"""An API server that answers within this time has a working etcd. Without etcd, it answers only after two seconds."""
+"""The timeout for checking whether the API server has a working etcd. Without etcd, the API server takes two seconds to
+respond.
+"""
 
 SETTLED_SECONDS = 1.0
-"""A static pod counts as stopped when none of its processes has run for this long.
+"""The time for which a static pod must have no running processes to be considered stopped.
 
-A program that crashes again and again is gone most of the time. It may start once more before the kubelet notices that its
-manifest is gone.
+A process in a crash loop is down most of the time, and may start once more before the kubelet notices that its manifest
+has been removed.
 """
 
 
 def require_restartable(members: Iterable[HostMember]) -> None:
-    """Raise `StartPrevented` if a component runs that might not start again."""
+    """Raise `StartPrevented` if a running component might fail to restart after being stopped."""
     try:
         for member in members:
             member.require_restartable()
@@ -51,7 +53,7 @@ def require_restartable(members: Iterable[HostMember]) -> None:
 
 
 def stop(work: Work[HostPlan]) -> Result:
-    """Stop everything that writes to etcd, then stop etcd, and wait until all processes are gone."""
+    """Stop the components that write to etcd, then stop etcd and wait for all of their processes to exit."""
     has_clients = _api_server_serves(work.plan)
     members = sorted(work.members(), key=lambda member: STOP_ORDER.index(member.program))
     for member in members:
@@ -62,7 +64,9 @@ def stop(work: Work[HostPlan]) -> Result:
     for member in members:
         if member.terminate():
             kill_at[member.program] = work.clock.monotonic() + GRACE_SECONDS
-    if not has_clients:  # an API server without etcd answers nobody, but would take its whole grace period to end
+    # Kill the API server early if it has no working etcd, because it is not serving clients but would use its entire
+    # grace period to exit.
+    if not has_clients:
         kill_at[API_SERVER] = work.clock.monotonic() + SETTLED_SECONDS
 
     for member in members:
@@ -76,31 +80,33 @@ def stop(work: Work[HostPlan]) -> Result:
 
 
 def stop_again(work: Work[HostPlan]) -> None:
-    """Stop what has started since the step `stop`: systemd starts its units when the host boots."""
+    """Stop any components that have started since the `stop` step, for example because systemd started them after a reboot."""
     if any(member.is_running() is not False for member in work.members()):
         stop(work)
 
 
 def stop_and_hold(work: Work[HostPlan]) -> Result:
-    """Stop the control plane, and keep etcd from starting when the host boots."""
+    """Stop the control plane and prevent etcd from starting at boot."""
     result = stop(work)
     work.etcd.hold()
     return result
 
 
 def start(work: Work[HostPlan], component: Component) -> None:
-    """Let the kubelet or systemd run `component` again."""
+    """Start `component` through the kubelet or systemd."""
     work.progress.begin(f"starting {component.name}", None)
     work.member(component).start()
 
 
 def start_api_server(work: Work[InstallingPlan], meanwhile: str = "") -> Result:
-    """Start the API server, and wait until it is ready. The text `meanwhile` is added to the progress message."""
+    """Start the API server and wait until it is ready. `meanwhile` is appended to the progress message."""
     plan = work.plan
     component = plan.component(API_SERVER)
     assert component is not None and plan.api_server_port is not None
     start(work, component)
-    if plan.unreadable:  # a person has accepted that, so the recovery must be able to end
+    # Do not wait for readiness, because the operator has accepted that some data is unreadable and the recovery must
+    # still finish.
+    if plan.unreadable:
         return {
             "notes": [f"the API server may not become ready because it cannot read {line}" for line in plan.unreadable]
         }
@@ -114,7 +120,7 @@ def start_api_server(work: Work[InstallingPlan], meanwhile: str = "") -> Result:
 def wait_for_api_server(
     port: int, address: str, clock: Clock, timeout: float, certificate: Path | None = None
 ) -> Result:
-    """Wait until the API server is ready. Raises `ComponentStuck`."""
+    """Wait until the API server is ready. Raises `ComponentStuck` on timeout."""
     status: int | None = None
     refusals = Refusals()
     for elapsed in poll(clock, timeout=timeout):
@@ -136,7 +142,7 @@ def wait_for_api_server(
 
 
 def start_controllers(work: Work[HostPlan]) -> Result:
-    """Start the controllers. They act on the answers of the API server, so they start last."""
+    """Start the controllers. They are started last because they act on the data that the API server returns."""
     for name in CONTROLLERS:
         if (component := work.plan.component(name)) is not None:
             start(work, component)
@@ -144,9 +150,9 @@ def start_controllers(work: Work[HostPlan]) -> Result:
 
 
 def start_all_again(work: Work[HostPlan], left: Collection[str] = ()) -> tuple[str, ...]:
-    """Start all components that ran before, in order and without waiting. Returns their names.
+    """Restart all previously running components in order, without waiting for them, and return their names.
 
-    Copies of manifests that were moved aside are put back too, except those named in `left`.
+    Duplicate manifests that were moved aside are also moved back, except for those listed in `left`.
     """
     plan = work.plan
     started = []
@@ -162,7 +168,7 @@ def start_all_again(work: Work[HostPlan], left: Collection[str] = ()) -> tuple[s
 
 
 def exchange(work: Work[HostPlan]) -> Result:
-    """Put the new directories in the place of the old ones."""
+    """Replace the old data directories with the new ones."""
     plan = work.plan
     for swap in plan.renames:
         if _has_lost_new_directory(work, swap):
@@ -176,7 +182,9 @@ def exchange(work: Work[HostPlan]) -> Result:
 
 
 def _open_to_etcd(plan: HostPlan, disk: Disk) -> None:
-    """Give the data directory its owner and mode, but not the other files in it. It may be gone, or somebody has made it anew."""
+    """Set the owner and permissions of the data directory without changing the files in it. The directory may have been
+    deleted or recreated in the meantime.
+    """
     directory = plan.data_directory
     owner = plan.owner
     with translated(directory):
@@ -194,9 +202,9 @@ def _open_to_etcd(plan: HostPlan, disk: Disk) -> None:
 
 
 def _has_lost_new_directory(work: Work[HostPlan], swap: DirectoryExchange) -> bool:
-    """Whether somebody removed the new directory while the old one was still in its place.
+    """Check whether the new directory was deleted while the old one was still in place.
 
-    By the names alone, this looks like a finished exchange on a host that had no old data.
+    From the directory names alone, this case is indistinguishable from a completed swap on a host that had no old data.
     """
     if work.journal.result("exchange") is not None:
         return False
@@ -207,11 +215,11 @@ def _has_lost_new_directory(work: Work[HostPlan], swap: DirectoryExchange) -> bo
         return str(swap.live) in stopped["old"]
     return file_status.exists(swap.live) and not _is_of_new_member(
         work, swap
-    )  # up to 0.3.0, the journal did not list the old directories
+    )  # Journals written by backstay 0.3.0 and earlier do not list the old directories.
 
 
 def _is_of_new_member(work: Work[HostPlan], swap: DirectoryExchange) -> bool:
-    """Whether the files in etcd's place have the id that this recovery has given to the member."""
+    """Check whether the files in etcd's data directory have the member ID that this recovery assigned."""
     plan = work.plan
     if isinstance(plan, RecoverPlan):
         member: int = cluster_of(plan).members[0].id
@@ -227,15 +235,16 @@ def _is_of_new_member(work: Work[HostPlan], swap: DirectoryExchange) -> bool:
 
 
 def has_exchanged(work: Work[HostPlan]) -> bool:
-    """Whether the recovery has moved a directory of the old data."""
+    """Check whether the recovery has moved any of the old data directories."""
     return work.journal.has_begun("exchange") and not all(swap.is_untouched for swap in work.plan.exchanges)
 
 
 def put_old_data_back(work: Work[HostPlan], *, written_by: str) -> None:
-    """Put the old directories back. This also works after a killed or failed recovery, and after a killed rollback.
+    """Move the old data directories back. This also works after a failed or interrupted recovery, and after an
+    interrupted rollback.
 
-    The new directories are `written_by` this step. If the old data is still in its place, this function stops no component: a
-    component that did not stop during the recovery would not stop now either.
+    `written_by` is the name of the step that creates the new directories. If the old data was never moved, components
+    are not stopped, because a component that failed to stop during the recovery would fail again.
     """
     if not work.journal.has_begun(written_by) or work.journal.state is State.OLD_DATA_BACK:
         return
@@ -250,7 +259,9 @@ def put_old_data_back(work: Work[HostPlan], *, written_by: str) -> None:
 
 
 def give_to_owner(plan: HostPlan, data_target: Path, log_target: Path | None) -> None:
-    """Give the new directories to the owner of the old data. `data_target` also gets the mode of the old directory."""
+    """Change the owner of the new directories to the owner of the old data. `data_target` also gets the old directory's
+    permissions.
+    """
     owner = plan.owner
     with translated(data_target):
         give_tree(data_target, owner.uid, owner.gid, mode=owner.mode, label=owner.label)
@@ -272,7 +283,7 @@ def _api_server_serves(plan: HostPlan) -> bool:
 
 
 def _wait_settled(work: Work[HostPlan], members: Sequence[HostMember]) -> None:
-    """Wait until none of `members` has run for `SETTLED_SECONDS`. Raises `ComponentStuck`."""
+    """Wait until none of `members` has had a running process for `SETTLED_SECONDS`. Raises `ComponentStuck` on timeout."""
 
     def has_returned() -> bool:
         return any(member.processes() for member in members)

@@ -1,6 +1,6 @@
-"""Chooses the etcd to recover on this host, and refuses hosts that `backstay recover` cannot recover.
+"""Selects the etcd installation to recover on this host, and rejects hosts that `backstay recover` does not support.
 
-Called by `facts` before it reads the snapshot. Changes nothing.
+`facts` calls this module before it reads the snapshot. The checks are read-only.
 """
 
 import os
@@ -34,9 +34,10 @@ _PREPARE = "run `sudo backstay recover --from FILE`, which prepares the recovery
 
 
 def choose_etcd(discovery: EtcdHost, named: Path | None) -> Installation:
-    """Choose the etcd to recover. `named` is its data directory, if the user gave one.
+    """Select the etcd installation to recover. `named` is its data directory, if the user specified one.
 
-    Raises `HostRefused` if this user lacks permissions, `NoEtcdFound`, `InstallationUnclear` and `LayoutUnsupported`.
+    Raises `HostRefused` if the user has insufficient permissions. May also raise `NoEtcdFound`, `InstallationUnclear`
+    or `LayoutUnsupported`.
     """
     if not discovery.is_standalone:
         _refuse_foreign(discovery)
@@ -72,14 +73,16 @@ def choose_etcd(discovery: EtcdHost, named: Path | None) -> Installation:
 
 
 def can_replace_data(etcd: Installation) -> bool:
-    """Whether `recover` can stop this kind of etcd, give it other data, and start it."""
+    """Check whether `recover` can stop this etcd installation, replace its data and restart it."""
     if etcd.container:
         return not _lost_with_container(etcd) and not etcd.stop_problem
     return etcd.kind in _RECOVERABLE
 
 
 def refuse_manual_member(etcd: Installation) -> None:
-    """For work on several members: raise `LayoutUnsupported` if `etcd` was started by hand. They must start in a fixed order."""
+    """Raise `LayoutUnsupported` if `etcd` was started manually. Used for multi-member recoveries, which must start the
+    members in a specific order.
+    """
     if etcd.kind is InstallationKind.MANUAL:
         raise errors.LayoutUnsupported(
             "a manually started etcd can be recovered only as a single-member cluster",
@@ -91,14 +94,14 @@ def refuse_manual_member(etcd: Installation) -> None:
 
 
 def distribution_name(discovery: EtcdHost) -> str:
-    """The distribution that manages the etcd of this host, as --for takes it; "" if there is none."""
+    """Return the `--for` name of the distribution that manages this host's etcd, or an empty string if there is none."""
     if discovery.is_standalone:
         return ""
     if discovery.server is not None and discovery.server.has_etcd:
         return discovery.server.program
     if discovery.k0s is not None and discovery.k0s.has_etcd:
         return "k0s"
-    # The resources stay when the manifest is moved away.
+    # OpenShift's static pod resources remain even if the etcd manifest has been moved away.
     resources = discovery.manifests.parent / Path(STATIC_POD_RESOURCES).name
     is_openshift = any(installation.kind is InstallationKind.OPENSHIFT for installation in discovery.found)
     marks = (discovery.manifests / OPENSHIFT_MANIFEST, resources / "etcd-certs")
@@ -106,7 +109,9 @@ def distribution_name(discovery: EtcdHost) -> str:
 
 
 def why_k0s_needs_steps(discovery: EtcdHost) -> str:
-    """Why it is not enough to stop this controller of k0s, to exchange etcd's data, and to start it; "" if that is enough."""
+    """Return the reason why this k0s controller cannot be recovered by stopping it, replacing etcd's data and
+    restarting it, or an empty string if it can.
+    """
     if discovery.k0s is None or not discovery.k0s.has_unit:
         return "it is not managed by systemd"
     authority = discovery.chosen.paths.get("trusted-ca-file") if discovery.chosen is not None else None
@@ -116,7 +121,9 @@ def why_k0s_needs_steps(discovery: EtcdHost) -> str:
 
 
 def external_etcd(discovery: EtcdHost) -> Installation | None:
-    """The etcd on other hosts that the API server of this host uses; None if this host has an etcd, or has lost its manifest."""
+    """Return the external etcd that this host's API server uses, or None if the host has a local etcd or has lost its
+    etcd manifest.
+    """
     kinds = {installation.kind for installation in discovery.found}
     if not kinds <= {InstallationKind.EXTERNAL, InstallationKind.KUBEADM_FILES}:
         return None
@@ -128,7 +135,7 @@ def external_etcd(discovery: EtcdHost) -> Installation | None:
 
 
 def refuse_silent_mount(discovery: EtcdHost, host: Host, named: Path | None) -> None:
-    """Raise `InstallationUnclear` if etcd's data is on a file system that does not answer. Any call there would hang."""
+    """Raise `InstallationUnclear` if etcd's data is on an unresponsive file system, because accessing it would hang."""
     directories = (
         [named] if named else [path for etcd in discovery.found for path in (etcd.data_dir, etcd.wal_dir) if path]
     )
@@ -142,7 +149,9 @@ def refuse_silent_mount(discovery: EtcdHost, host: Host, named: Path | None) -> 
 
 
 def refuse_unwritable(directory: Path) -> None:
-    """Raise `HostRefused` if this user may not write in `directory`, or in the nearest parent that exists."""
+    """Raise `HostRefused` if the current user cannot write to `directory` or, if it does not exist, to its nearest
+    existing parent.
+    """
     existing = directory
     while not file_status.exists(existing) and existing != existing.parent:
         existing = existing.parent
@@ -156,7 +165,9 @@ def refuse_unwritable(directory: Path) -> None:
 
 
 def refuse_unmounted(etcd: Installation) -> None:
-    """Raise an error if etcd keeps its data inside its container, where restored data would not reach it."""
+    """Raise an error if etcd stores its data inside its container instead of on a volume, because it would not see the
+    restored data.
+    """
     lost = _lost_with_container(etcd)
     if etcd.container and not can_replace_data(etcd):
         raise errors.LayoutUnsupported(
@@ -193,7 +204,9 @@ def _is_missing(path: Path) -> bool:
 
 
 def _is_of_host(etcd: Installation) -> bool:
-    """Whether `recover` means this etcd and not a container beside it, even if this one has lost its data or its manifest."""
+    """Check whether this is the host's main etcd, which `recover` prefers to any etcd in a container, even if its data
+    or manifest is lost.
+    """
     return etcd.is_enabled and etcd.kind in (
         InstallationKind.STATIC_POD,
         InstallationKind.SYSTEMD,
@@ -228,7 +241,7 @@ def _refuse_unreadable_manifests(discovery: EtcdHost) -> None:
 
 
 def _refuse_foreign(discovery: EtcdHost) -> None:
-    """Raise `LayoutUnsupported` for the distributions that manage etcd themselves."""
+    """Raise `LayoutUnsupported` if etcd is managed by a Kubernetes distribution with its own restore procedure."""
     for installation in discovery.found:
         if installation.kind in _OWN_WAYS:
             raise errors.LayoutUnsupported(

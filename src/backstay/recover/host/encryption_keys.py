@@ -1,7 +1,8 @@
-"""Plans that a host's API server reads the recovered data, and writes only what the other API servers can read.
+"""Plans changes to a host's EncryptionConfiguration so that its API server can decrypt the recovered data, and writes
+only data that the other API servers can decrypt.
 
-Keys that its EncryptionConfiguration lacks come from the backups. The new file is installed like those of a new host, so a
-rollback puts the old one back. No plan and no journal contains a key.
+Missing encryption keys are taken from the backups. The new file is installed in the same way as the files of a new
+host, so a rollback restores the old one. Keys are never stored in the plan or the journal.
 """
 
 import os
@@ -29,12 +30,14 @@ from backstay.text.plural import counted
 from backstay.verdict.state import HERE
 
 Check = Callable[[Decryption | None, Sequence[str]], Readability]
-"""Reads the recovered data with a configuration, below these prefixes."""
+"""A function that checks whether the recovered data under the given prefixes can be decrypted with an encryption configuration."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KeyPlan:
-    """The new `text` of the file at `path`; empty if it stays. `unreadable` describes the values for which nobody has a key."""
+    """A planned change to the EncryptionConfiguration at `path`. `text` is the new content, or empty if the file is
+    unchanged. `unreadable` describes the values for which no encryption key is available.
+    """
 
     path: str = ""
     text: str = field(default="", repr=False)
@@ -43,12 +46,15 @@ class KeyPlan:
 
 
 def plan_keys(host: HostKeys, check: Check, saved: Iterable[str]) -> KeyPlan:
-    """What `host` needs to read the data. `saved` yields other configurations, the best one first, and is read only as needed."""
+    """Plan the encryption keys that `host` needs to decrypt the data. `saved` yields other configurations in order of
+    preference and is consumed lazily.
+    """
 
     @cache
     def find_unreadable(text: str) -> tuple[ValueGroup, ...]:
         result = check(read_configuration(text, host.path) if text else None, [host.etcd_prefix])
-        return tuple(group for group in result.unreadable if group.resource)  # other prefixes belong to other clusters
+        # Ignore values under other prefixes, which belong to other clusters.
+        return tuple(group for group in result.unreadable if group.resource)
 
     try:
         missing = find_unreadable(host.text)
@@ -74,13 +80,15 @@ def plan_keys(host: HostKeys, check: Check, saved: Iterable[str]) -> KeyPlan:
 
 
 def beside_peers(plan: KeyPlan, host: HostKeys, peers: Iterable[str]) -> KeyPlan:
-    """`plan`, so that `host` and the API servers with the configurations `peers` read each other's new values."""
+    """Adjust `plan` so that `host` and the API servers with the configurations in `peers` can decrypt each other's writes."""
     others = [text for text in dict.fromkeys(peers) if _is_valid(text)]
     return _fitted(plan, host, partial(fit_to_peers, peers=others))
 
 
 def beside_cluster(plan: KeyPlan, host: HostKeys, newest: Mapping[str, KeyValue]) -> KeyPlan:
-    """Like `beside_peers`, if only the `newest` value of each resource tells about the other API servers."""
+    """Adjust `plan` to be compatible with the other API servers when their configurations are unavailable, by inferring
+    their encryption keys from the `newest` value of each resource.
+    """
     if host.text and "secrets" not in newest:
         notice = (
             "the cluster does not contain any Secrets, so backstay cannot determine which encryption keys are in "
@@ -91,9 +99,10 @@ def beside_cluster(plan: KeyPlan, host: HostKeys, newest: Mapping[str, KeyValue]
 
 
 def beside_each_other(plans: Mapping[str, KeyPlan], hosts: Mapping[str, HostKeys]) -> dict[str, KeyPlan]:
-    """The `plans` of all `hosts`, so that these read each other's new values.
+    """Adjust the `plans` so that the API servers on all `hosts` can decrypt each other's writes.
 
-    The others follow the most common configuration, or a new host, which has that of the backup.
+    The other hosts are adapted to the most common configuration or, if a new host is being set up, to the configuration
+    from the backup.
     """
     votes = Counter(host.text for host in hosts.values() if host.text)
     fitted: dict[str, KeyPlan] = {}
@@ -106,7 +115,7 @@ def beside_each_other(plans: Mapping[str, KeyPlan], hosts: Mapping[str, HostKeys
 def _fitted(plan: KeyPlan, host: HostKeys, fit: Callable[[str], Fitted]) -> KeyPlan:
     before = plan.text or host.text
     if not _is_valid(before):
-        return plan  # `plan_keys` reports that
+        return plan  # `plan_keys` reports an invalid configuration.
     text, conflicts = fit(before)
     plan = replace(plan, unreadable=(*plan.unreadable, *map(_describe_conflict, conflicts)))
     if text == before:
@@ -124,14 +133,16 @@ def _fitted(plan: KeyPlan, host: HostKeys, fit: Callable[[str], Fitted]) -> KeyP
 
 
 def key_names(groups: Iterable[ValueGroup]) -> str:
-    """The keys of these values, for people."""
+    """Return a human-readable list of the encryption keys that these values use."""
     return ", ".join(dict.fromkeys(map(_key_name, groups)))
 
 
 def stage_keys(keys: KeyPlan, files: HostFiles, staged: Path, disk: Disk) -> KeyPlan:
-    """Write the new file below `staged`, with the owner and mode of the old one. Returns `keys` with the path behind any link."""
+    """Write the new EncryptionConfiguration under `staged`, with the owner and permissions of the old file. Returns
+    `keys` with any symlinks in its path resolved.
+    """
     old = files.readable_path(keys.path).resolve()
-    is_staged = old.is_relative_to(staged.resolve())  # on a new host
+    is_staged = old.is_relative_to(staged.resolve())  # On a new host, the file is already in the staging directory.
     path = "/" + os.path.relpath(old, (staged if is_staged else files.root).resolve())
     new = HostFiles(staged).path(path)
     if file_status.exists(old) and not is_staged:
@@ -141,7 +152,9 @@ def stage_keys(keys: KeyPlan, files: HostFiles, staged: Path, disk: Disk) -> Key
 
 
 def with_keys[Plan: InstallingPlan](plan: Plan, keys: KeyPlan) -> Plan:
-    """`plan` with the step that installs the staged `keys` while the API server is stopped. A new host has that step already."""
+    """Add a step to `plan` that installs the staged encryption keys while the API server is stopped. A plan for a new
+    host already includes this step.
+    """
     plan = replace(plan, notices=(*keys.notices, *plan.notices), unreadable=keys.unreadable)
     if not keys.text or plan.is_for_new_host:
         return plan
@@ -154,12 +167,14 @@ def with_keys[Plan: InstallingPlan](plan: Plan, keys: KeyPlan) -> Plan:
 
 
 def unreadable_problem(unreadable: Sequence[str]) -> str:
-    """Why a cluster is not healthy after a person has accepted these values; empty if there are none."""
+    """Return the health problem to report if the operator has accepted undecryptable values, or an empty string if
+    there are none.
+    """
     return f"the API server cannot read {unreadable[0]}" if unreadable else ""
 
 
 def unreadable_error(unreadable: Sequence[str]) -> errors.BackstayError:
-    """The error if nobody accepts that these values stay unreadable."""
+    """Return the error to raise if some values cannot be decrypted and the operator has not accepted this."""
     return errors.StartPrevented(
         "the API server would be unable to read this data, so nothing was stopped",
         why="\n".join(unreadable),
@@ -181,7 +196,9 @@ def _valid(configurations: Iterable[str]) -> Iterator[str]:
 
 
 def _is_valid(text: str) -> bool:
-    """An empty `text` is valid: such an API server encrypts nothing."""
+    """Check whether `text` is a valid EncryptionConfiguration. Empty text is valid and means that the API server does
+    not use encryption.
+    """
     try:
         if text:
             read_configuration(text, "")

@@ -1,7 +1,7 @@
-"""Gathers the facts of a host before anything is stopped, and refuses hosts that must not be touched.
+"""Gathers information about a host before any component is stopped, and rejects hosts that must not be modified.
 
-Reads only. All facts come from the interface `Host` and from discovery. If a host stands by, its manifests are read at the place
-to which they were moved.
+This module is read-only and gets its information from the `Host` interface and from discovery. If a host is on standby,
+its manifests are read from the directory to which they were moved.
 """
 
 import os
@@ -63,10 +63,11 @@ _EVERYWHERE = ("0.0.0.0", "::")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HostFacts:
-    """One host that can be stopped and started again. Paths are as this process opens them, with links resolved.
+    """Information about a host whose control plane can be stopped and restarted. Paths are as seen by this process,
+    with symlinks resolved.
 
-    `rivals` are copies of manifests that the kubelet runs too. `aside` is the directory to which the manifests were moved; None if
-    the control plane runs.
+    `rivals` lists duplicate manifests that the kubelet also runs. `aside` is the directory to which the manifests were
+    moved, or None if the control plane has not been stopped.
     """
 
     etcd: Installation
@@ -82,20 +83,22 @@ class HostFacts:
     rivals: tuple[Path, ...] = ()
     aside: Path | None = None
     warnings: tuple[str, ...] = ()
-    """The reasons to doubt that the control plane starts again."""
+    """Warnings about problems that may prevent the control plane from restarting."""
     has_database: bool = True
     other_api_servers: tuple[int, ...] = ()
-    """The processes of kube-apiserver, if that is not among the `components`."""
+    """The PIDs of running kube-apiserver processes, if the API server is not one of the managed `components`."""
     is_log_on_other_mount: bool = False
 
     @property
     def cluster_name(self) -> str:
-        """The --name of etcd on this host. People have to type this name to replace a cluster that still serves."""
+        """The `--name` of this host's etcd member. The operator must type this name to confirm replacing a cluster that
+        is still serving requests.
+        """
         return self.etcd.name
 
     @property
     def join_url(self) -> str:
-        """An address at which other hosts reach this etcd; a loopback address if etcd has no other address."""
+        """The URL at which other hosts can reach this etcd, or a loopback URL if etcd has no other address."""
         if self.etcd.kind is InstallationKind.STATEFULSET:
             return self.etcd.endpoint
         urls = _urls(self.etcd, "advertise-client-urls")
@@ -119,14 +122,16 @@ def gather_host(
     new_files: HostFiles | None = None,
     credentials: Credentials = NO_CREDENTIALS,
 ) -> HostFacts:
-    """Gather the facts.
+    """Gather information about the host for a recovery.
 
-    `data_dir` selects one of several etcds. `stopped` is the plan that has stopped the control plane; None if the control plane
-    runs. With `shall_start`, a host is refused if its control plane could not start again. `new_files` are the files that a new
-    host is about to get. `credentials` take precedence over those of the installation.
+    * `data_dir` selects an etcd if there are several.
+    * `stopped` is the plan that stopped the control plane, or None if it is running.
+    * `shall_start` rejects a host whose control plane could not be restarted.
+    * `new_files` are the files that will be installed on a new host.
+    * `credentials` take precedence over the installation's credentials.
 
-    Raises `HostRefused` if this user lacks permissions, `NoEtcdFound`, `InstallationUnclear`, `LayoutUnsupported`,
-    `StartPrevented`.
+    Raises `HostRefused` if the user has insufficient permissions. May also raise `NoEtcdFound`, `InstallationUnclear`,
+    `LayoutUnsupported` or `StartPrevented`.
     """
     files = new_files or files_of(host, stopped)
     discovery = discover(host.root, files=files, data_dir=data_dir)
@@ -183,7 +188,7 @@ def gather_host(
 
 
 def _is_mount_point(directory: Path, mount: DiskSpace | None) -> bool:
-    """Whether nothing can be renamed out of `directory`. That is also true of a subvolume of Btrfs, which has its own device."""
+    """Check whether `directory` is a mount point or a Btrfs subvolume, in which case files cannot be renamed out of it."""
     if not file_status.exists(directory):
         return False
     is_mounted = mount is not None and mount.mount_point == str(directory)
@@ -191,13 +196,15 @@ def _is_mount_point(directory: Path, mount: DiskSpace | None) -> bool:
 
 
 def _is_on_other_mount(host: Host, log_directory: Path | None, data_mount: DiskSpace | None) -> bool:
-    """Whether the log has a disk of its own, which may be mounted inside the data directory."""
+    """Check whether the WAL is on a separate file system, which may be mounted inside the data directory."""
     mount = host.disk(log_directory) if log_directory is not None else None
     return mount is not None and data_mount is not None and mount.mount_point != data_mount.mount_point
 
 
 def of_host(facts: HostFacts, began: datetime, host_root: Path, aside: Path | None = None) -> dict[str, Any]:
-    """The fields of `HostPlan`. Manifests are moved to `aside`, or stay where an earlier plan has moved them."""
+    """Return the `HostPlan` fields for this host. Manifests will be moved to `aside` if it is given, or otherwise stay
+    where an earlier plan moved them.
+    """
     identifier = began.strftime(ID_FORMAT)
     credentials = facts.etcd.credentials
     return {
@@ -220,7 +227,7 @@ def of_host(facts: HostFacts, began: datetime, host_root: Path, aside: Path | No
 
 
 def stop_title(facts: HostFacts, aside: Path) -> str:
-    """The step that stops the components, for the plan."""
+    """Return the plan's description of the step that stops the control-plane components."""
     supervisors = {component.supervisor for component in facts.components}
     names = ", ".join(component.name for component in facts.components)
     if Supervisor.STATIC_POD in supervisors:
@@ -237,14 +244,14 @@ def _urls(etcd: Installation, flag: str) -> list[str]:
 
 
 def find_api_components(host: Host, discovery: EtcdHost) -> tuple[Component, ...]:
-    """The API server and the controllers, in the order in which they stop."""
+    """Return the API server and controllers of a host that uses an external etcd, in shutdown order."""
     etcd = external_etcd(discovery)
     found = find_components(host, discovery, etcd) if etcd is not None else ()
     return tuple(component for component in found if component.name != ETCD)
 
 
 def files_of(host: Host, stopped: HostPlan | None) -> HostFiles:
-    """The files of the host. If the plan `stopped` has moved manifests away, they appear at their usual places."""
+    """Return a view of the host's files in which any manifests that the `stopped` plan moved aside appear at their usual paths."""
     if isinstance(host, ManualHost):
         return host.files
     if stopped is None or stopped.manifests is None:
@@ -253,7 +260,7 @@ def files_of(host: Host, stopped: HostPlan | None) -> HostFiles:
 
 
 def _log_directory(etcd: Installation, data_directory: Path) -> Path | None:
-    """The directory of the log if --wal-dir moves the log out of `DATA/member/wal`, else None."""
+    """Return the WAL directory if `--wal-dir` places it outside `DATA/member/wal`, otherwise None."""
     named = etcd.paths.get("wal-dir")
     if named is None or named.resolve() == data_directory / "member" / "wal":
         return None
@@ -261,9 +268,11 @@ def _log_directory(etcd: Installation, data_directory: Path) -> Path | None:
 
 
 def _owner(host: Host, etcd: Installation, data_directory: Path) -> Owner:
-    """The owner of the new data: the user of etcd, if one is set and is not root, else the owner of the old data.
+    """Return the owner for the new data: etcd's configured user if it is set and is not root, otherwise the owner of
+    the old data.
 
-    The old data may be gone. If somebody has made an empty directory in its place, the owner of that directory is root.
+    The configured user is preferred because the old directory may have been deleted, or replaced with an empty one that
+    is owned by root.
     """
     etcd_user = ids_of(host.root, etcd.user, etcd.group) if etcd.user else None
     try:
@@ -275,13 +284,14 @@ def _owner(host: Host, etcd: Installation, data_directory: Path) -> Owner:
     gid = status.st_gid
     if etcd_user is not None and etcd_user[0] not in (0, uid):
         uid, gid = etcd_user
-    # The kubelet creates a missing directory with the mode 0755, which nobody has chosen.
+    # Do not preserve world-accessible permissions, because they are probably the 0755 with which the kubelet creates a
+    # missing directory.
     mode = DATA_MODE if status.st_mode & 0o007 else status.st_mode & 0o7777
     return Owner(uid=uid, gid=gid, mode=mode, label=label_of(data_directory))
 
 
 def find_api_server(files: HostFiles, components: tuple[Component, ...]) -> tuple[int | None, str]:
-    """The port and address of this host's API server; the port is None if this host has no API server."""
+    """Return the port and address of this host's API server. The port is None if the host has no API server."""
     component = next((candidate for candidate in components if candidate.name == API_SERVER), None)
     if component is None:
         return None, LOOPBACK
@@ -306,7 +316,9 @@ def find_api_server(files: HostFiles, components: tuple[Component, ...]) -> tupl
 
 
 def why_api_server_unready(facts: HostFacts, host: Host, clock: Clock) -> str:
-    """Empty if this host has no API server, or if it answers within the time of an election, and kubectl reaches it."""
+    """Return the reason why the API server is not usable. Returns an empty string if the host has no API server, or if
+    it becomes ready within the time needed for an etcd election and kubectl can reach it.
+    """
     if facts.api_server_port is None:
         return ""
     answers = (

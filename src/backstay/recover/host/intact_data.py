@@ -1,6 +1,7 @@
-"""The signs that etcd's data is intact, and that etcd merely does not reach it. A restore would hide that data, or fail alike.
+"""Detects signs that etcd's data is intact but inaccessible to etcd. In these cases, a restore would hide the data or
+fail in the same way.
 
-`doctor` says "do not restore" for each of these signs, and `recover` stops at each. Changes nothing.
+For each of these signs, `doctor` advises against restoring and `recover` stops. The checks are read-only.
 """
 
 import contextlib
@@ -23,7 +24,7 @@ from backstay.snapshot.opened import open_file
 from backstay.text.phrases import contains_phrase, normalized
 
 UNSUPPORTED = ("no locks available", "errno 524", "sync / ... : invalid argument")
-"""etcd's messages on a file system that cannot lock or sync."""
+"""The messages that etcd logs on a file system that does not support locking or fsync."""
 FAILED = (
     "bad file descriptor",
     "invalid argument",
@@ -32,13 +33,15 @@ FAILED = (
     "function not implemented",
 )
 OWN_FILES = (" wal", "wal:", "open database")
-"""One of `FAILED` means the same beside one of these words."""
+"""Phrases that identify etcd's own files in a log message. Combined with an error in `FAILED`, they indicate an
+unsupported file system.
+"""
 LOCKED = ("flocked by another process", "file already locked")
-"""These mean the same on a file system with a server."""
+"""Lock errors that indicate an unsupported file system if the data is on a network file system."""
 
 
 def refuse_intact_data(etcd: Installation, host: Host) -> None:
-    """Raise `InstallationUnclear` at the first sign."""
+    """Raise `InstallationUnclear` if there is a sign that etcd's data is intact but inaccessible."""
     for where, (why, remedy) in _signs(etcd, host):
         raise errors.InstallationUnclear(
             "cannot check the etcd data, which may be intact even though etcd cannot access it",
@@ -49,18 +52,22 @@ def refuse_intact_data(etcd: Installation, host: Host) -> None:
 
 
 def unmounted_disk(host: Host, data_dir: Path, log_dir: Path | None) -> Path | None:
-    """The place at or above these directories where the host mounts a disk at boot, but has none now."""
+    """Return the mount point at or above the data or WAL directory that should be mounted at boot but currently is not, if any."""
     directories = (path for directory in filter(None, (data_dir, log_dir)) for path in (directory, directory.resolve()))
     return next(filter(None, (absent_disk(host, path) for path in directories)), None)
 
 
 def has_operating_system(data_dir: Path) -> bool:
-    """Whether the disk of a system is mounted in the place of etcd's. Device names can change at a boot."""
+    """Check whether an operating system disk is mounted on the data directory, which can happen if device names change
+    after a reboot.
+    """
     return all(file_status.is_dir(data_dir / name) for name in ("bin", "etc", "usr"))
 
 
 def newer_log(data_dir: Path, log_dir: Path | None, silent_mounts: Sequence[Mount]) -> Path | None:
-    """Another log of this member with newer entries. --wal-dir may have named that directory earlier."""
+    """Return another directory that contains a newer WAL for this member, if any. `--wal-dir` may previously have
+    pointed to it.
+    """
     used = log_dir or data_dir / "member" / "wal"
     others = _logs_near(data_dir, used, silent_mounts)
     if not others:
@@ -69,7 +76,7 @@ def newer_log(data_dir: Path, log_dir: Path | None, silent_mounts: Sequence[Moun
     ids = {own.owner.node_id, *_member_ids(data_dir)} - {0}
     for folder in others:
         found = end_of_log(folder)
-        # Compare the index, and not the term: an empty new log has a later term, but begins with index 1.
+        # Compare indices instead of terms, because a new, empty WAL has a later term but starts at index 1.
         if found.owner.node_id in ids and found.last.index > own.last.index:
             return folder
     return None
@@ -107,7 +114,7 @@ def _signs(etcd: Installation, host: Host) -> Iterator[tuple[Path, Obstacle]]:
 
 
 def _has_unsuitable_file_system(etcd: Installation, data_dir: Path, host: Host) -> bool:
-    """Whether etcd has last ended for that reason."""
+    """Check whether etcd last exited because its file system does not support the required operations."""
     log = None if is_locked(data_dir / "member" / "snap" / "db") else read_log_in_time(host, etcd)
     if log is None:
         return False

@@ -1,7 +1,8 @@
-"""Issues a client certificate for the kubelet with the CA of its cluster: on a new host, or after the old one has expired.
+"""Issues a kubelet client certificate from the cluster's CA, for a new host or to replace an expired certificate.
 
-kubeadm's `kubelet.conf` names a file that the kubelet renews by itself. Without that file, the kubelet does not start, and so it
-runs no static pod. Backups of earlier releases lack the file, and in an old backup it may have expired.
+kubeadm's `kubelet.conf` refers to a certificate file that the kubelet rotates itself. Without that file, the kubelet
+does not start, so no static pods run. Backups from earlier releases do not include the file, and in an old backup it
+may have expired.
 """
 
 import hashlib
@@ -24,11 +25,13 @@ from backstay.runtime import file_status
 
 _AUTHORITY = "/etc/kubernetes/pki/ca"
 _VALID = timedelta(days=30)
-"""The kubelet asks the API server for its next certificate before this one expires."""
+"""The validity period of an issued certificate. The kubelet requests a replacement from the API server before it expires."""
 
 
 def missing_certificate(files: HostFiles, node: str, now: datetime) -> tuple[CompanionFile, ...]:
-    """A certificate for the kubelet of `node`, and the link to it; nothing if `files` have a valid one, or no key to sign one."""
+    """Return a new kubelet certificate for `node` and the symlink to it. The result is empty if a valid certificate
+    exists or the CA key is not available.
+    """
     try:
         link = certificate_path(files)
     except OSError, ValueError:
@@ -42,7 +45,9 @@ def missing_certificate(files: HostFiles, node: str, now: datetime) -> tuple[Com
 
 
 def can_renew(files: HostFiles, expired: ClientCertificate) -> bool:
-    """Whether the kubelet rotates this certificate by a link, and this host has the key of the CA that has signed it."""
+    """Check whether the expired certificate can be renewed, which requires that the kubelet rotates it through a
+    symlink and that this host has the issuing CA's key.
+    """
     issuer = _read_issuer(files)
     if issuer is None or issuer.certificate.subject != expired.certificate.issuer:
         return False
@@ -50,9 +55,10 @@ def can_renew(files: HostFiles, expired: ClientCertificate) -> bool:
 
 
 def renew(files: HostFiles, now: datetime, disk: Disk) -> None:
-    """If the kubelet's certificate has expired, write a new one beside it and move the link, as the kubelet does.
+    """If the kubelet's certificate has expired, write a new one next to it and update the symlink, as the kubelet does.
 
-    The new one is valid from the same time as the old one, so it also works if the clock is wrong. Raises `RepairRefused`.
+    The new certificate has the same start date as the old one, so it also works if the clock is wrong. Raises
+    `RepairRefused` if it cannot be signed.
     """
     expired = expired_certificate(files, now)
     if expired is None:
@@ -83,7 +89,7 @@ def _read_issuer(files: HostFiles) -> generate.Issuer | None:
 
 
 def _issue(common_name: str, issuer: generate.Issuer, validity: generate.Validity) -> bytes:
-    """A new certificate and its key, in one file."""
+    """Return a new certificate and its private key as a single PEM file."""
     key = generate.new_key(generate.Algorithm.ECDSA_P256)
     kind = CertificateKind(name="kubelet", place="", purpose="", common_name=common_name, organization="system:nodes")
     certificate = generate.issue(kind, key, (), validity, issuer, os.urandom)
@@ -91,7 +97,9 @@ def _issue(common_name: str, issuer: generate.Issuer, validity: generate.Validit
 
 
 def _file_name(now: datetime) -> str:
-    """The kubelet renews its certificate only if the file in its kubeconfig is a link to another file, such as this one."""
+    """Return a timestamped file name for a kubelet certificate. The kubelet rotates its certificate only if the path in
+    its kubeconfig is a symlink to a separate file.
+    """
     return f"kubelet-client-{now:%Y-%m-%d-%H-%M-%S}.pem"
 
 

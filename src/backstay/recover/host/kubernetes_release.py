@@ -1,4 +1,6 @@
-"""Notices that the recovered data is from another release of Kubernetes than the host's manifests, as after a failed upgrade."""
+"""Detects whether the recovered data is from a different Kubernetes version than the host's manifests, for example
+after a failed upgrade.
+"""
 
 import contextlib
 import re
@@ -16,7 +18,9 @@ _VERSION = re.compile(rb"kubernetesVersion: v(\d+\.\d+\.\d+)")
 
 
 def release_notices(source: Reading, files: HostFiles, found: EtcdHost) -> Iterator[str]:
-    """A notice if the releases differ. Data with a member's log is as new as the host, whichever backup it begins with."""
+    """Yield a notice if the data and the manifests are from different Kubernetes versions. A source that includes a
+    member's WAL is not checked, because it is as recent as the host.
+    """
     present = _release_in(files.read_bytes(files.host_path(pod.path)) for pod in found.pods_running(API_SERVER))
     if not present or source.local.files is not None:
         return
@@ -36,7 +40,7 @@ def release_notices(source: Reading, files: HostFiles, found: EtcdHost) -> Itera
 
 def _release_in(manifests: Iterable[bytes]) -> str:
     for manifest in manifests:
-        with contextlib.suppress(ValueError):  # another pod
+        with contextlib.suppress(ValueError):  # The manifest belongs to a different pod.
             return version_of(read_pod(manifest.decode()).container_of(API_SERVER).image)
     return ""
 

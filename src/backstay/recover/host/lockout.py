@@ -1,8 +1,9 @@
-"""Detects that a host has other CAs than the recovered cluster had, and decides whether the saved control plane is restored.
+"""Detects that a host's CAs differ from the recovered cluster's CAs, and decides whether to restore the backed-up
+control-plane files.
 
-etcd contains neither the CA nor the service account signing key. With new ones, the control plane is healthy, but no node or user
-can connect to it. Restoring the saved CA is harmful too if it was replaced on purpose, so only a proven reinstallation does that
-by default. `saved_pki` installs the saved files.
+etcd does not contain the CA or the service account signing key. If they have been regenerated, the control plane is
+healthy but nodes and users cannot connect to it. Restoring the old CA is also harmful if it was rotated intentionally,
+so by default it is restored only if the host is known to have been reinstalled. `saved_pki` installs the files.
 """
 
 import contextlib
@@ -36,11 +37,11 @@ _OF_TOKENS = "pods and pipelines that use a service account token"
 _OF_AUTHORITY = "kubelets, users and other clients that use a certificate or kubeconfig from that cluster"
 _AUTHORITIES = ("/ca.crt", "/ca.pem")
 CLUSTER_KEYS = (*SERVICE_ACCOUNT_KEYS, *_AUTHORITIES)
-"""The endings of the files that all control-plane hosts must share."""
+"""The path suffixes of the CA and signing key files that must be identical on all control-plane hosts."""
 
 
 class PkiWish(StrEnum):
-    """The value of --pki."""
+    """The value of the `--pki` option."""
 
     RESTORE = "restore"
     KEEP = "keep"
@@ -48,26 +49,28 @@ class PkiWish(StrEnum):
 
 
 AskPki = Callable[[str], PkiWish]
-"""Shows why the keys are in doubt, and returns the operator's decision; `NONE` if nobody can be asked."""
+"""A callback that explains why it is unclear which CAs and keys to use and returns the operator's choice, or `NONE` if
+no prompt is possible.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Lockout:
-    """How a host's keys differ from the recovered cluster's keys."""
+    """The differences between a host's CAs and signing keys and the recovered cluster's, and the options for resolving them."""
 
     default: PkiAction = PkiAction.NONE
-    """What happens without --pki."""
+    """The action to take if `--pki` is not specified."""
     doubt: str = ""
-    """Why the operator has to decide, if the `default` is to ask."""
+    """The reason why the operator must choose, if the `default` action is to ask."""
     is_reinstalled: bool = False
     saved: SavedControlPlane | None = None
-    """The files that can replace the host's files."""
+    """The backed-up control-plane files that can replace the host's files."""
     change: ControlPlaneChange = ControlPlaneChange({})  # noqa: RUF009 - immutable
     notices: tuple[str, ...] = ()
-    """The parts of the saved control plane that cannot be restored, and who is locked out as a result."""
+    """Notices about the parts of the control plane that cannot be restored and the clients that are locked out as a result."""
 
     def action(self, wish: PkiWish) -> PkiAction:
-        """Return what the recovery does about the keys."""
+        """Return the action to take for the CAs and signing keys, given the `--pki` option."""
         if self.saved is None:
             return PkiAction.NONE
         if wish is PkiWish.RESTORE:
@@ -82,24 +85,26 @@ NO_LOCKOUT = Lockout()
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HostEvidence:
-    """The facts that show whether a host with other keys than the backup was reinstalled."""
+    """The evidence used to decide whether a host whose CAs or signing keys differ from the backup was reinstalled."""
 
     name: str
     saved_names: Sequence[str]
-    """The names of the saved control-plane nodes."""
+    """The names of the control-plane nodes in the backup."""
     is_unused: bool
-    """Whether its etcd is known to contain only what `kubeadm init` creates."""
+    """Whether the host's etcd is known to contain only the objects that `kubeadm init` creates."""
     kept_keys: Sequence[str] = ()
-    """The saved CAs and signing keys that it still has. `kubeadm init` after a reset replaces all of them."""
+    """The backed-up CAs and signing keys that the host still has. A reset followed by `kubeadm init` would have
+    replaced all of them.
+    """
     unread_backups: Sequence[str] = ()
-    """The backups that may contain its CA, but could not be checked."""
+    """The backups that may contain the host's CA but could not be checked."""
     successors: Sequence[str] = ()
-    """The backups which show that the saved CA was replaced, and that a cluster was in use with its successor."""
+    """The backups which show that the backed-up CA was replaced and that a cluster was in use with the new CA."""
     absent_hosts: Sequence[str] = ()
-    """The control-plane hosts that the plan does not cover."""
+    """The control-plane hosts that are not included in the recovery plan."""
 
     def why_not_reinstalled(self) -> str:
-        """Return why the host does not count as reinstalled, or an empty string if it does."""
+        """Return the reason why the host is not considered reinstalled, or an empty string if it is."""
         if self.name not in self.saved_names:
             return f"{self.name} is not a control-plane node of the backed-up cluster"
         if not self.is_unused:
@@ -129,7 +134,9 @@ def find_lockout(
     members: Sequence[Member],
     absent_hosts: Sequence[str],
 ) -> Lockout:
-    """Compare the keys of the host `name` with those in the backup of `source`, whose etcd had these `members`."""
+    """Compare the CAs and signing keys on the host `name` with the ones in the backup for `source`. `members` lists the
+    backed-up cluster's etcd members.
+    """
     backup = (source.base or source).candidate
     companions = caught(backup.companions)
     if isinstance(companions, BackstayError) or not companions:
@@ -143,7 +150,8 @@ def find_lockout(
         return Lockout(notices=_lost_flags(source, comparison, saved.files, files))
     change = ControlPlaneChange({}) if isinstance(host, ManualHost) else change_on(host, files, saved, now)
     history = _key_history(source, comparison, saved.files, list(replaced), files)
-    # After `--pki keep`, backups contain the saved data beside the keys of the new installation. That is not a rotation.
+    # After `--pki keep`, new backups contain the restored data together with the new installation's keys, which must
+    # not be mistaken for a CA rotation.
     is_rotated = bool(history.holders) and awaited_pki(host, LocalDisk(), now) is None
     evidence = HostEvidence(
         name=name,
@@ -172,7 +180,9 @@ def find_lockout(
 
 
 def earlier_lockout(host: Host, files: HostFiles, now: datetime) -> Lockout:
-    """Return the lockout that an earlier recovery has left. Later backups contain only the keys of the new installation."""
+    """Return the lockout left by an earlier recovery that kept the host's new CAs. It cannot be detected from later
+    backups, which contain only the new keys.
+    """
     awaited = awaited_pki(host, LocalDisk(), now)
     if awaited is None:
         return NO_LOCKOUT
@@ -181,7 +191,7 @@ def earlier_lockout(host: Host, files: HostFiles, now: datetime) -> Lockout:
 
 
 def undecided_error(doubt: str) -> BackstayError:
-    """Return the error for a plan whose question about the keys nobody has answered."""
+    """Return the error to raise if the operator has not chosen which CAs and signing keys to use."""
     return errors.SourceUnclear(
         "this host and the backup have different CAs or service account signing keys, so you must choose which keys to use",
         why=doubt,
@@ -192,7 +202,9 @@ def undecided_error(doubt: str) -> BackstayError:
 
 
 def replaced_keys(saved: Files, files: HostFiles) -> dict[str, str]:
-    """Return the `saved` CAs and signing keys that the host has replaced, each with the clients that depend on it."""
+    """Return the paths of the backed-up CAs and signing keys that differ on the host, mapped to a description of the
+    affected clients.
+    """
     replaced = {}
     for path in _cluster_keys(saved):
         if has_other_keys(saved[path], _present_keys(path, files)):
@@ -201,7 +213,7 @@ def replaced_keys(saved: Files, files: HostFiles) -> dict[str, str]:
 
 
 def kept_keys(saved: Files, files: HostFiles) -> list[str]:
-    """Return the `saved` CAs and signing keys in the cluster's own PKI directory that the host still has."""
+    """Return the backed-up CAs and signing keys in the cluster's PKI directory that are unchanged on the host."""
     replaced = replaced_keys(saved, files)
     directories = {path.rpartition("/")[0] for path in replaced}
     beside = (path for path in _cluster_keys(saved) if path.rpartition("/")[0] in directories)
@@ -218,31 +230,33 @@ def _present_keys(path: str, files: HostFiles) -> bytes:
     if path.endswith(SERVICE_ACCOUNT_KEYS):
         paths.append(public_key_path(path))
     for one in paths:
-        with contextlib.suppress(OSError, ValueError):  # the preflight reports a missing file
+        with contextlib.suppress(OSError, ValueError):  # The preflight checks report missing files.
             content += files.read_bytes(one)
     return content
 
 
 @dataclass(frozen=True, slots=True)
 class _KeyHistory:
-    """The titles of the backups that contradict a reinstallation."""
+    """The titles of backups that are evidence against the host having been reinstalled."""
 
     holders: list[str] = field(default_factory=list)
-    """They are from before the history break, and contain the host's keys."""
+    """Backups from before the history break that already contain the host's current CAs or signing keys."""
     successors: list[str] = field(default_factory=list)
-    """They continue the source with other keys, or belong to another cluster that was in use with the host's keys."""
+    """Backups that continue the source's history with different CAs or signing keys, or that belong to another cluster
+    that was in use with the host's keys.
+    """
     unread: list[str] = field(default_factory=list)
-    """They could not be checked."""
+    """Backups that could not be checked."""
 
 
 def _key_history(
     source: Reading, comparison: SourceComparison, saved: Files, paths: Sequence[str], files: HostFiles
 ) -> _KeyHistory:
-    """Search the backups for the host's keys, and for keys that have replaced the `saved` ones."""
+    """Search the backups for the host's current CAs and signing keys, and for keys that replaced the `saved` ones."""
     history = _KeyHistory()
     authorities = [path for path in paths if path.endswith(_AUTHORITIES)] or paths
     for backup, relation in _backups_in_use(source, comparison):
-        # The source has the old CA, so only a later backup can contain its successor.
+        # The source has the old CA, so only a later backup can contain its replacement.
         is_later = backup.time is None or source.time is None or backup.time > source.time
         companions = caught(backup.companions)
         if isinstance(companions, BackstayError):
@@ -264,7 +278,7 @@ def _key_history(
 
 
 def _backups_in_use(source: Reading, comparison: SourceComparison) -> Iterator[tuple[Candidate, Relation]]:
-    """Yield each backup with its relation to `source`, except for the backups of an unused new installation."""
+    """Yield each backup and its relation to `source`, skipping backups of a new, unused installation."""
     backups = [one for one in comparison.reader.candidates if one.kind is Kind.BACKUP and one.backup is None]
     comparison.add(backup.newest for backup in backups if not backup.is_last_resort)
     for backup in backups:
@@ -279,12 +293,15 @@ def _contains_keys(saved: Files, paths: Sequence[str], files: HostFiles) -> bool
 
 
 def _lost_flags(source: Reading, comparison: SourceComparison, saved: Files, files: HostFiles) -> tuple[str, ...]:
-    """Report the flags that `kubeadm init` has changed on a host to which the operator had copied the saved keys."""
+    """Return a notice about control-plane flags that differ from the backup, if the operator copied the backed-up keys
+    to the host before running `kubeadm init`.
+    """
     flags = differing_portable_flags(saved, present_files(files, saved))
     if not flags or not comparison.has_new_cluster(source.state):
         return ()
     if not any(comparison.is_own(one) and comparison.is_fresh(one) for one in comparison.reader.candidates):
-        return ()  # etcd was only emptied, so the operator has changed the flags
+        # The host was not reinstalled and only etcd's data was wiped, so the operator must have changed the flags.
+        return ()
     command = (source.base or source).candidate.command_for_companions("saved-files")
     return (
         "the control-plane flags were not restored, because the new installation already uses the keys from the "
@@ -310,7 +327,9 @@ def _is_among(path: str, others: Iterable[str], files: HostFiles) -> bool:
 
 
 def _without_saved_keys(source: Reading, member: LocalMember, *, needs_key: bool) -> tuple[str, ...]:
-    """A snapshot alone still shows its CA, which the API server has published."""
+    """Return a lockout notice for a source that has no readable control-plane files, by comparing the host's CA with
+    the CA that the API server published in etcd.
+    """
     if not member.authorities:
         return ()
     if source.unread is not None:

@@ -1,7 +1,7 @@
-"""Restores the saved flags of the control plane into the static pod manifests of a reinstalled host.
+"""Restores the backed-up control-plane flags into the static pod manifests of a reinstalled host.
 
-The host's manifests keep their images, probes and resources, because only those are known to work with the installed release.
-The saved files must already have passed through `relocation`. This module reads the host, but does not change it.
+The host's manifests keep their images, probes and resources, because only these are known to work with the installed
+version. The backed-up files must already have been adapted by `relocation`. This module only reads from the host.
 """
 
 import contextlib
@@ -26,7 +26,7 @@ from backstay.host.discovery.pod_manifest import Container, Pod, read_pod, versi
 from backstay.recover.host.changed_files import ChangedFiles, Files
 
 Flags = dict[str, list[str]]
-"""The command-line arguments of each flag. A repeated flag has several."""
+"""A mapping from flag names to their command-line arguments. A repeated flag has several arguments."""
 
 _HOST_FLAGS = {
     ETCD: re.compile(
@@ -34,20 +34,24 @@ _HOST_FLAGS = {
     ),
     API_SERVER: re.compile(r"(?:advertise|bind)-address|secure-port|etcd-(?:ca|cert|key)file"),
 }
-"""The flags that describe the host's own member, directories and addresses. They are never restored."""
+"""Patterns for host-specific flags, such as the member name, directories and addresses. These flags are never restored
+from the backup.
+"""
 _CONTROLLER_HOST_FLAGS = re.compile(r"secure-port")
 _PORTABLE_FLAGS = re.compile(
     r"service-account-.*|api-audiences|encryption-provider-config.*"
     r"|service-cluster-ip-range|service-node-port-range|cluster-cidr|allocate-node-cidrs|node-cidr-mask-size.*"
 )
-"""The flags that the stored data depends on. Only these are restored into another minor release."""
+"""The flags that the stored data depends on. Only these flags are restored if the host runs a different minor version."""
 _FLAG_GROUPS = ("authorization-", "encryption-provider-")
-"""Prefixes of flags that are only valid together. Without any authorization flag, the API server allows every request."""
+"""Prefixes of flag groups that must be restored together or not at all. For example, an API server without any
+authorization flag allows every request.
+"""
 _URL = re.compile(r"[a-z]+://[^,;\s]+")
 
 
 class Manifest(NamedTuple):
-    """The manifest of one control-plane program."""
+    """The static pod manifest of a control-plane component."""
 
     path: str
     content: bytes
@@ -60,19 +64,21 @@ class Manifest(NamedTuple):
 
     @property
     def minor_release(self) -> str:
-        """The minor release in the image tag; empty if the tag has none."""
+        """The minor version in the image tag, or an empty string if the tag does not contain a version."""
         return version_of(self.container.image).rpartition(".")[0]
 
 
 class FlagChange(NamedTuple):
-    """The files to write, and a sentence for each set of saved flags that is not restored."""
+    """The files to write, and a message for each group of backed-up flags that is not restored."""
 
     files: Files
     omitted: tuple[str, ...]
 
 
 def control_plane_manifests(files: Files, preferred: Collection[str] = ()) -> dict[str, Manifest]:
-    """Return the manifests among `files` by program. If a program has several, a `preferred` path or else the shortest wins."""
+    """Return the control-plane manifests in `files`, keyed by component. If a component has several, a path in
+    `preferred` is chosen, otherwise the shortest path.
+    """
     manifests: dict[str, Manifest] = {}
     for path, pod in sorted(_pods(files), key=lambda found: (found[0] not in preferred, len(found[0]), found[0])):
         for program in pod.programs.intersection(CONTROL_PLANE):
@@ -83,12 +89,12 @@ def control_plane_manifests(files: Files, preferred: Collection[str] = ()) -> di
 
 
 def manifest_directories(files: Files) -> set[str]:
-    """Return the directories of the static pod manifests among `files`."""
+    """Return the directories that contain the static pod manifests in `files`."""
     return {posixpath.dirname(path) for path, _ in _pods(files)}
 
 
 def differing_portable_flags(saved: Files, present: Files) -> list[str]:
-    """Return the flags for tokens, encryption and networks whose values differ between the two sets of manifests."""
+    """Return the service account, encryption and network flags whose values differ between the two sets of manifests."""
     old = control_plane_manifests(saved, present)
     new = control_plane_manifests(present, saved)
     names: set[str] = set()
@@ -99,9 +105,9 @@ def differing_portable_flags(saved: Files, present: Files) -> list[str]:
 
 
 def restore_flags(saved: Files, present: Files, host: HostFiles, etcd_urls: Collection[str]) -> FlagChange:
-    """Return the changes that give the `present` manifests the `saved` flags, and that add the missing static pods.
+    """Return the changes that apply the `saved` flags to the `present` manifests and add any missing static pods.
 
-    `etcd_urls` are the client URLs of the recovered cluster's members.
+    `etcd_urls` contains the client URLs of the recovered cluster's members.
     """
     old = control_plane_manifests(saved, present)
     new = control_plane_manifests(present, saved)
@@ -136,7 +142,7 @@ def restore_flags(saved: Files, present: Files, host: HostFiles, etcd_urls: Coll
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Merge:
-    """The merge of one program's saved manifest `old` into the host's manifest `new`."""
+    """Merges a component's backed-up manifest (`old`) into the host's manifest (`new`)."""
 
     program: str
     old: Manifest
@@ -144,10 +150,10 @@ class _Merge:
     saved: Files
     host: HostFiles
     other_release: str
-    """How the minor releases differ; empty if they are equal."""
+    """A description of the difference in minor versions, or an empty string if they match."""
     cluster_urls: Sequence[str]
     saved_local_urls: Sequence[str]
-    """The client URLs of the etcd on the saved host."""
+    """The etcd client URLs of the backed-up host."""
 
     def result(self) -> FlagChange:
         names = [name for name in {**self.new.flags, **self.old.flags} if not self._belongs_to_host(name)]
@@ -177,7 +183,7 @@ class _Merge:
         return _HOST_FLAGS.get(self.program, _CONTROLLER_HOST_FLAGS).fullmatch(name) is not None
 
     def _kept_flags(self, differing: Sequence[str]) -> dict[str, str]:
-        """Return the flags that keep the host's value, each with the reason."""
+        """Return the flags that keep the host's value instead of being restored, mapped to the reason."""
         kept = {name: reason for name in differing if (reason := self._why_not_restored(name))}
         for prefix in _FLAG_GROUPS:
             group = [name for name in differing if name.startswith(prefix)]
@@ -202,7 +208,9 @@ class _Merge:
         return ""
 
     def _files_of(self, words: Sequence[str]) -> dict[str, bytes]:
-        """Return the saved files that the flags need. The host's certificates and kubeconfigs are left to `pki_change`."""
+        """Return the backed-up files that the given flags refer to. Certificates and kubeconfigs that exist on the host
+        are handled by `pki_change`.
+        """
         files = {}
         for place in places_of_flags(
             ChangedFiles(self.host, self.saved), self.program, words, self.old.container.on_host
@@ -213,13 +221,16 @@ class _Merge:
         return files
 
     def _manifest(self, flags: Flags, restored: Sequence[str], files: Files) -> Files:
-        """Return the host's manifest with `flags` and the volumes that they need, or nothing if it already has them."""
+        """Return the host's manifest updated with `flags` and the volumes that they require, or an empty mapping if no
+        change is needed.
+        """
         pod = load_yaml(self.new.content)
         container = _container_in(pod, self.new.container.name)
         if flags != self.new.flags:
             container["command"] = [self.new.container.words[0], *(word for own in flags.values() for word in own)]
             container.pop("args", None)
-        # A configuration file can specify further paths, such as the socket of a KMS plugin.
+        # Search the configuration files too, because they can refer to further paths, such as the socket of a KMS
+        # plugin.
         text = "\n".join([*restored, *(content.decode(errors="replace") for content in files.values())])
         saved_pod = load_yaml(self.old.content)
         for mount in _container_in(saved_pod, self.old.container.name).get("volumeMounts") or ():
@@ -234,7 +245,9 @@ class _Merge:
         return {self.new.path: yaml.safe_dump(pod, sort_keys=False, width=1 << 20).encode()}
 
     def _mountable(self, volume: Mapping[str, Any], files: Files) -> dict[str, Any]:
-        """Return `volume` so that the kubelet creates its path if that is missing, such as the directory of an audit log."""
+        """If a volume's host path is missing, such as an audit log directory, change the volume's type so that the
+        kubelet creates the path.
+        """
         source = dict(volume["hostPath"])
         exists = self.host.is_present(source["path"]) or any(_paths_below(source["path"], files))
         if not exists and source.get("type") in ("Directory", "File"):
@@ -253,7 +266,9 @@ def _add_volume(pod: Any, container: Any, mount: Mapping[str, Any], volume: Mapp
 
 
 def _missing_static_pods(saved: Files, present: Files, host: HostFiles) -> dict[str, bytes]:
-    """Return the other saved static pods that the host does not have, such as kube-vip, with the missing files they mount."""
+    """Return the manifests of additional backed-up static pods that are missing on the host, such as kube-vip, and any
+    missing files that they mount.
+    """
     running = {pod.name for _, pod in _pods(present)}
     directories = manifest_directories(present)
     paths = []
@@ -300,6 +315,6 @@ def _client_urls(etcd: Manifest) -> list[str]:
 def _addresses(urls: Sequence[str]) -> set[tuple[str | None, int | None]]:
     addresses = set()
     for url in map(urlsplit, urls):
-        with contextlib.suppress(ValueError):  # an invalid port
+        with contextlib.suppress(ValueError):  # Skip URLs with an invalid port.
             addresses.add(("127.0.0.1" if url.hostname == "localhost" else url.hostname, url.port))
     return addresses

@@ -1,7 +1,9 @@
-"""A host that has only the kubelet, a container runtime and the images: its files come from the companions of a backup.
+"""Sets up a new host that has only the kubelet, a container runtime and the images, using the control-plane files from
+a backup.
 
-The companions first go to a temporary directory, from which the plan reads them as if they were installed. The step `files`
-installs them. The manifests of the control plane wait in `aside`, like those of a host that stands by, until the data is in place.
+The files are first written to a staging directory, from which the plan reads them as if they were installed. The
+`files` step then installs them. As on a standby host, the control-plane manifests are kept in the `aside` directory
+until the data is in place.
 """
 
 import contextlib
@@ -36,16 +38,20 @@ from backstay.runtime import file_status
 from backstay.text.plural import counted
 
 FILES = "files"
-"""The name of the directory with the companions, beside the fetched backup."""
+"""The name of the staging directory for the control-plane files, which is next to the fetched backup."""
 _REPLACED = "replaced"
-"""The directory beside the journal that keeps the files which the companions have replaced."""
+"""The directory next to the journal in which the originals of replaced files are saved."""
 _ROLLED_BACK = "rolled-back"
-"""Keeps the files that a rollback has replaced. One of them may have the only key for the data of the recovery."""
+"""The directory in which a rollback saves the files that it replaces, because one of them may contain the only
+encryption key for the recovered data.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class HostFile:
-    """A file to install. `path` is as the host sees it. If it `replaces` a file with other content, that file is kept."""
+    """A file to install at `path` on the host. `replaces` is true if a file with different content exists there, in
+    which case the original is saved.
+    """
 
     path: str
     replaces: bool
@@ -53,17 +59,19 @@ class HostFile:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InstallingPlan(HostPlan):
-    """A plan that installs `files` if the host is new, or lacks keys. What was fetched for it is in `staging` until the end."""
+    """A plan that installs `files` if the host is new or is missing encryption keys. Fetched data is kept in `staging`
+    until the recovery finishes.
+    """
 
     staging: Path | None = None
     files: tuple[HostFile, ...] = ()
     reminders: tuple[str, ...] = ()
     unreadable: tuple[str, ...] = ()
-    """The values that the API server will not decrypt, for people."""
+    """Human-readable descriptions of the values that the API server will be unable to decrypt."""
 
 
 class FilesOfNewHost(HostFiles):
-    """The files of a host as they will be when the companions below `staged` are installed."""
+    """A view of a host's files as they will be after the control-plane files in `staged` have been installed."""
 
     def __init__(self, root: Path, staged: Path, relocation: Relocation | None = None) -> None:
         super().__init__(root)
@@ -72,14 +80,14 @@ class FilesOfNewHost(HostFiles):
 
     @property
     def reminders(self) -> tuple[str, ...]:
-        """What a person must do after the recovery."""
+        """The actions that the operator must take after the recovery."""
         reminders = list(self.relocation.reminders) if self.relocation is not None else []
         if not any(file_status.glob(self.path("/etc/systemd/system"), f"*.wants/{KUBELET}*")):
             reminders.insert(0, f"enable the kubelet at boot: `{suggest(ROUTINE, 'sudo systemctl enable kubelet')}`")
         return tuple(reminders)
 
     def credentials(self, installed: Credentials) -> Credentials:
-        """`installed`, with the paths at which the files can be read before they are installed."""
+        """Return `installed` with its paths changed to where the files can be read before they are installed."""
         paths = (installed.cacert, installed.cert, installed.key)
         cacert, cert, key = (path and str(self.readable_path(self.host_path(Path(path)))) for path in paths)
         return replace(installed, cacert=cacert, cert=cert, key=key)
@@ -94,7 +102,7 @@ class FilesOfNewHost(HostFiles):
         return sorted({*super().names(host_path, pattern), *self.staged.names(host_path, pattern)})
 
     def to_install(self) -> tuple[HostFile, ...]:
-        """The companions that the host does not have yet."""
+        """Return the staged files that are missing or different on the host."""
         staged_files = (
             path
             for path in file_status.glob(self.staged.root, "**/*")
@@ -109,12 +117,16 @@ class FilesOfNewHost(HostFiles):
 
 
 def is_new(discovery: EtcdHost) -> bool:
-    """Whether a host has no trace of a control plane. A host with some of its files needs a person's decision instead."""
+    """Check whether a host has no trace of a control plane. If only some of the files exist, the operator must decide
+    what to do.
+    """
     return not discovery.found and discovery.server is None and discovery.unread_manifest is None
 
 
 def stage(companions: Sequence[CompanionFile], scratch: Path, host: Host, disk: Disk, now: datetime) -> FilesOfNewHost:
-    """Write the files for this host to the directory `FILES` in `scratch`. Raises `CompanionsMissing`, and errors of writing."""
+    """Write the control-plane files for this host to the `FILES` directory in `scratch`. Raises `CompanionsMissing` or
+    a write error.
+    """
 
     def write(name: str, files: Sequence[CompanionFile], relocation: Relocation | None = None) -> FilesOfNewHost:
         write_companions(files, scratch / name, disk=disk, as_root=os.geteuid() == 0)
@@ -152,7 +164,9 @@ def stage(companions: Sequence[CompanionFile], scratch: Path, host: Host, disk: 
 def _relocated(
     companions: Sequence[CompanionFile], relocation: Relocation, etcd: Installation, manifest: str, now: datetime
 ) -> list[CompanionFile]:
-    """Return `companions` for this host. `manifest` is the path of the manifest of `etcd`. Raises `CompanionsMissing`."""
+    """Adapt the backed-up control-plane files to this host's name and address. `manifest` is the path of etcd's
+    manifest. Raises `CompanionsMissing` if a certificate cannot be reissued.
+    """
     relocated = relocate({file.listed.path: file.content for file in companions}, relocation, now)
     if relocated.unsigned:
         raise errors.CompanionsMissing(
@@ -166,7 +180,8 @@ def _relocated(
         )
     contents = dict(relocated.files)
     peer_urls = relocation.adapt(etcd.flags.get("initial-advertise-peer-urls", "")).split(",")
-    with contextlib.suppress(KeyError, ValueError):  # etcd ignores --initial-cluster once it has data
+    # A failure is harmless because etcd ignores `--initial-cluster` once it has data.
+    with contextlib.suppress(KeyError, ValueError):
         contents[manifest] = guarded_manifest(contents[manifest].decode(), relocation.name, peer_urls).encode()
     return [_with_content(file, contents[file.listed.path]) for file in companions if file.listed.path in contents]
 
@@ -176,7 +191,7 @@ def _with_content(file: CompanionFile, content: bytes) -> CompanionFile:
 
 
 def obstacles(host: Host, etcd: Installation) -> Iterator[Obstacle]:
-    """Why the control plane of the backup could not run on this host, each with the remedy."""
+    """Yield the problems that would prevent the backed-up control plane from running on this host, each with a remedy."""
     if missing := _missing_addresses(host, etcd):
         yield Obstacle(
             f"etcd listens on {', '.join(missing)}, which is not an address of this host",
@@ -199,7 +214,7 @@ def obstacles(host: Host, etcd: Installation) -> Iterator[Obstacle]:
 
 
 def notices(files: FilesOfNewHost, etcd: Installation, now: datetime) -> Iterator[str]:
-    """What a person must know before the companions are installed."""
+    """Yield the notices to show to the operator before the control-plane files are installed."""
     if files.relocation is not None:
         yield str(files.relocation)
     if replaced := [file.path for file in files.to_install() if file.replaces]:
@@ -226,7 +241,9 @@ def notices(files: FilesOfNewHost, etcd: Installation, now: datetime) -> Iterato
 
 
 def with_installation(steps: Sequence[PlannedStep], files: Sequence[HostFile], *, before: str) -> list[PlannedStep]:
-    """The steps for a host on which nothing runs yet: it needs no stop, and gets its files `before` that step."""
+    """Adapt the steps for a new host on which no components are running: omit the `stop` step, install the files before
+    the step named `before` and restart the kubelet.
+    """
     folders = sorted({"/".join(file.path.split("/")[: 4 if file.path.startswith("/var/") else 3]) for file in files})
     added = {
         before: PlannedStep(
@@ -238,7 +255,7 @@ def with_installation(steps: Sequence[PlannedStep], files: Sequence[HostFile], *
 
 
 def install(plan: HostPlan, files: Sequence[HostFile], staged: Path, beside_journal: Path, disk: Disk) -> None:
-    """Install `files` from the directory `staged`. May run again after an interruption."""
+    """Install `files` from the directory `staged`. This can safely be repeated after an interruption."""
     for file in files:
         install_file(file, staged, _target(plan, file), beside_journal, disk)
     for component in plan.components:
@@ -247,18 +264,18 @@ def install(plan: HostPlan, files: Sequence[HostFile], staged: Path, beside_jour
 
 
 def uninstall(plan: HostPlan, files: Sequence[HostFile], beside_journal: Path, disk: Disk) -> None:
-    """Remove the installed `files`, of which the backup still has copies, and put the replaced files back."""
+    """Remove the installed `files`, which remain available in the backup, and restore the files that they replaced."""
     for file in files:
         uninstall_file(file, _target(plan, file), beside_journal, disk)
 
 
 def replaced_file(path: str, beside_journal: Path) -> Path:
-    """Where the file that was at `path` waits for a rollback, if it was replaced."""
+    """Return the path at which the original of a replaced file is saved for a rollback."""
     return HostFiles(beside_journal / _REPLACED).path(path)
 
 
 def install_file(file: HostFile, staged: Path, target: Path, beside_journal: Path, disk: Disk) -> None:
-    """Copy `file` from the directory `staged` to `target`, and keep what was there."""
+    """Copy `file` from the directory `staged` to `target`, saving any existing file for a rollback."""
     source = HostFiles(staged).path(file.path)
     kept = replaced_file(file.path, beside_journal)
     if _is_same(source, target):
@@ -269,7 +286,7 @@ def install_file(file: HostFile, staged: Path, target: Path, beside_journal: Pat
 
 
 def uninstall_file(file: HostFile, target: Path, beside_journal: Path, disk: Disk) -> None:
-    """Undo `install_file`."""
+    """Remove an installed file, or restore the original that it replaced."""
     kept, rejected = (HostFiles(beside_journal / name).path(file.path) for name in (_REPLACED, _ROLLED_BACK))
     if os.path.lexists(kept):
         if os.path.lexists(target) and not os.path.lexists(rejected):
@@ -286,7 +303,9 @@ def _target(plan: HostPlan, file: HostFile) -> Path:
 
 
 def copy_file(source: Path, target: Path, disk: Disk) -> None:
-    """Copy a file or a link with its owner and mode. An existing `target` is replaced, and never followed."""
+    """Copy a file or symlink, preserving its owner and permissions. An existing `target` is replaced, and is not
+    followed if it is a symlink.
+    """
     make_parents(disk, target)
     with translated(target):
         status = source.lstat()
@@ -312,10 +331,10 @@ def _missing_addresses(host: Host, etcd: Installation) -> list[str]:
 
 
 def _listen_addresses(etcd: Installation) -> Iterator[str]:
-    """The addresses that etcd needs on its host."""
+    """Yield the IP addresses that etcd listens on, excluding loopback and wildcard addresses."""
     urls = ",".join(etcd.flags.get(flag, "") for flag in ("listen-client-urls", "listen-peer-urls"))
     for url in filter(None, map(str.strip, urls.split(","))):
-        with contextlib.suppress(ValueError, errors.BackstayError):  # a name, or a socket
+        with contextlib.suppress(ValueError, errors.BackstayError):  # Skip hostnames and Unix sockets.
             address = ipaddress.ip_address(Endpoint.parse(url).host)
             if not (address.is_loopback or address.is_unspecified):
                 yield str(address)

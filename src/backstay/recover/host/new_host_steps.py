@@ -1,4 +1,4 @@
-"""The steps that a new host needs, whether it founds a cluster or joins one."""
+"""The additional recovery steps for a new host, used both when bootstrapping a cluster and when joining one."""
 
 from backstay.host.member.data_dir_swap import remove_tree
 from backstay.host.member.kubelet import Kubelet
@@ -8,7 +8,7 @@ from backstay.recover.step_context import Result, Work
 
 
 def install_files(work: Work[new_host.InstallingPlan]) -> Result:
-    """Give a new host the files of the lost host."""
+    """Install the lost host's control-plane files on the new host."""
     plan = work.plan
     assert plan.staging is not None
     new_host.install(plan, plan.files, plan.staging / new_host.FILES, work.journal.path.parent, work.disk)
@@ -16,20 +16,20 @@ def install_files(work: Work[new_host.InstallingPlan]) -> Result:
 
 
 def restart_kubelet(work: Work[new_host.InstallingPlan]) -> Result:
-    """Let the kubelet of a new host run with the files that it has now."""
+    """Restart the kubelet on a new host so that it loads the installed files."""
     work.progress.begin("restarting the kubelet", None)
     Kubelet(work.host, work.clock).restart()
     return {}
 
 
 def remove_staging(work: Work[new_host.InstallingPlan]) -> None:
-    """Remove what was fetched for this recovery. The repository still has it."""
+    """Delete the staging directory for this recovery. Its contents remain available in the repository."""
     if work.plan.staging is not None:
         remove_tree(work.plan.staging, work.disk)
 
 
 def uninstall_files(work: Work[new_host.InstallingPlan]) -> None:
-    """Undo `install_files`, put the keys of the host back, and remove what was fetched."""
+    """Roll back `install_files`, restore the host's original CAs and keys, and delete the staging directory."""
     remove_staging(work)
     if work.pki.has_begun:
         control_plane.stop_again(work)

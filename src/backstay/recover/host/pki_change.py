@@ -1,8 +1,8 @@
-"""Computes the files with which a host belongs to the CAs of a backup again, including etcd's CA. Pure.
+"""Pure functions that compute the file changes needed to move a host back to the CAs in a backup, including etcd's CA.
 
-The CAs and the service account signing key come from the backup. So does a certificate or kubeconfig that is still valid for this
-host. Any other certificate keeps the host's private key, and is re-issued by the saved CA with the saved subject and with both the
-saved and the new names.
+The CAs and the service account signing key are taken from the backup, as are certificates and kubeconfigs that are
+still valid for this host. Other certificates keep the host's private key and are reissued by the backed-up CA, with the
+backed-up subject and both the old and the new SANs.
 """
 
 import base64
@@ -31,18 +31,24 @@ _KEY = re.compile(rb"-----BEGIN [A-Z ]*KEY-----.+?-----END [A-Z ]*KEY-----", re.
 _EMBEDDED = re.compile(rb"""((?:certificate-authority|client-certificate)-data["']?:\s*["']?)([A-Za-z0-9+/=]+)""")
 _SERVER = re.compile(rb"""\bserver["']?:\s*["']?([^\s"',]+)""")
 _LEAST_VALIDITY = timedelta(days=30)
-"""A saved certificate that expires sooner is used only if no other one can be signed."""
+"""The minimum remaining validity for reusing a backed-up certificate. A certificate that expires sooner is used only if
+a new one cannot be signed.
+"""
 
 
 class PkiChange(NamedTuple):
-    """The new content of each file that changes. The CAs that are `left` stay, because not all their files could follow."""
+    """The new content of each file that changes. `left` lists the CAs that are not replaced because they have expired
+    or some of their files could not be migrated.
+    """
 
     files: Files
     left: tuple[str, ...] = ()
 
 
 class _Authority(NamedTuple):
-    """A CA file whose `present` certificates have other keys than the `saved` one. `key` is the saved private key."""
+    """A CA file whose certificates on the host (`present`) have different keys from the backed-up certificate
+    (`saved`). `key` is the backed-up private key.
+    """
 
     path: str
     present: Sequence[x509.Certificate]
@@ -52,14 +58,16 @@ class _Authority(NamedTuple):
 
 
 class _CannotFollow(Exception):
-    """A file of the present CA has no counterpart for the saved one."""
+    """Raised if a file that depends on the host's current CA cannot be migrated to the backed-up CA."""
 
     def __init__(self, authority: _Authority) -> None:
         self.authority = authority
 
 
 def change_to_saved(saved: Files, present: Files, now: datetime, relocation: Relocation | None = None) -> PkiChange:
-    """What must change in the `present` files. A CA changes with all its certificates, or not at all."""
+    """Compute the changes that move the `present` files to the backed-up CAs and signing key. A CA is replaced only if
+    all of its certificates can be replaced too.
+    """
     authorities = list(_replaced_authorities(saved, present))
     left = [one.path for one in authorities if one.saved.not_valid_after_utc <= now]
     while True:
@@ -73,12 +81,16 @@ def change_to_saved(saved: Files, present: Files, now: datetime, relocation: Rel
 
 
 def is_internal(path: str, saved: Iterable[str]) -> bool:
-    """Whether `path` is a file of the etcd of a Kubernetes cluster, whose backup has the `saved` paths."""
+    """Check whether `path` is one of etcd's own files in a backup of a Kubernetes cluster. `saved` lists the paths in
+    the backup.
+    """
     return "etcd" in path and has_cluster_keys(saved)
 
 
 def has_other_keys(saved: bytes, present: bytes) -> bool:
-    """Whether both have keys, and none in common. A renewed certificate keeps its key, and a bundle has both in a rotation."""
+    """Check whether two PEM files have no public key in common. A renewed certificate keeps its key, and during a
+    rotation a bundle contains both the old and the new key, so neither counts as different.
+    """
     if not present or saved in present:
         return False
     old = _public_keys(saved)
@@ -86,12 +98,14 @@ def has_other_keys(saved: bytes, present: bytes) -> bool:
 
 
 def public_key_path(token_key: str) -> str:
-    """The file beside the key for tokens with which the API server verifies them."""
+    """Return the path of the public key that the API server uses to verify service account tokens, given the path of
+    the signing key.
+    """
     return token_key.removesuffix(".key") + ".pub"
 
 
 class _Signer:
-    """Moves the `present` files to these `authorities`."""
+    """Migrates the host's certificates and kubeconfigs to the given backed-up CAs."""
 
     def __init__(
         self,
@@ -108,7 +122,7 @@ class _Signer:
         self._now = now
 
     def files(self) -> dict[str, bytes]:
-        """The new contents. Raises `_CannotFollow`."""
+        """Return the new file contents, keyed by path. Raises `_CannotFollow` if a file cannot be migrated."""
         files: dict[str, bytes] = {}
         for authority in self._authorities:
             files |= self._of_authority(authority)
@@ -126,7 +140,9 @@ class _Signer:
         return files
 
     def _following(self, path: str) -> Files:
-        """The new content of `path`, and of its key if that changes too. Empty if it has nothing of a replaced CA."""
+        """Return the new content of `path` and, if it also changes, of its private key. The result is empty if the file
+        does not depend on a replaced CA.
+        """
         content = self._present[path]
         try:
             signed = self._signed(content, _leaf_of(self._saved.get(path, b"")))
@@ -139,7 +155,9 @@ class _Signer:
         return self._saved_instead(path, valid_until=self._now + _LEAST_VALIDITY) or {path: signed}
 
     def _signed(self, content: bytes, saved: x509.Certificate | None) -> bytes:
-        """Return `content` with the saved CAs and re-issued certificates. `saved` is the certificate saved at the same path."""
+        """Return `content` with its CAs replaced by the backed-up CAs and its certificates reissued. `saved` is the
+        backed-up certificate for the same path.
+        """
         signed_block = partial(self._signed_block, saved)
 
         def embedded(found: re.Match[bytes]) -> bytes:
@@ -165,7 +183,8 @@ class _Signer:
             raise _CannotFollow(authority)
         subject = present.subject
         names = alternative_names(present)
-        # The restored role bindings refer to the saved users and groups. A kubelet must remain its own node.
+        # Use the backed-up subject because the restored role bindings refer to its user and groups. Kubelet
+        # certificates keep their subject so that the node's identity does not change.
         if saved is not None and not generate.is_authority(present) and not _is_of_node(present):
             subject = self._relocation.subject(saved.subject) if self._relocation else saved.subject
             names = [*alternative_names(saved), *names]
@@ -179,7 +198,9 @@ class _Signer:
         )
 
     def _saved_instead(self, path: str, *, valid_until: datetime) -> Files:
-        """The saved file with its key, if it has the same purpose and all the names of the present one; else nothing."""
+        """Return the backed-up file and its private key if the certificate has the same purpose as the current one and
+        covers all of its names. Otherwise, return an empty mapping.
+        """
         saved = self._saved.get(path, b"")
         present = self._present[path]
         old = _leaf_of(saved)
@@ -222,7 +243,7 @@ def _token_keys(saved: Files, present: Files) -> Files:
 
 
 def _leaf_of(content: bytes) -> x509.Certificate | None:
-    """The first certificate in a file or a kubeconfig that is not a CA."""
+    """Return the first non-CA certificate in a PEM file or kubeconfig."""
     pems = b"\n".join((content, *(_decoded(data) for _, data in _EMBEDDED.findall(content))))
     return next((one for one in certificates_in(pems) if not generate.is_authority(one)), None)
 
@@ -235,7 +256,9 @@ def _decoded(data: bytes) -> bytes:
 
 
 def _common_names(certificate: x509.Certificate) -> list[x509.NameAttribute[str | bytes]]:
-    """Groups do not count: the saved roles belong to the saved groups."""
+    """Return the common names in a certificate's subject. Groups are not compared, because the restored roles are bound
+    to the backed-up groups.
+    """
     return certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
 
 
@@ -253,7 +276,8 @@ def _is_key_of(content: bytes, certificate: x509.Certificate) -> bool:
 def _public_keys(content: bytes) -> list[object]:
     keys: list[object] = [certificate.public_key() for certificate in certificates_in(content)]
     for pem in _KEY.findall(content):
-        with contextlib.suppress(ValueError, TypeError, UnsupportedAlgorithm):  # damaged, or with a password
+        # Skip keys that are corrupt or password-protected.
+        with contextlib.suppress(ValueError, TypeError, UnsupportedAlgorithm):
             if b"PRIVATE KEY" in pem:
                 keys.append(serialization.load_pem_private_key(pem, password=None).public_key())
             else:

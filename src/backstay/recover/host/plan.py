@@ -1,7 +1,8 @@
-"""The part of every plan that describes the host: its components, its directories, and the access to its etcd.
+"""The host-specific fields that all recovery plans share: the components, directories and etcd connection details.
 
-Pure. `RecoverPlan`, `JoinPlan` and `StandByPlan` add their own fields. The journal contains the whole plan, so that another
-process can resume it. So a new field needs a default, and no field may be renamed or removed.
+This module has no side effects. `RecoverPlan`, `JoinPlan` and `StandByPlan` add their own fields. The whole plan is
+stored in the journal so that another process can resume it, so new fields need defaults and existing fields must not be
+renamed or removed.
 """
 
 from dataclasses import dataclass
@@ -15,30 +16,30 @@ from backstay.host.member.data_dir_swap import DirectoryExchange
 from backstay.recover.states import NEW_HOST_STEP
 
 ID_FORMAT = "%Y%m%dT%H%M%SZ"
-"""The format of a plan's id, which is its start time."""
+"""The format of a plan ID, which is the plan's start time."""
 
 
 class PkiAction(StrEnum):
-    """What a recovery does if the host has other CAs or keys for tokens than the backup."""
+    """The action that a recovery takes if the host's CAs or service account signing key differ from the backup."""
 
     NONE = ""
     RESTORE = "restore"
     KEEP = "keep"
-    """The saved keys wait beside the journal, and `doctor` reminds of them."""
+    """Keep the host's keys. The backed-up keys are stored next to the journal, and `doctor` reminds the operator about them."""
     KEEP_ROTATED = "keep-rotated"
-    """The same cluster has got other keys since, so nobody is locked out."""
+    """Keep the host's keys because the cluster rotated them after the backup, so clients are not locked out."""
     ASK = "ask"
-    """The operator has not decided yet. Such a plan is shown, but never carried out."""
+    """The operator has not chosen yet. A plan with this action can be displayed but not executed."""
 
     @property
     def stores_keys(self) -> bool:
-        """Whether the saved keys are written beside the journal."""
+        """Whether the backed-up CAs and keys are stored next to the journal."""
         return self in (PkiAction.RESTORE, PkiAction.KEEP)
 
 
 @dataclass(frozen=True, slots=True)
 class PlannedStep:
-    """One step. `seconds` is an estimate."""
+    """A step in a recovery plan. `seconds` is its estimated duration."""
 
     name: str
     title: str
@@ -47,7 +48,7 @@ class PlannedStep:
 
 @dataclass(frozen=True, slots=True)
 class Owner:
-    """The owner, group and mode of a directory. `label` is its SELinux label; empty if there is none."""
+    """The owner, group and permissions of a directory. `label` is its SELinux label, or empty if it has none."""
 
     uid: int
     gid: int
@@ -57,10 +58,11 @@ class Owner:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HostPlan:
-    """The fields that all plans share. `cluster_name` is the name of this host's member. While the control plane is stopped, its
-    manifests are in the directory `aside`.
+    """The fields that all recovery plans share. `cluster_name` is the name of this host's etcd member, and `aside` is
+    the directory that holds the manifests while the control plane is stopped.
 
-    `data_target` is the new data directory, from which the `exchanges` move the data into `data_directory`.
+    `data_target` is the directory to which the new data is written. `exchanges` are the directory swaps that then move
+    the data to `data_directory`.
     """
 
     id: str
@@ -84,45 +86,45 @@ class HostPlan:
     notices: tuple[str, ...]
     api_server_address: str = LOOPBACK
     routine_notices: tuple[str, ...] = ()
-    """Those `notices` that cannot change a person's answer."""
+    """The entries of `notices` that are informational and should not affect the operator's decision."""
     situation: str = ""
-    """What is wrong, in one sentence without its full stop."""
+    """A one-sentence description of the problem, without a final full stop."""
     has_database: bool = True
-    """Whether the old data directory has a database."""
+    """Whether the old data directory contains a database file."""
 
     @property
     def seconds(self) -> float:
-        """The estimated duration of all steps."""
+        """The estimated total duration of the steps, in seconds."""
         return sum(step.seconds for step in self.steps)
 
     @property
     def is_for_new_host(self) -> bool:
-        """Whether it installs the control plane."""
+        """Whether the plan installs the control plane on a new host."""
         return any(step.name == NEW_HOST_STEP for step in self.steps)
 
     @property
     def credentials(self) -> Credentials:
-        """The certificates for this host's etcd. A plan never has a password."""
+        """The TLS credentials for this host's etcd. Passwords are never stored in a plan."""
         return Credentials(cacert=self.authority, cert=self.certificate, key=self.key)
 
     @property
     def manifests(self) -> Path | None:
-        """The kubelet's directory; None if no component is a static pod."""
+        """The kubelet's manifest directory, or None if no component is a static pod."""
         pods = (component for component in self.components if component.supervisor is Supervisor.STATIC_POD)
         return next((Path(pod.place).parent for pod in pods), None)
 
     @property
     def start_command(self) -> str:
-        """The command with which a person starts etcd afterwards; empty if the plan starts it."""
+        """The command that the operator runs to start etcd after the recovery, or an empty string if the plan starts etcd."""
         return next((part.place for part in self.components if part.supervisor is Supervisor.PERSON), "")
 
     @property
     def renames(self) -> tuple[DirectoryExchange, ...]:
-        """An exchange for each directory that the plan renames."""
+        """The individual directory swaps, one for each directory that the plan renames."""
         return tuple(one for exchange in self.exchanges for one in exchange.renames)
 
     def after_exchange(self, path: Path) -> Path:
-        """Where `path` is after the exchange. If it was inside an old directory, it has moved with that directory."""
+        """Return the location of `path` after the directory swap. A path inside an old directory moves with that directory."""
         for exchange in self.exchanges:
             has_moved = any(path.resolve().is_relative_to(one.live) for one in exchange.renames)
             if has_moved or path.resolve() == exchange.live:
@@ -130,5 +132,5 @@ class HostPlan:
         return path
 
     def component(self, name: str) -> Component | None:
-        """The component with this name; None if this host has no such component."""
+        """Return the component with this name, or None if the host does not have it."""
         return next((component for component in self.components if component.name == name), None)

@@ -1,7 +1,8 @@
-"""Finds obstacles that would keep the control plane from starting again after a stop. Nothing has been stopped yet.
+"""Preflight checks that run before the control plane is stopped and find problems that would prevent it from
+restarting.
 
-Each check answers yes, no or unknown. "No" refuses, and so does a systemd that gives no answer. --skip-preflight overrides both,
-because a check can be wrong and a recovery may be the only way forward. Any other "unknown" becomes a warning in the plan.
+A failed check blocks the recovery, as does an unresponsive systemd. `--skip-preflight` overrides both, because a check
+can be wrong and a recovery may be the only option. Other inconclusive checks become warnings in the plan.
 """
 
 import contextlib
@@ -51,10 +52,11 @@ def refuse_obstacles(
     skip: bool = False,
     is_new: bool = False,
 ) -> tuple[str, ...]:
-    """Raise `StartPrevented` with everything that is in the way. Returns warnings for the plan: what is doubtful or unknown.
+    """Run the preflight checks and raise `StartPrevented` with all problems found. Returns warnings for doubtful or
+    inconclusive results.
 
-    With `skip`, an obstacle to the start is only a warning too. A danger to the data is always refused. A host that `is_new`
-    has no running kubelet and no certificates yet.
+    With `skip`, problems that would prevent a restart become warnings, but risks to the data still raise an error.
+    `is_new` indicates a new host, which has no running kubelet or certificates yet.
     """
     pods = [files.host_path(Path(part.place)) for part in components if part.supervisor is Supervisor.STATIC_POD]
     images = check_images(host, map(files.readable_path, pods)) if pods else None
@@ -64,7 +66,7 @@ def refuse_obstacles(
         for part in components
         if part.supervisor is not Supervisor.STATIC_POD
     ]
-    if pods and not is_new:  # all pods have the same kubelet and runtime, so each of these is asked only once
+    if pods and not is_new:  # All static pods share the kubelet and container runtime, so check them only once.
         answers.append(Kubelet(host, clock).obstacles())
 
     obstacles = list(new_host_obstacles(host, etcd)) if is_new else []
@@ -125,7 +127,9 @@ def _image_warnings(host: Host, state: ImageState) -> Iterator[str]:
 
 
 def _warnings_about_other_pods(host: Host, discovery: EtcdHost) -> Iterator[str]:
-    """Missing images of static pods that a recovery does not stop. kube-vip, for one, ends by itself without an API server."""
+    """Yield warnings about missing images for static pods that the recovery does not stop. These pods may still need to
+    restart; kube-vip, for example, exits when the API server is down.
+    """
     others = [pod.path for pod in discovery.static_pods if pod.programs.isdisjoint(STOP_ORDER)]
     if others:
         state = check_images(host, others)
@@ -146,12 +150,15 @@ def _unit_obstacles(host: Host, etcd: Installation, components: tuple[Component,
 
 
 def _refused_settings(host: Host, etcd: Installation) -> Iterator[Obstacle]:
-    """An etcd that has opened its database has accepted them. k0s, and often the script of a pod, write them at each start."""
+    """Yield the configuration errors that would make etcd refuse to start. The check is skipped if etcd has already
+    opened its database, or if the configuration is generated at each start, as by k0s or a pod's startup script.
+    """
     assert etcd.data_dir is not None
     is_generated = etcd.kind is InstallationKind.STATEFULSET or etcd.unit == K0S_UNIT
     if is_generated or is_locked(etcd.data_dir / "member" / "snap" / "db"):
         return
-    release = release_of(etcd)  # unknown for a script or `backstay serve`, which may accept more than etcd
+    # The version is unknown for a wrapper script or `backstay serve`, which may accept settings that etcd rejects.
+    release = release_of(etcd)
     reasons = [why for _, why in refusals(etcd, release, host.addresses())] if release else []
     log = None if reasons else read_log_in_time(host, etcd)
     if log is not None and (logged := refusal_in_log(etcd, log.lines)):
@@ -163,9 +170,9 @@ def _refused_settings(host: Host, etcd: Installation) -> Iterator[Obstacle]:
 def _conflicting_programs(
     host: Host, discovery: EtcdHost, etcd: Installation, components: tuple[Component, ...]
 ) -> Iterator[Obstacle]:
-    """Other programs with a port or the database of etcd.
+    """Yield a problem for each other process that is using etcd's ports or database.
 
-    An etcd from a copy of the manifest is no obstacle: backstay moves the copy aside.
+    An etcd started from a duplicate manifest is not a problem, because backstay moves the duplicate aside.
     """
     if discovery.copies():
         return
@@ -178,7 +185,8 @@ def _conflicting_programs(
         and not etcd.has_own_network
     ]
     lock = host.lock_holder(etcd.data_dir / "member" / "snap" / "db") if etcd.data_dir is not None else None
-    # List the processes after the listeners. Then a listener that is etcd is in `own`, or it has crashed and is not in `names`.
+    # List the processes after the listeners, so that an etcd listener is either in `own` or, if it has since crashed,
+    # absent from `names`.
     members = [Members(host).of_component(component) for component in components if component.name == ETCD]
     processes = host.processes()
     own = {process.pid for process in processes for member in members if member.owns(process) is not False}
@@ -201,7 +209,9 @@ def _conflicting_programs(
 
 
 def _unsupervised_etcd(pid: int, *, has_lost_files: bool) -> Obstacle:
-    """If the files of a running etcd were deleted, the process has the only copy of its data."""
+    """Describe a running etcd that has no supervisor. If its files have been deleted, the process holds the only copy
+    of the data and must not be stopped yet.
+    """
     why = f"etcd is running as process {pid}, but backstay cannot find a supervisor to stop and start it"
     if not has_lost_files:
         return Obstacle(why, "stop etcd using the same method that started it")
@@ -213,7 +223,9 @@ def _unsupervised_etcd(pid: int, *, has_lost_files: bool) -> Obstacle:
 
 
 def _dangerous_mounts(host: Host, etcd: Installation) -> Iterator[Obstacle]:
-    """A file system that is mounted inside the data directory. After the next boot, it would hide the new data."""
+    """Yield a problem for each file system mounted inside the data directory, because it would hide the restored data
+    after a reboot.
+    """
     assert etcd.data_dir is not None
     data = etcd.data_dir.resolve()
     for path in (data / "member", data / "member" / "snap", data / "member" / "wal"):
@@ -227,7 +239,9 @@ def _dangerous_mounts(host: Host, etcd: Installation) -> Iterator[Obstacle]:
 
 
 def _dangerous_flags(etcd: Installation) -> Iterator[Obstacle]:
-    """A flag that some guides recommend when the quorum is lost, and that people forget to remove."""
+    """Yield a problem if `--force-new-cluster` is set. Some guides recommend this flag after quorum loss, and it is
+    easy to forget to remove it.
+    """
     if etcd_flags.is_on(etcd.flags, "force-new-cluster"):
         place = "etcd's command line" if etcd.start_command else etcd.found_in
         yield Obstacle(
@@ -238,10 +252,10 @@ def _dangerous_flags(etcd: Installation) -> Iterator[Obstacle]:
 
 
 def _api_server_certificates(files: HostFiles, components: tuple[Component, ...]) -> Iterator[CertificatePaths]:
-    """The certificates that the API server's manifest names, if they are files of the host."""
+    """Yield the certificates that the API server's manifest refers to, if they are files on the host."""
     for component in components:
         if component.name == API_SERVER and component.supervisor is Supervisor.STATIC_POD:
-            with contextlib.suppress(OSError, ValueError):  # `facts` reports a manifest that cannot be read
+            with contextlib.suppress(OSError, ValueError):  # An unreadable manifest is reported by `facts`.
                 container = read_pod(files.read_bytes(files.host_path(Path(component.place)))).container_of(API_SERVER)
                 flags = etcd_flags.of_words(container.arguments_of(API_SERVER) or ())
                 for flag, what in _OF_API_SERVER.items():
@@ -252,7 +266,7 @@ def _api_server_certificates(files: HostFiles, components: tuple[Component, ...]
 def _certificate_obstacles(
     discovery: EtcdHost, etcd: Installation, others: Iterable[CertificatePaths], now: datetime
 ) -> Iterator[Obstacle]:
-    """Missing or expired certificates, without which etcd does not start or clients cannot connect."""
+    """Yield a problem for each missing or expired certificate that would prevent etcd from starting or clients from connecting."""
     on_host = {flag: path for flag, path in etcd.paths.items() if not (etcd.container and flag in etcd.unmounted)}
     certificate_paths = certificate_files.paths_from_flags(on_host, frozenset())
     if etcd.credentials.cert:

@@ -1,6 +1,8 @@
-"""Nothing is stopped unless the planned members can start and reach each other: addresses, certificates and releases of etcd.
+"""Checks, before any member is stopped, that the planned members can start and reach each other, based on their
+addresses, certificates and etcd versions.
 
-Each host reads its own `PeerSettings`. `find_obstacles` compares them, and is pure. An unknown setting is no obstacle.
+Each host reads its own `PeerSettings`, and the pure function `find_obstacles` compares them. Unknown settings do not
+block a recovery.
 """
 
 import contextlib
@@ -35,28 +37,31 @@ _SAME_AUTHORITY = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PeerSettings:
-    """How one member talks to the others. It has no secret, and can be sent as JSON. An empty field is unknown."""
+    """A member's peer connection settings. They contain no secrets and can be sent as JSON. An empty field means that
+    the value is unknown.
+    """
 
     name: str
     urls: tuple[str, ...] = ()
-    """Where the other members look for it."""
+    """The peer URLs that the member advertises to the other members."""
     listen_urls: tuple[str, ...] = ()
     absent_addresses: tuple[str, ...] = ()
-    """The addresses on which it would listen, but which its host does not have."""
+    """The addresses that the member is configured to listen on but that are not assigned to its host."""
     certificate: str = ""
-    """Its peer certificate with the intermediate CAs, as PEM."""
+    """The member's peer certificate and intermediate CAs, in PEM format."""
     has_client_certificate: bool = False
-    """Whether it shows another certificate when it connects to a member."""
+    """Whether the member uses a separate client certificate when it connects to peers."""
     authorities: str = ""
     version: str = ""
 
 
 def read_peer_settings(etcd: Installation, host: Host, new_files: HostFiles | None = None) -> PeerSettings:
-    """The settings of this host's `etcd`. `new_files` are the files that the host is about to get."""
+    """Read the peer settings of this host's `etcd`. `new_files` are files that are about to be installed on the host."""
     files = new_files or HostFiles(host.root)
 
     def certificates(flag: str) -> str:
-        with contextlib.suppress(KeyError, OSError, ValueError):  # the file may also contain a private key
+        # Return only the certificates, because the file may also contain a private key.
+        with contextlib.suppress(KeyError, OSError, ValueError):
             found = _parse(files.read(files.host_path(etcd.paths[flag])))
             return b"".join(map(certificate_pem, found)).decode()
         return ""
@@ -75,7 +80,9 @@ def read_peer_settings(etcd: Installation, host: Host, new_files: HostFiles | No
 
 
 def find_obstacles(cluster: Sequence[PeerSettings], joining: Sequence[PeerSettings], now: datetime) -> list[Obstacle]:
-    """Why the members could not form one cluster. `cluster` are those that keep serving, or the one that is bootstrapped."""
+    """Return the problems that would prevent the members from forming a cluster. `cluster` contains the members that
+    keep running, or the one that is being bootstrapped.
+    """
     members = (*cluster, *joining)
     found = [obstacle for member in members for obstacle in _of_start(member)]
     for member in members if joining else ():
@@ -88,7 +95,9 @@ def find_obstacles(cluster: Sequence[PeerSettings], joining: Sequence[PeerSettin
 
 
 def handshake_obstacles(cluster: Sequence[PeerSettings], etcd: Installation, files: HostFiles) -> Iterator[Obstacle]:
-    """For a host that cannot read the files of the others: why its `etcd` could not connect to the members that serve."""
+    """Test the peer connections from this host's `etcd` to the running members and yield any failures. Used when this
+    host cannot read the other hosts' files.
+    """
     for member in cluster:
         if (failed := try_peer(member.urls, etcd, files)) is not None:
             remedies = {
@@ -105,7 +114,7 @@ def handshake_obstacles(cluster: Sequence[PeerSettings], etcd: Installation, fil
 def refuse_unreachable(
     obstacles: Sequence[Obstacle], *, skip: bool, kind: type[errors.BackstayError] = errors.StartPrevented
 ) -> tuple[str, ...]:
-    """Raise `kind` if there are `obstacles`. With `skip`, return them as warnings for the plan instead."""
+    """Raise `kind` if there are any `obstacles`. With `skip`, return them as warnings for the plan instead."""
     if obstacles and not skip:
         remedies = "; ".join(dict.fromkeys(remedy for _, remedy in obstacles))
         raise kind(
@@ -120,7 +129,9 @@ def refuse_unreachable(
 
 
 def network_refusal(verdict: Reconnect, members: Members, doctor: Command) -> errors.BackstayError:
-    """The error of `recover` for the verdict that only the network is in the way. `members` are all members."""
+    """Return the error that `recover` raises if the cluster's only problem is network connectivity. `members` lists all
+    members of the cluster.
+    """
     return errors.StartPrevented(
         f"a recovery would not fix this problem, so nothing was stopped: {describe(verdict)}",
         why=describe_links(members),
@@ -133,7 +144,8 @@ def _new_certificate_for(name: str) -> str:
 
 
 def _new_peer_url_for(member: PeerSettings) -> str:
-    if member.urls == (DEFAULT_PEER_URL,) and not member.listen_urls:  # the list of a cluster that a restore has made
+    # A cluster created by a restore lists the default peer URL for its member.
+    if member.urls == (DEFAULT_PEER_URL,) and not member.listen_urls:
         return advice(
             "on the host that runs {}, run `sudo backstay doctor --fix --cause server-address-old`", member.name
         )
@@ -152,7 +164,9 @@ def _of_start(member: PeerSettings) -> Iterator[Obstacle]:
 
 
 def _of_listener(member: PeerSettings) -> Iterator[Obstacle]:
-    """Another address or port proves nothing, because the network may forward to it."""
+    """Yield a problem if a member's listen URLs cannot serve its advertised peer URLs. A different address or port
+    alone is not reported, because the network may forward it.
+    """
 
     def misses(url: str, listener: str) -> bool:
         is_local = is_loopback(host_of(listener)) and not is_loopback(host_of(url))
@@ -190,7 +204,7 @@ def _of_certificate(member: PeerSettings, now: datetime) -> Iterator[Obstacle]:
 
 
 def _of_connection(member: PeerSettings, other: PeerSettings) -> Iterator[Obstacle]:
-    """Why `other` could not connect to `member`."""
+    """Yield the problems that would prevent `other` from connecting to `member`."""
     if shared := sorted({*member.urls} & {*other.urls}):
         names = " and ".join(sorted((member.name, other.name)))
         yield Obstacle(
@@ -209,7 +223,9 @@ def _of_connection(member: PeerSettings, other: PeerSettings) -> Iterator[Obstac
 
 
 def _of_release(member: PeerSettings, cluster: Sequence[PeerSettings]) -> Iterator[Obstacle]:
-    """A cluster has the oldest release among its members. It accepts that minor release and the next one."""
+    """Yield a problem if a member's etcd version is incompatible with the cluster. The cluster version is the oldest
+    member version, and a joining member must run the same or the next minor version.
+    """
     release = min((other.version for other in cluster if other.version), key=version_numbers, default="")
     own, wanted = version_numbers(member.version)[:2], version_numbers(release)[:2]
     if len(own) == len(wanted) == 2 and not wanted <= own <= (wanted[0], wanted[1] + 1):

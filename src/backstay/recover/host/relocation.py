@@ -1,7 +1,8 @@
-"""Adapts the saved files of a control-plane host to a host with another name or address: a new machine, or a reinstalled host.
+"""Adapts the backed-up files of a control-plane host to a new or reinstalled host with a different name or address.
 
-The manifests keep all their settings, because kubeadm's phases would drop settings that were added manually, such as the
-encryption of Secrets. Each certificate that contains the old address is re-issued by the saved CA, with a new private key.
+The manifests keep all of their settings, because regenerating them with kubeadm would drop manual changes such as the
+encryption of Secrets. Each certificate that contains the old address is reissued by the backed-up CA with a new private
+key.
 """
 
 import contextlib
@@ -33,16 +34,20 @@ from backstay.recover.host.manifest_flags import control_plane_manifests
 
 _VALID = timedelta(days=365)
 _OF_KUBELET = "/var/lib/kubelet/pki/"
-"""The certificates in this directory name the old node. `kubelet_certificate` and the kubelet make new ones."""
+"""The directory of the kubelet's certificates, which are not restored because they name the old node.
+`kubelet_certificate` and the kubelet create new ones.
+"""
 _BEFORE_NAME = r"(--name=|--hostname-override=|system:node:)"
 _TOKEN_FLAG = r"--(?:service-account-issuer|api-audiences)=\S*"
-"""Existing tokens contain these values, so they must not change even if they contain the old address."""
+"""Matches flags whose values are embedded in existing service account tokens and must not change, even if they contain
+the old address.
+"""
 _API_SERVER = re.compile(rf"(server: https://)(?!127\.)(?:[\d.]+|\[[\da-f:]+\])(?=:{DEFAULT_PORT}\b)")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Relocation:
-    """The host whose files were saved, and this host."""
+    """A change of name and address from the backed-up host to this host."""
 
     old_name: str
     old_address: str
@@ -57,7 +62,7 @@ class Relocation:
 
     @property
     def reminders(self) -> tuple[str, ...]:
-        """What a person must do outside of this host."""
+        """The changes that the operator must make outside this host."""
         mark = suggest(ROUTINE, "sudo kubeadm init phase mark-control-plane --node-name {}", self.name)
         return (
             f"point the load balancer or the control-plane DNS name to {self.address}",
@@ -69,13 +74,13 @@ class Relocation:
         )
 
     def adapt(self, text: str) -> str:
-        """`text` with the address and the name of this host."""
+        """Replace the old host's address and name in `text` with this host's."""
         address = rf"({_TOKEN_FLAG})|(?<![\w.]){re.escape(self.old_address)}(?!\w|\.\d)"
         text = re.sub(address, lambda found: found[1] or self.address, text)
         return re.sub(rf"{_BEFORE_NAME}{re.escape(self.old_name)}(?![\w.-])", lambda found: found[1] + self.name, text)
 
     def subject(self, saved: x509.Name) -> x509.Name:
-        """Return the subject of a saved certificate with the node name of this host."""
+        """Return the subject of a backed-up certificate with the node name replaced by this host's."""
         attributes = []
         for attribute in saved:
             value = attribute.value
@@ -86,21 +91,26 @@ class Relocation:
 
 
 class RelocatedFiles(NamedTuple):
-    """The saved files for this host. The `unsigned` certificates still have only the old address: a private key is missing."""
+    """The backed-up files, adapted to this host. `unsigned` lists the certificates that could not be reissued for the
+    new address because a private key is missing.
+    """
 
     files: Files
     unsigned: tuple[str, ...] = ()
 
 
 def find_relocation(host: Host, old_name: str, old_address: str) -> Relocation | None:
-    """This host's name, and its address on the way to `old_address`. None if it has no such address, or several."""
+    """Determine this host's name and the local address that routes to `old_address`. Returns None unless there is
+    exactly one such address.
+    """
     version = ipaddress.ip_address(old_address).version
     addresses = map(ipaddress.ip_address, host.addresses())
     usable = {str(one) for one in addresses if one.version == version and not (one.is_loopback or one.is_link_local)}
     family = socket.AF_INET if version == 4 else socket.AF_INET6
     if len(usable) > 1:
         with contextlib.suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as route:
-            route.connect((old_address, DEFAULT_PORT))  # sends nothing
+            # Connecting a UDP socket selects a route without sending any packets.
+            route.connect((old_address, DEFAULT_PORT))
             usable &= {route.getsockname()[0]}
     if len(usable) != 1:
         return None
@@ -108,7 +118,9 @@ def find_relocation(host: Host, old_name: str, old_address: str) -> Relocation |
 
 
 def relocation_between(saved: Files, present: Files, host: Host) -> Relocation | None:
-    """Return the relocation from the `saved` manifests to those of a reinstalled host; None if it is the same node."""
+    """Return the change of name and address between the `saved` manifests and a reinstalled host's manifests, or None
+    if they are the same or unknown.
+    """
     old_name, old_address = _node_in(saved)
     name, address = _node_in(present)
     name = name or node_name(host)
@@ -118,7 +130,7 @@ def relocation_between(saved: Files, present: Files, host: Host) -> Relocation |
 
 
 def _node_in(files: Files) -> tuple[str, str]:
-    """Return the node name and IP address in the manifests among `files`. Each is empty if it is unknown."""
+    """Return the node name and IP address from the manifests in `files`. Either is an empty string if it is unknown."""
     manifests = control_plane_manifests(files)
     etcd = manifests.get(ETCD)
     addresses = [host_of(etcd.value("initial-advertise-peer-urls").partition(",")[0])] if etcd else []
@@ -132,7 +144,7 @@ def _node_in(files: Files) -> tuple[str, str]:
 
 
 def node_name(host: Host) -> str:
-    """The name under which the kubelet registers this host."""
+    """Return the node name that the kubelet registers for this host."""
     with contextlib.suppress(OSError, ValueError):
         if name := HostFiles(host.root).read("/etc/hostname").strip():
             return name.lower()
@@ -140,7 +152,7 @@ def node_name(host: Host) -> str:
 
 
 def relocate(saved: Files, relocation: Relocation, now: datetime) -> RelocatedFiles:
-    """Return the `saved` files with the name and address of this host."""
+    """Return the backed-up files, adapted to this host's name and address."""
     files = {path: _adapted(content, relocation) for path, content in saved.items() if not path.startswith(_OF_KUBELET)}
     certificates = {}
     for path, content in files.items():
@@ -163,7 +175,7 @@ def relocate(saved: Files, relocation: Relocation, now: datetime) -> RelocatedFi
             old,
             generate.Issuer(certificates[issuers[0]], generate.read_key(files[keys[issuers[0]]])),
             subject=relocation.subject(old.subject),
-            # The old address stays, because it may be the endpoint of the whole control plane.
+            # Keep the old address as a SAN because it may be the control-plane endpoint.
             names=(x509.DNSName(relocation.name), address, *names),
             key=key.public_key(),
             validity=generate.Validity(now - generate.BACKDATED, now + _VALID),
@@ -182,7 +194,7 @@ def reissue(
     key: CertificatePublicKeyTypes,
     validity: generate.Validity,
 ) -> x509.Certificate:
-    """Return a certificate from `issuer` with the key usages of `template`."""
+    """Return a new certificate that is signed by `issuer` and has the key usages of `template`."""
     builder = x509.CertificateBuilder(
         issuer_name=issuer.certificate.subject,
         subject_name=subject,
@@ -210,5 +222,6 @@ def _adapted(content: bytes, relocation: Relocation) -> bytes:
         return content
     text = relocation.adapt(content.decode(errors="surrogateescape"))
     host = f"[{relocation.address}]" if ":" in relocation.address else relocation.address
-    text = _API_SERVER.sub(lambda found: found[1] + host, text)  # a kubeconfig may point to another lost host
+    # A kubeconfig may point to a different host that was also lost.
+    text = _API_SERVER.sub(lambda found: found[1] + host, text)
     return text.encode(errors="surrogateescape")

@@ -1,15 +1,17 @@
-"""The saved control plane of a recovered cluster, on a host that has other CAs. Its files are stored beside the journal.
+"""Stores and installs a recovered cluster's backed-up control-plane files on a host that has different CAs. The files
+are kept next to the journal:
 
-    pki/saved/           the files of the backup, so that no later step needs a repository or an identity
+    pki/saved/           the backup's files, so that later steps do not need a repository or a private key
     pki/etcd-urls        the client URLs of the recovered cluster's members
-    pki/host-keys        a hash of the keys that the host had then
-    pki/change/before/   each file that is replaced, and its key; the directory `change` appears before any of them changes
-    pki/change/after/    the new content of each file that is replaced or added
-    pki/change/renewed/  what a rollback has found there instead, such as a renewed certificate
-    pki/done             the programs run with the saved keys
-    pki/rolled-back/     the recovery was undone
+    pki/host-keys        a hash of the host's keys at the time the files were stored
+    pki/change/before/   each replaced file and its key; `change` is created before any file is modified
+    pki/change/after/    the new content of each replaced or added file
+    pki/change/renewed/  files that a rollback found modified, such as renewed certificates
+    pki/done             marks that the components are using the backed-up keys
+    pki/rolled-back/     marks that the recovery was rolled back
 
-Each file is replaced by one rename, and both versions are kept, so an interrupted change can be finished or undone from any state.
+Each file is replaced by a single rename and both versions are kept, so an interrupted change can be completed or rolled
+back from any state.
 """
 
 import hashlib
@@ -42,31 +44,35 @@ _LARGEST_FILE = 1 << 20
 
 @dataclass(frozen=True, slots=True)
 class SavedControlPlane:
-    """The control-plane files of a backup, and the client URLs of the etcd members that are recovered with it."""
+    """The control-plane files from a backup, and the client URLs of the recovered cluster's etcd members."""
 
     files: Files = field(repr=False)
     etcd_urls: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, companions: Iterable[CompanionFile], etcd_urls: Iterable[str] = ()) -> SavedControlPlane:
-        """Select the regular files among `companions`, except for backstay's own configuration and credentials."""
+        """Build an instance from a backup's control-plane files, skipping symlinks and backstay's own configuration and
+        credentials.
+        """
         own = f"{SYSTEM_CONFIGURATION.parent}/"
         kept = (file for file in companions if not file.listed.link and not file.listed.path.startswith(own))
         return cls({file.listed.path: file.content for file in kept}, tuple(etcd_urls))
 
 
 class ControlPlaneChange(NamedTuple):
-    """The new content of each file that changes on a host."""
+    """The changes to a host's control-plane files, with the new content of each changed file."""
 
     files: Files
     left: tuple[str, ...] = ()
     """The CAs that cannot be replaced, because the backup does not contain their private keys or they have expired."""
     omitted: tuple[str, ...] = ()
-    """A sentence for each set of saved flags that is not restored."""
+    """A message for each group of backed-up flags that is not restored."""
 
 
 def change_on(host: Host, files: HostFiles, saved: SavedControlPlane, now: datetime) -> ControlPlaneChange:
-    """Compute what would change in the `files` of `host`. A host that already has the saved keys also keeps its flags."""
+    """Compute the changes that would restore the backed-up control-plane files on `host`. If the host already has the
+    backed-up keys, its flags are not changed either.
+    """
     present = present_files(files, saved.files)
     pki = change_to_saved(saved.files, present, now)
     if not pki.files:
@@ -81,9 +87,10 @@ def change_on(host: Host, files: HostFiles, saved: SavedControlPlane, now: datet
 
 
 class SavedPki:
-    """The saved control plane of the recovery whose journal is in the directory `beside_journal`. Most recoveries have none.
+    """Manages the backed-up control-plane files of the recovery whose journal is in the directory `beside_journal`.
+    Most recoveries do not store any.
 
-    While the static pods are stopped, `files` must be the view that finds their manifests.
+    While the static pods are stopped, `files` must be a view that includes their moved manifests.
     """
 
     def __init__(self, host: Host, beside_journal: Path, disk: Disk, files: HostFiles | None = None) -> None:
@@ -96,17 +103,17 @@ class SavedPki:
 
     @property
     def has_begun(self) -> bool:
-        """Whether files of the host may have been replaced."""
+        """Whether any of the host's files may have been replaced and not rolled back."""
         return file_status.is_dir(self._change) and not file_status.is_dir(self._rolled_back)
 
     def read(self) -> SavedControlPlane:
-        """Return the stored control plane. 0.10.0 stored neither manifests nor URLs."""
+        """Load the stored control-plane files. backstay 0.10.0 did not store manifests or etcd URLs."""
         urls = self._directory / "etcd-urls"
         listed = urls.read_text().split() if file_status.exists(urls) else ()
         return SavedControlPlane(_read_tree(self._directory / "saved"), tuple(listed))
 
     def store(self, saved: SavedControlPlane) -> None:
-        """Keep the `saved` files, unless an interrupted command has done so."""
+        """Store the backed-up files next to the journal, unless an interrupted command has already done so."""
         if file_status.exists(self._directory):
             return
         with translated(self._directory):
@@ -117,11 +124,13 @@ class SavedPki:
             write_durable(self._disk, temporary / "host-keys", _digest_of_keys(self._files, saved.files))
 
     def change(self, now: datetime) -> ControlPlaneChange:
-        """Compute what `install` would still change."""
+        """Return the changes that `install` would make to the host's current files."""
         return change_on(self._host, self._files, self.read(), now)
 
     def install(self, clock: Clock) -> None:
-        """Replace the files of the host, if keys are stored, and let its kubelet read them. May run again."""
+        """Install the stored files on the host, if there are any, and make the kubelet pick them up. This can safely be
+        repeated.
+        """
         if not file_status.is_dir(self._directory):
             return
         if not file_status.is_dir(self._change):
@@ -135,20 +144,22 @@ class SavedPki:
         self._put_in_place(self.installed_files(), clock)
 
     def installed_files(self) -> Files:
-        """Return the files that `install` has written, unless they were rolled back."""
+        """Return the files that `install` has written, or an empty mapping if they were rolled back."""
         return _read_tree(self._change / "after") if self.has_begun else {}
 
     def files_before(self, files: HostFiles) -> HostFiles:
-        """Return `files` as they will be after `uninstall`."""
+        """Return a view of `files` as they will be after `uninstall`."""
         return ChangedFiles(files, _read_tree(self._change / "before")) if self.has_begun else files
 
     def finish(self) -> None:
-        """Record that no program runs with the replaced files."""
+        """Record that no component is still using the files that were replaced."""
         if self.has_begun:
             rewrite(self._disk, self._directory / "done", b"", mode=0o600)
 
     def uninstall(self, clock: Clock) -> None:
-        """Put the replaced files back, and remove the added ones. The control plane must be stopped. May run again."""
+        """Restore the replaced files and remove the added files. The control plane must be stopped. This can safely be
+        repeated.
+        """
         if not file_status.is_dir(self._directory):
             return
         if self.has_begun:
@@ -168,7 +179,9 @@ class SavedPki:
             make_directories(self._disk, self._rolled_back, journal_lines.MODE)
 
     def is_awaited(self, now: datetime) -> bool:
-        """Whether the recovered cluster still lacks these keys. It does not if somebody has given the host others since."""
+        """Check whether the stored keys still need to be installed. They are no longer needed if the host's keys have
+        been changed since they were stored.
+        """
         if file_status.is_dir(self._rolled_back) or file_status.exists(self._directory / "done"):
             return False
         if self.has_begun:
@@ -179,7 +192,7 @@ class SavedPki:
 
     def _put_in_place(self, files: Files, clock: Clock) -> None:
         manifests = manifest_directories(files)
-        # A running kubelet starts a pod as soon as its manifest changes, so the files that the pod reads come first.
+        # Write the manifests last, because a running kubelet starts a pod as soon as its manifest changes.
         for path in sorted(files, key=lambda path: posixpath.dirname(path) in manifests):
             rewrite(self._disk, self._files.readable_path(path), files[path], mode=0o600)
         Kubelet(self._host, clock).forget_old_pods()
@@ -192,7 +205,7 @@ class SavedPki:
 
 
 def awaited_pki(host: Host, disk: Disk, now: datetime) -> SavedPki | None:
-    """The newest saved keys of this host, if the recovered cluster still lacks them."""
+    """Return the most recently stored backed-up keys on this host if they still need to be installed, otherwise None."""
     for directory in journal_directories(host):
         if file_status.is_dir(directory / "pki") and not file_status.is_dir(directory / "pki/rolled-back"):
             pki = SavedPki(host, directory, disk)
@@ -201,19 +214,23 @@ def awaited_pki(host: Host, disk: Disk, now: datetime) -> SavedPki | None:
 
 
 def journal_directories(host: Host) -> Sequence[Path]:
-    """The directories of all recoveries of this host, with and without --hosts; the newest first."""
+    """Return the journal directories of this host's recoveries, including `--hosts` recoveries, newest first."""
     journals = (path for top in (RECOVERY_JOURNALS, CLUSTER_JOURNALS) for path in journal_lines.paths(host.path(top)))
     return sorted((path.parent for path in journals), key=lambda directory: directory.name, reverse=True)
 
 
 def _with_private_keys(files: HostFiles, changed: Files) -> Files:
-    """`changed`, and the keys that stay beside its certificates. A renewal replaces both, so a rollback needs both."""
+    """Add the private keys of the `changed` certificates to the change set. A later renewal replaces both the
+    certificate and its key, so a rollback needs both.
+    """
     beside = (key for path in changed for key in keys_of(path))
     return {**_read_files(files, beside), **changed}
 
 
 def present_files(files: HostFiles, saved: Files) -> dict[str, bytes]:
-    """Read the host's files at and beside the `saved` paths, because a certificate or manifest may have another name now."""
+    """Read the host's files at the `saved` paths and related files in the same directories, because a certificate or
+    manifest may have been renamed.
+    """
     paths = set(saved)
     for directory in {posixpath.dirname(path) for path in saved if path.endswith(_ENDINGS)}:
         beside = (path for path in files.names(directory) if path.endswith(_ENDINGS))
@@ -224,7 +241,9 @@ def present_files(files: HostFiles, saved: Files) -> dict[str, bytes]:
 
 
 def _read_files(files: HostFiles, paths: Iterable[str]) -> dict[str, bytes]:
-    """Links may give a file several paths. It is read once, so that it gets only one new content."""
+    """Read the files at `paths`. A file that has several paths because of symlinks is read only once, so that it is not
+    assigned conflicting content.
+    """
     found: dict[Path, str] = {}
     for path in sorted(paths):
         file = files.readable_path(path)

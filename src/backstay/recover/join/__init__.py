@@ -1,12 +1,12 @@
-"""Makes this host's etcd a new member of a running cluster. The old data of this host is not used.
+"""Joins this host's etcd to a running cluster as a new member, without using the host's old data. This is used for the
+remaining hosts of a recovered cluster and for a failed member of a healthy cluster.
 
-decision whether a plain `recover` joins at all
-facts    the answers of the cluster, and the refusal of joins that would put it at risk
-plan     the plan, as a value
-steps    stops this host, removes its old entry, adds it as a learner, exchanges the data, makes it a voter, starts the API server
-report   the report
-
-This is used for the second host of a recovered cluster, and for a broken member of a healthy cluster.
+* `decision`: decides whether `recover` without options should join
+* `facts`: queries the cluster and rejects joins that would put it at risk
+* `plan`: builds the plan
+* `steps`: stops this host's control plane, removes its old member, adds it as a learner, swaps the data directory,
+  promotes it and starts the API server
+* `report`: reports the result
 """
 
 from backstay.recover.join.facts import JoinFacts, JoinOptions, gather_join, refuse_healthy_member

@@ -1,7 +1,8 @@
-"""Compares a joining member with its cluster, by the revision, the number of keys and the first keys, before it may vote.
+"""Compares a joining member's revision, key count and first keys with the cluster's before the member is promoted.
 
-A leader whose log begins with entry 1 sends only that log, even if its database is older than the log. The new member then lacks
-data. Each function returns a proven difference in words, or an empty string. The last step of a join compares all data.
+A leader whose Raft log starts at entry 1 sends only the log, even if its database contains data that predates the log,
+so the new member would be missing data. Each function returns a description of a confirmed difference, or an empty
+string. The last step of a join compares all data.
 """
 
 import contextlib
@@ -16,20 +17,27 @@ from backstay.runtime.wait import poll
 
 _COMPARED_KEYS = 1000
 _LEARNER_SECONDS = 10.0
-"""A learner that takes no clients for this long can only be compared as a voter."""
+"""The time to wait for a learner to accept client connections. After this timeout, it can be compared only once it has
+been promoted.
+"""
 
 
 class _LearnerLeft(Exception):
-    """A start script has ended its trial of etcd. It may let no client in again before the promotion."""
+    """Raised if the learner becomes unreachable because a startup script has stopped its trial run of etcd. The learner
+    may not accept clients again until it is promoted.
+    """
 
 
 def compare_learner(cluster: Membership, learner: ConnectionOptions) -> str:
-    """A learner serves no linearizable reads, so its applied index must prove that it does not lag."""
+    """Compare a learner's keys with the cluster's. Learners do not serve linearizable reads, so this first waits until
+    the learner's applied index has caught up.
+    """
     for _ in poll(cluster.clock, timeout=_LEARNER_SECONDS):
         options = replace(learner, credentials=replace(learner.credentials.without_login(), token=_token(cluster)))
         wanted, status = cluster.ask(lambda: (_first_keys(cluster.client), cluster.client.maintenance.status()))
         if status.header.member_id != wanted.header.member_id:
-            continue  # the index of another member may be older than the keys
+            # Retry if a different member responded, because its Raft index may be older than the keys that were read.
+            continue
         try:
             with Client(options, clock=cluster.clock) as own:
                 if own.maintenance.status().header.cluster_id == status.header.cluster_id:
@@ -44,17 +52,19 @@ def compare_learner(cluster: Membership, learner: ConnectionOptions) -> str:
 
 
 def compare_voter(cluster: Membership, voter: ConnectionOptions) -> str:
-    """Compare a member that serves. Both reads are linearizable, so a member that only lags shows no difference."""
+    """Compare a voting member's keys with the cluster's. Both reads are linearizable, so replication lag is not
+    reported as a difference.
+    """
     with contextlib.suppress(errors.BackstayError), Client(voter, clock=cluster.clock) as own:
         return cluster.ask(lambda: _find_difference(_first_keys(cluster.client), own, serializable=False))
     return ""
 
 
 def _token(cluster: Membership) -> str:
-    """A learner refuses every login, but accepts the token that a voter has issued."""
+    """Return an authentication token for the learner, which rejects logins but accepts tokens issued by a voting member."""
     login = cluster.client.options.credentials
     if login.user:
-        with contextlib.suppress(errors.BackstayError):  # authentication may be disabled
+        with contextlib.suppress(errors.BackstayError):  # Authentication may be disabled.
             return cluster.ask(lambda: cluster.client.auth.authenticate(login.user, login.password))
     return login.token
 

@@ -1,4 +1,6 @@
-"""Whether a plain `recover` lets this host join the other members, as the verdict on what this host sees. Pure."""
+"""Pure functions that decide, from this host's view of the cluster, whether `recover` without options should join the
+other members.
+"""
 
 from typing import NamedTuple, assert_never
 
@@ -17,20 +19,23 @@ from backstay.verdict.verdicts import Conflict, Members
 
 
 class JoinDecision(NamedTuple):
-    """The `url` at which this host joins. Without one, it recovers from its own sources, and a person gets the `warning`."""
+    """The decision whether to join a cluster. `url` is the address to join. If it is None, the host recovers from its
+    own sources and `warning` is shown to the operator.
+    """
 
     url: str | None = None
     warning: str = ""
 
 
 def decide_join(state: ClusterState, *, prints_steps: bool) -> JoinDecision:
-    """What this host, which comes first in `state`, does. For some distributions, backstay only `prints_steps`.
+    """Decide whether this host, the first member in `state`, should join the others. `prints_steps` is true for
+    distributions for which backstay only prints the commands.
 
-    Raises `ClusterHealthy`, `MembersDisagree` and `StartPrevented`.
+    Raises `ClusterHealthy`, `MembersDisagree` or `StartPrevented`.
     """
     own = state.members[0]
     serving, warning = serving_without(own, state.members), ""
-    # A join names a silent member itself, if that is an obstacle.
+    # Ignore unresponsive members here, because the join reports them itself if they are a problem.
     match verdict := verdicts.if_missing_are_gone(decide(state)):
         case verdicts.Join(kept, joining) if joining:
             return JoinDecision(join_url_of(kept[0]))
@@ -41,13 +46,14 @@ def decide_join(state: ClusterState, *, prints_steps: bool) -> JoinDecision:
         case verdicts.Choose():
             warning = _other_data_warning(serving)
         case verdicts.Bootstrap() | verdicts.NeedsKey() | verdicts.NoSource() | verdicts.Join():
-            pass  # the sources of this host decide
+            pass  # The outcome depends on this host's recovery sources.
         case verdicts.Healthy() | verdicts.Refusing() | verdicts.Repair() | verdicts.Finish() | verdicts.Stranger():
-            pass  # the plan refuses, unless this host has a better source
+            pass  # Planning refuses the recovery unless this host has a better source.
         case _:
             assert_never(verdict)
     if prints_steps and serving and not own.serves:
-        # Only backstay's own steps pass the guard, so printed ones must not replace a cluster unless a person names the data.
+        # Printed commands bypass backstay's safety checks, so they must not replace a running cluster unless the
+        # operator specifies the source explicitly.
         raise errors.ClusterHealthy(
             f"the cluster is still available on {names_of(serving)}, but this host has data that is missing from the cluster",
             next_step=advice(
@@ -60,7 +66,9 @@ def decide_join(state: ClusterState, *, prints_steps: bool) -> JoinDecision:
 
 
 def compare_members(hosts: str) -> str:
-    """The advice for members that serve different data. A majority may be wrong: two emptied members agree with each other."""
+    """Return advice for members that serve different data. The majority is not necessarily correct, because two wiped
+    members agree with each other.
+    """
     return advice(
         "do not compact, defragment or restart etcd. Run `backstay recover --hosts {}` to review each member's data "
         "and choose the correct one",
@@ -69,9 +77,10 @@ def compare_members(hosts: str) -> str:
 
 
 def printed_join_warnings(state: ClusterState, url: str) -> list[str]:
-    """What the guard says about the printed steps of a join at `url`.
+    """Return data loss warnings to show with the printed commands for joining the cluster at `url`.
 
-    It does not refuse here: after a distribution's restore, every other host has to give up its writes.
+    These are warnings instead of errors because, after a distribution's restore, every other host has to discard its
+    writes.
     """
     own = state.members[0]
     if not members_to_confirm(state, [own], kept=serving_without(own, state.members)):

@@ -1,6 +1,6 @@
-"""Gathers the facts for a join from the cluster, and refuses a join that is wrong or would put the cluster at risk.
+"""Gathers information from the cluster for a join, and rejects a join that is invalid or would put the cluster at risk.
 
-Reads only. Until a join ends, a cluster of three members does not tolerate another failure.
+This module is read-only. A three-member cluster cannot tolerate another failure until the join has finished.
 """
 
 import contextlib
@@ -48,10 +48,10 @@ from backstay.verdict.writes import has_voted_for
 
 @dataclass(frozen=True, slots=True)
 class JoinOptions:
-    """The options of the user.
+    """The user's options for joining a cluster.
 
-    `founder` is the id of a member that the right cluster must have. `replaces` is the name of the old member whose place this host
-    takes, if the old member had another name.
+    `founder` is the ID of a member that the cluster must contain, which ensures that the host joins the right cluster.
+    `replaces` is the name of the old member that this host replaces, if the names differ.
     """
 
     url: str
@@ -62,16 +62,18 @@ class JoinOptions:
     credentials: Credentials = NO_CREDENTIALS
     new_files: FilesOfNewHost | None = None
     is_guarded: bool = True
-    """False if a command for all hosts has asked the guard, which then saw all members."""
+    """Whether to run the data loss check for this member. False if a multi-host recovery has already run it for all members."""
     endpoints: tuple[str, ...] = ()
-    """More addresses of members, for those that this host cannot reach at the addresses which they advertise."""
+    """Additional endpoints for members that this host cannot reach at their advertised addresses."""
     gone: tuple[str, ...] = ()
     """The members of the old cluster that will not join."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JoinFacts(HostFacts):
-    """A host, and the cluster that it can join. `members` are all members in the cluster's list; `replaced` will be removed."""
+    """Information about a host and the cluster that it will join. `members` is the cluster's member list, and
+    `replaced` is the member that will be removed.
+    """
 
     url: str
     founder: str
@@ -80,21 +82,23 @@ class JoinFacts(HostFacts):
     replaced: Member | None
     old: OldCluster
     why_healthy: str
-    """Why the user has to type the name of this host's member; empty if that is not needed."""
+    """The reason why the user must confirm by typing the name of this host's member, or an empty string if no
+    confirmation is needed.
+    """
     endpoints: tuple[str, ...] = ()
-    """The addresses at which the other members have answered."""
+    """The endpoints at which the other members responded."""
     new_files: FilesOfNewHost | None = None
     staged: FilesOfNewHost | None = None
-    """All files that the join installs: the `new_files`, or a configuration with more keys."""
+    """The files that the join installs: either `new_files` or an EncryptionConfiguration with additional keys."""
     gone: tuple[str, ...] = ()
 
 
 def gather_join(
     options: JoinOptions, host: Host, clock: Clock, progress: Progress, stopped: HostPlan | None = None
 ) -> JoinFacts:
-    """Look at the host and at the cluster; `stopped` is the plan by which this host stands by.
+    """Inspect the host and query the cluster. `stopped` is the plan that put this host on standby, if any.
 
-    Raises the errors of `gather_host`, `FounderUnknown`, `JoinRefused`, `MembersDisagree`, and the errors of a connection.
+    Raises `FounderUnknown`, `JoinRefused`, `MembersDisagree`, a connection error or any error from `gather_host`.
     """
     host_facts = gather_host(
         options.data_dir,
@@ -166,7 +170,9 @@ def gather_join(
 
 
 def refuse_healthy_member(facts: JoinFacts, cluster_name: str) -> None:
-    """Raise `ClusterHealthy` if the member of this host serves, or has writes that the cluster lacks, unless its name is typed."""
+    """Raise `ClusterHealthy` if this host's member is serving requests or has writes that the cluster is missing,
+    unless the user has confirmed by typing its name.
+    """
     if facts.why_healthy and cluster_name != facts.cluster_name:
         raise errors.ClusterHealthy(
             f"member `{facts.cluster_name}` either is healthy or has data that is missing from the rest of the cluster",
@@ -177,7 +183,7 @@ def refuse_healthy_member(facts: JoinFacts, cluster_name: str) -> None:
 
 
 def _ask_cluster(options: JoinOptions, credentials: Credentials, clock: Clock) -> MemberList:
-    """Ask the cluster for its members, with a linearizable read."""
+    """Fetch the cluster's member list with a linearizable read."""
     try:
         with Client(with_short_deadline([options.url], credentials), clock=clock) as client:
             return after_election(client.cluster.members, clock)
@@ -186,7 +192,9 @@ def _ask_cluster(options: JoinOptions, credentials: Credentials, clock: Clock) -
 
 
 def _no_answer_error(options: JoinOptions, problem: BackstayError) -> BackstayError:
-    """The error if the cluster lists no members: it has no majority, or nobody answers."""
+    """Return the error to raise if the member list cannot be fetched, because the cluster either has no quorum or is
+    unreachable.
+    """
     if isinstance(problem, WITHOUT_LEADER):
         return errors.JoinRefused(
             "the cluster has no quorum, so it cannot accept a new member",
@@ -219,7 +227,9 @@ def _refuse_stranger(options: JoinOptions, members: Sequence[Member], *, waits: 
 
 
 def _refuse_old_cluster(options: JoinOptions, members: Sequence[Member], host: Host, host_facts: HostFacts) -> None:
-    """Raise `HostBound` if this host has voted for a founder, but would join the old cluster again: the vote still counts."""
+    """Raise `HostBound` if this host would rejoin the old cluster while its vote for another host to bootstrap a new
+    cluster is still in effect.
+    """
     founder = voter_of(host, host_facts.cluster_name, host_facts.data_directory).founder
     old = set(stored(host_facts.data_directory).ids.values())
     if founder and (left := [member for member in members if member.member_id in old]):
@@ -235,14 +245,17 @@ def _refuse_old_cluster(options: JoinOptions, members: Sequence[Member], host: H
 
 
 def _member_to_replace(options: JoinOptions, old: OldCluster, members: Sequence[Member]) -> Member | None:
-    """The old member that this host replaces. None if there is no old member, or only a learner that was added for this host."""
+    """Return the old member that this host replaces, or None if there is none or the only match is an unstarted learner
+    that was added for this host.
+    """
     own_urls = set(old.own.peer_urls)
     own = next((member for member in members if own_urls & set(member.peer_urls)), None)
     if own is not None:
         return None if own.is_learner and not own.name else own
     name = options.replaces or old.own.name
     named = next((member for member in members if member.name == name), None)
-    if named is not None and named.member_id == old.own.id:  # this very host has moved to another address
+    # The ID matches, so this is the same host at a new address.
+    if named is not None and named.member_id == old.own.id:
         return named
     if named is not None and not options.replaces:
         raise errors.JoinRefused(
@@ -266,9 +279,9 @@ def _leave_command(member: Member) -> Command:
 
 
 def _refuse_halving(replaced: Member | None, others: Sequence[Member]) -> None:
-    """Raise `JoinRefused` if the cluster has only two voters, and one of them is the old member of this host.
+    """Raise `JoinRefused` if the cluster has only two voting members and one of them is this host's old member.
 
-    A join stops the old member first. The other voter alone has no majority, so it could not remove the old member.
+    A join stops the old member first, after which the remaining member would have no quorum and could not remove it.
     """
     if (
         replaced is not None
@@ -288,7 +301,9 @@ def _refuse_halving(replaced: Member | None, others: Sequence[Member]) -> None:
 def _refuse_at_risk(
     others: Sequence[Member], urls: Sequence[str], credentials: Credentials, clock: Clock
 ) -> list[EndpointHealth]:
-    """Raise an error unless all other members are voters that serve equal data. Returns the answers of these members."""
+    """Raise an error unless all other members are healthy voting members with identical data. Returns their health
+    check results.
+    """
     located = locate_members(others, with_short_deadline(urls, credentials), clock)
     unstarted = [other for other in others if other.member_id not in located]
     learners = [other for other in others if other.is_learner]
@@ -328,7 +343,9 @@ def _refuse_at_risk(
 def _why_guarded(
     facts: HostFacts, others: Sequence[EndpointHealth], members: Sequence[Member], clock: Clock, *, has_voted: bool
 ) -> str:
-    """Why the guard wants the name of this host's member; "" if it does not. `others` are the members that it joins."""
+    """Return the reason why the user must confirm replacing this host's member by name, or an empty string if no
+    confirmation is needed. `others` are the members of the cluster being joined.
+    """
     etcd = facts.etcd
     own = replace(ask_own_member(etcd, files_of_member(etcd), clock), has_voted=has_voted)
     url = str(others[0].endpoint)

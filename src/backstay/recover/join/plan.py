@@ -1,6 +1,6 @@
-"""The plan for a join, as a value: the command line shows it, people confirm it, and the journal keeps it.
+"""Builds the plan for joining a cluster, which the CLI displays, the operator confirms and the journal stores.
 
-Pure. Ids are in hex, and seconds are estimates.
+The functions are pure. IDs are hexadecimal and durations are estimates.
 """
 
 from collections.abc import Iterator
@@ -30,10 +30,11 @@ from backstay.text.values import hex_id
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JoinPlan(new_host.InstallingPlan):
-    """A whole join. `peer_urls` are those of this host. `endpoints` are `url` and the client URLs of the other members.
+    """The plan for joining a cluster. `peer_urls` are this host's peer URLs, and `endpoints` contains `url` and the
+    other members' client URLs.
 
-    `replaced` is the id of the member to remove, "" for none. `old_member` is the member id in this host's old data. `remaining`
-    are the members that this host knows from its old data, but that the cluster does not list.
+    `replaced` is the ID of the member to remove, or empty if there is none. `old_member` is the member ID in this
+    host's old data. `remaining` lists the members in the old data that are not in the cluster's member list.
     """
 
     url: str
@@ -46,22 +47,24 @@ class JoinPlan(new_host.InstallingPlan):
     old_member: str
     remaining: tuple[str, ...]
     voters: tuple[str, ...] = ()
-    """The names of the members that keep serving."""
+    """The names of the voting members that keep running during the join."""
     may_lose_writes: bool = True
-    """False if this member was found to have no write that the cluster lacks, as far as its data can be read."""
+    """Whether the join may discard writes. False if the member's readable data contains no writes that the cluster is missing."""
     gone: tuple[str, ...] = ()
-    """The members that a person has given up. They are not among the `remaining` ones."""
+    """The members that the operator has declared permanently lost. They are not included in `remaining`."""
     gives_up_data: bool = False
-    """Whether a person has to type a name to give up the data of this member."""
+    """Whether the operator must type the member's name to confirm discarding its data."""
 
     def join_command(self, member: str) -> str:
-        """The command for the next host. `member` is the id of any member, which is used if the founder was not named."""
+        """Return the join command for the next host. `member` is the ID of any current member, which is used if
+        `--founder` was not specified.
+        """
         gone = options("--gone", self.gone)
         return suggest(OWN, "sudo backstay recover --join {} --founder {}{}", self.url, self.founder or member, gone)
 
 
 def plan_join(facts: JoinFacts, began: datetime, host_root: Path) -> JoinPlan:
-    """The plan. Raises `TargetFull` if the disk has no room for a log."""
+    """Build the join plan. Raises `TargetFull` if there is not enough disk space for a WAL."""
     if facts.disk is not None and facts.disk.available < 2 * LOG_BYTES:
         raise errors.TargetFull(
             f"not enough disk space for `{facts.data_directory}`",

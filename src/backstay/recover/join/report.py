@@ -1,4 +1,4 @@
-"""The report of a join. Fields are stable JSON; seconds are measured."""
+"""The report for a completed join. Its JSON fields are stable, and all durations are measured."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -10,10 +10,11 @@ lazy from backstay.recover.step_context import Work
 
 @dataclass(frozen=True, slots=True)
 class JoinReport:
-    """A host whose etcd has become a voting member. `members` has the name, id, role and url of each member.
+    """The report for a host whose etcd has joined the cluster as a voting member. `members` contains the name, ID, role
+    and URL of each member.
 
-    `revision` and `hash` are the same for all members; None if access control forbids the comparison. `next_hosts` have to join
-    too: run `next_command` on each of them.
+    `revision` and `hash` are identical on all members, or None if authentication prevented the comparison. Each of the
+    `next_hosts` must still join by running `next_command`.
     """
 
     id: str
@@ -31,15 +32,15 @@ class JoinReport:
     next_command: str
     journal: str
     problem: str = ""
-    """The verdict after the join, unless it is "healthy"."""
+    """The result of the health assessment after the join, or an empty string if the cluster is healthy."""
     backups: tuple[str, ...] = ()
-    """The backups that were made afterwards, as REPO@BACKUP."""
+    """The backups taken after the join, in the form REPO@BACKUP."""
     routine_notes: tuple[str, ...] = ()
-    """Those `notes` that leave nothing to do."""
+    """The entries of `notes` that do not require any action."""
 
 
 def report(work: Work[JoinPlan]) -> JoinReport:
-    """Make the report from the journal, so that it is the same after a resume."""
+    """Build the join report from the journal, so that it is the same if the join was resumed."""
     plan = work.plan
     journal = work.journal
     compared = journal.result("compare") or {}

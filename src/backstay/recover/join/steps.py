@@ -1,12 +1,12 @@
-"""The steps of a join. Each step checks the cluster and the disk first, so a new run can continue after a killed one:
+"""The steps that join this host to a cluster, called by the `recovery` module.
 
-    killed after                 the next run finds                    and continues with
+Each step first checks the state of the cluster and the disk, so that a join can be resumed after the process is killed:
+
+    killed after                 the resumed join finds                and continues by
     the old member was removed   no member at this host's address      adding a learner
-    the learner was added        a learner that never started          writing a log with the learner's id
-    the data was exchanged       that log in the data directory        starting etcd
-    etcd has begun to copy       part of the data                      starting etcd, which copies the rest
-
-Called by `recovery`.
+    the learner was added        a learner that has never started      writing a WAL with the learner's ID
+    the data was swapped         that WAL in the data directory        starting etcd
+    etcd began to replicate      part of the data                      starting etcd, which replicates the rest
 """
 
 import contextlib
@@ -38,15 +38,15 @@ from backstay.text.values import ClusterId, MemberId, hex_id
 
 
 class LearnerRemoved(errors.MembershipStuck):
-    """Somebody has removed the joining member, so the join cannot be resumed."""
+    """The joining member was removed from the cluster, so the join cannot be resumed."""
 
 
 class IncompleteCopy(errors.MembersDisagree):
-    """The joining member did not get all data, and was removed again."""
+    """The joining member did not receive all of the cluster's data and was removed from the cluster."""
 
 
 def check(work: Work[JoinPlan]) -> Result:
-    """Raise an error unless a majority answers and the planned founder is a member."""
+    """Check that the cluster has quorum and that the founding member specified in the plan still belongs to it."""
     with _membership(work) as membership:
         known = {hex_id(member.member_id) for member in membership.members()}
     if work.plan.founder and work.plan.founder not in known:
@@ -63,14 +63,16 @@ def check(work: Work[JoinPlan]) -> Result:
 
 
 def remove(work: Work[JoinPlan]) -> Result:
-    """Remove the old entry of this host first, because etcd adds no member while a voter is down."""
+    """Remove this host's old member from the cluster. This must be done first because etcd refuses to add a member
+    while a voting member is down.
+    """
     with _membership(work) as membership:
         membership.remove(MemberId(int(work.plan.replaced, 16)), work.plan.replaced_name)
     return {}
 
 
 def add(work: Work[JoinPlan]) -> Result:
-    """Add a learner at this host's address. The result has the id of this learner, which `write` needs."""
+    """Add a learner at this host's address and return its member ID, which the `write` step needs."""
     work.progress.begin("adding this member", None)
     with _membership(work) as membership:
         added = membership.add_learner(work.plan.peer_urls, work.plan.cluster_name)
@@ -78,7 +80,9 @@ def add(work: Work[JoinPlan]) -> Result:
 
 
 def write(work: Work[JoinPlan]) -> Result:
-    """Remove leftovers of a killed run. Then write the new data directory, with a log that names this member."""
+    """Delete any files left by an interrupted attempt, then create the new data directory with a WAL that contains the
+    new member's ID.
+    """
     plan = work.plan
     added = work.journal.result("add")
     assert added is not None, "a member is added before its log is written"
@@ -93,12 +97,14 @@ def write(work: Work[JoinPlan]) -> Result:
 
 
 def guard_manifest(work: Work[JoinPlan]) -> Result:
-    """Change etcd's manifest so that it names only this member."""
+    """Rewrite etcd's manifest so that it lists only this member."""
     return install_guard(work, work.plan.peer_urls)
 
 
 def start_etcd(work: Work[JoinPlan]) -> Result:
-    """Start etcd, wait until it has copied everything, make it a voter, and wait until it serves."""
+    """Start etcd as a learner, wait for it to replicate the data, promote it to a voting member and wait until it
+    accepts requests.
+    """
     plan = work.plan
     component = plan.component(ETCD)
     with _membership(work) as membership:
@@ -121,7 +127,9 @@ def start_etcd(work: Work[JoinPlan]) -> Result:
 
 
 def _remove_if_different(work: Work[JoinPlan], membership: Membership, difference: str) -> None:
-    """Raise `MembersDisagree` if the new member lacks the cluster's data, before this host's API server reads from it."""
+    """Remove the new member and raise `IncompleteCopy` if its data differs from the cluster's, so that this host's API
+    server does not read incomplete data.
+    """
     if not difference:
         return
     added = work.journal.result("add")
@@ -142,13 +150,13 @@ def _remove_if_different(work: Work[JoinPlan], membership: Membership, differenc
 
 
 def start_api_server(work: Work[JoinPlan]) -> Result:
-    """Start the API server. The next host can join meanwhile, because a join needs only the etcd of this host."""
+    """Start the API server. The next host can already join during this step, because a join requires only this host's etcd."""
     remaining = work.plan.remaining
     return control_plane.start_api_server(work, f"; {remaining[0]} can join now" if remaining else "")
 
 
 def compare(work: Work[JoinPlan]) -> Result:
-    """Compare the data of all members at one revision."""
+    """Check that all members have the same data at a common revision."""
     work.progress.begin("comparing the members", None)
     with _membership(work) as membership, contextlib.ExitStack() as opened:
         membership.settle()
@@ -175,9 +183,10 @@ def compare(work: Work[JoinPlan]) -> Result:
 
 
 def _settle_quota(work: Work[JoinPlan], membership: Membership, own: Client) -> list[str]:
-    """Clear a NOSPACE alarm that the join has caused. Returns a note if an alarm remains.
+    """Clear a NOSPACE alarm caused by the join, and return a note for the report if an alarm remains.
 
-    A new member replays the leader's log, with the writes that filled the quota before a repair. But no log has a defragmentation.
+    A new member replays the leader's Raft log, including writes that exhausted the quota before an earlier repair.
+    Defragmentation is not recorded in the log, so the new member can exceed the quota again.
     """
     maintenance = own.maintenance
     try:
@@ -213,7 +222,9 @@ ACTS: Mapping[str, Act] = {
 
 
 def undo(work: Work[JoinPlan]) -> tuple[str, ...]:
-    """Put this host back as it was. The cluster still lists the new member, and somebody has to remove it from the cluster."""
+    """Restore this host to its state before the join. The new member stays in the cluster's member list and must be
+    removed separately.
+    """
     work.etcd.restore_start_limits()
     control_plane.put_old_data_back(work, written_by="write")
     remove_tree(work.plan.data_target, work.disk)
@@ -225,7 +236,9 @@ def undo(work: Work[JoinPlan]) -> tuple[str, ...]:
 
 
 def _refuse_removed(membership: Membership, plan: JoinPlan) -> None:
-    """Raise `MembershipStuck` if somebody has removed this member since it was added: a removed id can never be used again."""
+    """Raise `LearnerRemoved` if the joining member has been removed from the cluster, because the ID of a removed
+    member cannot be reused.
+    """
     members = membership.members()
     if any(set(plan.peer_urls) & set(member.peer_urls) for member in members):
         return
@@ -255,7 +268,7 @@ def _options(work: Work[JoinPlan], *urls: str) -> ConnectionOptions:
 
 
 def _learner_options(work: Work[JoinPlan]) -> ConnectionOptions:
-    """A learner refuses every login."""
+    """Return connection options without a user name and password, because a learner rejects authentication requests."""
     options = work.etcd.connection(work.plan.client_url, work.credentials.without_login())
     return replace(options, dial_timeout_seconds=ASK_SECONDS, command_timeout_seconds=ASK_SECONDS)
 
@@ -266,9 +279,10 @@ def _describe(member: Member) -> dict[str, str]:
 
 
 def _wait_copied(work: Work[JoinPlan], membership: Membership) -> None:
-    """Wait until the learner has applied what the cluster had when the wait began.
+    """Wait until the learner reaches the Raft index that the cluster had applied when the wait began.
 
-    A start script may keep clients away from etcd until it is a voter. Then the leader decides: it refuses an early promotion.
+    A startup script may block client access to etcd until it is a voting member. In that case, rely on the leader,
+    which refuses to promote a learner that has not caught up.
     """
     plan = work.plan
     work.progress.begin("waiting for etcd to replicate the data", None)
@@ -280,7 +294,9 @@ def _wait_copied(work: Work[JoinPlan], membership: Membership) -> None:
         return is_locked(database) and not accepts(plan.client_url)
 
     def follow_snapshot() -> None:
-        """One entry after each snapshot, which replaces the database. More entries would look like progress of the copy."""
+        """Append one Raft entry each time a snapshot replaces the learner's database, so that its applied index
+        advances even in an idle cluster. Further entries would be mistaken for replication progress.
+        """
         nonlocal followed_inode
         with contextlib.suppress(OSError):
             if (inode := database.stat().st_ino) != followed_inode and membership.append_entry():
@@ -295,7 +311,9 @@ def _wait_copied(work: Work[JoinPlan], membership: Membership) -> None:
             with Client(_learner_options(work), clock=work.clock) as client:
                 return client.maintenance.status().raft_applied_index >= wanted
         except REFUSED_AND_ALIVE:
-            return True  # it answers clients only after it has applied the entry with which it announces itself
+            # etcd responds to clients only after it has applied the Raft entry that publishes its own member
+            # attributes.
+            return True
 
     def complain() -> None:
         raise errors.ClusterUnavailable("the new member has not finished replicating the data")

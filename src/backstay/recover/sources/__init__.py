@@ -1,12 +1,13 @@
-"""Finds the data to recover from, and chooses it or asks.
+"""Finds the possible sources for a recovery and selects one, asking the operator if necessary.
 
-candidate     a source that was found, and its data on this host
-member        the member of this host, and whether a source belongs to its cluster
-directories   the data directories of this host
-files         snapshot files, on this host and in buckets
-repositories  the backups and the archive of a repository
-reader        opens candidates, rolls backups forward, and salvages
-comparison    leaves out what cannot be the cluster's data, and finds the states that no other one contains
-inventory     those states as values for the verdict
-choice        the chosen source and the runners-up, for the plan; `rows` has a row for each
+candidate     a discovered source and its data on this host
+member        the local member, and whether a source belongs to its cluster
+directories   data directories on this host
+files         snapshot files on this host and in buckets
+repositories  the backups and change archive in a repository
+reader        opens candidates, rolls backups forward and salvages corrupt data
+comparison    excludes unusable sources and finds those not contained in any other
+inventory     converts those sources into input for the health assessment
+choice        the selected source and the alternatives, for the plan
+rows          one table row per source
 """

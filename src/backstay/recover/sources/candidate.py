@@ -1,4 +1,6 @@
-"""A source that a recovery could use. Finding a candidate is cheap; its data is fetched only if the comparison needs it."""
+"""Describes the candidate sources for a recovery. Discovering a candidate is cheap because its data is fetched only if
+it is needed for comparison.
+"""
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
@@ -24,7 +26,7 @@ from backstay.verdict.source_options import SourceOptions
 
 
 class Kind(Enum):
-    """The kinds of sources, as the plan names them."""
+    """The type of a recovery source. The values are the labels shown in the plan."""
 
     DIRECTORY = "data directory"
     FILE = "snapshot file"
@@ -36,7 +38,7 @@ class Kind(Enum):
 
 @dataclass(frozen=True, slots=True)
 class MemberFiles:
-    """A data directory, the directory `member` in it, and the directory of its log."""
+    """The paths of a data directory, its `member` subdirectory and its WAL directory."""
 
     directory: Path
     member: Path
@@ -44,7 +46,9 @@ class MemberFiles:
 
     @classmethod
     def of(cls, directory: Path, log: Path | None = None) -> MemberFiles:
-        """The files in `directory`, which may also be a renamed `member`. `log` is for a log outside of it."""
+        """Return the paths for `directory`, which is a data directory or a renamed `member` directory. Pass `log` if
+        the WAL is stored elsewhere.
+        """
         is_member = not file_status.is_dir(directory / "member") and file_status.is_dir(directory / "snap")
         member = directory if is_member else directory / "member"
         return cls(directory, member, log or member / "wal")
@@ -55,17 +59,18 @@ class MemberFiles:
         return self.member / "snap" / "db"
 
     def open_log(self, progress: Progress) -> roll_forward.MemberLog:
-        """The log, for rolling backups forward. It is not locked, because a failing etcd may hold the locks."""
+        """Open the WAL for rolling backups forward. The files are not locked because a failing etcd may still hold the locks."""
         return roll_forward.open_log(self.directory, wal_directory=self.log, refuse_in_use=False, progress=progress)
 
 
 @dataclass(frozen=True, slots=True)
 class LocalSource:
-    """A snapshot file or a data directory on this host, and how to read it.
+    """A snapshot file or data directory on this host, with the options needed to read it.
 
-    `log` is the log of a data directory, if it is not inside. `rolled_with` is the member with whose log the file is rolled
-    forward. `fetched` is the temporary directory into which `path` was written; None if `path` existed before.
-    `is_read_back` is true if this process has written the file, and has computed its SHA-256 by reading it back.
+    * `log`: the WAL directory, if it is outside the data directory
+    * `rolled_with`: the member whose WAL is replayed on top of the snapshot
+    * `fetched`: the temporary directory that `path` was written to, or None if `path` already existed
+    * `is_read_back`: whether this process wrote the file and computed its SHA-256 by reading it back
     """
 
     path: Path
@@ -77,20 +82,24 @@ class LocalSource:
 
     @property
     def files(self) -> MemberFiles | None:
-        """The member whose log is read; None for a file alone. All entries are used, because no majority can confirm them."""
+        """The files of the member whose WAL is read, or None for a standalone snapshot. Uncommitted WAL entries are
+        used too, because there is no quorum to confirm them.
+        """
         is_directory = self.log is not None or file_status.is_dir(self.path / "member")
         return self.rolled_with or (MemberFiles.of(self.path, self.log) if is_directory else None)
 
     def reads_log_of(self, files: MemberFiles | None) -> bool:
-        """Whether the log of `files` is a part of this source."""
+        """Check whether this source includes the WAL of `files`."""
         return self.files is not None and files is not None and self.files.log.resolve() == files.log.resolve()
 
     def is_within(self, files: MemberFiles | None) -> bool:
-        """Whether an etcd on `files` may still change this source."""
+        """Check whether an etcd running on `files` could still modify this source."""
         return files is not None and (self.path.resolve().is_relative_to(files.directory) or self.reads_log_of(files))
 
     def open(self, unpacking: Unpacking | None) -> OpenedStore:
-        """Open `path`, without rolling it forward; the caller closes the store. Raises the errors of `open_source`."""
+        """Open `path` without rolling it forward. The caller must close the returned database. Raises the same errors
+        as `open_source`.
+        """
         is_directory = self.rolled_with is None and self.files is not None
         return snapshot_restore.open_source(
             self.path,
@@ -101,19 +110,23 @@ class LocalSource:
 
 
 def unpacking_for(given: Unpacking | None, *, adopts_log: bool) -> Unpacking | None:
-    """The options for opening a source; see `LocalSource.files`."""
+    """Return the options for opening a source, including uncommitted WAL entries if `adopts_log` is true. See
+    `LocalSource.files` for the reason.
+    """
     return replace(given or Unpacking(), adopt_log=True) if adopts_log else given
 
 
 NewDirectory = Callable[[], Path]
-"""Creates an empty temporary directory, for data that has to be fetched."""
+"""A function that creates an empty temporary directory for fetched data."""
 
 
 @dataclass(slots=True, eq=False, kw_only=True)
 class Candidate:
-    """One source. `options` are the options of `recover` that choose it, and `id` names it in a `RecoveryRecord`.
+    """A possible source for a recovery. `options` are the `recover` options that select it, and `id` identifies it in a
+    `RecoveryRecord`.
 
-    `time` is for people, and decides nothing. Numbers are None if they are unknown before the data is read.
+    `time` is for display and does not affect the selection. Numeric fields are None if they are unknown until the data
+    is read.
     """
 
     name: str
@@ -125,58 +138,70 @@ class Candidate:
     revision: int | None = None
     keys: int | None = None
     problem: str = ""
-    """Why the source is left out, if that is known without reading it."""
+    """The reason this source is excluded, if that is known without reading it."""
     files: MemberFiles | None = None
-    """Only for a data directory."""
+    """The member's files, set only if the source is a data directory."""
     backup: Candidate | None = None
-    """For a moment of an archive or of a history: the source from which it is built. Only that one can be rolled forward."""
+    """The base source, if this candidate is a point in time within a change archive or revision history. Only the base
+    source can be rolled forward.
+    """
     successor: Candidate | None = None
-    """The next backup of the same series."""
+    """The next backup in the same series."""
     remembered: LastBackup | None = None
-    """Set if this host has made this backup of its own etcd, and still has the fingerprint."""
+    """The local record of this backup, set if this host took the backup from its own etcd and still has its fingerprint."""
     is_held: bool = False
-    """Whether it is held as a backup from before a break."""
+    """Whether the backup has a retention hold because it predates a history break."""
     is_suspected: bool = False
-    """Whether that hold rests only on the number of keys."""
+    """Whether the retention hold is based only on a drop in the number of keys."""
     is_before_gap: bool = False
-    """Whether the backups have gone on without a comparison with this one."""
+    """Whether later backups were taken without being compared with this backup."""
     is_released: bool = False
-    """Whether a person has accepted a break after this backup."""
+    """Whether an operator has acknowledged a history break that followed this backup."""
     is_before_deletion: bool = False
     is_set_aside: bool = False
-    """Whether a recovery or a join has moved this directory aside."""
+    """Whether this directory was moved aside by a recovery or a join."""
     is_last_resort: bool = False
-    """Whether it counts only if nothing else does: it was given up or imported, or has another name or a spare's lineage."""
+    """Whether this source is considered only when no other is usable, because it was abandoned or imported, has a
+    different cluster name or belongs to a spare host's backup lineage.
+    """
     history: Callable[[], Source] | None = None
-    """For an archive: opens it with all its revisions, which the fetched file lacks."""
+    """A function that opens a change archive with its full revision history, which the fetched file does not contain."""
     at_revision: Callable[[int], Candidate] | None = None
-    """For a repository: the candidate of an earlier revision."""
+    """A function that returns the candidate for an earlier revision. Set only for sources in a repository."""
     open_unread: Callable[[Fingerprint], UnreadBackup | None] | None = None
-    """For a backup in a repository, or the archive after it: reads what a plan needs, besides the backup's fingerprint."""
+    """A function that takes the backup's fingerprint and reads the remaining metadata needed for planning. Set for a
+    backup in a repository and for the change archive that follows it.
+    """
     is_served: bool = False
-    """For a data directory: whether an etcd was seen to answer on it."""
+    """Whether an etcd running on this data directory was seen responding to requests."""
     keeps_database: bool = False
-    """Whether its database counts even if its log or a backup contradicts it. A person chooses among what members serve."""
+    """Whether the database remains a candidate even if its WAL or a backup contradicts it, so that the operator can
+    choose between the data that the members serve.
+    """
     companions: Callable[[], Sequence[CompanionFile]] = tuple
-    """Reads the certificates and the configuration that were stored with the backup."""
+    """A function that reads the certificates and configuration files stored with the backup."""
     may_have_deletion: bool = False
-    """Whether it is an extra backup whose history may have the state before a mass deletion that still awaits a decision."""
+    """Whether this is an extra backup whose revision history may contain the data from before an unacknowledged mass deletion."""
     is_incomplete: bool = False
-    """Whether its host has found that it lacks a file of the control plane."""
+    """Whether the host that took the backup found that a control-plane file is missing from it."""
     extra_backup_warning: Callable[[], str] = str
-    """For an extra backup: says that it may have the result of an accident."""
+    """A function that returns a warning if this is an extra backup, which may contain the effects of an incident."""
     deletion_notices: Callable[[], Iterable[str]] = tuple
-    """Names the namespaces and definitions that were deleted before this state."""
+    """A function that returns notices about the namespaces and CustomResourceDefinitions that were deleted before this
+    restore point.
+    """
 
     def command_for_companions(self, directory: str) -> Command:
-        """The command that writes the files of this backup into a new `directory`."""
+        """Return the command that extracts this backup's control-plane files into a new `directory`."""
         backup = (self.backup or self).options
         at = options("--at", [backup.at] if backup.at else [])
         return suggest(OWN, "sudo backstay restore {}{} --companions {}", backup.text, at, directory)
 
     @property
     def title(self) -> str:
-        """Its name on a screen. A state in a repository is named by its time, because an id tells a person nothing."""
+        """The display name. Sources in a repository are described by their time, because an ID is not meaningful to the
+        operator.
+        """
         if self.kind not in (Kind.BACKUP, Kind.ARCHIVE) or not self.options.at:
             return self.name
         repository = self.options.text
@@ -191,37 +216,37 @@ class Candidate:
 
     @property
     def is_before_proven_break(self) -> bool:
-        """Whether it is held because etcd has left its history, or has lost everything."""
+        """Whether the backup has a retention hold because etcd's revision history diverged or all of its data was lost."""
         return self.is_held and not self.is_suspected
 
     @property
     def is_whole_backup(self) -> bool:
-        """Whether it is a stored backup, and not a moment in its history or its archive."""
+        """Whether this is a stored backup, as opposed to a point in time within a backup's revision history or change archive."""
         return bool(self.id) and self.kind in (Kind.BACKUP, Kind.FILE) and self.backup is None
 
     @property
     def lineage(self) -> str:
-        """Empty unless the source is in a repository."""
+        """The ID of the backup lineage, or "" if the source is not in a repository."""
         return self.id.rpartition("-")[0]
 
     @property
     def shared_name(self) -> str:
-        """The name under which other hosts know this source; empty for a data directory."""
+        """The name that identifies this source across hosts, or "" for a data directory."""
         return f"{self.kind.value} {self.id}" if self.id and self.files is None and not self.is_before_deletion else ""
 
     @property
     def newest(self) -> Candidate:
-        """The last backup of its series."""
+        """The most recent backup in the same series."""
         return self.successor.newest if self.successor else self
 
     @property
     def depth(self) -> int:
-        """How many backups of its series follow."""
+        """The number of later backups in the same series."""
         return self.successor.depth + 1 if self.successor else 0
 
 
 def unreachable(name: str, problem: BackstayError) -> Candidate:
-    """Stands for the backups at a location that cannot be listed."""
+    """Return a placeholder candidate for the backups at a location that cannot be listed."""
 
     def fetch(_: NewDirectory) -> LocalSource:
         raise problem
@@ -230,7 +255,7 @@ def unreachable(name: str, problem: BackstayError) -> Candidate:
 
 
 def changed(path: Path) -> datetime | None:
-    """The time of the last change of a file; None if it does not exist."""
+    """Return a file's modification time, or None if the file does not exist."""
     try:
         return datetime.fromtimestamp(path.stat().st_mtime, UTC)
     except OSError:

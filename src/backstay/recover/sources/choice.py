@@ -1,7 +1,8 @@
-"""The source of a recovery, what it would lose, and the runners-up. The plan shows all of this.
+"""Selects the source for a recovery and determines what would be lost and which alternatives exist, for display in the
+plan.
 
-`find_best` follows the verdict: it takes the one state that contains all others, or asks.
-`choose` takes exactly the source that it is given.
+`find_best` selects the source that contains the data of all the others, or asks the operator if there is none. `choose`
+uses exactly the source that it is given.
 """
 
 from collections.abc import Callable, Collection, Iterator, Sequence
@@ -43,32 +44,38 @@ from backstay.verdict.table import decide
 from backstay.verdict.verdicts import Conflict
 
 RUNNERS_UP = 4
-"""The plan lists this many usable sources after the best one, and as many that were left out. Unreachable ones are all listed."""
+"""The maximum number of alternative sources, and of excluded sources, listed in the plan. Unreachable sources are
+always listed.
+"""
 IF_NEVER_USED = (
     "If you are sure that the cluster is new and has never stored a key, rename `member/` in each corrupt data "
     "directory and restart etcd"
 )
-"""Ends the advice to bring a backup, because none exists if a power cut has interrupted etcd's first start.
+"""The end of the advice to supply a backup. No backup exists if a power failure interrupted etcd's first start.
 
-Damaged files do not prove that the cluster had no data, so a person decides.
+Corrupt files do not show whether the cluster had data, so the operator must decide.
 """
 
 Ask = Callable[[Sequence[str]], int | None]
-"""Shows a line for each source, and returns the position of the one that a person chooses; None if nobody answers."""
+"""A callback that displays one line per source and returns the index that the operator selects, or None if there is no
+response.
+"""
 CommandFor = Callable[[SourceOptions], Command]
-"""The command that chooses a source, for the way in that the person has taken."""
+"""A callback that returns the command line for selecting a source, matching the way the operator invoked backstay."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OtherHostSources:
-    """What `recover --hosts` has found on the other hosts. `contained` are the shared names of sources that add nothing."""
+    """The sources that `recover --hosts` found on the other hosts. `contained` lists the cross-host names of sources
+    that have no additional data.
+    """
 
     contained: tuple[str, ...] = ()
     why_not_newest: str = ""
     compared: tuple[str, ...] = ()
     highest_revision: int = 0
     agreeing: tuple[str, ...] = ()
-    """The names of the members whose data is of the same history as that of this host's member."""
+    """The names of the members whose data has the same revision history as the local member's."""
     disagreeing: tuple[str, ...] = ()
 
 
@@ -77,68 +84,72 @@ NO_OTHER_HOSTS = OtherHostSources()
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SourceChoice:
-    """The chosen source, verified unless it is `unread`. `rows` begin with it. `is_named` is true if the user has chosen it."""
+    """The selected recovery source, which has been verified unless `unread` is set.
+
+    The first of `rows` describes this source. `is_named` is true if the user specified it explicitly.
+    """
 
     name: str
     options: SourceOptions
-    """They choose exactly this source, even after `yesterday` has become another day."""
+    """The options that select exactly this source, even after a relative time such as `yesterday` has changed its meaning."""
     local: LocalSource
     facts: SourceFacts
     last_entry: EntryId
-    """Its last raft entry, if a log is a part of it."""
+    """The source's last Raft entry, if the source includes a WAL."""
     why_incomplete: str
-    """Empty if it has everything that this host's member has acknowledged."""
+    """The reason the source may be missing writes that the local member acknowledged, or "" if it is complete."""
     rows: tuple[SourceRow, ...]
     is_named: bool
     notices: tuple[str, ...] = ()
     why_not_newest: str = ""
-    """Names another source that has, or may have, data which this one lacks."""
+    """A message identifying another source that has, or may have, data missing from the selected source."""
     replaces_new_cluster: bool = False
-    """Whether the member's own directory has an empty or unrelated cluster."""
+    """Whether the local member's data directory contains an empty or unrelated cluster."""
     lasting_keys: int = 0
     missing_keys: int | None = None
-    """How many lasting keys of the `newest_backup` it lacks."""
+    """The number of keys in `newest_backup`, excluding Events and leased keys, that are missing from the selected source."""
     newest_backup: str = ""
     compared: tuple[str, ...] = ()
-    """The ids of all sources among which it was chosen."""
+    """The IDs of all sources that were considered."""
     continued: tuple[str, ...] = ()
     given_up: tuple[str, ...] = ()
     counted_keys: int | None = None
-    """These three are for the `RecoveryRecord`."""
+    """The key count to store in the `RecoveryRecord`, along with `continued` and `given_up`."""
     highest_revision: int = 0
-    """Of the sources that this host has saved."""
+    """The highest revision among the backups that this host has taken."""
     rolled_file: Path | None = None
-    """The result of rolling forward, as long as the reader is open."""
+    """The file produced by rolling forward, which exists only while the reader is open."""
     companions: Callable[[], Sequence[CompanionFile]] = tuple
     unread: UnreadBackup | None = None
-    """Set if `local` does not exist yet."""
+    """The backup that has yet to be fetched, set if `local` does not exist yet."""
     recoveries: tuple[RecoveryRecord, ...] = ()
     needs_key: bool = False
-    """Whether a source that may have more data was not read, because it needs a key."""
+    """Whether a source that may have more data was skipped because it requires a private key."""
     unread_storage: UnreadStorage | None = None
     known: tuple[Source, ...] = ()
-    """The member's own data and the backups, as far as they were compared."""
+    """The local member's data and the backups that were compared."""
     max_key_loss: float = MAX_KEY_LOSS
     elsewhere: OtherHostSources = NO_OTHER_HOSTS
     own_data: Data = Data.UNKNOWN
-    """The condition of the member's own directory. An empty cluster counts as no data."""
+    """The condition of the local member's data directory. An empty cluster is treated as having no data."""
     foreign_leased_keys: tuple[str, ...] = ()
-    """In the data of Kubernetes: the keys of other programs that have leases."""
+    """The leased keys that belong to other applications in a Kubernetes cluster's etcd."""
     saved_at: datetime | None = None
-    """Its time. For an earlier revision whose time is unknown, that of the source from which it is built."""
+    """The timestamp of the source. For an earlier revision with no known time, this is the timestamp of its base source."""
 
 
 def command_on_this_host(options: SourceOptions) -> Command:
-    """The command that chooses a source."""
+    """Return the `recover` command that selects a source on this host."""
     return suggest(OWN, "sudo backstay recover {}", options.typed)
 
 
 def find_best(
     comparison: SourceComparison, candidates: Sequence[Candidate], ask: Ask, command_for: CommandFor
 ) -> Candidate:
-    """The source that the verdict names for this host alone, or that a person chooses.
+    """Return the best recovery source on this host, asking the operator if no single source is best.
 
-    Raises `SourceNotFound`, `SourceUnclear`, and the error of a source that needs a key if that source may be the best.
+    Raises `SourceNotFound` or `SourceUnclear`. If a source that may be the best one requires a private key, raises that
+    source's error.
     """
     sources = sources_of(comparison, candidates, host=HERE)
     served = next((one for source, one in sources.items() if source.is_own and one.is_served), None)
@@ -158,16 +169,16 @@ def find_best(
         case verdicts.NeedsKey(locked=locked):
             raise _missing_key(comparison, sources[locked], candidates, command_for)
         case verdicts.Bootstrap() | verdicts.Choose() | verdicts.NoSource() | verdicts.Healthy() | verdicts.Refusing():
-            pass  # no source is better than what the member serves
+            pass  # No source is better than the data that the member is serving.
         case verdicts.Start() | verdicts.Join() | verdicts.Reconnect() | verdicts.Stranger():
-            pass  # these need other members
+            pass  # These results occur only when there are other members.
         case verdicts.Finish() | verdicts.Repair():
-            pass  # the host's own checks have found these before
+            pass  # These conditions were already detected by the host's own checks.
         case _:
             assert_never(verdict)
     if served is None:
         raise _nothing_found(comparison)
-    return served  # the plan refuses to recover it
+    return served  # Planning will refuse to recover from a directory that is being served.
 
 
 def choose(
@@ -178,9 +189,9 @@ def choose(
     elsewhere: OtherHostSources,
     command_for: CommandFor,
 ) -> SourceChoice:
-    """The choice of `reading`. Raises the errors of verifying it.
+    """Verify `reading` and return it as the selected source. Verification errors are propagated.
 
-    The order matters: each step sees the sources that the steps before it have added to the `comparison`.
+    The order of the steps matters because each one sees the sources that earlier steps added to `comparison`.
     """
     reader, own = comparison.reader, comparison.member.files
     facts = reader.verify(reading).facts
@@ -189,14 +200,14 @@ def choose(
     assert facts is not None and state.keys is not None
     usual = [one for one in reader.candidates if not one.is_last_resort]
 
-    # What does the result lack, and which backups does it release?
+    # Determine what data the result is missing and which backups it allows to expire.
     comparison.add(_worth_reading(comparison, reading, usual))
     others = [other for other in comparison.not_contained_in(reading.state) if other is not reading.candidate]
     lacks = _lacks(comparison, reading, others, elsewhere)
     continued = comparison.continued_by(reading.state)
     given_up = _given_up(comparison, reading, others, is_named=is_named)
 
-    # What must a person know?
+    # Collect the notices for the operator.
     row, *runners_up = _rows(comparison, reading)
     notices = [*lacks[:RUNNERS_UP], *_named_in_full(given_up), *reading.notes, *_doubts(comparison, reading, row.title)]
     notices += map(Routine, _fates(comparison, reading.candidate, released=(*continued, *given_up)))
@@ -243,9 +254,10 @@ def choose(
 
 
 def _worth_reading(comparison: SourceComparison, chosen: Reading, usual: Sequence[Candidate]) -> list[Candidate]:
-    """The sources with which `chosen` is compared.
+    """Return the sources to compare `chosen` with.
 
-    Only a member's log can show what is lost, and only that claim is worth reading all other sources.
+    Reading every other source is worthwhile only if a member's WAL is available, because the data loss cannot be
+    determined without it.
     """
     if chosen.local.files is not None:
         return list(usual)
@@ -259,8 +271,9 @@ def _worth_reading(comparison: SourceComparison, chosen: Reading, usual: Sequenc
 def _lacks(
     comparison: SourceComparison, chosen: Reading, others: Sequence[Candidate], elsewhere: OtherHostSources
 ) -> list[str]:
-    """A sentence about each source that has, or may have, data which `chosen` lacks."""
-    if chosen.local.reads_log_of(comparison.member.files):  # another host may have shown that this log contains them
+    """Return a message for each source that has, or may have, data missing from `chosen`."""
+    # Another host may have established that this WAL already contains those sources.
+    if chosen.local.reads_log_of(comparison.member.files):
         others = [other for other in others if other.shared_name not in elsewhere.contained]
     if not comparison.is_fresh(chosen.candidate):
         others = [other for other in others if not comparison.is_fresh(other)]
@@ -273,17 +286,17 @@ def _lacks(
 def _given_up(
     comparison: SourceComparison, chosen: Reading, others: Sequence[Candidate], *, is_named: bool
 ) -> list[Candidate]:
-    """The backups among `others` that may expire after this recovery, although `chosen` does not contain them."""
+    """Return the backups in `others` that may expire after this recovery even though `chosen` does not contain their data."""
     takes_own_data = chosen.local.reads_log_of(comparison.member.files)
     given_up = []
     for other in others:
         if not other.is_whole_backup:
             continue
-        if other not in comparison.states:  # it could not be read
+        if other not in comparison.states:  # The backup could not be read.
             if not is_named:
-                continue  # only a person gives up data that nobody has seen
+                continue  # Unread data is abandoned only if the operator explicitly selected the source.
             if other.is_suspected and takes_own_data:
-                continue  # taking the newest data does not decide whether a deletion was intended
+                continue  # Recovering the newest data does not confirm that a deletion was intentional.
         given_up.append(other)
     return given_up
 
@@ -297,12 +310,14 @@ def _named_in_full(given_up: Sequence[Candidate]) -> Iterator[str]:
 
 
 def _leaves_log_out(chosen: Reading, own: MemberFiles) -> bool:
-    """Whether `chosen` is a backup alone, and the member has a log that may continue it."""
+    """Check whether `chosen` is a backup without a WAL and the local member has a WAL that could roll it forward."""
     return chosen.local.files is None and chosen.unread is None and last_write(own) is not None
 
 
 def _against_newest_backup(comparison: SourceComparison, chosen: Reading) -> tuple[str, int | None]:
-    """The name of the newest compared backup, and how many of its lasting keys `chosen` lacks."""
+    """Return the name of the newest backup that was compared and the number of its keys, excluding Events and leased
+    keys, that are missing from `chosen`.
+    """
     for backup in comparison.reader.candidates:
         if comparison.is_fresh(backup) and not comparison.is_fresh(chosen.candidate):
             continue
@@ -312,14 +327,18 @@ def _against_newest_backup(comparison: SourceComparison, chosen: Reading) -> tup
 
 
 def _under_its_name(facts: SourceFacts, chosen: Reading) -> SourceFacts:
-    """The name of a temporary file says nothing to a person."""
+    """Return `facts` with the source's name as its description, because the name of a temporary file is not meaningful
+    to the operator.
+    """
     if chosen.local.fetched is None and chosen.local.rolled_with is None:
         return facts
     return replace(facts, description=chosen.name)
 
 
 def _why_not_newest(chosen: Reading, lacks: Sequence[str]) -> str:
-    """Empty for a backup alone, of which nobody claims that it is the newest data."""
+    """Return the reason why `chosen` may not be the newest data. Returns "" for a backup without a WAL, which is not
+    presented as the newest data.
+    """
     if chosen.local.files is None:
         return ""
     return lacks[0] if lacks else chosen.damage
@@ -346,7 +365,9 @@ def _saved_at(chosen: Reading) -> datetime | None:
 
 
 def choice_of(local: LocalSource, store: OpenedStore, facts: SourceFacts, why_incomplete: str) -> SourceChoice:
-    """The choice of a file or directory that the caller has opened and examined, without a look at other sources."""
+    """Build a `SourceChoice` for a file or directory that the caller has already opened and examined, without
+    considering other sources.
+    """
     files, name = local.files, str(local.path.absolute())
     time = last_write(files) if files is not None else changed(local.path)
     kind = Kind.DIRECTORY if files is not None else Kind.FILE
@@ -367,9 +388,12 @@ def choice_of(local: LocalSource, store: OpenedStore, facts: SourceFacts, why_in
 
 
 def why_not_all(local: LocalSource, why_incomplete: str, own: MemberFiles | None) -> str:
-    """Why `local` may lack writes of the member whose files are `own`. `why_incomplete` concerns only the log in `local`."""
+    """Return the reason why `local` may be missing writes made by the member whose files are `own`. The
+    `why_incomplete` argument covers only the WAL inside `local`.
+    """
     if local.files is not None and not local.reads_log_of(own):
-        is_log_alone = local.fetched is not None and local.rolled_with is None  # its directory is a temporary one
+        # In this case the data directory is temporary, so report the WAL's path.
+        is_log_alone = local.fetched is not None and local.rolled_with is None
         moved = local.files.log if is_log_alone else local.files.directory
         return f"{moved} was moved aside or copied, so it does not contain any writes that etcd may have accepted afterwards"
     return why_incomplete
@@ -378,7 +402,9 @@ def why_not_all(local: LocalSource, why_incomplete: str, own: MemberFiles | None
 def source_unclear(
     lines: Sequence[str], choices: Sequence[Command], why: str = Conflict.SOURCES.value
 ) -> BackstayError:
-    """The error if nobody chooses: a line and a command for each source."""
+    """Return the error raised when the operator does not select a source. It lists each source with the command that
+    selects it.
+    """
     commands = (f"({number}) `{command}`" for number, command in enumerate(choices, 1))
     return errors.SourceUnclear(
         f"{why}, so you must choose a source",
@@ -436,13 +462,17 @@ def _foreign_leased_keys(reading: Reading) -> tuple[str, ...]:
 
 
 def _short_problem(comparison: SourceComparison, candidate: Candidate) -> str:
-    """The row of the source has the whole problem, with its offsets and magic numbers."""
+    """Return a short description of the source's problem. The source's table row shows the full details, such as
+    offsets and magic numbers.
+    """
     error = None if comparison.is_locked(candidate) else comparison.unreadable.get(candidate)
     return error.what if error is not None else comparison.problem_of(candidate)
 
 
 def _describe_lacks(comparison: SourceComparison, others: Sequence[Candidate], chosen: KnownState) -> list[str]:
-    """One sentence for all sources of which the same is true, such as the copies of one backup."""
+    """Describe the data that each of `others` has and `chosen` is missing. Sources with the same description, such as
+    replicas of one backup, share a single message.
+    """
     names: dict[str, list[str]] = {}
     for other in others:
         names.setdefault(_describe_lack(comparison, other, chosen), []).append(other.title)
@@ -466,7 +496,11 @@ def _describe_lack(comparison: SourceComparison, other: Candidate, chosen: Known
 
 
 def _doubts(comparison: SourceComparison, reading: Reading, title: str) -> Iterator[str]:
-    """A backup that this host has made is of its cluster, even if the host has another CA now."""
+    """Yield warnings about the selected source.
+
+    A backup taken by this host belongs to its cluster even if the host's CA has since changed, so that mismatch is only
+    a routine notice.
+    """
     state = reading.state
     if state.fingerprint.is_empty and reading.facts is not None and reading.facts.kubernetes_prefix:
         yield f"{title} may be the wrong source: {EMPTY}"
@@ -487,7 +521,9 @@ def _doubts(comparison: SourceComparison, reading: Reading, title: str) -> Itera
 
 
 def _fates(comparison: SourceComparison, chosen: Candidate, released: Collection[Candidate]) -> Iterator[str]:
-    """What becomes of each backup that waits for a decision. A recovery releases none that its plan has not named or compared."""
+    """Yield a notice of what will happen to each backup that is awaiting an operator's decision. A recovery releases
+    only the backups that its plan has listed or compared.
+    """
     for backup in (one for one in comparison.reader.candidates if one is not chosen):
         is_released = backup in released or backup.is_before_proven_break
         fate = (
@@ -507,7 +543,9 @@ def _fates(comparison: SourceComparison, chosen: Candidate, released: Collection
 
 
 def _last_states(comparison: SourceComparison, chosen: KnownState, command_for: CommandFor) -> Iterator[str]:
-    """The offer of each state just before a mass deletion, once: several repositories and their archives may have it."""
+    """Yield a suggestion to recover to the point just before each mass deletion. Duplicates are removed because several
+    repositories and change archives may contain the same revision.
+    """
     states = reversed(comparison.states.items())
     by_revision = {state.fingerprint.revision: one for one, state in states if one.is_before_deletion}
     for revision, before in by_revision.items():
@@ -525,7 +563,9 @@ def _why_foreign(member: LocalMember, reading: Reading) -> str:
 def _preview(
     comparison: SourceComparison, own: MemberFiles, reading: Reading, row: SourceRow, command_for: CommandFor
 ) -> tuple[SourceRow, str]:
-    """The row with the loss that the member's log shows, and the line about rolling forward."""
+    """Preview rolling the backup forward with the local member's WAL. Returns `row` updated with the data loss that the
+    WAL reveals, and a notice about rolling forward.
+    """
     reader, backup = comparison.reader, reading.candidate.backup or reading.candidate
     if backup.files is not None:
         return row, Routine(f"{backup.name} ends at revision {reader.read(backup).store.revision}")
@@ -560,7 +600,9 @@ def _preview(
 
 
 def _rows(comparison: SourceComparison, chosen: Reading) -> list[SourceRow]:
-    """If `chosen` is the last state of this host's member, the others get what they would lose."""
+    """Build the table rows for the sources. If `chosen` is the local member's latest data, the other rows show how much
+    recovering from them would lose.
+    """
     head = chosen.state.fingerprint
     is_last = not why_not_all(chosen.local, chosen.why_incomplete, comparison.member.files)
     usable, left_out, unreachable = list[SourceRow](), list[SourceRow](), list[SourceRow]()
@@ -580,7 +622,9 @@ def _rows(comparison: SourceComparison, chosen: Reading) -> list[SourceRow]:
 
 
 def _seconds(row: SourceRow, end: datetime | None) -> int | None:
-    """The seconds from the time of `row` to the last write, at least one. None if that write is not later."""
+    """Return the number of seconds (at least 1) from the time of `row` to the last write at `end`, or None if that
+    write is not later.
+    """
     if not row.time or end is None or end <= datetime.fromisoformat(row.time):
         return None
     return max(1, round((end - datetime.fromisoformat(row.time)).total_seconds()))

@@ -1,7 +1,8 @@
-"""Compares all sources of a recovery with each other. `history.heads` has the rule.
+"""Compares the candidate sources of a recovery with each other, using the rule in `history.heads`.
 
-A source is left out if it is damaged, empty, of another cluster, or was given up. A source that cannot be read is unknown, and
-never absent. A backup whose fingerprint this host remembers is fetched only if it may be chosen.
+A source is excluded if it is corrupt, empty, from another cluster or was abandoned by an earlier recovery. An
+unreadable source is treated as unknown, never as absent. If this host has stored a backup's fingerprint, the backup is
+fetched only if it may be selected.
 """
 
 import logging
@@ -31,9 +32,10 @@ _log = logging.getLogger(__name__)
 
 
 class SourceComparison:
-    """The states of the candidates of `reader`, as far as `add` has got them.
+    """A comparison of the candidates in `reader`, covering those loaded so far with `add`.
 
-    With `defers`, the caller can restore an `UnreadBackup`, and plans again if that backup is damaged.
+    `defers` means that the caller can restore an `UnreadBackup` and will create a new plan if that backup turns out to
+    be corrupt.
     """
 
     def __init__(
@@ -55,16 +57,17 @@ class SourceComparison:
         self._fresh: dict[Candidate, bool] = {}
         self.states: dict[Candidate, KnownState] = {}
         self.left_out: dict[Candidate, str] = {}
-        """Why a source does not have the data of the cluster."""
+        """The excluded sources, each with the reason why it does not contain the cluster's data."""
         self.unreadable: dict[Candidate, BackstayError] = {}
-        """The sources that may have it, but cannot be used."""
+        """The sources that may contain the cluster's data but cannot be read, with their errors."""
 
     def add(self, candidates: Iterable[Candidate]) -> None:
-        """Get the states of `candidates`. An older backup is needed only if the backup after it cannot be used."""
+        """Load `candidates` into the comparison. An older backup is loaded only if the backup after it is unusable."""
         self.left_out = {
             one: why for one, why in self.left_out.items() if why is not _REPLACED
-        }  # by data that may be damaged
-        # Other directories come last: the data that is read before them may show that a recovery has replaced them.
+        }  # Reconsider sources that were excluded as replaced, because the data that replaced them may be corrupt.
+        # Read other data directories last, because the sources read before them may show that a recovery has replaced
+        # them.
         ordered = sorted(candidates, key=lambda one: (not self.is_own(one), one.files is not None, one.depth))
         for candidate in chain(ordered, self.reader.alternatives):
             if self._is_needed(candidate):
@@ -75,7 +78,9 @@ class SourceComparison:
                 self.left_out[candidate] = reason
 
     def heads(self, candidates: Sequence[Candidate], *, skip_locked: bool = False) -> list[Candidate]:
-        """The sources that no other one replaces. Each is verified, unless it needs a key or stays unread."""
+        """Return the sources that are not superseded by any other. Each is verified unless it requires a private key or
+        reading it is deferred.
+        """
         while True:
             known = len(self.states), len(self.unreadable)
             self.add(candidates)
@@ -102,7 +107,7 @@ class SourceComparison:
                 return heads
 
     def add_last_states(self, candidates: Sequence[Candidate]) -> None:
-        """Find the state before a mass deletion that awaits a decision, also if a person has named the source."""
+        """Add the restore point just before an unacknowledged mass deletion, even if the operator has specified a source."""
         for candidate in (one for one in candidates if one.may_have_deletion):
             if any(one.is_before_deletion for one in self.states):
                 return
@@ -111,13 +116,15 @@ class SourceComparison:
                 caught(partial(self._add_state_before_deletion, candidate))
 
     def open(self, candidate: Candidate) -> Reading:
-        """`candidate` as the source of a plan. Raises as `Reader.read` does."""
+        """Open `candidate` for use as the source of a plan. Raises the same errors as `Reader.read`."""
         if self._defers and self.member.files is not None:
             return self.reader.describe(candidate, self.member.files)
         return self.reader.read(candidate)
 
     def not_contained_in(self, chosen: KnownState) -> list[Candidate]:
-        """The sources that have, or may have, data of the cluster which `chosen` lacks. A damaged file shows nothing."""
+        """Return the sources that have, or may have, cluster data that is missing from `chosen`. Corrupt snapshot files
+        are ignored.
+        """
         contained = contained_in(chosen, list(self.states.values()))
         return [
             candidate
@@ -129,7 +136,7 @@ class SourceComparison:
         ]
 
     def continued_by(self, chosen: KnownState) -> list[Candidate]:
-        """The backups that were compared, and whose data `chosen` has, as far as a recovery may release them for that."""
+        """Return the compared backups that a recovery may release because `chosen` contains their data."""
 
         def has_keys_of(backup: Candidate) -> bool:
             earlier = self.states[backup].fingerprint
@@ -142,20 +149,25 @@ class SourceComparison:
         return list(filter(has_keys_of, backups))
 
     def repair_values(self) -> None:
-        """Within one history, equal revisions with different bytes are damage. A database has no checksums, but a backup has."""
+        """Rebuild any data directory in which a value differs from a backup's at the same revision of the same history.
+        Such a difference indicates corruption, and backups are trusted because they have checksums, which etcd's
+        database does not.
+        """
         backups = [state.fingerprint for candidate, state in self.states.items() if candidate.files is None]
         for candidate, state in list(self.states.items()):
             if candidate.files is not None and any(differing_values(state.fingerprint, other) for other in backups):
                 self.states[candidate] = self.reader.rebuild(candidate).state
 
     def settled_revisions(self, state: KnownState) -> tuple[int, int]:
-        """Between these revisions of its history, backups were compared with each other, and no deletion awaits a decision."""
+        """Return the range of revisions in the history of `state` in which backups were compared with each other and
+        there is no unacknowledged mass deletion.
+        """
         backups, held = self._backups_in(state)
         first = min((other.compared_since for other in backups if other.compared_since), default=0)
         return first, max((other.fingerprint.revision for other in held or backups), default=0)
 
     def is_own(self, candidate: Candidate) -> bool:
-        """Whether `candidate` is the data directory of this host's member."""
+        """Check whether `candidate` is the local member's data directory."""
         return candidate.files is not None and candidate.files == self.member.files
 
     def is_fresh(self, candidate: Candidate) -> bool:
@@ -165,7 +177,7 @@ class SourceComparison:
             return False
         if candidate not in self._fresh:
             answer = caught(lambda: is_fresh(self.reader.read(candidate).store))
-            if isinstance(answer, BackstayError):  # without an identity, only the fingerprint of a backup is known
+            if isinstance(answer, BackstayError):  # Without a private key, only the backup's fingerprint is available.
                 own = (one for one in self.states if self.is_own(one) and one is not candidate and self.is_fresh(one))
                 answer = any(self.states[one].replaces(state, self.max_key_loss) for one in own)
             self._fresh[candidate] = answer
@@ -176,17 +188,17 @@ class SourceComparison:
         return candidate in self.states and (self.states[candidate].fingerprint.is_empty or self.is_fresh(candidate))
 
     def has_new_cluster(self, saved: KnownState) -> bool:
-        """Check whether this host's member holds an unused cluster that does not continue the `saved` one."""
+        """Check whether the local member contains an unused cluster whose history does not continue from `saved`."""
         own = [one for one in self.reader.candidates if self.is_own(one)]
         self.add(own)
         return any(self.is_unused(one) and not self.states[one].relation_to(saved).contains for one in own)
 
     def is_locked(self, candidate: Candidate) -> bool:
-        """Whether `candidate` needs a key that was not given."""
+        """Check whether `candidate` requires a private key that was not provided."""
         return isinstance(self.unreadable.get(candidate), LOCKED)
 
     def problem_of(self, candidate: Candidate) -> str:
-        """Why `candidate` cannot be chosen; empty if it can, or if it was not needed."""
+        """Return the reason why `candidate` cannot be selected, or "" if it can be selected or was not needed."""
         unreadable = NEEDS_KEY if self.is_locked(candidate) else str(self.unreadable.get(candidate, ""))
         return self.left_out.get(candidate) or unreadable or candidate.problem or self._why_given_up(candidate)
 
@@ -207,7 +219,8 @@ class SourceComparison:
         self.states[candidate] = state
         known = {recovery.record.member for recovery in self._recoveries}
         records = [record for record in state.fingerprint.recoveries if record.member not in known]
-        if records and not self._why_foreign(candidate):  # a recovery of another etcd gives up nothing of this one
+        # A recovery of a different etcd cluster does not supersede this cluster's data.
+        if records and not self._why_foreign(candidate):
             self._recoveries += [EarlierRecovery(record=record) for record in records]
         if state.fingerprint.is_empty:
             self.left_out[candidate] = EMPTY
@@ -217,7 +230,9 @@ class SourceComparison:
             self._verify(candidate)
 
     def _state_of(self, candidate: Candidate) -> KnownState:
-        """The state of an archive follows from that of its backup, if the plan will need no records."""
+        """Return the state of `candidate`. If planning does not need the key-value records, a change archive's state is
+        derived from its base backup.
+        """
         own = self.member.files
         may_stay_unread = self._defers and candidate.kind is Kind.ARCHIVE
         if may_stay_unread and own is not None and (unread := self.reader.unread(candidate, own)):
@@ -230,7 +245,9 @@ class SourceComparison:
             self.unreadable[candidate] = verified
 
     def _preference(self, candidate: Candidate) -> tuple[bool, ...]:
-        """Decides between equal states. Only the member's own files can prove that nothing was written later."""
+        """Return the sort key that breaks ties between sources with equal data. The local member's files are preferred
+        because only they can show that nothing was written later.
+        """
         return candidate in self.unreadable, not self.is_own(candidate), candidate.files is not None
 
     def _why_given_up(self, candidate: Candidate) -> str:
@@ -253,7 +270,9 @@ class SourceComparison:
         return max(saw, key=lambda recovery: recovery.record.raised_to, default=None)
 
     def _has_result_of(self, recovery: EarlierRecovery) -> bool:
-        """A salvage with gaps does not count: the earlier data may have what it lacks."""
+        """Check whether a usable source contains the result of `recovery`. Partially salvaged data is ignored because
+        older sources may contain what it is missing.
+        """
         usable = (
             known.fingerprint
             for one, known in self.states.items()
@@ -264,7 +283,9 @@ class SourceComparison:
         )
 
     def _add_state_of_recovery(self, candidate: Candidate) -> None:
-        """A recovery gave up only the end of this history. If its result is lost too, the state that it chose counts again."""
+        """Add the revision of `candidate` that an earlier recovery restored, if that recovery's result has also been
+        lost. The recovery discarded only the later revisions, so this one is still a valid source.
+        """
         recovery = self._last_recovery_after(candidate, candidate.revision)
         if recovery is None or self._has_result_of(recovery) or candidate in self._rewound:
             return
@@ -275,7 +296,11 @@ class SourceComparison:
             self._add(chosen)
 
     def _why_foreign(self, candidate: Candidate) -> str:
-        """Addresses only count against a source whose origin is not recorded, and which shares nothing with the cluster's data."""
+        """Return the reason why `candidate` appears to belong to another cluster, or "".
+
+        Mismatched addresses exclude a source only if its origin is not recorded and its data is unrelated to this
+        cluster's.
+        """
         reading = self.reader.known(candidate)
         if self.has_origin(candidate) or not isinstance(reading, Reading) or candidate in self.left_out:
             return ""
@@ -289,17 +314,19 @@ class SourceComparison:
         return reason
 
     def has_origin(self, candidate: Candidate) -> bool:
-        """Whether `candidate` is known to be of this host's etcd."""
+        """Check whether `candidate` is known to come from this host's etcd."""
         whole = candidate.backup
         return self.is_own(candidate) or candidate.remembered is not None or bool(whole and self.has_origin(whole))
 
     def _backups_in(self, state: KnownState) -> tuple[list[KnownState], list[KnownState]]:
-        """The backups in the history of `state`, and the held ones among them."""
+        """Return the backups whose data is contained in `state`, and the subset that has retention holds."""
         backups = [other for other in self.states.values() if other.is_backup and state.relation_to(other).contains]
         return backups, [other for other in backups if other.is_before_loss and other is not state]
 
     def _add_state_before_deletion(self, candidate: Candidate) -> None:
-        """A deletion between two backups counts only if it has caused a hold."""
+        """Add the revision just before a mass deletion in `candidate` as another source. A deletion between two backups
+        is considered only if it triggered a retention hold.
+        """
         state = self.states[candidate]
         if candidate.is_before_deletion or self.left_out.get(candidate, EMPTY) is not EMPTY:
             return
@@ -326,9 +353,10 @@ class SourceComparison:
 
 
 def _has_seen(recovery: EarlierRecovery, candidate: Candidate, revision: int | None) -> bool:
-    """Whether `candidate` existed when a person confirmed `recovery`."""
+    """Check whether `candidate` existed when the operator confirmed `recovery`."""
     if candidate.is_set_aside or (not recovery.is_recorded and revision is not None):
         return (revision or 0) < recovery.record.raised_to
-    if candidate.is_suspected or candidate.is_before_gap:  # only a recovery that has read or named it has decided
+    # A recovery supersedes such a backup only if it read the backup or listed it in the plan.
+    if candidate.is_suspected or candidate.is_before_gap:
         return candidate.id in (*recovery.record.continued, *recovery.record.given_up)
     return recovery.record.covers(candidate.id)

@@ -1,4 +1,4 @@
-"""Finds the data directories of this host: the member's own, and those that a person or a recovery has moved aside."""
+"""Finds the data directories on this host: the local member's, and any that an operator or a recovery has moved aside."""
 
 import contextlib
 from collections.abc import Collection, Iterator, Sequence
@@ -18,7 +18,7 @@ from backstay.verdict.source_options import SourceOptions
 _UNFINISHED = ("recover-", ".quarantine")
 _REJECTED = ".recovered-"
 _KEPT = ".before-recover-"
-"""Parts of the names that `data_dir_swap` gives to directories."""
+"""Substrings of the directory names that `data_dir_swap` creates."""
 _KUBEADM_TEMPORARY = "/etc/kubernetes/tmp"
 _KUBEADM_BACKUP = "kubeadm-backup-etcd-"
 
@@ -26,9 +26,10 @@ _KUBEADM_BACKUP = "kubeadm-backup-etcd-"
 def find_directories(
     own: MemberFiles, taken: Collection[Path], silent: Sequence[Mount], elsewhere: Sequence[Path] = ()
 ) -> Iterator[Candidate]:
-    """The member's directory if it has any data, then the data directories beside it and inside it, and those `elsewhere`.
+    """Yield the member's data directory if it has any data, followed by the data directories next to it, inside it and
+    in `elsewhere`.
 
-    Those that are `taken` by other etcds, and those on `silent` mounts, are left out.
+    Directories used by other etcd instances (`taken`) or on unresponsive mounts (`silent`) are skipped.
     """
     if file_status.exists(own.database) or last_write(own) is not None:
         yield of_directory(own)
@@ -37,21 +38,21 @@ def find_directories(
         if directory in (own.directory, own.member, *taken) or _is_unfinished(directory) or is_below(directory, silent):
             continue
         files = MemberFiles.of(directory, _log_of(directory, own))
-        with contextlib.suppress(OSError):  # another user's directory
-            # A directory that is locked belongs to another etcd of this host.
+        with contextlib.suppress(OSError):  # The directory may belong to another user.
+            # A locked database belongs to another etcd on this host.
             if file_status.is_dir(files.database.parent) and not is_locked(files.database):
                 yield of_directory(files, "its recovery was rolled back" if _REJECTED in directory.name else "")
 
 
 def kubeadm_backups(host: Host, silent: Sequence[Mount]) -> list[Path]:
-    """The copies of the data directory that `kubeadm upgrade` has left, the newest first."""
+    """Return the copies of the data directory left by `kubeadm upgrade`, newest first."""
     made = (one for one in _directories(host.path(_KUBEADM_TEMPORARY), silent) if one.name.startswith(_KUBEADM_BACKUP))
-    # kubeadm copies with `cp -r`, so the copy has the name of the data directory.
+    # kubeadm uses `cp -r`, so the copy is a subdirectory with the same name as the data directory.
     return [copy for backup in sorted(made, reverse=True) for copy in _directories(backup, silent)]
 
 
 def of_directory(files: MemberFiles, problem: str = "") -> Candidate:
-    """The candidate for one data directory."""
+    """Return the candidate for a data directory."""
     is_inside = files.log == files.directory / "member" / "wal"
     source = LocalSource(files.directory, log=None if is_inside else files.log)
     revision = stored_in(files.database).revision or None
@@ -70,14 +71,16 @@ def of_directory(files: MemberFiles, problem: str = "") -> Candidate:
 
 
 def _is_unfinished(directory: Path) -> bool:
-    """Whether a restore has written `directory`, and no etcd has served it."""
+    """Check whether `directory` was written by a restore but has never been served by etcd."""
     return is_temporary(directory) or (
         _KEPT not in directory.name and any(part in directory.name for part in _UNFINISHED)
     )
 
 
 def _log_of(directory: Path, own: MemberFiles) -> Path | None:
-    """The log that was moved aside together with `directory`, if the member keeps its log outside of `member`."""
+    """Return the WAL directory that was moved aside with `directory`, or None if the member keeps its WAL in the
+    default location.
+    """
     if own.log == own.member / "wal":
         return None
     if own.log.is_relative_to(own.directory):

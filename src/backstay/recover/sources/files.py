@@ -1,4 +1,4 @@
-"""Finds snapshot files: in the directories in which `doctor` looks, and among the plain copies in a bucket."""
+"""Finds snapshot files in the directories that `doctor` searches and among the plain-file backups in a bucket."""
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -30,14 +30,18 @@ from backstay.verdict.source_options import SourceOptions
 
 _READ_FILES = 16
 _READ_BYTES = 128 << 20
-"""So much of one directory is always compared. Beyond that, an older backup is read only if it may have another history."""
+"""The number of bytes per directory that are always compared. Beyond this limit, an older backup is read only if its
+revision history may differ.
+"""
 _OLDER_FILES = 200
 
 
 def find_files(
     host: Host, named: Iterable[Path], data_directory: Path | None, silent: Sequence[Mount], etcd: Installation | None
 ) -> Iterator[Candidate]:
-    """The snapshots for `etcd` in the usual and the `named` directories. `silent` are mounts whose server does not answer."""
+    """Yield the snapshots of `etcd` found in the default directories and in `named`. `silent` lists the mounts whose
+    file server is not responding.
+    """
     named = tuple(named)
     for directory in dict.fromkeys([*named, *map(host.path, backup_files.USUAL_DIRECTORIES)]):
         if why := _why_unreadable(directory, silent, is_expected=directory in named):
@@ -53,13 +57,13 @@ def find_files(
 
 
 def of_file(source: LocalSource, time: datetime | None) -> Candidate:
-    """The candidate for a file on this host."""
+    """Return the candidate for a local snapshot file."""
     options = SourceOptions(str(source.path))
     return Candidate(name=str(source.path), kind=Kind.FILE, options=options, time=time, fetch=lambda _: source)
 
 
 def find_plain_copies(store: BlobStore, location: str, cluster: str, unpacking: Unpacking) -> Iterator[Candidate]:
-    """The plain copies in the `store` at `location`, except those of another cluster. Raises the errors of the store."""
+    """Yield the plain-file backups in `store` at `location`, skipping those from other clusters. Storage errors are propagated."""
     folder, mark, parameters = location.partition("?")
     files: list[tuple[Candidate, int]] = []
     holdings = examine(Destination(store), Origin(name=cluster))
@@ -88,8 +92,10 @@ def find_plain_copies(store: BlobStore, location: str, cluster: str, unpacking: 
 
 
 def _open_questions(directory: Path) -> tuple[set[str], list[str]]:
-    """The names of the files in `directory` that are held on suspicion, and of those that nothing was compared with."""
-    with suppress(errors.BackstayError):  # `find_files` reports a directory that cannot be read
+    """Return the names of the files in `directory` that are on hold because of suspected data loss, and the names of
+    those that were never compared with a later backup.
+    """
+    with suppress(errors.BackstayError):  # Unreadable directories are reported by `find_files`.
         destination = Destination(LocalStore(directory))
         holdings = examine(destination)
         held = (backup.file.name for backup in holdings.backups if backup.file.is_held)
@@ -112,7 +118,9 @@ def _of_found_file(file: backup_files.BackupFile, suspected: Collection[str], un
 
 
 def _as_series(files: Sequence[tuple[Candidate, int]]) -> Iterator[Candidate]:
-    """Link each older file to the next one, unless the revision or the size has fallen in between. `files` are newest first."""
+    """Link older files to their successors so that they need not all be read. Files are not linked across a drop in
+    revision or size. `files` must be sorted newest first.
+    """
     later: Candidate | None = None
     total = later_size = 0
     for number, (candidate, size) in enumerate(files):

@@ -1,4 +1,4 @@
-"""Recognises the data of a cluster that `kubeadm init` has just created, and that nobody has used yet."""
+"""Detects the data of an unused cluster that `kubeadm init` has just created."""
 
 import re
 
@@ -21,9 +21,9 @@ _CREATED_BY_KUBEADM = re.compile(
     )""",
     re.VERBOSE,
 )
-"""The objects that kubeadm adds to those that every control plane creates."""
+"""The objects that kubeadm creates in addition to those that every control plane creates."""
 _ALSO_OF_USERS = re.compile(rb"/registry/((cluster)?role(binding)?s|priorityclasses|pods)/")
-"""Users also create these resources, although a fingerprint attributes them to the control plane."""
+"""The resource types that fingerprints attribute to the control plane but that users can also create."""
 _BUILT_IN_NAME = re.compile(
     rb"""(system:|kubeadm:|system-|coredns-|kube-proxy-).+
     | admin | edit | view | cluster-admin | kube-proxy | extension-apiserver-authentication-reader""",
@@ -34,13 +34,15 @@ _USERS = (KeyKind.USER, KeyKind.USER_EXPIRING)
 
 
 def may_be_fresh(state: Fingerprint) -> bool:
-    """Check whether `state` is small enough for `is_fresh` to be worth reading its etcd keys."""
+    """Check whether `state` has few enough keys to be a fresh installation, so that reading them with `is_fresh` is worthwhile."""
     keys = state.keys
     return keys is not None and keys.count(*_USERS) <= _MOST_OBJECTS and key_hash(KUBEADM_CONFIG) in keys.hashes
 
 
 def is_fresh(store: OpenedStore) -> bool:
-    """Check whether `store` contains only what `kubeadm init` creates. A worker that has joined is a sign of use."""
+    """Check whether `store` contains only what `kubeadm init` creates. A cluster that a worker node has joined is
+    considered to be in use.
+    """
     names = [member.name.encode() for member in members_of(store)]
     control_plane = {_NODES + name for name in names}
     static_pod_endings = tuple(b"-" + name for name in names)

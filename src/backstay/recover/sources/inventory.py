@@ -1,6 +1,7 @@
-"""The sources of one host as values for the verdict. With `--hosts`, they travel to the administrator's machine.
+"""Summarises one host's recovery sources as input for the cluster assessment. With `--hosts`, the summaries are sent to
+the administrator's machine.
 
-They have fingerprints, so no key and no value of etcd leaves the host.
+They contain fingerprints instead of data, so no etcd keys or values leave the host.
 """
 
 from array import array
@@ -30,7 +31,11 @@ from backstay.verdict.state import FIRST_REVISION, HERE, RaftLog, Source
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Inventory:
-    """The sources of one host. By their shared names: it has compared the `known` ones, and the `dismissed` ones add nothing."""
+    """The recovery sources found on one host.
+
+    `known` lists the sources that the host has compared, and `dismissed` lists those that have no additional data. Both
+    use cross-host names.
+    """
 
     sources: tuple[Source, ...] = ()
     known: tuple[str, ...] = ()
@@ -40,10 +45,12 @@ class Inventory:
     unread_storage: UnreadStorage | None = None
     max_key_loss: float = MAX_KEY_LOSS
     settled_revisions: tuple[int, int] = (0, 0)
-    """For the data of its member, as `SourceComparison.settled_revisions`."""
+    """The result of `SourceComparison.settled_revisions` for the data of the host's member."""
 
     def has_settled(self, before_deletion: KnownState) -> bool:
-        """Whether the backups of this host show that nobody wants this state back."""
+        """Check whether this host's backups show that the deletion following `before_deletion` has been accepted and
+        does not need to be undone.
+        """
         first, last = self.settled_revisions
         own = (source.state for source in self.sources if source.is_own and source.state is not None)
         is_in_range = first <= before_deletion.fingerprint.revision < last
@@ -51,7 +58,9 @@ class Inventory:
 
 
 def sources_of(comparison: SourceComparison, candidates: Sequence[Candidate], host: str) -> dict[Source, Candidate]:
-    """The member's own data, the sources that no other one of this host contains, and those that need a key."""
+    """Return the local member's data, the sources that are not contained in any other source on this host, and the
+    sources that require a private key.
+    """
     usual = [candidate for candidate in candidates if not candidate.is_last_resort]
     heads = comparison.heads(usual)
     own = [one for one in comparison.states if comparison.is_own(one) and one not in comparison.unreadable]
@@ -80,20 +89,21 @@ def sources_of(comparison: SourceComparison, candidates: Sequence[Candidate], ho
 
 
 def known_sources(comparison: SourceComparison) -> tuple[Source, ...]:
-    """The member's own data, and the cluster's other sources that are compared already. Reads nothing more."""
+    """Return the local member's data and the cluster's other sources that have already been compared, without reading any more."""
     usable = (one for one in comparison.states if comparison.is_own(one) or one not in comparison.left_out)
     return tuple(_source(comparison, one, host=HERE) for one in usable)
 
 
 def merge(inventories: Collection[Inventory]) -> tuple[Source, ...]:
-    """The sources of all hosts. What one host has found out about a shared backup counts for the others."""
+    """Merge the sources of all hosts. One host's findings about a shared backup apply to the other hosts too."""
     known = {name for inventory in inventories for name in inventory.known}
     dismissed = {name for inventory in inventories for name in inventory.dismissed}
 
     def counts(source: Source) -> bool:
         if source.state is None:
             return source.shared_name not in known
-        if source.state.is_before_loss and not source.is_held:  # a host without backups knows only etcd's history
+        # A host without backups has only etcd's revision history, so check the other hosts' backups.
+        if source.state.is_before_loss and not source.is_held:
             return not any(inventory.has_settled(source.state) for inventory in inventories)
         return source.is_own or source.state.is_before_loss or source.shared_name not in dismissed
 
@@ -101,9 +111,10 @@ def merge(inventories: Collection[Inventory]) -> tuple[Source, ...]:
 
 
 def with_values(source: Source, comparison: SourceComparison, candidate: Candidate) -> Source:
-    """`source` with the hashes of its values, if `candidate` can be read.
+    """Return `source` with hashes of its key-value pairs added, if `candidate` can be read.
 
-    A fingerprint cannot compare values: it hashes whole records, and the same value may have been written at another revision.
+    Fingerprints cannot be used to compare values because they hash whole records, and the same value may have been
+    written at a different revision.
     """
 
     def read() -> array[int]:
@@ -115,7 +126,7 @@ def with_values(source: Source, comparison: SourceComparison, candidate: Candida
 
 
 def describe(source: Source, among: Iterable[Source]) -> str:
-    """One line for a person who has to choose `among` several sources. A number that is unknown is left out."""
+    """Return a one-line description of `source` to help the operator choose among several sources. Unknown numbers are omitted."""
     parts = [] if source.title and not source.is_own else [_time_of(source)]
     if source.state is not None:
         state = source.fingerprint
@@ -142,7 +153,7 @@ def _time_of(source: Source) -> str:
 
 
 def name_with_host(source: Source) -> str:
-    """For people."""
+    """Return the display name of `source`, including its host if it has one."""
     name = source.title or source.name
     return f"{name} on {source.host}" if source.host else name
 
@@ -175,14 +186,20 @@ def _source(comparison: SourceComparison, candidate: Candidate, host: str) -> So
 
 
 def _continues_held_backup(comparison: SourceComparison, candidate: Candidate) -> bool:
-    """The verdict does not get a backup that another source replaces, so that source stands for its open break."""
+    """Check whether `candidate` contains a backup that is on hold because of a history break. Superseded backups are
+    not passed to the cluster assessment, so `candidate` must report the break instead.
+    """
     held = (state for one, state in comparison.states.items() if one.is_before_proven_break)
     state = comparison.states.get(candidate)
     return state is not None and any(state.relation_to(backup).contains for backup in held)
 
 
 def _is_released(comparison: SourceComparison, candidate: Candidate) -> bool:
-    """A release leaves no trace beside a plain file. But this host has compared it with a later one, and nothing is held."""
+    """Check whether the candidate's backup has been released, meaning that it is allowed to expire.
+
+    Releases are not recorded for plain files, so a file is treated as released if this host has compared it with a
+    later backup and no backup is on hold.
+    """
     backup, others = candidate.backup or candidate, comparison.reader.candidates
     if backup.kind is not Kind.FILE or backup.remembered is None or any(other.is_held for other in others):
         return backup.is_released
@@ -193,9 +210,10 @@ def _is_released(comparison: SourceComparison, candidate: Candidate) -> bool:
 
 
 def _accepted_backup(comparison: SourceComparison, released: Sequence[Candidate]) -> list[Candidate]:
-    """The newest backup after the deletion for which a person has `released` all other sources. Their keys must not return.
+    """Return the newest backup taken after an intentional deletion, which the operator accepted by allowing the sources
+    in `released` to expire. The deleted keys must not be restored.
 
-    If a recovery has taken that empty state, it has already given the other sources up.
+    If an earlier recovery restored that empty data, it has already abandoned the other sources.
     """
     states = comparison.states
 
@@ -213,7 +231,9 @@ def _accepted_backup(comparison: SourceComparison, released: Sequence[Candidate]
 
 
 def _is_empty_on_purpose(comparison: SourceComparison, candidate: Candidate) -> bool:
-    """Whether the empty state was backed up, by any host, and no location is silent that may have a hold for it."""
+    """Check whether `candidate` appears to be intentionally empty: some host has backed up the empty cluster, no backup
+    is on hold, and no storage location that might contain a hold is unreachable.
+    """
     state = comparison.states[candidate]
     backups = (known for one, known in comparison.states.items() if one.remembered or one.kind is Kind.BACKUP)
     saved = (known for known in backups if known.fingerprint.is_empty)
@@ -223,7 +243,9 @@ def _is_empty_on_purpose(comparison: SourceComparison, candidate: Candidate) -> 
 
 
 def _unreachable_histories(comparison: SourceComparison, head: Candidate) -> list[Candidate]:
-    """A dead storage must not block a recovery. But if it has another history, a person must know that."""
+    """Return an unreachable storage location whose revision history differs from that of `head`, if there is one.
+    Unreachable storage must not block a recovery, but the operator needs to know about a conflicting history.
+    """
     best = comparison.states[head]
     places = (
         one for one in comparison.not_contained_in(best) if one.kind is Kind.LOCATION and one in comparison.states
@@ -233,7 +255,9 @@ def _unreachable_histories(comparison: SourceComparison, head: Candidate) -> lis
 
 
 def _is_outdone(comparison: SourceComparison, locked: Candidate, best: Candidate) -> bool:
-    """Whether the member's whole log continues the series of backups to which `locked` belongs. The plan still names it."""
+    """Check whether the local member's complete WAL continues the backup series that the encrypted backup `locked`
+    belongs to, so that the backup need not be read. The plan still lists it.
+    """
     if locked.is_before_proven_break or locked.is_before_gap or not comparison.is_own(best):
         return False
     contained = set(comparison.states).difference(

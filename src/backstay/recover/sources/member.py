@@ -1,7 +1,8 @@
-"""The member of this host, and whether a store belongs to its cluster.
+"""Describes the local member and checks whether a database belongs to its cluster.
 
-Cluster ids prove nothing: etcd computes them from its flags, and each recovery changes them. Instead, the API server publishes its
-certificate authority in etcd, and each installation has its own authority. Without an API server, the peer addresses decide.
+Cluster IDs cannot be used for this because etcd derives them from its flags and every recovery changes them. The check
+uses the certificate authority that the API server publishes in etcd, which is unique to each installation. If there is
+no API server, it compares peer addresses.
 """
 
 import contextlib
@@ -28,31 +29,36 @@ from backstay.sources.stored import StoredSource
 
 @dataclass(frozen=True, slots=True)
 class LocalMember:
-    """What this host knows about its member. `members` begin with this member. Each field is empty if it is unknown."""
+    """The local member's files, cluster members and certificate authorities. The local member is first in `members`.
+    Unknown fields are empty.
+    """
 
     files: MemberFiles | None = None
     members: tuple[Member, ...] = ()
     authorities: tuple[x509.Certificate, ...] = ()
 
     def has_other_authority(self, published: bytes) -> bool:
-        """Whether a value of the key `PUBLISHED` has only other CAs. Keys are compared: a renewed certificate keeps its key."""
+        """Check whether none of the CAs in `published` belongs to this cluster. Public keys are compared because a
+        renewed certificate keeps its key.
+        """
         theirs = [other.public_key() for other in certificates_in(published)] if self.authorities else []
         return bool(theirs) and not any(own.public_key() in theirs for own in self.authorities)
 
     def why_foreign(self, store: OpenedStore) -> str:
-        """Why `store` belongs to another cluster; "" if nothing shows that."""
+        """Return the reason why `store` appears to belong to another cluster, or "" if there is no such evidence."""
         published = StoredSource(store).get(PUBLISHED) if self.authorities else None
         authority = published.value if published is not None else b""
         return self.why_foreign_by(authority, members_of(store), is_directory=file_status.is_dir(store.path))
 
     def why_foreign_by(self, authority: bytes, members: Sequence[Member], *, is_directory: bool = False) -> str:
-        """Like `why_foreign`, for a store with these `members`, and with `authority` in the key `PUBLISHED`."""
+        """Return the same result as `why_foreign`, given a database's `members` and the CA bundle `authority` published in it."""
         theirs = list(certificates_in(authority)) if self.authorities else []
         if self.has_other_authority(authority):
             return "it belongs to a cluster with a different certificate authority"
         listed = [url for member in members for url in member.peer_urls]
         ours = {url for member in self.members for url in member.peer_urls}
-        # A restore without --initial-cluster has etcd's default address, which says nothing about its origin.
+        # A restore without --initial-cluster uses etcd's default peer URL, which does not identify the original
+        # cluster.
         is_anonymous = listed == [DEFAULT_PEER_URLS] and is_directory
         if theirs or not ours or not listed or is_anonymous or ours.intersection(listed):
             return ""
@@ -60,7 +66,9 @@ class LocalMember:
 
 
 def local_member(etcd: Installation | None, found: EtcdHost, files: HostFiles) -> LocalMember:
-    """The member that `etcd` runs; `found` is the result of discovery in `files`. Changes nothing and raises nothing."""
+    """Describe the member that `etcd` runs, using the discovery result `found` for `files`. This function is read-only
+    and does not raise errors.
+    """
     if etcd is None or etcd.data_dir is None:
         return LocalMember()
     directory = etcd.data_dir.resolve()
@@ -74,7 +82,7 @@ def local_member(etcd: Installation | None, found: EtcdHost, files: HostFiles) -
 
 
 def _authorities(found: EtcdHost, files: HostFiles) -> tuple[x509.Certificate, ...]:
-    with contextlib.suppress(OSError, ValueError):  # without an authority, the members decide
+    with contextlib.suppress(OSError, ValueError):  # If the CA cannot be read, the member lists are compared instead.
         for pod in found.pods_running(API_SERVER)[:1]:
             path: Path | None = read_api_server(files, files.host_path(pod.path)).paths.get(AUTHORITY_FLAG)
             return tuple(certificates_in(files.read_bytes(files.host_path(path)))) if path is not None else ()

@@ -1,6 +1,8 @@
-"""The archives with certificates and configuration beside the plain backups in a directory of this host.
+"""Reads the tar archives of certificates and configuration that are stored next to plain-file backups in a local
+directory.
 
-Nobody has signed them, so a recovery installs none. It takes only keys from them, which prove themselves by decrypting the data.
+The archives are unsigned, so a recovery does not install them. It takes only encryption keys from them, which can be
+validated by decrypting the data.
 """
 
 import glob
@@ -19,9 +21,10 @@ from backstay.runtime import file_status
 
 
 def configurations_in(directory: Path, identities: Sequence[AgeIdentity]) -> Iterator[str]:
-    """The EncryptionConfigurations in the archives that one of `identities` decrypts, the newest first."""
+    """Yield the EncryptionConfigurations from the tar archives that one of `identities` can decrypt, newest first."""
     for path in sorted(file_status.glob(directory, f"*{COMPANIONS}{AGE}"), reverse=True):
-        with suppress(OSError, tarfile.TarError, errors.BackstayError):  # another archive may have the same keys
+        # Skip unreadable archives, since another archive may contain the same keys.
+        with suppress(OSError, tarfile.TarError, errors.BackstayError):
             plain = next(filter(None, (identity.decrypt(path.read_bytes()) for identity in identities)), b"")
             with tarfile.open(fileobj=io.BytesIO(plain), mode="r:") as archive:
                 files = filter(None, (archive.extractfile(one) for one in archive if one.isfile()))
@@ -31,7 +34,9 @@ def configurations_in(directory: Path, identities: Sequence[AgeIdentity]) -> Ite
 
 
 def refuse_new_host(source: Path) -> None:
-    """Raise `CompanionsMissing` with the name of the archive, if the backup or folder `source` has one."""
+    """Raise `CompanionsMissing` if the backup or directory `source` has an unsigned archive of control-plane files. The
+    error tells the operator how to install the archive manually.
+    """
     found = (
         file_status.glob(source, f"*{COMPANIONS}*")
         if file_status.is_dir(source)

@@ -1,13 +1,14 @@
-"""Opens candidates, each at most once, and makes the most of a damaged data directory.
+"""Opens each recovery candidate at most once and recovers as much as possible from a corrupt data directory, trying
+these in order:
 
-    the whole directory               if etcd could read it, and its log does not contradict its database
-    its database + its log            up to the damage in the log
-    its log alone                     if the log reaches back to the first start of the cluster
-    a backup + its log                if `roll_forward` proves that they belong together
+    the whole directory       if etcd could read it and its WAL is consistent with its database
+    its database + its WAL    up to the first corrupt WAL entry
+    its WAL alone             if the WAL goes back to the cluster's first start
+    a backup + its WAL        if `roll_forward` verifies that they match
     its database alone
-    a salvage                         of the readable pages and the log, if that gives more
+    salvaged data             from the readable pages and the WAL, if that recovers more
 
-Changes nothing on the host. Downloads go to a temporary directory, which is created when it is first needed.
+Existing files are not modified. Downloads go to a temporary directory that is created on first use.
 """
 
 import contextlib
@@ -47,22 +48,27 @@ from backstay.text.values import Revision
 from backstay.verdict.source_options import SourceOptions
 
 LOCKED = (errors.KeyUnavailable, errors.DecryptionFailed)
-"""The errors of a source that needs a key."""
+"""The errors raised for a source that requires a private key."""
 MOST_FAILED_PROOFS = 8
 ONLY_A_BACKUP = "a backup does not include later writes"
 _OF_THIS_HOST = (errors.TargetFull, errors.TargetUnwritable, errors.IdentityInvalid, errors.Interrupted)
-"""These errors say nothing about a source, so they must not make a recovery choose an older one."""
+"""Errors that originate on this host and do not indicate a problem with the source, so they must not cause a fallback
+to an older source.
+"""
 NEW_DATABASE_BYTES = 64 << 20
-"""etcd grows its database in steps of 16 MiB. A larger one is not worth reading only to find that it is empty."""
+"""The largest database that is read to check whether it is empty. etcd grows its database in 16 MiB increments."""
 _NEVER = datetime.min.replace(tzinfo=UTC)
 
 
 @dataclass(eq=False, kw_only=True)
 class Reading:
-    """The data of a candidate, opened. `time` is when the cluster had this data; for a part of a directory, the earliest such time.
+    """The opened data of a recovery candidate.
 
-    `base` is the backup that was rolled forward. `why_incomplete` is empty only if this is all that the member of a data directory
-    has acknowledged. `notes` explain what was made of a damaged directory, and `damage` what could not be repaired.
+    * `time`: when the cluster had this data, or the earliest possible time if only part of a data directory is used
+    * `base`: the backup that was rolled forward
+    * `why_incomplete`: empty only if the data includes every write that the data directory's member acknowledged
+    * `notes`: how a corrupt data directory was handled
+    * `damage`: any corruption that could not be repaired
     """
 
     candidate: Candidate
@@ -79,51 +85,56 @@ class Reading:
 
     @property
     def store(self) -> OpenedStore:
-        """The records. Only `Reader.describe` returns a reading without them."""
+        """The opened database. It is unavailable only if `Reader.describe` deferred reading the source."""
         assert isinstance(self.data, OpenedStore)
         return self.data
 
     @property
     def unread(self) -> UnreadBackup | None:
-        """The backup, if `local` is only the place to which it will be restored."""
+        """The backup if reading it was deferred, in which case `local` is the path to which it will be restored;
+        otherwise None.
+        """
         return self.data if isinstance(self.data, UnreadBackup) else None
 
     @cached_property
     def state(self) -> KnownState:
-        """For comparisons. Raises `FormatError`."""
+        """The state used to compare this source with others. Raises `FormatError` if the data is malformed."""
         fingerprint = before_unused_bump(fingerprint_of(self.store), self.store)
-        if self.candidate.backup is not None:  # a moment has the raft index of the source from which it was built
+        # A point-in-time source inherits the Raft index of its base source, so that index cannot be compared.
+        if self.candidate.backup is not None:
             fingerprint = replace(fingerprint, raft_index=None)
         base = self.base.state.fingerprint if self.base else None
         return replace(_state_of(self.candidate, fingerprint), base=base, is_partial=self.is_partial)
 
     @property
     def options(self) -> SourceOptions:
-        """The options of `recover` that choose exactly this source."""
+        """The `recover` options that select exactly this source."""
         files = self.candidate.files
         is_part = files is not None and (self.local.rolled_with is not None or self.local.path != files.directory)
         return replace((self.base or self).candidate.options, rolls_forward=is_part)
 
 
 class _CheckedDigest:
-    """The `PendingDigest` of a file that `is_read_back`."""
+    """A no-op `PendingDigest` for a file whose SHA-256 was already computed by reading it back after writing."""
 
     def require(self) -> None:
-        """The check has succeeded already."""
+        """Do nothing, because the digest has already been verified."""
 
 
 class Reader(Closing):
-    """Reads `candidates`. The temporary directory is created in the directory `beside`, and removed by `close`."""
+    """Opens and caches recovery candidates. A temporary directory is created inside `beside` and removed by `close`."""
 
     def __init__(
         self, candidates: Iterable[Candidate], beside: Path, unpacking: Unpacking, clock: Clock, progress: Progress
     ) -> None:
         self.candidates = sorted(candidates, key=lambda candidate: candidate.time or _NEVER, reverse=True)
-        """Newest first."""
+        """The candidates, sorted newest first."""
         self.alternatives: list[Candidate] = []
-        """For each salvaged directory, a backup with the readable part of its log. Each may have keys that the other lacks."""
+        """An alternative for each salvaged data directory: a backup rolled forward with the readable part of the
+        directory's WAL. Either may contain keys that the other is missing.
+        """
         self.damaged: set[Candidate] = set()
-        """The data directories that were found to be damaged."""
+        """The data directories that were found to be corrupt."""
         self._beside, self._unpacking, self._clock, self._progress = beside, unpacking, clock, progress
         self._read: dict[Candidate, Reading | BackstayError] = {}
         self._unread: dict[Candidate, Reading | None] = {}
@@ -134,25 +145,25 @@ class Reader(Closing):
         self._cleanup = ExitStack()
 
     def read(self, candidate: Candidate) -> Reading:
-        """Open `candidate`. Raises the errors of fetching and opening it; a directory is also verified."""
+        """Open `candidate`, and verify it if it is a data directory. Errors from fetching and opening it are propagated."""
         found = self.attempt(candidate)
         if isinstance(found, BackstayError):
             raise found
         return found
 
     def attempt(self, candidate: Candidate) -> Reading | BackstayError:
-        """Like `read`, but returns the errors that concern the source."""
+        """Open `candidate` like `read`, but return errors caused by the source instead of raising them."""
         if candidate not in self._read:
             read = self._open_file if candidate.files is None else self._open_directory
             self._read[candidate] = caught(partial(read, candidate))
         return self._read[candidate]
 
     def known(self, candidate: Candidate) -> Reading | BackstayError | None:
-        """The result of an earlier attempt; None if `candidate` was not read."""
+        """Return the cached result of reading `candidate`, or None if it has not been read."""
         return self._read.get(candidate)
 
     def verify(self, reading: Reading) -> Reading:
-        """Read every record, and set the `facts`. Raises the errors of `examine`."""
+        """Verify every key-value record and store the result in `reading.facts`. Raises the same errors as `examine`."""
         if reading.facts is None:
             local = reading.local
             digest = _CheckedDigest() if local.is_read_back and local.rolled_with is None else None
@@ -162,7 +173,9 @@ class Reader(Closing):
         return reading
 
     def state_of(self, candidate: Candidate) -> KnownState:
-        """The state of `candidate`, from this host's memory if possible. Raises as `read` does."""
+        """Return the state of `candidate`, using the fingerprint saved on this host if possible. Raises the same errors
+        as `read`.
+        """
         if (remembered := self._recall(candidate)) is not None:
             return _state_of(candidate, remembered)
         state = self.read(candidate).state
@@ -171,11 +184,13 @@ class Reader(Closing):
         return state
 
     def describe(self, backup: Candidate, own: MemberFiles) -> Reading:
-        """Like `read`, but leaves the records unread if a plan for the member with the files `own` does not need them."""
+        """Open `backup` like `read`, but defer reading its records if they are not needed to plan a recovery of the
+        member whose files are `own`.
+        """
         return self.unread(backup, own) or self.read(backup)
 
     def unread(self, candidate: Candidate, own: MemberFiles) -> Reading | None:
-        """The result of `describe` if that has no records; otherwise None."""
+        """Open `candidate` without reading its records, or return None if they are needed or have already been read."""
         if candidate in self._read:
             return None
         if candidate not in self._unread:
@@ -183,7 +198,7 @@ class Reader(Closing):
         return self._unread[candidate]
 
     def read_whole(self, directory: Candidate) -> Reading:
-        """A data directory as etcd would read it. Raises the errors of opening and verifying it."""
+        """Open a complete data directory as etcd would. Errors from opening and verifying it are propagated."""
         files = directory.files
         assert files is not None
         whole = self._retry(lambda: self.verify(self._open_file(directory)))
@@ -197,7 +212,7 @@ class Reader(Closing):
         return self.rebuild(directory) if whole.damage else whole
 
     def rebuild(self, directory: Candidate) -> Reading:
-        """Build the data of `directory` without its database, if its log and the backups have all of it."""
+        """Rebuild the data of `directory` without using its database, if its WAL and the backups contain all of the data."""
         before = self.read(directory)
         if directory not in self._rebuilt and before.base is None and not directory.keeps_database:
             self._rebuilt.add(directory)
@@ -212,7 +227,7 @@ class Reader(Closing):
         return self.read(directory)
 
     def rewind(self, whole: Candidate, revision: int, *, is_before_deletion: bool = False) -> Candidate:
-        """The candidate for an earlier revision in the history of `whole`."""
+        """Return a candidate for an earlier revision in the history of `whole`."""
 
         def fetch(new_directory: NewDirectory) -> LocalSource:
             target = new_directory() / f"revision-{revision}.db"
@@ -229,7 +244,9 @@ class Reader(Closing):
         return replace(earlier, name=name, is_before_deletion=is_before_deletion)
 
     def roll(self, backup: Candidate) -> Reading:
-        """`backup`, rolled forward with the newest log of this host that continues it. Raises `RollForwardUnproven`."""
+        """Roll `backup` forward using the newest WAL on this host that continues from it. Raises `RollForwardUnproven`
+        if there is none.
+        """
         base = self.verify(self.read(backup))
         failed: list[str] = []
         for directory in (candidate for candidate in self.candidates if candidate.files and not candidate.problem):
@@ -243,21 +260,24 @@ class Reader(Closing):
         )
 
     def preview(self, backup: Candidate, files: MemberFiles) -> roll_forward.RollForward:
-        """What `roll` would add; writes nothing. Raises `RollForwardUnproven`."""
+        """Return what rolling `backup` forward would add, without writing anything. Raises `RollForwardUnproven` if the
+        WAL cannot be shown to continue from the backup.
+        """
         with files.open_log(self._progress) as log:
             return roll_forward.plan(self.read(backup).store, log, adopt_log=True, progress=self._progress)
 
     def new_directory(self) -> Path:
-        """An empty directory that is removed by `close`, unless it was moved away."""
+        """Create an empty temporary directory, which `close` removes unless it has been moved elsewhere."""
         directory = self._scratch / str(next(self._numbers))
         with translated(directory):
             directory.mkdir(mode=0o700)
         return directory
 
     def release(self, kept: Path | None = None) -> None:
-        """Close all stores, which unlocks their files. Remove everything that was fetched, except the directory `kept`."""
+        """Close all open databases to unlock their files, and delete all fetched data except the directory `kept`."""
         while self._stores:
-            with contextlib.suppress(errors.SourceChanged):  # the recovery examines a changed source again
+            # If the source has changed, the recovery examines it again later.
+            with contextlib.suppress(errors.SourceChanged):
                 self._stores.pop().close()
         self._read.clear()
         for directory in list(self._scratch.iterdir()) if "_scratch" in vars(self) else ():
@@ -265,7 +285,7 @@ class Reader(Closing):
                 shutil.rmtree(directory, ignore_errors=True)
 
     def close(self) -> None:
-        """Close the stores, and remove the temporary directory."""
+        """Close the open databases and remove the temporary directory."""
         with self._cleanup:
             self.release()
 
@@ -299,7 +319,9 @@ class Reader(Closing):
         return reading
 
     def _may_continue(self, own: MemberFiles, backup: Fingerprint) -> bool:
-        """Whether the member may have writes that follow `backup`. The plan and the report then compare the two."""
+        """Check whether the local member may have writes made after `backup`, in which case the plan and the report
+        must compare the two.
+        """
         if last_write(own) is None and not file_status.exists(own.database):
             return False
         if not file_status.is_file(own.database) or own.database.stat().st_size > NEW_DATABASE_BYTES:
@@ -349,7 +371,9 @@ class Reader(Closing):
     def _apply_log(
         self, directory: Candidate, base: Reading | None, failed: list[str], *, is_only_base: bool = False
     ) -> Reading | None:
-        """Apply the log of `directory` to `base`, else to nothing, else to a backup. `failed` gets the reasons of failed proofs."""
+        """Replay the WAL of `directory` on top of `base`, falling back to an empty database and then to a backup. The
+        reason for each failed verification is appended to `failed`.
+        """
         files = directory.files
         assert files is not None
         log = caught(lambda: files.open_log(self._progress)) if last_write(files) is not None else None
@@ -375,7 +399,8 @@ class Reader(Closing):
     def _open_database(self, directory: Candidate, files: MemberFiles, *, is_running: bool) -> Reading:
         local = read = LocalSource(files.database, skip_hash_check=True)
         time = changed(files.database)
-        if is_running:  # a copy takes less time than a verification, so etcd rarely changes the file meanwhile
+        # Work on a copy: copying is faster than verifying, so etcd is less likely to modify the file during the read.
+        if is_running:
             require_room(self._beside, 3 * files.database.stat().st_size, "a copy of the running etcd's database")
             read = replace(local, path=self.new_directory() / "db")
             with translated(read.path):
@@ -399,7 +424,9 @@ class Reader(Closing):
         return replace(reading, why_incomplete=why_incomplete(reading.store, files))
 
     def _salvage(self, directory: Candidate, files: MemberFiles) -> Reading | None:
-        """None if nothing of the database is left: the end of a log alone is not the data of a cluster."""
+        """Salvage a corrupt data directory. Returns None if no database pages are readable, because the tail of a WAL
+        is not enough to recover a cluster.
+        """
         with salvage.open_damaged(files.directory, replace(self._unpacking, log_of=lambda _: files.log)) as damaged:
             saved = salvage.examine(damaged, self._progress)
             if next(iter(saved.pages), None) is None:
@@ -452,7 +479,7 @@ class Reader(Closing):
         return self.verify(reading)
 
     def _archived(self, base: Reading) -> Iterable[Record]:
-        """The records that the archive has after the backup `base`. The log must agree with them."""
+        """Return the records that the change archive contains after the backup `base`. The WAL must be consistent with them."""
         moments = (self.attempt(found) for found in self.candidates if found.backup is base.candidate)
         moment = next((found for found in moments if isinstance(found, Reading)), None)
         return moment.store.records(Revision(base.store.revision + 1)) if moment is not None else ()
@@ -465,9 +492,10 @@ class Reader(Closing):
 def reopened(
     local: LocalSource, unpacking: Unpacking | None, scratch: Path, progress: Progress
 ) -> Iterator[tuple[OpenedStore, str]]:
-    """Open a source that was chosen earlier, as it is now. Yields the store, and `Reading.why_incomplete`.
+    """Reopen a previously selected source and yield its current data, together with the reason it may be incomplete.
 
-    A rolled file is written to the directory `scratch`, without a name. Raises the errors of opening, and `RollForwardUnproven`.
+    Rolled-forward data is written to an unnamed file in `scratch`. Raises `RollForwardUnproven` or any error from
+    opening the source.
     """
     with local.open(unpacking) as store:
         if local.rolled_with is None:
@@ -482,7 +510,9 @@ def reopened(
 
 
 def caught[T](act: Callable[[], T]) -> T | BackstayError:
-    """The result of `act`, or its error if that is about the source which `act` reads."""
+    """Call `act` and return its result, or return the error if it was caused by the source being read. Errors that
+    originate on this host are raised.
+    """
     try:
         return act()
     except _OF_THIS_HOST:
@@ -501,7 +531,9 @@ def _state_of(candidate: Candidate, fingerprint: Fingerprint) -> KnownState:
 
 
 def _is_enough_for_a_plan(state: Fingerprint) -> bool:
-    """A plan must name the expiring keys of users, because they may be locks."""
+    """Check whether a recovery can be planned from the fingerprint alone. This is not possible if there are leased user
+    keys, which the plan must list because they may be locks.
+    """
     return state.keys is not None and not state.is_empty and not state.keys.count(KeyKind.USER_EXPIRING)
 
 

@@ -1,7 +1,9 @@
-"""Finds the candidates in a repository: the last backups of each history, and the archive after them.
+"""Finds recovery candidates in a repository: the latest backups of each revision history, and the change archive that
+follows them.
 
-After a disk was emptied, a timer goes on and saves the empty cluster. Those backups begin a new history, so the backups that matter
-are the last ones of the history before. Without a key, only lineages and times can be read.
+After a disk is wiped, scheduled backups continue and save the empty cluster. Those backups start a new history, so the
+useful backups are the last ones of the previous history. Without a private key, only backup lineages and timestamps can
+be read.
 """
 
 import os
@@ -47,15 +49,20 @@ from backstay.verdict.source_options import SourceOptions
 
 MOST_HISTORIES = 8
 BACKUPS_PER_HISTORY = 3
-"""The older ones are used if the last backup is damaged. Extra backups rest on the same full one, so they take no other's place."""
+"""The number of backups to consider per revision history; older ones are fallbacks if the latest is corrupt. Extra
+backups do not displace regular ones because they depend on the same full backup.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Backups:
-    """The backups of one cluster in an opened repository, oldest first. `name` is the repository as --from takes it.
+    """The backups of one cluster in an open repository, oldest first.
 
-    `identities` decrypt the companions. `explain` completes the error about a missing key.
-    `remembered` has the backups whose fingerprints this host has, and `rolled_back` the recoveries that it has undone.
+    * `name`: the repository as specified with --from
+    * `identities`: returns the private keys that decrypt the control-plane files
+    * `explain`: adds details to a missing-key error
+    * `remembered`: the backups whose fingerprints are stored on this host
+    * `rolled_back`: the recoveries that this host has rolled back
     """
 
     name: str
@@ -69,15 +76,15 @@ class Backups:
     rolled_back: Collection[str] = ()
     is_last_resort: bool = False
     deletions: Sequence[Deletion] = ()
-    """Those that this host remembers."""
+    """The deletions recorded on this host."""
 
     def candidates(self) -> Iterator[Candidate]:
-        """The candidates, newest history first. Raises the errors of the storage."""
+        """Yield the recovery candidates, starting with the most recent revision history. Storage errors are propagated."""
         catalogue = read_catalogue(self.repository)
         released = released_backups(self.repository, catalogue, rolled_back=self.rolled_back)
         held, proven = set[str](), set[str]()
         with_last_state = set[str]()
-        with suppress(*DAMAGE):  # `status` reports that
+        with suppress(*DAMAGE):  # Corrupt retention holds are reported by `backstay status`.
             for hold in read_break_holds(self.repository):
                 if hold.release is None or recovery_that_released(hold) in self.rolled_back:
                     held.update(hold.points)
@@ -96,7 +103,8 @@ class Backups:
         of_spares = self._of_spares()
         histories = sorted(self._histories(), key=lambda history: history[-1].lineage not in of_spares)
         for number, history in enumerate(reversed(histories)):
-            # If the last backup of a history was held, the cluster has left that history.
+            # If the last backup of a revision history was put on hold, the cluster has since diverged from that
+            # history.
             is_settled = number > 0 and history[-1].id in released
             is_settled |= self._is_old_import(history[-1]) and held.isdisjoint(point.id for point in history)
             backups = replace(
@@ -122,12 +130,14 @@ class Backups:
                     yield later
 
     def without_spares(self, *, unless: str) -> Backups:
-        """These backups without those of a spare machine, unless the value `unless` of --at names one of them."""
+        """Return these backups without the ones taken on a spare machine, unless the --at value `unless` refers to one of them."""
         lineages = {lineage for lineage in self._of_spares() if not lineage.startswith(unless.partition("-")[0])}
         return replace(self, points=[point for point in self.points if point.lineage not in lineages])
 
     def saved_files(self) -> Iterator[Callable[[], Sequence[CompanionFile]]]:
-        """A reader for each set of companions, the newest first. Backups share a set until a file changes."""
+        """Return a loader function for each distinct set of control-plane files, newest first. Backups share a set
+        until one of the files changes.
+        """
         sets = {run.name: point for point in self.points for run in point.of_kind(ObjectClass.COMPANIONS)}
         return (partial(self._companions, point) for point in reversed(sets.values()))
 
@@ -136,9 +146,10 @@ class Backups:
         return {point.id for point in (*history[-BACKUPS_PER_HISTORY:], *regular[-BACKUPS_PER_HISTORY:])}
 
     def _is_old_import(self, point: Manifest) -> bool:
-        """Whether `point` is an imported file from before a backup that a host has made.
+        """Check whether `point` is an imported snapshot that predates a backup taken by a host.
 
-        Without a key, an import shows only by its lack of a comparison. The backups of the first releases lack one too.
+        Without a private key, an import can be recognised only by its missing comparison with the previous backup,
+        which backups from the earliest releases are also missing.
         """
         if point.comparison is not None or any(backup.id == point.id for backup in self.remembered):
             return False
@@ -150,7 +161,7 @@ class Backups:
         return lineages_of_spares(self.repository, self.points, [backup.id for backup in self.remembered])
 
     def candidate(self, state: State, backup: Candidate | None = None) -> Candidate:
-        """The candidate for one state. `backup` is the candidate of its backup, if there is one already."""
+        """Return the candidate for a restore point. `backup` is the existing candidate for its base backup, if any."""
         point, facts = state.point, readable_facts(self.repository, state.point)
         revision = state.revision or (facts.revision if facts is not None else None)
         is_backup = state.revision is None or (facts is not None and revision == facts.revision)
@@ -184,7 +195,7 @@ class Backups:
 
     @contextmanager
     def explained(self) -> Iterator[None]:
-        """Let a missing key in the `with` block say where the key is expected."""
+        """Add the expected location of the private key to any `KeyUnavailable` error raised in the `with` block."""
         try:
             yield
         except errors.KeyUnavailable as problem:
@@ -192,14 +203,15 @@ class Backups:
             raise
 
     def _histories(self) -> list[list[Manifest]]:
-        """The backups by history, in the order of the last backup of each."""
+        """Group the backups by revision history, ordering the groups by their most recent backup."""
         try:
             histories: dict[str, Hashable] = dict(Timeline(self.repository, self.points).histories)
         except errors.ObjectDamaged:
             histories = {point.id: point.lineage for point in self.points}
         found: dict[Hashable, list[Manifest]] = {}
         for point in self.points:
-            if (lineage := point.original[0]) != point.lineage:  # a repair has stored it in place of a lost one
+            # A repair stored this backup as a replacement for a lost one.
+            if (lineage := point.original[0]) != point.lineage:
                 beside = [other for other in self.points if other.lineage == lineage] or [point]
                 histories[point.id] = histories[min(beside, key=lambda other: abs(other.time - point.time)).id]
             found[histories[point.id]] = history = found.pop(histories[point.id], [])
@@ -207,9 +219,11 @@ class Backups:
         return list(found.values())
 
     def _archive(self, last: Manifest, backup: Candidate) -> Iterator[Candidate]:
-        """The newest state of the archive after the backup `last`, and the damage that hides newer changes."""
+        """Yield the latest restore point in the change archive after the backup `last`, and a placeholder for any
+        corruption that hides later changes.
+        """
         timeline = Timeline(self.repository, self.points[: self.points.index(last) + 1])
-        if backup.is_held:  # the backup after a mass deletion has taken over the archive
+        if backup.is_held:  # After a mass deletion, the archived changes are attached to the next backup.
             windows = (window for window in Timeline(self.repository, self.points).after(last) if window.next)
             yield from (self.candidate(State.within(window, window.end), backup) for window in windows)
         if not timeline.has_archive or self.is_last_resort:
@@ -234,7 +248,7 @@ class Backups:
 
     def _restore(self, state: State, new_directory: NewDirectory) -> LocalSource:
         with self.explained():
-            facts_of(self.repository, state.point)  # without a key, fail before anything is written
+            facts_of(self.repository, state.point)  # Fail before writing anything if the private key is missing.
         directory = new_directory()
         with reserved(self.repository, state.point), self.explained():
             point = open_chosen(self.repository, state)
@@ -243,7 +257,9 @@ class Backups:
         return LocalSource(plan.target, fetched=directory, is_read_back=True)
 
     def _completed_companions(self, point: Manifest) -> Sequence[CompanionFile]:
-        """The companions of `point`. If it has lost a manifest or a key, the last complete backup of its host adds what is gone."""
+        """Return the control-plane files of `point`. If a manifest or key is missing, it is taken from the same host's
+        last complete backup.
+        """
         own = self._companions(point)
         before = (one for one in self.points[: self.points.index(point)] if one.writer == point.writer)
         complete = [one for one in before if one.assessment.complete in (Answer.YES, Answer.ELSEWHERE)]
@@ -252,10 +268,10 @@ class Backups:
         try:
             return with_lost_files(own, self._companions(complete[-1]))
         except (errors.KeyUnavailable, *DAMAGE):
-            return own  # the plan says that the backup is incomplete
+            return own  # The plan reports that the backup is incomplete.
 
     def _companions(self, point: Manifest) -> Sequence[CompanionFile]:
-        """The companions of `point`, or of the last backup before it that has any."""
+        """Return the control-plane files of `point`, or of the most recent earlier backup that has any."""
         for earlier in reversed(self.points[: self.points.index(point) + 1]):
             if earlier.of_kind(ObjectClass.COMPANIONS):
                 with self.explained():

@@ -1,4 +1,4 @@
-"""One source as a row of a plan."""
+"""Builds the table rows that describe the sources in a recovery plan."""
 
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -13,10 +13,11 @@ from backstay.verdict.source_options import SourceOptions
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SourceRow:
-    """One source in the plan. `options` are the options of `recover` that choose it. Unknown numbers are None.
+    """A source as shown in the recovery plan. `options` are the `recover` options that select it, and unknown numbers
+    are None.
 
-    `time` is when the cluster had this data, in ISO 8601. The loss is counted up to the last write of this host's member.
-    `problem` says why the source was left out.
+    `time` is when the cluster had this data, in ISO 8601 format. Data loss is measured up to the local member's last
+    write. `problem` is the reason the source was excluded.
     """
 
     name: str
@@ -29,25 +30,27 @@ class SourceRow:
     problem: str = ""
     keys: int | None = None
     repository: str = ""
-    """Set if the source is a whole backup in a repository, or was rolled forward from one. That backup is of `backup_time`."""
+    """The repository, set if the source is a backup stored in one or was rolled forward from such a backup.
+    `backup_time` is the time of that backup.
+    """
     backup_time: str = ""
     added_log: str = ""
-    """The data directory whose log was added to a backup."""
+    """The data directory whose WAL was replayed on top of the backup."""
     needs_seconds: bool = False
-    """Whether the minute of `backup_time` would select a later backup."""
+    """Whether `backup_time` must be shown with seconds because the minute alone would select a later backup."""
     title: str = ""
-    """The `name` for a screen, with a time in the place of an id."""
+    """The display form of `name`, with a timestamp instead of an ID."""
 
 
 def with_loss(record: RecoveryRecord, chosen: SourceRow) -> RecoveryRecord:
-    """`record` with what the `chosen` source discards or may discard, for the report."""
+    """Return `record` updated with the actual or possible data loss of the `chosen` source, for use in the report."""
     if chosen.lost_revisions == 0:
         return record
     return replace(record, source_time=chosen.time, lost_seconds=chosen.lost_seconds)
 
 
 def row_of(comparison: SourceComparison, candidate: Candidate, chosen: Reading | None = None) -> SourceRow:
-    """What is known about `candidate`, without reading it."""
+    """Build the table row for `candidate` from what is already known, without reading it."""
     reading = chosen or _compared_reading(comparison, candidate)
     state = reading.state if reading else comparison.states.get(candidate)
     source = reading or candidate
@@ -84,7 +87,7 @@ def _hides(other: Candidate, backup: Candidate) -> bool:
 
 
 def options_of(comparison: SourceComparison, candidate: Candidate) -> SourceOptions:
-    """The options that choose `candidate`."""
+    """Return the `recover` options that select `candidate`."""
     return (_compared_reading(comparison, candidate) or candidate).options
 
 
@@ -94,5 +97,5 @@ def _compared_reading(comparison: SourceComparison, candidate: Candidate) -> Rea
 
 
 def iso_time(time: datetime | None) -> str:
-    """Empty if `time` is unknown."""
+    """Format `time` in ISO 8601, or return "" if it is None."""
     return time.isoformat(timespec="seconds") if time is not None else ""

@@ -1,7 +1,7 @@
-"""A backup whose records are read only after the plan is confirmed, straight into the new data directory.
+"""Defers reading a backup until the recovery plan is confirmed, then restores it directly into the new data directory.
 
-Its manifest, its small buckets and the fingerprint on this host have everything that a plan needs. For the end of the archive,
-the plan also reads the batches.
+Planning needs only the backup's manifest, its small buckets and the fingerprint stored on this host. When recovering to
+the end of the change archive, planning also reads the archive batches.
 """
 
 import os
@@ -33,12 +33,18 @@ from backstay.text.values import Revision
 
 _SECRETS = b"/registry/secrets/"
 READ_AT_ONCE_BYTES = 16 << 20
-"""Reading so little does not delay a plan, and then the plan already shows any damage."""
+"""Backups up to this size are read during planning, because the delay is negligible and any corruption then appears in
+the plan.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UnreadBackup:
-    """`facts` lack what only the records show. `authority` is the value of the key `PUBLISHED`."""
+    """A backup whose key-value records have not been read yet.
+
+    `facts` omits anything that can be determined only from the records. `authority` is the CA bundle that the API
+    server published in etcd.
+    """
 
     repository: Repository
     state: State
@@ -46,10 +52,10 @@ class UnreadBackup:
     facts: SourceFacts
     authority: bytes
     spilled_bytes: int
-    """The temporary space for sorting its records."""
+    """The temporary disk space, in bytes, needed to sort the backup's records."""
 
     def restore(self, options: DataDirOptions, *, disk: Disk, clock: Clock, progress: Progress) -> RestoredPoint:
-        """Write and prove the data directory. Raises as `backups.restore.restore` does."""
+        """Restore the backup to a data directory and verify it. Raises the same errors as `backups.restore.restore`."""
         with reserved(self.repository, self.state.point):
             point = open_chosen(self.repository, self.state)
             plan = plan_restore(point, options.targets[0].directory, directory=options, revision=self.facts.revision)
@@ -64,9 +70,10 @@ class UnreadBackup:
 
 
 def open_unread(repository: Repository, state: State, backup: Fingerprint) -> UnreadBackup | None:
-    """`state` is a backup with the fingerprint `backup`, or the end of the archive after it. None if a plan should read it.
+    """Open a restore point without reading its records, or return None if planning should read them.
 
-    Raises the errors of reading if a key or a file is missing, or if a batch is damaged.
+    `state` is either the backup with the fingerprint `backup` or the end of the change archive that follows it. Raises
+    an error if a private key or a file is missing, or if an archive batch is corrupt.
     """
     point = open_chosen(repository, state)
     recorded = point.facts
@@ -98,11 +105,11 @@ def open_unread(repository: Repository, state: State, backup: Fingerprint) -> Un
 
 
 def _facts_of(point: PointReader, file_size: int, sha256: str) -> SourceFacts | None:
-    """The facts of the newest revision of `point`; None if a plan needs its records."""
+    """Return the `SourceFacts` for the latest revision of `point`, or None if planning requires its key-value records."""
     contents = Contents()
     for bucket, key, value in point.entries():
         if (bucket, key) == (schema.META, schema.SALVAGED):
-            return None  # the plan must have the findings of the salvage
+            return None  # The plan must include the findings of the salvage.
         if key:
             contents.take(bucket, key, value)
     facts = facts_of_contents(
@@ -114,13 +121,13 @@ def _facts_of(point: PointReader, file_size: int, sha256: str) -> SourceFacts | 
     )
     view = PointView(point)
     if (facts.lease_count or point.granted) and not _first_used(view, OBJECT_PREFIXES):
-        return None  # the plan must name the keys of the leases that it drops
+        return None  # The plan must list the keys attached to the leases that it drops.
     if any(ENCRYPTED_MAGIC in record.value for record in view.records(_SECRETS, prefix_end(_SECRETS))):
-        return None  # the plan must check that the API server has their keys
+        return None  # The plan must check that the API server has the keys to decrypt these Secrets.
     return replace(facts, kubernetes_prefix=_first_used(view, KUBERNETES_PREFIXES), sha256=sha256)
 
 
 def _first_used(view: PointView, prefixes: Sequence[bytes]) -> str:
-    """This opens every run, so it also notices a missing file."""
+    """Return the first of `prefixes` that has any keys, or "". This opens every data file, so it also detects missing files."""
     used = (prefix for prefix in prefixes if any(view.records(prefix, prefix_end(prefix))))
     return next(used, b"").decode()

@@ -1,4 +1,6 @@
-"""A storage that could not be read. It blocks no recovery, but it forbids the answers "healthy" and "no backup"."""
+"""Represents backup storage that could not be read. This does not block a recovery, but backstay cannot then report
+that the cluster is healthy or that no backup exists.
+"""
 
 from typing import NamedTuple
 
@@ -11,7 +13,9 @@ NO_OTHER_SOURCE = "no other source has usable data"
 
 
 class UnreadStorage(NamedTuple):
-    """The name of the storage, and the parts of its error, which can travel to the administrator's machine."""
+    """The name of an unreadable storage location and the fields of its error, in a form that can be sent to the
+    administrator's machine.
+    """
 
     name: str
     code: str
@@ -21,14 +25,16 @@ class UnreadStorage(NamedTuple):
     next_step: str
 
     def error(self, consequence: str) -> errors.BackstayError:
-        """The storage's own error, and what follows from it."""
+        """Return the storage error with `consequence` appended to its explanation."""
         why = "\n".join(filter(None, (self.why, consequence)))
         kind = errors.error_class(self.code)
         return kind(f"{self.name} could not be read: {self.what}", where=self.where, why=why, next_step=self.next_step)
 
 
 def first_unread_storage(reader: Reader) -> UnreadStorage | None:
-    """The first location whose backups could not be listed. One that merely does not exist has none."""
+    """Return the first location whose backups could not be listed, or None. Locations that do not exist are ignored
+    because they contain no backups.
+    """
     for location in (one for one in reader.candidates if one.kind is Kind.LOCATION and not one.id):
         problem = reader.attempt(location)
         if isinstance(problem, errors.BackstayError) and not isinstance(problem, errors.SourceNotFound):

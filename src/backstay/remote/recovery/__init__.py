@@ -1,18 +1,20 @@
-"""`recover --hosts`: the steps of a recovery of several hosts, which a person would otherwise type on each of them.
+"""Implements `recover --hosts`, which automates the recovery steps that an operator would otherwise run on each host.
 
 On the administrator's machine:
 
-    observer    asks all hosts, and makes the state for the verdict
-    planner     turns the verdict into the `plan`; `refusals` has the errors for the other verdicts
-    driver      carries the plan out, resumes it, or rolls it back
-    connections tries the network for both, before a member is stopped
+    observer         queries all hosts and builds the cluster state
+    planner          creates the `plan` from the assessment of that state
+    refusals         the errors for states that cannot be recovered
+    driver           runs, resumes or rolls back the plan
+    connections      tests the network before a member is stopped
+    cluster_keys     compares the encryption keys of all hosts
 
 On each host:
 
-    inspection  the state of the member, and its sources
-    preview     the host's part of the plan, before anything is stopped
-    steps       stop, bootstrap, join and undo; each may be repeated
-    tunnels     for a join, if the members accept clients only on loopback addresses
-    encryption_keys  gives the API server the keys that the recovered data needs; `cluster_keys` compares those of all hosts
-    journal     the copy of the plan
+    inspection       reports the member's state and its recovery sources
+    preview          plans the host's part before anything is stopped
+    steps            idempotent steps to stop, bootstrap, join and roll back
+    tunnels          enables a join if members accept only loopback clients
+    encryption_keys  installs the keys that the API server needs for the recovered data
+    journal          stores the host's copy of the plan
 """

@@ -1,4 +1,6 @@
-"""Stops and starts a control plane whose etcd is on other hosts. Its caches must not outlive the data that a recovery replaces."""
+"""Stops and starts a control plane whose etcd runs on other hosts. It must be restarted so that it does not serve
+cached data from before the recovery.
+"""
 
 from collections.abc import Sequence
 from pathlib import Path
@@ -15,7 +17,9 @@ from backstay.remote.session import Session
 
 
 class ApiServerHost:
-    """Each method may be called again after an interruption."""
+    """Controls the control-plane components on a host that uses an external etcd. All methods are safe to call again
+    after an interruption.
+    """
 
     def __init__(self, session: Session, components: Sequence[Component], plan_id: str) -> None:
         self._session = session
@@ -28,18 +32,18 @@ class ApiServerHost:
 
     @property
     def files(self) -> HostFiles:
-        """The files of the host, including the manifests that `stop` has moved away."""
+        """The host's files, including the manifests that `stop` has moved aside."""
         if self._manifests is None or self._aside is None:
             return HostFiles(self._session.host.root)
         return FilesOfStoppedHost(self._session.host.root, self._manifests, self._aside)
 
     def require_restartable(self) -> None:
-        """Raises `StartPrevented`."""
+        """Raise `StartPrevented` if a component might not restart after being stopped."""
         for member in self._members():
             member.require_restartable()
 
     def stop(self) -> None:
-        """Raises `ComponentStuck`."""
+        """Stop the API server and the controllers. Raises `ComponentStuck` if they do not stop in time."""
         self._session.watch().begin("stopping the API server and the controllers", None)
         members = self._members()
         for member in members:
@@ -49,14 +53,14 @@ class ApiServerHost:
             member.wait_stopped(timeout=Deadlines().stop, kill_after=GRACE_SECONDS)
 
     def start(self) -> None:
-        """Does not wait."""
+        """Start the components without waiting for them to become ready."""
         for member in reversed(self._members()):
             member.start()
         if self._aside is not None:
             remove_empty(self._aside)
 
     def wait_ready(self) -> None:
-        """Raises `ComponentStuck`."""
+        """Wait for the API server to become ready. Raises `ComponentStuck` on timeout."""
         port, address = find_api_server(HostFiles(self._session.host.root), self._components)
         if port is not None:
             self._session.watch().begin(f"waiting for {API_SERVER}", None)

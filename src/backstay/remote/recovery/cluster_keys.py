@@ -1,4 +1,4 @@
-"""Compares the EncryptionConfigurations of all hosts, on the administrator's machine. Changes nothing."""
+"""Compares the EncryptionConfigurations of all hosts. This runs on the administrator's machine and is read-only."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
@@ -12,13 +12,15 @@ from backstay.remote.recovery.request import Request
 
 
 def keys_of_hosts(hosts: Hosts, request: Request, names: Iterable[str]) -> dict[str, HostKeys]:
-    """The keys of those of the named hosts that have an API server. The pods of a StatefulSet have none."""
+    """Return the encryption keys of each host in `names` that runs an API server. StatefulSet pods do not run one."""
     answers = {} if hosts.statefulset else hosts.run(lambda host: host.call(read_keys, request.public), list(names))
     return {name: keys for name, keys in answers.items() if keys is not None}
 
 
 def keys_to_roll_back(hosts: Hosts, request: Request, names: Sequence[str]) -> dict[str, KeyPlan]:
-    """What each API server needs for the old data of all members, because any of them may have had the newest."""
+    """Plan the encryption keys that each API server needs after a rollback. The old data of every member is checked,
+    because any of them may have been the most recent.
+    """
     answers = {} if hosts.statefulset else hosts.run(lambda host: host.call(read_rollback_keys, request.public), names)
     servers = {name: keys for name, keys in answers.items() if keys is not None}
     if not servers:
@@ -36,7 +38,8 @@ def keys_to_roll_back(hosts: Hosts, request: Request, names: Sequence[str]) -> d
 
     for member in names:
         check(member, request.public)
-    # A host gets the secrets only if a key is missing. Only a later host may have the backup with it, so each is asked once more.
+    # Secrets are sent to a host only if a key is missing. The key may exist only in a backup on a host that is queried
+    # later, so a second pass is needed.
     for attempt in (request, request.public):
         for member in names:
             if any(plan.unreadable for plan in results[member].values()):
@@ -49,17 +52,17 @@ def keys_to_roll_back(hosts: Hosts, request: Request, names: Sequence[str]) -> d
 
 
 def notices_of_hosts(plans: Mapping[str, KeyPlan]) -> tuple[str, ...]:
-    """The notices of all hosts."""
+    """Return the notices from the key plans of all hosts, without duplicates."""
     return tuple(once_for_hosts({name: plan.notices for name, plan in plans.items()}))
 
 
 def unreadable_on_hosts(plans: Mapping[str, KeyPlan]) -> tuple[str, ...]:
-    """What the API servers will not read."""
+    """Return messages describing the values that the API servers will be unable to decrypt."""
     return tuple(once_for_hosts({name: plan.unreadable for name, plan in plans.items()}))
 
 
 def once_for_hosts(lines_of_hosts: Mapping[str, Sequence[str]]) -> list[str]:
-    """Each line once, after the names of its hosts."""
+    """Return each distinct line once, prefixed with the names of the hosts that reported it."""
     hosts: dict[str, list[str]] = {}
     for name, lines in lines_of_hosts.items():
         for line in lines:

@@ -1,4 +1,4 @@
-"""The second guard's test of the network: the connections that a plan needs are tried before it stops a member."""
+"""A preflight check that tests the network connections required by a recovery plan before any member is stopped."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -14,7 +14,9 @@ from backstay.remote.tunnel import needs_tunnel
 def blocked_connections(
     hosts: Hosts, parts: Mapping[str, PlannedHost], client_urls: Mapping[str, str], data_dir: Path | None
 ) -> list[Obstacle]:
-    """The connections that fail. All members must reach each other's peer port, and a joining one the `client_urls` too."""
+    """Return the required connections that fail. Every member must reach the others' peer ports, and a joining member
+    must also reach `client_urls`.
+    """
     joining = [name for name, part in parts.items() if part.action is Action.JOIN]
     if not joining:
         return []

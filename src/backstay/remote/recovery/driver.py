@@ -1,10 +1,11 @@
-"""Carries out the plan for all hosts, resumes it, and rolls it back. The driver itself keeps nothing.
+"""Runs, resumes and rolls back a multi-host recovery plan. The driver does not store any state locally.
 
     recover:    store the plan -> stop all -> bootstrap one -> join the others in turn -> start API servers
-    then, as on one host: record -> back up -> decide
-    roll back:  record the decision on all hosts -> stop every new member -> put the old data back
+    then, as on a single host: record the event -> take backups -> assess the cluster
+    roll back:  record the decision on all hosts -> stop every new member -> restore the old data
 
-Each arrow waits for all hosts. So the old and the new cluster never run at the same time, wherever the driver is interrupted.
+Each stage completes on all hosts before the next begins, so the old and new clusters never run at the same time, even
+if the driver is interrupted.
 """
 
 import contextlib
@@ -64,9 +65,9 @@ _HAD_ENDED = "this recovery had already finished, so nothing was changed"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClusterReport:
-    """The result of a recovery of all hosts.
+    """The result of a multi-host recovery.
 
-    `recovered` is the report of the host that has created a new cluster; None if the cluster kept serving.
+    `recovered` is the report of the host that created the new cluster, or None if the existing cluster kept running.
     """
 
     id: str
@@ -77,21 +78,22 @@ class ClusterReport:
     backups: tuple[str, ...]
     notes: tuple[str, ...]
     problem: str
-    """The verdict after the recovery, unless it is "healthy"."""
+    """A description of any problem that remains after the recovery, or "" if the cluster is healthy."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClusterRollback:
-    """The result of a rollback. For each host, `kept` has the directories with the data of the recovery."""
+    """The result of a multi-host rollback. `kept` maps each host to the directories that still contain the recovered data."""
 
     id: str
     kept: Mapping[str, tuple[str, ...]]
 
 
 class Driver:
-    """Runs the steps of one plan on the `hosts`, in order.
+    """Runs the steps of a recovery plan on `hosts` in order.
 
-    `gone` are the values of --gone. `administrator` says who runs the command, for anybody whom its lock refuses.
+    `gone` contains the values of --gone. `administrator` identifies who is running the command, and is shown to anyone
+    blocked by its locks.
     """
 
     def __init__(self, hosts: Hosts, request: Request, gone: tuple[str, ...], administrator: str) -> None:
@@ -103,9 +105,9 @@ class Driver:
         self._had_ended = False
 
     def take_over(self) -> None:
-        """Lock all hosts, and read how far the last plan has come. Every command begins with this.
+        """Lock all hosts and read the progress of the most recent plan. Every command calls this first.
 
-        Raises `HostUnreachable`, `HostsDiffer` and `RecoveryUnfinished`.
+        Raises `HostUnreachable`, `HostsDiffer` or `RecoveryUnfinished`.
         """
         self._check_hosts()
         for name in () if self._request.is_dry_run else sorted(self._hosts.connected):
@@ -114,7 +116,7 @@ class Driver:
         self._last_id = max((progress.plan.id for progress in self._progress.values()), default="")
 
     def new_plan_id(self, now: datetime) -> str:
-        """The id for a new plan. Raises `RecoveryUnfinished` while the last plan can be rolled back instead."""
+        """Return the ID for a new plan. Raises `RecoveryUnfinished` if the previous plan must be resumed or rolled back first."""
         if self._must_end_first():
             raise errors.RecoveryUnfinished(
                 f"recovery {self._last_id} has not finished", next_step=self._resume_advice()
@@ -124,17 +126,18 @@ class Driver:
         return now.strftime(ID_FORMAT)
 
     def provide(self, source: SourceOptions) -> SourceOptions:
-        """The value of --from as the hosts can open it."""
+        """Return the --from source in a form that the hosts can open."""
         return source
 
     def checked(self, plan: ClusterPlan) -> ClusterPlan:
-        """A new plan, after the checks that concern no single host."""
+        """Run any cluster-wide checks on a new plan and return the plan."""
         return plan
 
     def plan_to_resume(self) -> ClusterPlan:
-        """The last plan. If it is finished, `recover` only repeats its report.
+        """Return the most recent plan so that it can be resumed. If it has already finished, `recover` only prints its
+        report again.
 
-        Raises `RecoveryAbsent`, `RecoveryUnfinished` and `StartPrevented`.
+        Raises `RecoveryAbsent`, `RecoveryUnfinished` or `StartPrevented`.
         """
         if self._state is State.ROLLING_BACK:
             raise errors.RecoveryUnfinished(
@@ -152,11 +155,13 @@ class Driver:
         to_replace = [name for name in waiting if not self._parts[name].is_new]
         self._refuse_blocked_connections(to_replace)
         serving = self._serving(to_replace, seconds=0.0)
-        # Members that still serve may have got writes of which nobody knew at the confirmation.
+        # Members that are still serving may have accepted new writes since the plan was confirmed.
         return replace(plan, replaces_serving=tuple(self._parts[name].member for name in serving))
 
     def plan_to_roll_back(self, cluster_name: str) -> tuple[ClusterPlan, list[RollbackLoss]]:
-        """The last plan, if all its hosts can go back, and what they lose. Raises `RecoveryAbsent` and `RollbackRefused`."""
+        """Check that all hosts can be rolled back, and return the most recent plan with the writes that would be lost.
+        Raises `RecoveryAbsent` or `RollbackRefused` otherwise.
+        """
         plan = self._last_plan
         self._assign_parts(plan)
         absent = tuple(part for part in plan.hosts if part not in self._parts.values())
@@ -169,28 +174,30 @@ class Driver:
         return plan, of_all
 
     def keys_to_roll_back(self) -> dict[str, KeyPlan]:
-        """What the API servers need after the `plan_to_roll_back`. An interrupted recovery can always be undone."""
+        """Plan the encryption keys that the API servers will need after the rollback. This is skipped for an
+        interrupted recovery, which must always be reversible.
+        """
         names = [name for name, progress in self._progress.items() if not progress.own.is_new]
         return keys_to_roll_back(self._hosts, self._request, names) if self._state is State.FINISHED else {}
 
     def send_rollback_keys(self, keys: Mapping[str, KeyPlan]) -> None:
-        """Give the hosts the `keys_to_roll_back`."""
+        """Send the encryption keys planned by `keys_to_roll_back` to the hosts."""
         changed = [name for name, planned in keys.items() if planned.text]
         self._hosts.run(lambda host: host.call(store_rollback_keys, keys[host.name]), changed)
 
     def has_restored_pki(self) -> bool:
-        """Whether the `plan_to_roll_back` also takes the saved keys away."""
+        """Check whether the recovery installed certificates and keys from a backup, which the rollback would also remove."""
         return any(self._hosts.run(lambda host: host.call(steps.has_restored_pki), self._progress).values())
 
     def send_keys(self, plan: ClusterPlan, keys: Mapping[str, KeyPlan], saved_pki: SavedControlPlane | None) -> None:
-        """Give the hosts the EncryptionConfigurations and the saved CAs that the new `plan` needs."""
+        """Send the hosts the EncryptionConfigurations and backed-up CAs that `plan` requires."""
         self._hosts.run(lambda host: host.call(store_keys, plan.id, keys[host.name]), keys)
         if saved_pki is not None:
             installed = [part.host for part in plan.hosts if not part.is_new]
             self._hosts.run(lambda host: host.call(store_pki, plan.id, saved_pki), installed)
 
     def recover(self, plan: ClusterPlan) -> ClusterReport:
-        """Do the steps of `plan` that are not done, and end it. Each error says how to resume."""
+        """Run the remaining steps of `plan` and finalise it. Errors include instructions for resuming."""
         is_last = plan.id == self._last_id
         self._had_ended = is_last and all(one.state is State.FINISHED for one in self._progress.values())
         if not is_last:
@@ -199,13 +206,15 @@ class Driver:
         return carry_out(partial(self._run_steps, plan, self._first_host(plan)), self, SystemClock())
 
     def roll_back(self) -> ClusterRollback:
-        """Undo the `plan_to_roll_back`. A host without its journal was not touched."""
+        """Roll back the plan returned by `plan_to_roll_back`. Hosts without a journal for that plan are skipped because
+        they were not modified.
+        """
         return carry_out(self._undo_steps, self, SystemClock())
 
-    # The `Ending`
+    # Implementation of the `Ending` protocol.
 
     def outcome_of(self, report: ClusterReport | ClusterRollback) -> RecoverySummary | None:
-        """That of the first host, or else of the last that has joined."""
+        """Return the outcome reported by the host that created the cluster, or otherwise by the last host that joined."""
         if isinstance(report, ClusterRollback):
             return RecoverySummary(ROLLED_BACK)
         if self._had_ended:
@@ -213,16 +222,17 @@ class Driver:
         return outcome_of(report.recovered or next(reversed(report.joined), None))
 
     def record(self, entry: Entry) -> None:
-        """Each host may have repositories of its own. One that is still busy with an interrupted step cannot be asked.
+        """Record the event on every recovered host, because each may have its own repositories. Hosts still busy with
+        an interrupted step are skipped.
 
-        All get the same entry, with the name of one host. So a repository that they share shows one event.
+        All hosts write an identical entry under one host's name, so that a shared repository shows a single event.
         """
         names = [name for name in self._doing(Action.BOOTSTRAP, Action.JOIN) if not self._hosts[name].is_busy]
         named = replace(entry, host=next((self._parts[name].member for name in names), ""))
         self._hosts.attempt(lambda host: host.call(steps.record, self._request.public, named), names)
 
     def finish[Report](self, report: Report) -> Report:
-        """Make backups, close the journals, and ask the verdict."""
+        """Take backups, close the journals and check the health of the cluster."""
         if not isinstance(report, ClusterReport):
             return report
         plan = self._plan
@@ -283,7 +293,9 @@ class Driver:
             raise skew
 
     def _refuse_blocked_connections(self, to_replace: Sequence[str]) -> None:
-        """Try the connections again if a member still has to be stopped: the network may have changed since the plan was made."""
+        """Retest the connections if a member still has to be stopped, because the network may have changed since the
+        plan was created.
+        """
         members = self._read_members(to_replace)
         if any(member.is_running for member in members):
             urls = {member.host: member.url for member in members}
@@ -295,22 +307,25 @@ class Driver:
         return tuple(found.values())
 
     def _must_end_first(self) -> bool:
-        """Whether the last plan has stopped the old cluster, and can still be resumed or rolled back."""
+        """Check whether the previous plan has stopped the old cluster and must be resumed or rolled back before a new
+        plan can start.
+        """
         if self._state not in (State.RUNNING, State.ROLLING_BACK):
             return False
         if self._last_plan.source is None or any(map(self._is_gone, self._last_plan.hosts)):
             return False
-        # Once the new cluster has served, a second accident must not force a rollback of its writes.
+        # Once the new cluster has served requests, a second failure must not force a rollback that discards its writes.
         has_served = any(one.has_begun and one.own.action is Action.JOIN for one in self._progress.values())
         return self._state is State.ROLLING_BACK or not has_served
 
     def _next_problem(self, plan: ClusterPlan, unrouted: str) -> str:
-        """What is still wrong with the cluster after the recovery; "" if the verdict is "healthy"."""
+        """Return a description of any problem that remains after the recovery, or "" if the cluster is healthy."""
         self._announce("checking the cluster")
         machines = () if self._hosts.statefulset else self._parts
         of_kubectl = self._hosts.run(lambda host: host.call(wait_for_kubectl, self._request.public, unrouted), machines)
         state = observe_members(self._hosts, self._request.public).state
-        if any(member.status is Status.RUNS for member in state.members):  # the new backup may keep it busy
+        # The member may have been busy with the new backup, so check again.
+        if any(member.status is Status.RUNS for member in state.members):
             state = observe_members(self._hosts, self._request.public).state
         verdict = decide(state)
         if isinstance(verdict, Healthy):
@@ -333,7 +348,7 @@ class Driver:
         return self._run_step(lambda: self._hosts[founder].call(steps.bootstrap, request, seen))
 
     def _stop_members(self) -> dict[str, Survivor]:
-        """Stop all members, those without data first. Returns the vote of each."""
+        """Stop all members, starting with those that have no data, and return each host's vote for the founding member."""
         request, votes = self._request.public, dict[str, Survivor]()
         names = [name for name in self._doing(Action.BOOTSTRAP, Action.JOIN) if not self._parts[name].is_new]
         *earlier, last = stop_order(self._read_members(names)) or [()]
@@ -343,14 +358,15 @@ class Driver:
 
         for group in earlier:
             stop(group)
-        self._begin_outage()  # a StatefulSet then stops its pods in an order of its own
+        self._begin_outage()  # A StatefulSet stops its pods in its own order from this point on.
         stop(last)
         return votes
 
     def _refuse_second_bootstrap(self) -> None:
-        """Raise `RecoveryOvertaken` if another host has begun, although the founder has not.
+        """Raise `RecoveryOvertaken` if another host has started its recovery although the founding host has not.
 
-        Then the founder has lost its journal, or somebody has gone on by hand. A second bootstrap would make two clusters.
+        This means that the founding host has lost its journal or that an operator has continued manually. Bootstrapping
+        again would create two clusters.
         """
         if begun := [name for name, progress in self._progress.items() if progress.has_begun]:
             raise errors.RecoveryOvertaken(
@@ -372,11 +388,11 @@ class Driver:
         report = self._run_step(
             lambda: self._hosts[name].call(steps.join, request, url, member, files, linked, serving)
         )
-        # The tunnels end with this command, so only a command for all hosts can let the next host join.
+        # The tunnels close when this command exits, so the next host can join only through another multi-host command.
         return replace(report, url=url, next_command=self._command(Command(" --resume"))) if linked else report
 
     def _close(self, plan: ClusterPlan) -> tuple[list[str], list[str]]:
-        """Make backups, and close the journals. Returns the backups, and what is left to do."""
+        """Take backups and close the journals. Returns the backups and notes about the remaining manual tasks."""
         backups, notes = self._back_up()
         self._hosts.run(lambda host: host.call(record_event, Event.FINISH), self._parts)
         if new := [name for name, part in self._parts.items() if part.is_new]:
@@ -401,7 +417,7 @@ class Driver:
             )
 
     def _run_step[T](self, step: Callable[[], T]) -> T:
-        """Run a step that needs the answers of members, and that is safe to repeat."""
+        """Run an idempotent step that depends on responses from the members."""
         return step()
 
     def _begin_outage(self) -> None:
@@ -411,7 +427,7 @@ class Driver:
         self._hosts.run(lambda host: host.call(steps.start_api_server), self._doing(Action.RESTART_API_SERVER))
 
     def _end_rollback(self) -> None:
-        """Undo what belongs to no single host."""
+        """Roll back any changes that are not specific to one host. Subclasses may override this."""
 
     def _back_up(self) -> tuple[list[str], list[str]]:
         installed = [name for name in self._doing(Action.BOOTSTRAP, Action.JOIN) if not self._parts[name].is_new]
@@ -431,7 +447,9 @@ class Driver:
         return next(iter(self._progress.values())).plan
 
     def _assign_parts(self, plan: ClusterPlan) -> None:
-        """Find each host of the plan. Another machine may know it by another name, so its own journal decides."""
+        """Match each host in the plan to a connected host. The host's own journal takes precedence because the plan may
+        have been created on a machine that uses a different name for it.
+        """
         self._plan = plan
         self._request = replace(
             self._request, data_dir=plan.data_dir, skip_hash_check=plan.skip_hash_check, keeps_leases=plan.keeps_leases
@@ -476,7 +494,7 @@ class Driver:
             yield
         except errors.BackstayError as problem:
             new_plan = f"start a new recovery with `{self._command(Command(''))}`"
-            if isinstance(problem, errors.SourceChanged):  # --resume would meet the same data
+            if isinstance(problem, errors.SourceChanged):  # --resume would find the same changed data
                 self._hosts.attempt(lambda host: host.call(record_event, Event.BEGIN_ROLLBACK), self._parts)
                 problem.next_step = f"roll back with `{self._command(Command(' --rollback'))}`; then {new_plan}"
             elif self._has_failed_for_good():
@@ -496,7 +514,7 @@ class Driver:
         if self._state is State.ROLLING_BACK:
             return f"finish the rollback with `{rollback}`"
         resume = self._command(Command(" --resume"))
-        if self._parts and not self._doing(Action.BOOTSTRAP):  # a join cannot be undone
+        if self._parts and not self._doing(Action.BOOTSTRAP):  # A join cannot be rolled back.
             return f"continue with `{resume}`"
         return f"continue with `{resume}`, or roll back with `{rollback}`"
 

@@ -1,6 +1,8 @@
-"""Runs on each host: gives its API server the keys that the recovered data needs.
+"""Provides each host's API server with the encryption keys that the recovered data requires. These functions run on the
+remote hosts.
 
-Each host stores its new EncryptionConfiguration before any journal begins, so that --resume needs no backup and no identity.
+Each host stores its new EncryptionConfiguration before any journal is created, so that --resume needs neither a backup
+nor a private key.
 """
 
 from collections.abc import Mapping
@@ -23,12 +25,12 @@ from backstay.runtime import file_status
 
 
 def read_keys(session: Session, request: Request) -> HostKeys | None:
-    """The keys of this host's API server; None if it has no API server for this etcd, or if they are unknown."""
+    """Return the encryption keys of this host's API server, or None if they are unknown or no API server here uses this etcd."""
     return this_host(session, request).api_server_keys()
 
 
 def store_keys(session: Session, plan_id: str, keys: KeyPlan) -> None:
-    """Keep the new configuration where the journal of this plan will be."""
+    """Stage the new EncryptionConfiguration in the directory that will contain this plan's journal."""
     directory = session.host.path(DIRECTORY) / plan_id
     with translated(directory):
         make_directories(session.disk, directory, journal_lines.MODE)
@@ -36,21 +38,21 @@ def store_keys(session: Session, plan_id: str, keys: KeyPlan) -> None:
 
 
 def install_keys(session: Session) -> None:
-    """Install the stored configuration, if there is one. The API server is stopped."""
+    """Install the staged EncryptionConfiguration, if any. The API server must be stopped."""
     directory = current_journal(session).path.parent
     for file in _stored(directory):
         install_file(file, directory / FILES, session.host.path(file.path), directory, session.disk)
 
 
 def uninstall_keys(session: Session) -> None:
-    """Put the old configuration back."""
+    """Restore the previous EncryptionConfiguration."""
     directory = current_journal(session).path.parent
     for file in _stored(directory):
         uninstall_file(file, session.host.path(file.path), directory, session.disk)
 
 
 def read_rollback_keys(session: Session, request: Request) -> HostKeys | None:
-    """Like `read_keys`, as they will be after a rollback."""
+    """Return the encryption keys that this host's API server will have after a rollback."""
     here = this_host(session, request)
     if not here.has_api_server():
         return None
@@ -60,18 +62,22 @@ def read_rollback_keys(session: Session, request: Request) -> HostKeys | None:
 
 
 def plan_rollback_keys(session: Session, request: Request, hosts: Mapping[str, HostKeys]) -> dict[str, KeyPlan] | None:
-    """What each of `hosts` needs to read the old data of this host; None if it has none that can be read."""
+    """Plan the encryption keys that each of `hosts` needs to read this host's old data. Returns None if there is no
+    readable old data.
+    """
     recoveries = current_journal(session).recoveries(session)
     return this_host(session, request).plan_old_keys(recoveries[0].plan, hosts) if recoveries else None
 
 
 def store_rollback_keys(session: Session, keys: KeyPlan) -> None:
-    """Prepare the configuration for the old data."""
+    """Write the EncryptionConfiguration that the old data will need after a rollback."""
     _rollback_file(session).write(keys, session.disk)
 
 
 def _rollback_file(session: Session) -> RollbackKeyFile:
-    """The host's own recovery is undone last, so the file that it has kept is the one that stays."""
+    """Return the EncryptionConfiguration file that will be in effect after a rollback. The host's own recovery is
+    rolled back last, so the file that it saved takes precedence.
+    """
     journal = current_journal(session)
     own = [recovery.path.parent for recovery in journal.recoveries(session)]
     return RollbackKeyFile(HostFiles(session.host.root), [*own, journal.path.parent])

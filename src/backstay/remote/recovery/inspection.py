@@ -1,4 +1,4 @@
-"""Runs on each host before the plan: the state of its member, and the sources that it could recover from. Changes nothing."""
+"""Read-only checks that run on each host before planning, to report the state of its member and its possible recovery sources."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
@@ -50,7 +50,7 @@ from backstay.verdict.state import (
 
 
 class Role(Enum):
-    """What is installed on a host."""
+    """The role of a host, based on which components are installed on it."""
 
     MEMBER = "member"
     API_SERVER = "API server only"
@@ -59,7 +59,9 @@ class Role(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HostState:
-    """What `inspect_host` has found on one host. Only a host with a member has a `line`, as `recover --look` prints it."""
+    """The result of `inspect_host` for one host. `line` is the summary that `recover --look` prints, and is set only if
+    the host has a member.
+    """
 
     role: Role
     member: MemberState
@@ -77,9 +79,10 @@ class HostState:
 
 
 def inspect_host(session: Session, request: Request, name: str) -> HostState:
-    """The role of this host, and the state and the settings of its member. `name` is the name of the host in --hosts.
+    """Return this host's role and the state and settings of its member. `name` is the host's name in --hosts.
 
-    Raises `RecoveryUnfinished`, `ClusterHealthy` if it is unknown whether etcd serves, and as `gather_host` does.
+    Raises `ClusterHealthy` if etcd's health cannot be determined, `RecoveryUnfinished` if an earlier recovery is
+    incomplete, or the same errors as `gather_host`.
     """
     here = this_host(session, request)
     discovery, is_joining = here.discover(), isinstance(here.recovery.stopped(), JoinPlan)
@@ -96,7 +99,8 @@ def inspect_host(session: Session, request: Request, name: str) -> HostState:
     stamp, status = stamp_of(facts.data_directory), _watch(session, facts, ELECTION_SECONDS, partial(_may_elect, facts))
     serves = status is Status.SERVES
     line = inspect_member(facts, stands_by=False, progress=here.tools.progress)
-    if line.data == IN_USE and stored(facts.data_directory).revision > FIRST_REVISION:  # an emptied one proves nothing
+    # The WAL of a wiped member is not evidence that no writes were lost.
+    if line.data == IN_USE and stored(facts.data_directory).revision > FIRST_REVISION:
         line = replace(line, has_whole_log=not why_log_may_be_cut(wal_directory_of(facts), may_be_restored=True))
     files = files_of_member(facts.etcd)
     own = ask_own_member(facts.etcd, files, session.clock) if serves else read_own_member(facts.etcd, files)
@@ -119,60 +123,65 @@ def inspect_host(session: Session, request: Request, name: str) -> HostState:
 
 
 def find_refusal(session: Session, request: Request) -> str:
-    """Why the clients of a member that serves cannot use its host."""
+    """Return the reason why this host's API server is not ready although its etcd member is healthy."""
     return why_api_server_unready(this_host(session, request).facts(), session.host, session.clock)
 
 
 def wait_for_kubectl(session: Session, request: Request, unrouted: str) -> str:
-    """After a recovery: why kubectl does not work on this host, unless it uses the address `unrouted`."""
+    """Wait for kubectl to work on this host after a recovery, and return the reason if it does not. The check is
+    skipped if kubectl uses `unrouted`, an address already reported as not reaching the cluster.
+    """
     return replace(this_host(session, request), unrouted=unrouted).wait_for_kubectl()
 
 
 def is_serving(session: Session, request: Request, seconds: float) -> bool:
-    """Whether the member serves, now or within these `seconds`."""
+    """Check whether the member is serving requests, waiting up to `seconds`."""
     return _watch(session, this_host(session, request).facts(), seconds) is Status.SERVES
 
 
 def has_changed(session: Session, request: Request, stamp: DataStamp, was_empty: bool) -> bool:
-    """Whether the member has got other data since it had this `stamp`."""
+    """Check whether the member's data has changed since `stamp` was taken."""
     return has_other_data(this_host(session, request).facts().data_directory, stamp, was_empty=was_empty)
 
 
 def has_gone_back(session: Session, request: Request, stamp: DataStamp, revision: int) -> bool:
-    """Whether a member that served `revision` from the database with this `stamp` has another database now, or older data."""
+    """Check whether the member's database has been replaced since `stamp` was taken, or its revision has dropped below
+    `revision`.
+    """
     facts = this_host(session, request).facts()
     own = ask_own_member(facts.etcd, files_of_member(facts.etcd), session.clock)
     return stamp_of(facts.data_directory) != stamp or 0 < own.revision < revision
 
 
 def read_files_of_member(session: Session, request: Request, name: str) -> MemberState:
-    """The member as its files have it now. Its etcd is not asked, so one that serves is only known to run."""
+    """Return the member's current state from its files. etcd is not queried, so a healthy member is reported only as running."""
     facts = this_host(session, request).facts()
     own = read_own_member(facts.etcd, files_of_member(facts.etcd))
     return replace(own, host=name, url=facts.join_url, revision=stored(facts.data_directory).revision)
 
 
 def read_log_end(session: Session, request: Request) -> EntryId:
-    """The last entry that the member has reached by now."""
+    """Return the member's latest Raft log entry."""
     etcd = this_host(session, request).facts().etcd
     return ask_own_member(etcd, files_of_member(etcd), session.clock).log.last
 
 
 def hash_own_member(session: Session, request: Request, member: MemberState, revision: int) -> DataHash | None:
-    """The HashKV of this host's serving member at `revision`; None if it gives none."""
+    """Return the local member's HashKV at `revision`, or None if the member does not provide one."""
     etcd = this_host(session, request).facts().etcd
     return peers.hash_at(revision, replace(member, url=etcd.endpoint), etcd, session.clock)
 
 
 def ask_members(session: Session, request: Request, members: tuple[Member, ...]) -> tuple[MemberState, ...]:
-    """The members on hosts that have no session, as this host sees them."""
+    """Query, from this host, the members whose hosts backstay is not connected to."""
     return peers.ask_members(members, this_host(session, request).facts().etcd, session.clock)
 
 
 def list_sources(session: Session, request: Request, member: MemberState, reads_values: bool) -> Inventory:
-    """The sources that no other source of this host contains, and the data of its `member`.
+    """Return the local member's data and the sources that are not contained in any other source on this host.
 
-    Only a person who has to choose needs the hashes of their values, and reading those takes time.
+    Values are hashed only if `reads_values` is true, because this is slow and needed only when the operator has to
+    choose a source.
     """
     here = this_host(session, request)
     here.tools.progress.begin("comparing the sources", None)
@@ -208,7 +217,9 @@ def list_sources(session: Session, request: Request, member: MemberState, reads_
 
 
 def _locked_base(comparison: SourceComparison, member: MemberState, sources: list[Source]) -> list[Source]:
-    """A source that stands for the encrypted backups which the member's log may continue; none if they are not needed."""
+    """Return a placeholder source for the encrypted backups that the member's WAL might roll forward, or an empty list
+    if they are not needed.
+    """
     lacks_key = any(isinstance(comparison.reader.known(one), LOCKED) for one in comparison.reader.candidates)
     if not lacks_key or member.log.last == NO_ENTRY or any(source.is_complete for source in sources):
         return []
@@ -218,7 +229,7 @@ def _locked_base(comparison: SourceComparison, member: MemberState, sources: lis
 def _watch(
     session: Session, facts: HostFacts, seconds: float, is_worth_waiting: Callable[[], bool] = lambda: True
 ) -> Status:
-    """Watch the member until it serves or ends, for at most these `seconds`. `RUNS` means that it has done neither."""
+    """Poll the member for up to `seconds` until it serves requests or exits. Returns `RUNS` if it does neither."""
     endpoint, began = facts.etcd.endpoint, session.clock.monotonic()
     for _ in poll(session.clock, timeout=seconds):
         if not is_locked(facts.data_directory / "member/snap/db") and not peers.accepts(endpoint):
@@ -239,7 +250,9 @@ def _watch(
 
 
 def _may_elect(facts: HostFacts) -> bool:
-    """Whether a majority of the voters listens. Otherwise no election can end, and waiting for one only prolongs the outage."""
+    """Check whether a majority of the voting members is listening. Otherwise no election can succeed, and waiting for
+    one only prolongs the outage.
+    """
     voters = [member for member in members_on_disk(facts.etcd) if not member.is_learner]
     if len(voters) < 2 or facts.etcd.has_own_network:
         return True

@@ -1,6 +1,8 @@
-"""The copy of the confirmed plan on each host, so that any machine can resume it or roll it back (docs/formats/hosts.md).
+"""Stores the confirmed multi-host plan on each host, so that it can be resumed or rolled back from any machine
+(docs/formats/hosts.md).
 
-The steps are not in this journal. They are in the host's own journals, which begin after the one that its first line names.
+This journal does not record individual steps. They are recorded in the host's own recovery journals, starting after the
+journal that this one's first line refers to.
 """
 
 from collections.abc import Collection
@@ -28,9 +30,9 @@ from backstay.verdict.state import Unfinished
 
 
 class ClusterJournal(Journal):
-    """One host's copy of the plan for all hosts, and the state of that plan.
+    """One host's copy of a multi-host recovery plan, and the state of that plan.
 
-    `own` is this host in the `plan`. `components` are the programs of a host without etcd.
+    `own` is this host's entry in `plan`. `components` lists the control-plane components if the host does not run etcd.
     """
 
     def __init__(self, path: Path, lines: list[dict[str, Any]], disk: Disk, clock: Clock) -> None:
@@ -40,12 +42,12 @@ class ClusterJournal(Journal):
         self.components = from_json(tuple[Component, ...], lines[0]["components"])
 
     def host_journals(self, session: Session) -> list[RecoveryJournal]:
-        """What this host has begun since the plan was confirmed."""
+        """Return the journals of the plans that this host has started since the multi-host plan was confirmed."""
         directory = session.host.path(host_journals.DIRECTORY)
         return host_journals.since(directory, self._lines[0]["after"], session.disk, session.clock)
 
     def recoveries(self, session: Session) -> list[RecoveryJournal]:
-        """Those of `host_journals` that replace the data, unless they were undone."""
+        """Return the journals from `host_journals` that replace the host's data and have not been rolled back."""
         begun = self.host_journals(session)
         return [
             journal for journal in begun if journal.task is not Task.STAND_BY and journal.state is not State.ROLLED_BACK
@@ -54,7 +56,7 @@ class ClusterJournal(Journal):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HostProgress:
-    """How far the newest plan has come on one host. `has_begun` is true once the host has begun to bootstrap or to join."""
+    """The progress of the most recent plan on one host. `has_begun` is true once the host has started to bootstrap or join."""
 
     plan: ClusterPlan
     own: PlannedHost
@@ -64,7 +66,9 @@ class HostProgress:
 
 
 def state_of_all(states: set[State]) -> State:
-    """The state of a plan. A rollback has begun as soon as one host knows of it, and has ended when all do."""
+    """Combine the per-host states into the state of the whole plan. A rollback starts as soon as one host records it,
+    and ends when all hosts have completed it.
+    """
     if states <= {State.ROLLED_BACK}:
         return State.ROLLED_BACK
     if states & {State.ROLLING_BACK, State.ROLLED_BACK}:
@@ -73,7 +77,9 @@ def state_of_all(states: set[State]) -> State:
 
 
 def unfinished_work(progress: Collection[HostProgress]) -> Unfinished | None:
-    """What is open of the plan that has come this far on the hosts. A join that cannot be resumed needs a new plan."""
+    """Return the type of work that remains in a plan, given each host's progress. Returns None if the plan is complete,
+    or if a join cannot be resumed and needs a new plan.
+    """
     state = state_of_all({one.state for one in progress})
     if state is State.ROLLING_BACK:
         return Unfinished.ROLLBACK
@@ -83,27 +89,29 @@ def unfinished_work(progress: Collection[HostProgress]) -> Unfinished | None:
 
 
 def last_progress(hosts: Hosts) -> dict[str, HostProgress]:
-    """How far the newest plan has come on each host that knows it."""
+    """Return the progress of the most recent plan on each host that has stored it."""
     found = {name: progress for name, progress in hosts.run(lambda host: host.call(read_progress)).items() if progress}
     last = max((progress.plan.id for progress in found.values()), default="")
     return {name: progress for name, progress in found.items() if progress.plan.id == last}
 
 
 def newest_journal(session: Session) -> ClusterJournal | None:
-    """The journal of this host's last plan; None if there is none. Raises `FormatInvalid`."""
+    """Return the journal of this host's most recent multi-host plan, or None if there is none. Raises `FormatInvalid`
+    if it cannot be parsed.
+    """
     path = next(journal_lines.paths(session.host.path(DIRECTORY), newest_first=True), None)
     return ClusterJournal.open(path, session.disk, session.clock) if path is not None else None
 
 
 def current_journal(session: Session) -> ClusterJournal:
-    """The journal of the plan that is being carried out. The driver stores it on all hosts before the first step."""
+    """Return the journal of the plan in progress, which the driver stores on all hosts before the first step."""
     journal = newest_journal(session)
     assert journal is not None
     return journal
 
 
 def read_progress(session: Session) -> HostProgress | None:
-    """How far this host's last plan has come; None if the host has never been part of a plan."""
+    """Return the progress of this host's most recent multi-host plan, or None if it has never been part of one."""
     journal = newest_journal(session)
     if journal is None:
         return None
@@ -118,7 +126,7 @@ def read_progress(session: Session) -> HostProgress | None:
 
 
 def store_plan(session: Session, plan: ClusterPlan, own: PlannedHost) -> None:
-    """Begin this host's journal of `plan`, unless that exists."""
+    """Create this host's journal for `plan` unless it already exists."""
     session.keep_log("recover")
     host, directory = session.host, session.host.path(DIRECTORY) / plan.id
     if file_status.exists(directory / journal_lines.NAME):
@@ -130,7 +138,7 @@ def store_plan(session: Session, plan: ClusterPlan, own: PlannedHost) -> None:
 
 
 def record_event(session: Session, event: Event) -> None:
-    """Change the state in this host's journal, unless an interrupted command has done so."""
+    """Record `event` in this host's journal, unless an interrupted command has already recorded it."""
     journal = current_journal(session)
     if (journal.state, event) in TRANSITIONS:
         journal.advance(event)

@@ -1,4 +1,4 @@
-"""The backups after a recovery of several hosts. New machines get the set-up that the cluster had before."""
+"""Takes backups after a multi-host recovery and configures new machines with the cluster's previous backup settings."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -16,7 +16,7 @@ from backstay.remote.rollout import Rollout
 
 
 def back_up_hosts(hosts: Hosts, names: Sequence[str], request: Request) -> tuple[list[str], list[str]]:
-    """Returns the new backups of these hosts, and a note for each that has failed."""
+    """Take a backup on each of the named hosts. Returns the new backups and a note for each failure."""
     backups = list[str]()
     notes = list[str]()
     for name in names:
@@ -32,9 +32,11 @@ def back_up_hosts(hosts: Hosts, names: Sequence[str], request: Request) -> tuple
 def start_new_backups(
     hosts: Hosts, new: Sequence[str], identities: Sequence[str], variables: Mapping[str, str], now: datetime
 ) -> str:
-    """Set up the `new` hosts, with the recovery kits among `identities`. Returns a note, and raises nothing: the cluster works.
+    """Configure backups on the `new` hosts, using the recovery kits in `identities`, and return a note describing the
+    result.
 
-    The hosts get the credentials of a surviving host, or else those in `variables`.
+    Errors are reported in the note instead of being raised, because the cluster itself is working. The hosts receive
+    the storage credentials of a surviving host, or otherwise those in `variables`.
     """
     names = ", ".join(new)
     command = suggest(OWN, "backstay deploy systemd {} --start --root-key KIT", hosts.option)

@@ -1,4 +1,4 @@
-"""Asks all hosts, and makes the state of the cluster from their answers. Changes nothing."""
+"""Queries all hosts and builds the cluster state from their responses, without changing anything."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
@@ -29,9 +29,9 @@ from backstay.verdict.state import ClusterState, MemberState
 
 @dataclass(frozen=True, slots=True)
 class Observation:
-    """The answers of all hosts: their members, and their sources once these are read.
+    """The information collected from all hosts: their members and, once loaded, their recovery sources.
 
-    `elsewhere` are the members that a serving cluster lists, but that are on none of the `hosts`.
+    `elsewhere` contains the members that a running cluster lists but that are not on any of `hosts`.
     """
 
     hosts: Mapping[str, HostState]
@@ -39,12 +39,12 @@ class Observation:
     inventories: Mapping[str, Inventory] = field(default_factory=dict)
 
     def having(self, *roles: Role) -> list[MemberState]:
-        """The members of the hosts with one of these roles."""
+        """Return the members of the hosts that have one of `roles`."""
         return [host.member for host in self.hosts.values() if host.role in roles]
 
     @property
     def state(self) -> ClusterState:
-        """The state for `decide`. A new host takes the place of the member with its name."""
+        """The cluster state to pass to `decide`. A new host replaces the member with the same name."""
         members = self.having(Role.MEMBER, Role.NEW)
         names = {member.name for member in members}
         configured = {inventory.max_key_loss for inventory in self.inventories.values()} - {MAX_KEY_LOSS}
@@ -56,7 +56,9 @@ class Observation:
         )
 
     def seen_from(self, founder: str) -> OtherHostSources:
-        """What the `founder` must know about the other hosts, to say what is lost and to record what is given up."""
+        """Return what the founding host needs to know about the other hosts to report the data loss and record which
+        sources are abandoned.
+        """
         state, others = self.state, [found for host, found in self.inventories.items() if host != founder]
         of_members = [source for source in state.sources if source.is_own and source.state is not None]
         result = OtherHostSources(
@@ -91,7 +93,7 @@ class Observation:
 
 
 def observe_members(hosts: Hosts, request: Request) -> Observation:
-    """The members of all hosts, without their sources. Raises the errors of the hosts."""
+    """Collect the state of every host's member, without reading recovery sources. Errors from the hosts are propagated."""
     found = hosts.run(lambda host: host.call(inspect_host, request, host.name))
     members = [state.member for state in found.values() if state.role is Role.MEMBER]
     elsewhere: dict[str, MemberState] = {}
@@ -102,7 +104,8 @@ def observe_members(hosts: Hosts, request: Request) -> Observation:
         ):
             answers = hosts[cluster[0].host].call(ask_members, request, unmatched)
             elsewhere |= {one.name: replace(one, host=f"the host running {one.name}") for one in answers}
-    if members and all(member.serves for member in members):  # otherwise, an API server has a reason not to be ready
+    # Check the API servers only if all members are healthy, because they are not expected to be ready otherwise.
+    if members and all(member.serves for member in members):
         found |= _with_refusals(hosts, request, {member.host: found[member.host] for member in members})
     else:
         found |= _with_later_logs(hosts, request, {one.host: found[one.host] for one in members if one.serves})
@@ -114,7 +117,9 @@ def observe_members(hosts: Hosts, request: Request) -> Observation:
 def with_sources(
     seen: Observation, hosts: Hosts, request: Request, names: list[str], *, reads_values: bool = False
 ) -> Observation:
-    """`seen` with the sources on these hosts. The data of a serving member grows, so it is read last."""
+    """Return `seen` with the recovery sources of the named hosts added. Members that are serving requests are read last
+    because their data is still growing.
+    """
     inventories = dict(seen.inventories)
     for serves in (False, True):
         wanted = [name for name in names if seen.hosts[name].member.serves is serves]
@@ -125,12 +130,12 @@ def with_sources(
 
 
 def is_entry_of(entry: Member, member: MemberState) -> bool:
-    """Whether an entry in a cluster's list stands for the host of `member`."""
+    """Check whether `entry` in a cluster's member list refers to the same host as `member`."""
     return name_of(entry) == member.name or not set(entry.peer_urls).isdisjoint(member.peer_urls)
 
 
 def _with_hashes(hosts: Hosts, request: Request, cluster: Mapping[str, HostState]) -> dict[str, HostState]:
-    """The members of one serving `cluster` with their hashes at the highest revision, which a member may lack."""
+    """Return the members of a running cluster with their hashes at the highest revision, which a member may not have reached."""
     revision = max(state.member.revision for state in cluster.values())
     if len(cluster) < 2 or not revision:
         return {}
@@ -139,9 +144,10 @@ def _with_hashes(hosts: Hosts, request: Request, cluster: Mapping[str, HostState
 
 
 def _with_later_logs(hosts: Hosts, request: Request, serving: Mapping[str, HostState]) -> dict[str, HostState]:
-    """The `serving` members with the present ends of their logs.
+    """Return the `serving` members with their last Raft log entries refreshed.
 
-    A slow member answers last, with entries that were written meanwhile. Without this, it would seem to be ahead of them.
+    A slow member responds last and includes entries written in the meantime, so it would otherwise appear to be ahead
+    of the others.
     """
     ends = hosts.run(lambda host: host.call(read_log_end, request), serving)
     logs = {name: one.member.log._replace(last=max(one.member.log.last, ends[name])) for name, one in serving.items()}
@@ -149,7 +155,7 @@ def _with_later_logs(hosts: Hosts, request: Request, serving: Mapping[str, HostS
 
 
 def _with_refusals(hosts: Hosts, request: Request, serving: Mapping[str, HostState]) -> dict[str, HostState]:
-    """The `serving` members without an alarm, each with the state of its API server."""
+    """Return the `serving` members that have no alarm, each updated with the status of its API server."""
     unalarmed = {name: state for name, state in serving.items() if not state.member.refusal}
     refusals = hosts.run(lambda host: host.call(find_refusal, request), unalarmed)
     return {name: replace(one, member=replace(one.member, refusal=refusals[name])) for name, one in unalarmed.items()}

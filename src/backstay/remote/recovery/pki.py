@@ -1,4 +1,6 @@
-"""The saved keys of a cluster on all its hosts. They change everywhere or nowhere, because a client may reach any host."""
+"""Restores a cluster's backed-up certificates and keys on all of its hosts. They are changed on every host or on none,
+because a client may connect to any host.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
@@ -27,7 +29,7 @@ from backstay.remote.session import Session
 
 
 class HostPki(NamedTuple):
-    """What restoring a saved control plane would do on one host."""
+    """The effect that restoring the backed-up control-plane files would have on one host."""
 
     differs: bool
     """Whether a CA or the service account signing key would change."""
@@ -35,23 +37,25 @@ class HostPki(NamedTuple):
     omitted: tuple[str, ...]
     kept_keys: tuple[str, ...]
     encryption: HostKeys | None
-    """The EncryptionConfiguration of its API server afterwards."""
+    """The API server's EncryptionConfiguration after the restore."""
     peer_settings: PeerSettings | None
-    """The settings of its etcd afterwards."""
+    """etcd's peer settings after the restore."""
 
 
 def examine_hosts(hosts: Hosts, request: Request, names: Sequence[str], saved: SavedControlPlane) -> dict[str, HostPki]:
-    """Compare the named hosts with the `saved` control plane."""
+    """Compare the named hosts with the backed-up control-plane files in `saved`."""
     return hosts.run(lambda host: host.call(examine_host, request.public, saved), names)
 
 
 def omissions_of(examined: Mapping[str, HostPki]) -> tuple[str, ...]:
-    """Return each set of omitted flags once, with the hosts concerned."""
+    """Return each distinct message about omitted flags once, prefixed with the affected hosts."""
     return tuple(once_for_hosts({name: host.omitted for name, host in examined.items()}))
 
 
 def check_hosts(hosts: Hosts, request: Request, names: Iterable[str]) -> ClientAccess:
-    """Check the restored control plane on the named hosts. They share one endpoint, so only one redirect is reported."""
+    """Check client access to the restored control plane on the named hosts. They share one endpoint, so advice about
+    redirecting it is reported only once.
+    """
     results = hosts.run(lambda host: host.call(check_access, request.public), list(names))
     problems = [f"on {name}, {result.problem}" for name, result in results.items() if result.problem]
     unrouted = next((result for result in results.values() if result.unrouted), NOT_CHECKED)
@@ -59,9 +63,10 @@ def check_hosts(hosts: Hosts, request: Request, names: Iterable[str]) -> ClientA
 
 
 class LaterPki:
-    """Brings the keys back that a recovery has left away. `plan` is None if no host awaits any.
+    """Restores the backed-up certificates and keys that an earlier recovery did not install. `plan` is None if no host
+    needs them.
 
-    Raises `MembersUnaccounted`, `RepairRefused` and `StartPrevented`.
+    The constructor raises `MembersUnaccounted`, `RepairRefused` or `StartPrevented` if they cannot be restored.
     """
 
     def __init__(self, hosts: Hosts, request: Request) -> None:
@@ -83,7 +88,7 @@ class LaterPki:
             )
 
     def run(self) -> PkiReport:
-        """Change the files of all hosts, then restart all, and back up."""
+        """Install the files on all hosts, then restart the control planes and take backups."""
         assert self.plan is not None and self._saved is not None
         saved = self._saved
         hosts = self._hosts
@@ -104,11 +109,11 @@ class LaterPki:
         )
 
 
-# These run on a host.
+# The following functions run on the remote host.
 
 
 def examine_host(session: Session, request: Request, saved: SavedControlPlane) -> HostPki:
-    """Compute what restoring the `saved` control plane would do here."""
+    """Determine what restoring the control-plane files in `saved` would change on this host."""
     here = this_host(session, request)
     files = files_of(session.host, here.recovery.stopped())
     found = here.discover()
@@ -126,7 +131,7 @@ def examine_host(session: Session, request: Request, saved: SavedControlPlane) -
 
 
 def read_control_plane(session: Session, request: Request) -> SavedControlPlane:
-    """Return the current control-plane files of this host; none if it has no API server."""
+    """Return this host's current control-plane files. The result is empty if the host has no API server."""
     here = this_host(session, request)
     layout = layout_of(HostFiles(session.host.root), here.discover())
     if layout is None or not here.has_api_server():
@@ -135,23 +140,25 @@ def read_control_plane(session: Session, request: Request) -> SavedControlPlane:
 
 
 def check_access(session: Session, request: Request) -> ClientAccess:
-    """Check that the nodes and users of the saved cluster can connect to this host."""
+    """Check that the nodes and users of the backed-up cluster can connect to this host."""
     return this_host(session, request).check_client_access()
 
 
 def store_pki(session: Session, plan_id: str, saved: SavedControlPlane) -> None:
-    """Keep the `saved` files where the journal of this plan will be."""
+    """Stage the `saved` control-plane files in the directory that will contain this plan's journal."""
     SavedPki(session.host, session.host.path(DIRECTORY) / plan_id, session.disk).store(saved)
 
 
 def read_awaited(session: Session, request: Request) -> SavedControlPlane | None:
-    """The saved files, if they are all that the cluster lacks."""
+    """Return the backed-up control-plane files if they are the only thing that the cluster is missing, otherwise None."""
     pki = only_pki_is_missing(this_host(session, request))
     return pki.read() if pki is not None else None
 
 
 def check_later(session: Session, request: Request) -> tuple[str, tuple[str, ...]]:
-    """The name of this host's member, and those of all members. Raises `StartPrevented`."""
+    """Return the name of this host's member and the names of all members. Raises `StartPrevented` if a component might
+    not restart.
+    """
     _job(session, request).check()
     here = this_host(session, request)
     if external_etcd(here.discover()) is not None:
@@ -161,23 +168,25 @@ def check_later(session: Session, request: Request) -> tuple[str, tuple[str, ...
 
 
 def store_later(session: Session, saved: SavedControlPlane) -> None:
-    """A host that has joined by hand has no saved files yet."""
+    """Store the backed-up control-plane files on this host, which does not have them yet if it was joined manually."""
     session.keep_log("recover")
     _later_pki(session).store(saved)
 
 
 def install_later(session: Session, request: Request) -> None:
-    """Put the stored files in place."""
+    """Install the stored control-plane files."""
     _job(session, request).install()
 
 
 def restart_later(session: Session, request: Request) -> None:
-    """Restart the control plane with them."""
+    """Restart the control plane so that it uses the restored certificates and keys."""
     _job(session, request).restart()
 
 
 def _later_pki(session: Session) -> SavedPki:
-    """The keys belong to the last recovery, whose rollback takes them away. Raises `RecoveryAbsent`."""
+    """Return the stored certificates and keys, which are attached to the most recent recovery so that rolling it back
+    removes them. Raises `RecoveryAbsent` if there has been no recovery.
+    """
     if (awaited := awaited_pki(session.host, session.disk, session.clock.now())) is not None:
         return awaited
     directories = journal_directories(session.host)

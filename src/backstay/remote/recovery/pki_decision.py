@@ -1,4 +1,4 @@
-"""Decides which CAs all hosts of a plan end up with. The hosts are only read."""
+"""Decides which CAs the hosts will use after a multi-host recovery. The hosts are not modified."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -16,20 +16,20 @@ from backstay.verdict.state import ClusterState
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PkiDecision:
-    """What a plan does about the CAs."""
+    """A recovery plan's decision about whether to restore the backed-up CAs."""
 
     action: PkiAction = PkiAction.NONE
     doubt: str = ""
     saved: SavedControlPlane | None = None
-    """The files that each host stores beside its journal."""
+    """The control-plane files that each host stores next to its journal."""
     restored: Mapping[str, HostPki] = field(default_factory=dict)
-    """The hosts whose files change."""
+    """The hosts whose files will change."""
     omissions: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PkiDecider:
-    """Decides for the `installed` hosts. New machines get their files from the `founder`."""
+    """Decides which CAs the `installed` hosts will use. New machines receive their files from the founding host."""
 
     hosts: Hosts
     request: Request
@@ -39,11 +39,11 @@ class PkiDecider:
     preview: Preview
 
     def decide(self, ask: AskPki) -> PkiDecision:
-        """Raises `StartPrevented` if the hosts would be left with different CAs."""
+        """Decide whether to restore the backed-up CAs. Raises `StartPrevented` if the hosts would end up with different CAs."""
         lockout = self.preview.lockout
         if self.hosts.statefulset or self.founder not in self.installed:
             return PkiDecision(omissions=lockout.notices)
-        # If the founder has the CAs of the recovered data, any reinstalled host follows the founder.
+        # If the founding host already has the CAs of the recovered data, reinstalled hosts take theirs from it.
         saved = lockout.saved or self._files_of_founder()
         examined = examine_hosts(self.hosts, self.request, self.installed, saved) if saved.files else {}
         differing = {name: host for name, host in examined.items() if host.differs}

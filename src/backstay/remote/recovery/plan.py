@@ -1,4 +1,4 @@
-"""The plan for all hosts, as a value. Each host keeps a copy in its journal, so a new field needs a default."""
+"""The data model of a multi-host recovery plan. Each host stores a copy in its journal, so new fields must have defaults."""
 
 from dataclasses import dataclass
 from enum import StrEnum
@@ -12,7 +12,7 @@ from backstay.verdict.source_options import SourceOptions
 
 
 class Action(StrEnum):
-    """What happens on a host."""
+    """The action that the plan performs on a host."""
 
     KEEP = "keep"
     BOOTSTRAP = "bootstrap"
@@ -27,7 +27,8 @@ BEST_SOURCE = SourceOptions()
 class PlannedHost:
     """One host's part of the plan.
 
-    `host` is the name for ssh, and `member` that of its etcd. `state` is what the plan has found there, for people.
+    `host` is its SSH name and `member` is the name of its etcd member. `state` is a human-readable description of what
+    was found on the host.
     """
 
     host: str
@@ -40,25 +41,29 @@ class PlannedHost:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PlannedSource:
-    """The data of the new cluster. The recovery stops if it would get other data, or would lose more."""
+    """The source of the new cluster's data. The recovery aborts if it would restore different data or lose more than
+    was planned.
+    """
 
     options: SourceOptions
     row: SourceRow
     revision: int
     is_complete: bool
-    """Whether it is proven to have every acknowledged write."""
+    """Whether the source has been verified to contain every acknowledged write."""
     why_incomplete: str
     elsewhere: OtherHostSources
     needs_secrets: bool
     missing_keys: int | None = None
-    """How many keys of the newest backup it lacks."""
+    """The number of keys in the newest backup that are missing from this source."""
     age: float = 0.0
     """See `RecoverPlan.source_age`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RemovedMember:
-    """A member that must leave the serving cluster first, because etcd adds no member while a voter is down."""
+    """A member that must be removed from the running cluster first, because etcd refuses to add a member while a voting
+    member is down.
+    """
 
     name: str
     id: str
@@ -66,11 +71,14 @@ class RemovedMember:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClusterPlan:
-    """What a recovery does on each host.
+    """The plan for a multi-host recovery.
 
-    Without a `source`, the cluster serves, and other hosts join it at `join_url`, where it has the member `join_id`.
-    `replaces_serving` are the members that serve data which the plan replaces, or that have writes which the result lacks. If there
-    are any, the user has to type the name of a member. If the cluster `has_open_break`, it has that after the joins too.
+    If `source` is None, the cluster is still running and the other hosts join it at `join_url`, through the member
+    `join_id`.
+
+    `replaces_serving` lists the members that are serving data that the plan replaces, or that have writes missing from
+    the result. If there are any, the user must confirm by typing a member name. `has_open_break` means that the cluster
+    has an unresolved history break, which the joins do not resolve.
     """
 
     id: str
@@ -86,33 +94,39 @@ class ClusterPlan:
     notices: tuple[str, ...] = ()
     has_open_break: bool = False
     routine_notices: tuple[str, ...] = ()
-    """Those `notices` that cannot change a person's answer."""
+    """The subset of `notices` that is informational and does not affect the operator's decision."""
     situation: str = ""
-    """What is wrong, in one sentence without its full stop."""
+    """A one-sentence description of the problem, without the final full stop."""
     scaled: str = ""
-    """The StatefulSet that is scaled to 0."""
+    """The StatefulSet that the recovery scales to zero."""
     keeps_leases: bool = True
-    """Earlier releases kept all leases, and their plans lack this field."""
+    """Whether the recovery keeps leases. The default is true because earlier releases kept all leases and did not write
+    this field.
+    """
     keeps_served_data: bool = False
-    """Whether the founder served, so that its own data means what it served. Once it is stopped, nothing else shows that."""
+    """Whether the founding member was serving requests, in which case the data that it served is the source. This must
+    be recorded because it cannot be determined after the member is stopped.
+    """
     unreadable: tuple[str, ...] = ()
-    """The values that an API server will not decrypt, for people."""
+    """Human-readable descriptions of the values that an API server will be unable to decrypt."""
     pki: PkiAction = PkiAction.NONE
     is_reinstalled: bool = False
     pki_doubt: str = ""
     omissions: tuple[str, ...] = ()
-    """These two are as in a `RecoverPlan`."""
+    """The same as `RecoverPlan.omissions`. `pki_doubt` also has the same meaning as in `RecoverPlan`."""
 
     def doing(self, *actions: Action) -> list[PlannedHost]:
-        """The hosts with one of these actions."""
+        """Return the hosts whose action is one of `actions`."""
         return [host for host in self.hosts if host.action in actions]
 
     @property
     def accounted_for(self) -> tuple[str, ...]:
-        """The members that cannot begin another cluster: they are lost, or the command holds the lock of their host.
+        """The members that cannot start another cluster, because they are lost or this command holds the lock on their
+        host.
 
-        A host is given by its member's name and by its peer URLs, because the cluster may list it without that name: it has never
-        started, or was rebuilt under another name. etcd's default URL identifies nobody.
+        Each host is identified by both its member name and its peer URLs, because the cluster may not list it under
+        that name if it never started or was rebuilt under another name. etcd's default peer URL is excluded because it
+        does not identify a host.
         """
         urls = (url for host in self.hosts for url in host.peer_urls if url != DEFAULT_PEER_URLS)
         return (*self.gone, *(host.member for host in self.hosts), *urls)

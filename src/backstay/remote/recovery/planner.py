@@ -1,6 +1,6 @@
-"""Makes the plan for all hosts from the verdict. Changes nothing.
+"""Creates a multi-host recovery plan from the assessment of the cluster, without changing anything.
 
-observe the members -> read the sources -> decide -> preview each host's part -> ask the two guards
+observe the members -> read the sources -> decide -> preview each host's part -> run the safety checks
 """
 
 from collections.abc import Mapping, Sequence
@@ -54,7 +54,7 @@ _ABSENT = (errors.SourceNotFound, errors.RepositoryMissing)
 
 
 class Planner:
-    """Makes one plan for the `hosts`. `gone` are the values of --gone."""
+    """Creates a recovery plan for `hosts`. `gone` contains the values of --gone."""
 
     def __init__(
         self, hosts: Hosts, request: Request, gone: tuple[str, ...], plan_id: str, clock: Clock, ask_pki: AskPki
@@ -67,17 +67,20 @@ class Planner:
         self._with_secrets: set[str] = set()
         self._api_servers: dict[str, HostKeys] = {}
         self.keys: dict[str, KeyPlan] = {}
-        """After `plan`: the new EncryptionConfiguration of each host that needs one. It is secret, so the plan does not have it."""
+        """The new EncryptionConfiguration for each host that needs one, set by `plan`. It is secret, so it is not
+        stored in the plan.
+        """
 
     @property
     def saved_pki(self) -> SavedControlPlane | None:
-        """After `plan`: the saved control plane, if the hosts have other CAs."""
+        """The backed-up control-plane files, if the hosts have different CAs. Available after `plan` has been called."""
         return self._pki.saved
 
     def plan(self, wanted: SourceOptions, ask: Ask) -> ClusterPlan:
-        """The plan that gives all hosts the `wanted` data, or the best data. If that is unclear, `ask` lets a person choose.
+        """Plan a recovery of all hosts from the `wanted` source, or from the best available one. If there is no clear
+        best source, `ask` lets the operator choose.
 
-        Raises the errors in `refusals`, `StartPrevented`, and the errors of the hosts.
+        Raises `StartPrevented`, one of the errors in `refusals`, or an error from a host.
         """
         self._observe()
         if wanted != BEST_SOURCE:
@@ -93,13 +96,14 @@ class Planner:
                 return self._plan_bootstrap([founder.host], source.options, is_named=False)
             case verdicts.Join():
                 return self._plan_joins(verdict)
-            case _:  # `Refusals` has a case for each of the others
+            case _:  # `Refusals` handles all remaining cases.
                 raise self._refusal(verdict)
 
     def refuse_changes(self, plan: ClusterPlan) -> None:
-        """Observe again, because facts age while a person reads the `plan`.
+        """Check the hosts again, because their state may have changed while the operator was reading the plan.
 
-        Raises `RecoveryOvertaken` if a member has returned or has other data, and `StartPrevented` for the network.
+        Raises `RecoveryOvertaken` if a member is running again or its data has changed, or `StartPrevented` if a
+        required network connection fails.
         """
         request, state, seen = self._request.public, self._seen.state, self._seen.hosts
         down = [member.host for member in self._seen.having(Role.MEMBER) if not member.serves]
@@ -115,7 +119,7 @@ class Planner:
             lambda host: host.call(has_changed, request, seen[host.name].stamp, state.is_empty(seen[host.name].member)),
             replaced,
         )
-        # The guard has compared the joining members with the data that these served.
+        # The data loss check compared the joining members with the data that the kept members were serving.
         kept = [part.host for part in plan.doing(Action.KEEP) if part.member]
         answers |= self._hosts.run(
             lambda host: host.call(has_gone_back, request, seen[host.name].stamp, seen[host.name].member.revision), kept
@@ -125,7 +129,9 @@ class Planner:
         refuse_unreachable(self._blocked_connections(plan), skip=request.skip_preflight)
 
     def _refuse_returned_members(self, plan: ClusterPlan) -> None:
-        """Raise `RecoveryOvertaken` if a member of --gone runs again. The founder would refuse that too, but after the stop."""
+        """Raise `RecoveryOvertaken` if a member listed in --gone is running again. The founding host would also detect
+        this, but only after the members have been stopped.
+        """
         present = self._seen.having(Role.MEMBER, Role.NEW)
         for founder in plan.doing(Action.BOOTSTRAP):
             listed = self._seen.hosts[founder.host].member.lists
@@ -138,7 +144,7 @@ class Planner:
                     next_step="rerun the command with that host in --hosts instead of --gone",
                 )
 
-    # Observe and decide
+    # Observation and assessment
 
     def _observe(self) -> None:
         seen = observe_members(self._hosts, self._request.public)
@@ -150,9 +156,9 @@ class Planner:
         self._seen = with_sources(seen, self._hosts, self._request.public, members)
 
     def _decide_with_key(self) -> Verdict:
-        """The verdict, after the encrypted sources on which it depends were read.
+        """Assess the cluster, reading any encrypted sources that affect the result.
 
-        A host gets the secrets only for that, because they open every backup.
+        Secrets are sent to a host only when it needs them for this, because they can decrypt every backup.
         """
         while True:
             verdict = table.decide(self._seen.state, table.Request(gone=self._gone))
@@ -163,7 +169,9 @@ class Planner:
             self._seen = with_sources(self._seen, self._hosts, self._request, [host])
 
     def _decide_with_values(self) -> Verdict:
-        """The verdict once more, with the values of the sources, so that a person gets true numbers to choose by."""
+        """Assess the cluster again after hashing the sources' values, so that the operator sees accurate numbers when
+        choosing a source.
+        """
         members = sorted(self._seen.having(Role.MEMBER), key=lambda member: member.serves)
         for _, alike in groupby(members, key=lambda member: (member.serves, member.host in self._with_secrets)):
             names = [member.host for member in alike]
@@ -175,10 +183,10 @@ class Planner:
         return self._refusals.of_verdict(verdict, self._seen, has_tried_key=has_tried_key, is_named=is_named)
 
     def _ask(self, verdict: verdicts.Choose, ask: Ask) -> Source:
-        """The source that a person chooses. Raises `SourceUnclear` if nobody does."""
+        """Ask the operator to select a source. Raises `SourceUnclear` if none is selected."""
         offered: dict[object, Source] = {}
         for source in (source for source in verdict.sources if source.options.text):
-            # Each host lists what it cannot read in a shared repository.
+            # Remove duplicates, because every host reports the same unreadable sources in a shared repository.
             offered.setdefault(source if source.state is not None else (source.options, source.time), source)
         verdict = replace(verdict, sources=tuple(offered.values()))
         state = self._seen.state
@@ -188,10 +196,13 @@ class Planner:
         return verdict.sources[answer]
 
     def _places_of(self, wanted: SourceOptions) -> tuple[list[str], SourceOptions]:
-        """The hosts on which to look for the source, the best one first. --from HOST:SOURCE names one."""
+        """Return the hosts to search for the source, best first, and the source's options. `--from HOST:SOURCE`
+        restricts the search to one host.
+        """
         state = self._seen.state
         ends = {member.host: member.log.last for member in state.members}
-        # The logs of a serving cluster differ only by the moment at which each was read. The plan must not change by that.
+        # In a running cluster, the members' logs differ only because they were read at different times, which must not
+        # affect the plan.
         for cluster in () if wanted.rolls_forward else serving_clusters(state.members):
             ends |= dict.fromkeys((member.host for member in cluster), max(member.log.last for member in cluster))
         members = sorted(
@@ -203,10 +214,12 @@ class Planner:
                 return [name], replace(wanted, text=wanted.text.removeprefix(f"{name}:"))
         return places, wanted
 
-    # The two kinds of plans
+    # Join plans and bootstrap plans
 
     def _plan_named(self, places: Sequence[str], wanted: SourceOptions) -> ClusterPlan:
-        """The plan for a source that a person has named. If a cluster serves that data, the others only join it."""
+        """Plan a recovery from a source that the operator specified. If a cluster is already serving that data, the
+        other hosts only join it.
+        """
         state = self._seen.state
         own = state.data_of(state.member_on(places[0]))
         if own is not None and own.options == replace(wanted, text=wanted.text.rstrip("/"), rolls_forward=True):
@@ -219,10 +232,11 @@ class Planner:
         return self._plan_bootstrap(places, wanted, is_named=True)
 
     def _plan_joins(self, verdict: verdicts.Join) -> ClusterPlan:
-        """The plan in which the cluster goes on serving, and the other hosts join it."""
+        """Plan a recovery in which the cluster keeps running and the other hosts join it."""
         state, joining = self._seen.state, verdict.joining
         kept = next(member for member in verdict.kept if member.is_examined)
-        # etcd adds no member while a voter is down. A join removes its own old member.
+        # etcd refuses to add a member while a voting member is down. The first join removes its own old member, so the
+        # plan removes the others.
         first = joining[0].peer_urls if joining else ()
         absent = [member.name for member in verdict.kept if not member.is_examined]
         if absent and needs_tunnel(kept.url, first):
@@ -248,7 +262,7 @@ class Planner:
         return self._preview_others(plan, kept.host, BEST_SOURCE)
 
     def _plan_bootstrap(self, places: Sequence[str], wanted: SourceOptions, *, is_named: bool) -> ClusterPlan:
-        """The plan to create a new cluster from the `wanted` source, on the first of `places` that has it."""
+        """Plan the creation of a new cluster from the `wanted` source, on the first host in `places` that has it."""
         founder, (preview, exact, has_own_log, keys, _, _) = self._find_founder_with_keys(places, wanted)
         self.keys = {name: planned for name, planned in keys.items() if planned.text}
         chosen = _source_of(preview, self._seen.state, founder, has_own_log=has_own_log)
@@ -282,7 +296,8 @@ class Planner:
             omissions=self._pki.omissions,
             is_reinstalled=preview.is_reinstalled,
         )
-        # The other CA proves that an unused cluster has replaced the saved one, even if no host has recorded a history break.
+        # A different CA shows that an unused cluster has replaced the backed-up one, even if no host has recorded a
+        # history break.
         in_use = tuple(member for member in members if not (preview.is_reinstalled and state.is_unused(member)))
         plan = self._guarded(plan, state, in_use, ())
         if verdict.newer is not None:
@@ -294,7 +309,9 @@ class Planner:
         return self._preview_others(plan, founder, source.options)
 
     def _guarded(self, plan: ClusterPlan, state: ClusterState, replaced: Members, kept: Members) -> ClusterPlan:
-        """`plan` after both guards: with the members that need a typed name. Raises `StartPrevented` for the second guard."""
+        """Run the data loss and preflight checks, and return `plan` with the members whose replacement must be
+        confirmed by name. Raises `StartPrevented` if a preflight check fails.
+        """
         settings = {name: host.settings for name, host in self._seen.hosts.items()}
         for name, host in self._pki.restored.items():
             if (after := host.peer_settings) is not None:
@@ -350,7 +367,9 @@ class Planner:
     # Previews
 
     def _find_founder_with_keys(self, places: Sequence[str], wanted: SourceOptions) -> tuple[str, Preview]:
-        """`_find_founder`, with the keys of all API servers. A missing key may be in a backup that needs the secrets."""
+        """Select the founding host and plan the encryption keys of all API servers. If a key is missing, retry with the
+        secrets because it may be in an encrypted backup.
+        """
         installed = [member.host for member in self._seen.having(Role.MEMBER, Role.API_SERVER)]
         self._api_servers = keys_of_hosts(self._hosts, self._request, installed)
         founder, preview = self._find_founder(places, wanted)
@@ -374,14 +393,16 @@ class Planner:
         return founder, preview
 
     def _find_founder(self, places: Sequence[str], wanted: SourceOptions) -> tuple[str, Preview]:
-        """The first host that has the latest state of the source. The secrets are sent only if none can read it without them."""
+        """Select the first host that has the most recent version of the source. Secrets are sent only if no host can
+        read the source without them.
+        """
         answers = self._hosts.attempt(partial(self._preview, wanted=wanted), places)
         previews = {name: answer for name, answer in answers.items() if not isinstance(answer, BackstayError)}
         plans = {name: preview.plan for name, preview in previews.items()}
         if len({plan.revision_before for plan in plans.values() if plan.sources[0].kind == Kind.FILE.value}) > 1:
             lines = [f"{plan.source} on {name}: revision {plan.revision_before}" for name, plan in plans.items()]
             raise source_unclear(lines, [self._refusals.command(wanted.on(name)) for name in previews])
-        if previews:  # each host may have repositories of its own
+        if previews:  # Each host may have its own repositories, so compare the backups that they found.
             is_backup = not any(plan.adopts_log for plan in plans.values())
             return max(previews.items(), key=lambda found: found[1].plan.sources[0].time if is_backup else "")
         name, problem = self._most_specific(
@@ -394,7 +415,7 @@ class Planner:
         return name, self._preview(self._hosts[name], wanted)
 
     def _most_specific(self, problems: Mapping[str, BackstayError]) -> tuple[str, BackstayError]:
-        """The host whose error says most, with that error: one that has the source, and can read it if possible."""
+        """Return the most informative error and its host, preferring a host that has the source and can decrypt it."""
         present = {name: problem for name, problem in problems.items() if not isinstance(problem, _ABSENT)}
         readable = {name: problem for name, problem in present.items() if not isinstance(problem, LOCKED)}
         name, problem = next(iter((readable or present or problems).items()))
@@ -427,13 +448,15 @@ class Planner:
         )
 
     def _preview_others(self, plan: ClusterPlan, first: str, source: SourceOptions) -> ClusterPlan:
-        """`plan` with the warnings of the other hosts that will be stopped. Raises the error of one that could not start again."""
+        """Return `plan` with the warnings from the other hosts that will be stopped. Raises an error if one of them
+        would be unable to restart.
+        """
         others = {host.host: host for host in plan.doing(Action.JOIN, Action.RESTART_API_SERVER)}
         has_new = any(host.is_new for host in others.values())
         files = self._hosts[first].call(read_files, self._request_for(first), source) if has_new else ()
         url = plan.join_url if len(others) == 1 and not plan.removed else ""
         if url and needs_tunnel(url, next(iter(others.values())).peer_urls):
-            url = ""  # the join asks the cluster before it stops anything
+            url = ""  # The join itself queries the cluster before it stops anything.
 
         serving = keys_of_hosts(self._hosts, self._request, (host.host for host in plan.doing(Action.KEEP)))
 
@@ -461,7 +484,9 @@ def _situation(members: Members, *, is_named: bool, is_reinstalled: bool) -> str
 
 
 def _holders_text(state: ClusterState, source: Source) -> str:
-    """The end of a line in a choice: the members that have this data. One member must not look like a majority."""
+    """Return a suffix for a source's description that lists the members that have its data, so that a single member is
+    not mistaken for a majority.
+    """
     holders = members_with(state, source)
     serving = description.names_of(tuple(member for member in holders if member.serves))
     stopped = description.names_of(
@@ -471,7 +496,7 @@ def _holders_text(state: ClusterState, source: Source) -> str:
 
 
 def _locked_in(verdict: Verdict) -> list[Source]:
-    """The sources with which the verdict might be another one."""
+    """Return the encrypted sources that could change the assessment if they were read."""
     match verdict:
         case verdicts.NeedsKey(locked):
             return [locked]
@@ -481,7 +506,7 @@ def _locked_in(verdict: Verdict) -> list[Source]:
 
 
 def _source_of(preview: RecoverPlan, state: ClusterState, founder: str, *, has_own_log: bool) -> Source:
-    """The source of the founder's plan. It is never the data of a cluster that keeps serving."""
+    """Build a `Source` from the founding host's plan. It never represents the data of a cluster that keeps running."""
     member: MemberState = state.member_on(founder)
     own = state.data_of(member)
     is_known = has_own_log and own is not None and own.fingerprint.revision == preview.revision_before
@@ -497,7 +522,7 @@ def _source_of(preview: RecoverPlan, state: ClusterState, founder: str, *, has_o
 
 
 def _as_member_names(names: Sequence[str], members: Sequence[Member]) -> tuple[str, ...]:
-    """`names`, with the name of a member in the place of its address, unless other members have that address too."""
+    """Replace each address in `names` with the name of the member at that address, unless several members share it."""
 
     def member_at(name: str) -> str:
         host = name.rpartition("@")[2]

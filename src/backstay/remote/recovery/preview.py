@@ -1,4 +1,6 @@
-"""Runs on a host before anything is stopped: makes the plan of its part, so that each refusal comes first. Changes nothing."""
+"""Plans a host's part of the recovery before anything is stopped, so that errors are detected early. These functions
+run on the remote host and are read-only.
+"""
 
 from collections.abc import Collection, Mapping
 from dataclasses import replace
@@ -32,9 +34,10 @@ from backstay.verdict.state import MemberState
 
 
 class Preview(NamedTuple):
-    """The plan of the first host, and the options that choose exactly its source.
+    """The founding host's plan and the options that select exactly its source.
 
-    The paths in the plan are those of that host. So only the host can tell whether the source `has_own_log`, that of its member.
+    The paths in the plan are local to that host, so only the host can determine `has_own_log`: whether the source
+    includes its member's WAL.
     """
 
     plan: RecoverPlan
@@ -47,7 +50,7 @@ class Preview(NamedTuple):
 
 
 class HostPreview(NamedTuple):
-    """What a person must know about another host than the first."""
+    """The warnings to show the operator about a host other than the founding host."""
 
     warnings: tuple[str, ...] = ()
     unreadable: tuple[str, ...] = ()
@@ -64,9 +67,10 @@ def preview_bootstrap(
     selection: str,
     api_servers: Mapping[str, HostKeys],
 ) -> Preview:
-    """The plan as it will be when the hosts in `seen` have stopped. Raises as `recover` does on one host.
+    """Preview the plan as it will be once the hosts in `seen` have stopped. Raises the same errors as a single-host
+    `recover`.
 
-    The administrator knows this host by the `host` of its `member`, and has named the cluster with the options in `selection`.
+    Suggested commands use `member.host` as this host's name, and the options in `selection` to identify the cluster.
     """
 
     def command_for(choice: SourceOptions) -> Command:
@@ -102,9 +106,10 @@ def preview_host(
     founder: str,
     serving: Mapping[str, HostKeys],
 ) -> HostPreview:
-    """Raise an error unless this host can start again, and can join the cluster at `url`, if that is given.
+    """Check that this host can restart and, if `url` is given, join the cluster at that URL. Raises an error if it
+    cannot.
 
-    `serving` has the keys of the API servers that keep running.
+    `serving` contains the encryption keys of the API servers that keep running.
     """
     here = this_host(session, request)
     if external_etcd(discovery := here.discover()) is not None:
@@ -118,7 +123,7 @@ def preview_host(
     with here.chooser(source_request(here)) as chooser:
         staged = chooser.stage(files or None)
         found = here.facts(shall_start=True, new_files=staged)
-        if staged is not None:  # it gets the keys of the first host
+        if staged is not None:  # A new host receives its encryption keys from the founding host.
             return HostPreview((*found.warnings, *new_host.notices(staged, found.etcd, session.clock.now())))
     keys = KeyPlan()
     if serving and (own := here.api_server_keys()):
@@ -127,7 +132,7 @@ def preview_host(
 
 
 def read_files(session: Session, request: Request, source: SourceOptions) -> tuple[CompanionFile, ...]:
-    """The certificates and manifests for new hosts: those of this host, or those in `source` if this host is new too."""
+    """Return the certificates and manifests for new hosts, taken from this host, or from `source` if this host is also new."""
     here = this_host(session, request)
     if layout := layout_of(HostFiles(session.host.root), here.discover()):
         return collect(session.host.root, [layout], ())[0].files
@@ -138,19 +143,21 @@ def read_files(session: Session, request: Request, source: SourceOptions) -> tup
 def bootstrap_options(
     request: Request, source: SourceOptions, seen: tuple[Survivor, ...], *, is_preview: bool
 ) -> RecoverOptions:
-    """The options that `recover --from SOURCE --seen LINE` would have on this host."""
+    """Return the options equivalent to running `recover --from SOURCE --seen LINE` on this host."""
     return RecoverOptions(
         Path(source.text),
         skip_hash_check=request.skip_hash_check,
         seen=seen,
         is_stopped_first=is_preview,
         keeps_leases=request.keeps_leases,
-        pki=PkiWish.KEEP,  # the planner decides for all hosts, and the driver installs the files
+        pki=PkiWish.KEEP,  # The planner decides on the CAs for all hosts, and the driver installs the files.
     )
 
 
 def refuse_missing_members(facts: RecoverFacts, accounted_for: Collection[str]) -> None:
-    """Raise an error if members on other hosts run, or could continue the old cluster. Each host in `seen` counts as a vote."""
+    """Raise an error if members on other hosts are running or could bring the old cluster back. Each host in
+    `facts.seen` counts as a vote for this host.
+    """
     is_pod = facts.etcd.kind is InstallationKind.STATEFULSET
     include = "scale the StatefulSet up to include all members" if is_pod else "add their hosts to --hosts"
     if facts.running:

@@ -1,4 +1,6 @@
-"""The errors of `recover --hosts` for the verdicts that are no plan, and for mistakes in the list of hosts. Pure."""
+"""Builds the errors that `recover --hosts` reports when the cluster's state does not lead to a recovery plan or the
+host list is wrong.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -22,7 +24,9 @@ from backstay.verdict.state import MemberState, Source, Status
 
 @dataclass(frozen=True, slots=True)
 class Refusals:
-    """Makes the errors of one command, with the next command for its `hosts`. `gone` are the values of --gone, as typed."""
+    """Builds the errors for one command, including suggested commands for its `hosts`. `gone` contains the --gone
+    values as the user typed them.
+    """
 
     hosts: Hosts
     gone: tuple[str, ...]
@@ -30,9 +34,9 @@ class Refusals:
     def of_verdict(
         self, verdict: verdicts.Verdict, seen: Observation, *, has_tried_key: bool = False, is_named: bool = False
     ) -> BackstayError:
-        """The error that says why `recover` does nothing about this verdict.
+        """Return the error that explains why `recover` takes no action for the assessment `verdict`.
 
-        If the user has named the source, an unread storage changes nothing about the answer.
+        Unreadable storage is not reported if the user specified the source, because it cannot affect the result.
         """
         depends_on_storages = isinstance(verdict, verdicts.Healthy | verdicts.NoSource) and not is_named
         for host, found in seen.inventories.items():
@@ -86,7 +90,7 @@ class Refusals:
                 return errors.ClusterHealthy(
                     f"{describe(verdict)}, and it already has this data", next_step=f"run `{self.command(Command(''))}`"
                 )
-            case verdicts.NoSource() | verdicts.Bootstrap():  # a bootstrap is refused only if it has no source
+            case verdicts.NoSource() | verdicts.Bootstrap():  # A bootstrap is refused only if it has no source.
                 problems = (f"{host}: {why}" for host, found in seen.inventories.items() for why in found.problems[:3])
                 from_backups = self.command(Command("--from REPO --identity KEYFILE"))
                 return errors.SourceNotFound(
@@ -98,12 +102,12 @@ class Refusals:
                 assert_never(verdict)
 
     def of_choice(self, verdict: verdicts.Choose, lines: Sequence[str]) -> BackstayError:
-        """The error if nobody chooses."""
+        """Return the error raised when the operator does not select a source."""
         commands = [self.command_for(source) for source in verdict.sources]
         return source_unclear(lines, commands, describe(verdict))
 
     def refuse_wrong_hosts(self, seen: Observation, gone: Sequence[str]) -> None:
-        """Raise `NoEtcdFound`, `HostsDiffer` or `Usage` if --hosts or the names in `gone` do not fit what was `seen`."""
+        """Raise `NoEtcdFound`, `HostsDiffer` or `Usage` if --hosts or --gone is inconsistent with what was found on the hosts."""
         names = [member.name for member in seen.having(Role.MEMBER, Role.NEW)]
         if not names:
             raise errors.NoEtcdFound(
@@ -124,16 +128,16 @@ class Refusals:
                 )
 
     def command_for(self, source: Source) -> Command:
-        """The command that chooses `source`."""
+        """Return the command that selects `source`."""
         return self.command(source.options.on(source.host))
 
     def command(self, more: Command) -> Command:
-        """This command, with `more` options."""
+        """Return the current command with the options in `more` appended."""
         return suggest(OWN, "backstay recover {} {}", self.selection, more)
 
     @property
     def selection(self) -> Command:
-        """The options of this command that name the cluster."""
+        """The command-line options that identify the cluster."""
         return fragment("{}{}", self.hosts.option, options("--gone", self.gone))
 
     @property

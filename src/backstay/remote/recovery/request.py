@@ -1,4 +1,4 @@
-"""The options that each host gets. Only the host that must decrypt a backup also gets the secrets, and keeps them in memory."""
+"""The options sent to each host. Secrets are sent only to a host that must decrypt a backup, and it keeps them in memory."""
 
 import os
 from collections.abc import Mapping
@@ -23,9 +23,10 @@ from backstay.verdict.source_options import SourceOptions
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Request:
-    """The options of `recover --hosts` that a host needs.
+    """The options of `recover --hosts` that are forwarded to a host.
 
-    `identities` are the texts of key files. `variables` have the passphrase, and the credentials of a storage.
+    `identities` contains the contents of private key files. `variables` contains the environment variables for the
+    passphrase and storage credentials.
     """
 
     login: Login = field(default_factory=Login)
@@ -41,17 +42,17 @@ class Request:
 
     @property
     def has_secrets(self) -> bool:
-        """Whether it may open a backup that a host cannot open by itself."""
+        """Whether the request includes secrets that may unlock a backup that a host cannot open by itself."""
         return bool(self.identities or self.variables)
 
     @property
     def public(self) -> Request:
-        """This request without the secrets."""
+        """A copy of this request without the secrets."""
         return replace(self, identities=(), variables={})
 
 
 def this_host(session: Session, request: Request) -> RecoveryHost:
-    """The tools of `recover` on the host of a session."""
+    """Return the `RecoveryHost` for the host on which `session` runs."""
     register_variables(request.variables)
     environment = {**session.environment, **request.variables}
     identities = tuple(_file_in_memory(identity, session) for identity in request.identities)
@@ -76,7 +77,7 @@ def this_host(session: Session, request: Request) -> RecoveryHost:
 def source_request(
     here: RecoveryHost, source: SourceOptions = BEST_SOURCE, elsewhere: OtherHostSources = NO_OTHER_HOSTS
 ) -> SourceRequest:
-    """The request for `source`, as `recover --from` makes it on this host."""
+    """Build the request for `source` as `recover --from` would on this host."""
     return SourceRequest(source.text, replace(here.sources, at=source.at), source.rolls_forward, elsewhere=elsewhere)
 
 

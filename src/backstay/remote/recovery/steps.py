@@ -1,4 +1,6 @@
-"""Runs on a host after the confirmation. Each step looks into the host's journals first, so the driver may repeat it."""
+"""The recovery steps that run on each host after the plan is confirmed. Each step checks the host's journals first, so
+the driver can safely repeat it.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -46,7 +48,7 @@ from backstay.verdict.membership import name_of
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Founded:
-    """The new cluster: the others join at `url`, where it has the member with the id `founder`."""
+    """The newly created cluster. Other hosts join it at `url`, and `founder` is the ID of its founding member."""
 
     report: RecoverReport
     url: str
@@ -54,12 +56,14 @@ class Founded:
 
 
 def stop_api_server(session: Session) -> None:
-    """Stop the API server and the controllers of a host without etcd."""
+    """Stop the API server and the controllers on a host that does not run etcd."""
     _api_server_host(session).stop()
 
 
 def start_api_server(session: Session) -> None:
-    """Start them again, and wait until the API server is ready."""
+    """Restart the API server and the controllers. Wait for the API server to become ready, unless the plan has values
+    that it cannot decrypt.
+    """
     host = _api_server_host(session)
     host.start()
     if not current_journal(session).plan.unreadable:
@@ -67,7 +71,7 @@ def start_api_server(session: Session) -> None:
 
 
 def stand_by(session: Session, request: Request) -> Survivor:
-    """Stop the control plane, and vote for the founder. The vote outlives the connection."""
+    """Stop the control plane and vote for the founding member. The vote persists after the connection closes."""
     here, cluster = this_host(session, request), current_journal(session).plan
     (founder,) = cluster.doing(Action.BOOTSTRAP)
     recovery = here.recovery
@@ -76,7 +80,7 @@ def stand_by(session: Session, request: Request) -> Survivor:
 
 
 def install_pki(session: Session) -> None:
-    """Install the saved control plane that this host has stored. The control plane is stopped."""
+    """Install the backed-up control-plane files stored on this host. The control plane must be stopped."""
     pki = _saved_pki(session)
     pki.install(session.clock)
     pki.finish()
@@ -84,7 +88,9 @@ def install_pki(session: Session) -> None:
 
 @using_reserve()
 def bootstrap(session: Session, request: Request, seen: tuple[Survivor, ...]) -> Founded:
-    """Create the cluster from the confirmed source. Raises `SourceChanged`, and as `recover` does on one host."""
+    """Create the cluster from the confirmed source. Raises `SourceChanged` if the source has changed, or the same
+    errors as a single-host `recover`.
+    """
     journal = current_journal(session)
     source = journal.plan.source
     assert source is not None
@@ -109,7 +115,7 @@ def bootstrap(session: Session, request: Request, seen: tuple[Survivor, ...]) ->
 
 
 def remove_members(session: Session, request: Request) -> None:
-    """Remove the members that the plan names, through the serving member of this host."""
+    """Remove the members listed in the plan, using this host's running member."""
     etcd = this_host(session, request).facts().etcd
     for member in current_journal(session).plan.removed:
         session.watch().begin(f"removing member {member.name}", None)
@@ -126,7 +132,9 @@ def join(
     linked: tuple[str, ...],
     serving: Mapping[str, HostKeys],
 ) -> JoinReport:
-    """Join the cluster, through tunnels if hosts are `linked`. A new host gets `files` first. Raises as `recover --join` does."""
+    """Join the cluster, using tunnels to the hosts in `linked`, if any. On a new host, `files` are installed first.
+    Raises the same errors as `recover --join`.
+    """
     begun = [own.plan for own in current_journal(session).recoveries(session) if isinstance(own.plan, JoinPlan)]
     with tunnels_to(linked, session, url, begun[-1] if begun else None) as urls:
         return _join(
@@ -143,7 +151,7 @@ def _join(
 ) -> JoinReport:
     here, journal = this_host(session, request), current_journal(session)
     if not journal.recoveries(session):
-        if (recovery := here.recovery).has_failed_for_good():  # standing by ends that join
+        if (recovery := here.recovery).has_failed_for_good():  # Putting the host on standby cancels the failed join.
             recovery.stand_by(plan_stand_by(here.facts(), recovery.moment(), session.host.root, recovery.aside()))
         with here.plan_join(replace(source_request(here), api_servers=serving), options, files) as (plan, facts):
             is_given_up = journal.plan.source is None and journal.own.member in journal.plan.replaces_serving
@@ -155,19 +163,23 @@ def _join(
 
 
 def back_up(session: Session, request: Request) -> RecoveryBackup:
-    """Each host needs a backup of its own, because it can read no other one without a key."""
+    """Take a backup after the recovery. Each host needs its own because it cannot read other hosts' backups without a
+    private key.
+    """
     return back_up_recovered(this_host(session, request).sources, session.host, session, request.data_dir)
 
 
 def record(session: Session, request: Request, entry: Entry) -> None:
-    """Add `entry` to the record in the repositories of this host."""
+    """Add `entry` to the recovery history in this host's repositories."""
     record_recovery(this_host(session, request).sources, session.host, entry, request.data_dir)
 
 
 def check_rollback(
     session: Session, request: Request, gone: tuple[str, ...], absent: tuple[PlannedHost, ...]
 ) -> tuple[RollbackLoss, ...]:
-    """What this host would lose. Raises `RollbackRefused` or `SourceNotFound` if it cannot go back. Changes nothing."""
+    """Return the writes that this host would lose in a rollback, without changing anything. Raises `RollbackRefused` or
+    `SourceNotFound` if the host cannot be rolled back.
+    """
     journal = current_journal(session)
     recoveries = journal.recoveries(session)
     if len(recoveries) > 1 or (recoveries and journal.own.action is Action.KEEP):
@@ -199,7 +211,7 @@ def check_rollback(
 
 
 def stop_new_member(session: Session, request: Request) -> None:
-    """Stop the etcd that the recovery has started here. This is the first half of a rollback."""
+    """Stop the etcd that the recovery started on this host. This is the first phase of a rollback."""
     journal = current_journal(session)
     if journal.state in IN_ROLLBACK:
         _api_server_host(session).stop()
@@ -208,7 +220,9 @@ def stop_new_member(session: Session, request: Request) -> None:
 
 
 def restore_old_state(session: Session, request: Request) -> tuple[str, ...]:
-    """Put the old data back, and start it: the second half of a rollback. Returns the directories with the data of the recovery."""
+    """Restore the old data and restart the control plane, which is the second phase of a rollback. Returns the
+    directories that still contain the recovered data.
+    """
     journal = current_journal(session)
     plans = journal.host_journals(session)
     uninstall_keys(session)
@@ -227,7 +241,7 @@ def restore_old_state(session: Session, request: Request) -> tuple[str, ...]:
 
 
 def has_restored_pki(session: Session) -> bool:
-    """Whether a rollback also takes the saved keys away."""
+    """Check whether the recovery installed certificates and keys from a backup, which a rollback would also remove."""
     journal = current_journal(session)
     directories = (one.path.parent for one in (journal, *journal.recoveries(session)))
     return any(SavedPki(session.host, directory, session.disk).has_begun for directory in directories)
@@ -255,9 +269,9 @@ def _finish[Report: (RecoverReport, JoinReport)](
 
 
 def _refuse_other_result(confirmed: PlannedSource, plan: RecoverPlan) -> None:
-    """Raise `SourceChanged` if `plan` would restore other data than the person has `confirmed`, or would lose more.
+    """Raise `SourceChanged` if `plan` would restore different data, or lose more, than the operator confirmed.
 
-    Only a member's log may have grown, until its etcd was stopped.
+    The only change allowed is growth of a member's WAL before its etcd was stopped.
     """
     if plan.revision_before < confirmed.revision or (plan.revision_before > confirmed.revision and not plan.adopts_log):
         why = f"revision {plan.revision_before} instead of {confirmed.revision}"

@@ -1,4 +1,4 @@
-"""A join of a host whose cluster accepts clients only on loopback addresses: the host gets a `Tunnel` to each member."""
+"""Lets a host join a cluster whose members accept clients only on loopback addresses, by opening a `Tunnel` to each member."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
@@ -13,22 +13,23 @@ from backstay.remote.session import Session
 
 
 def link_hosts(hosts: Hosts, joining: str, members: Sequence[str], request: Request) -> None:
-    """On the administrator's machine: let the host `joining` reach the etcd of these hosts."""
+    """Set up tunnels from the host `joining` to etcd on each of `members`. Runs on the administrator's machine."""
     hosts.run(lambda host: host.call(offer_etcd, request), members)
     for name in members:
         hosts[joining].link(hosts[name])
 
 
 def offer_etcd(session: Session, request: Request) -> None:
-    """On a member: let the linked hosts reach its etcd."""
+    """Make this host's etcd reachable from the linked hosts. Runs on an existing member."""
     session.tunnel.target = Endpoint.parse(this_host(session, request).facts().etcd.endpoint)
 
 
 @contextmanager
 def tunnels_to(members: Sequence[str], session: Session, url: str, begun: JoinPlan | None) -> Iterator[tuple[str, ...]]:
-    """On the joining host: the URLs of `members`, or only `url` if there are none. Raises `HostRefused`.
+    """Open a tunnel to each of `members` and yield their local URLs, or yield only `url` if there are no members. Runs
+    on the joining host and may raise `HostRefused`.
 
-    A join that has `begun` has its URLs in its plan, so it gets the same ports again.
+    A resumed join reuses the same ports because its URLs are recorded in the plan `begun`.
     """
     if not members:
         yield (url,)

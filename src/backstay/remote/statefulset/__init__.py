@@ -1,21 +1,25 @@
-"""--statefulset: `doctor` and `recover` for an etcd in pods (docs/decisions/0095). Each volume is a host of `remote.recovery`.
+"""Implements --statefulset, which runs `doctor` and `recover` for an etcd in Kubernetes pods (docs/decisions/0095).
+`remote.recovery` treats each volume as a host.
 
 On the administrator's machine:
-    workload      the StatefulSet and its pods in the API server
-    backups       the CronJob that backs it up
-    job           the Job that mounts one volume; pure
-    connection    starts the Jobs, and a session in each
-    selinux       whether a Job may mount a volume
-    pod_control   stops and starts single pods
-    interference  what would undo a recovery
-    replacement   replaces a member whose data has ended with its pod
-    join_template makes the one pod that joins
-    driver        what a recovery of pods adds to one of hosts
-    diagnosis     one cause, and advice that fits pods
-    pod_status    the diagnosis if no Job can run
-    replicas      the diagnosis if members lack a pod
+
+    workload       accesses the StatefulSet and its pods through the API server
+    backups        finds the CronJob that backs it up
+    job            builds the manifest of the Job that mounts a volume
+    connection     starts the Jobs and opens a session in each
+    selinux        checks whether a Job can safely mount a volume
+    pod_control    stops and starts individual pods
+    interference   detects settings and controllers that would undo a recovery
+    replacement    replaces a member whose data was lost with its pod
+    join_template  creates the single pod that joins the cluster
+    driver         extends the multi-host recovery for pods
+    diagnosis      finds the root cause and gives pod-specific advice
+    pod_status     diagnoses the cluster if no Job can run
+    replicas       diagnoses members that have no pod
+
 In each Job:
-    lifetime      ends the Job with its session
-    member_calls  asks its member, and changes the members
-    volume        finds etcd's settings, and receives a file
+
+    lifetime       terminates the Job when its session ends
+    member_calls   queries the member and changes the cluster membership
+    volume         finds etcd's settings and receives uploaded files
 """

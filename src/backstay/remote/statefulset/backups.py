@@ -1,4 +1,4 @@
-"""The CronJob of backstay that backs up a StatefulSet. A recovery takes its image, its backstay.toml and its Secrets."""
+"""Finds the backstay CronJob that backs up a StatefulSet. A recovery reuses the CronJob's image, backstay.toml and Secrets."""
 
 import copy
 import tomllib
@@ -18,7 +18,7 @@ _KEPT_SECONDS = 24 * 3600
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BackupCronJob:
-    """`cluster` and `endpoints` are from its backstay.toml."""
+    """A CronJob that backs up an etcd cluster. `cluster` and `endpoints` are read from its backstay.toml."""
 
     manifest: JsonObject
     cluster: str
@@ -26,17 +26,17 @@ class BackupCronJob:
 
     @property
     def template(self) -> JsonObject:
-        """The template of its pods."""
+        """The CronJob's pod template."""
         return mapping(self.manifest, "spec", "jobTemplate", "spec", "template")
 
     @property
     def container(self) -> JsonObject:
-        """backstay's container."""
+        """The backstay container in the pod template."""
         return mapping(self.template["spec"]["containers"][0])
 
 
 def find_cronjob(statefulset: StatefulSet) -> BackupCronJob | None:
-    """The first CronJob in the namespace whose endpoints lead to the pods of `statefulset`."""
+    """Return the first backup CronJob in the namespace whose endpoints resolve to the pods of `statefulset`, or None."""
     for cronjob in _cronjobs(statefulset):
         if any(_leads_to(statefulset, url) for url in cronjob.endpoints):
             return cronjob
@@ -44,11 +44,11 @@ def find_cronjob(statefulset: StatefulSet) -> BackupCronJob | None:
 
 
 def start_backup(statefulset: StatefulSet, cronjob: BackupCronJob) -> str:
-    """Start a Job that makes a backup now. Returns a note for the report."""
+    """Start a Job that takes a backup immediately, and return a note for the report."""
     job = copy.deepcopy(mapping(cronjob.manifest, "spec", "jobTemplate"))
     job["metadata"]["generateName"] = f"{text(cronjob.manifest, 'metadata', 'name')}-now-"
     job["spec"]["ttlSecondsAfterFinished"] = _KEPT_SECONDS
-    job["spec"]["backoffLimit"] = 3  # a scheduled run may be at work
+    job["spec"]["backoffLimit"] = 3  # Allow retries because a scheduled backup may be in progress.
     job["spec"]["template"]["spec"]["containers"][0]["command"].append("--now")
     try:
         created = statefulset.send("POST", statefulset.path("jobs", group="batch"), job)
@@ -68,7 +68,7 @@ def _cronjobs(statefulset: StatefulSet) -> Iterator[BackupCronJob]:
             cluster = command[command.index("--cluster") + 1]
             endpoints = tomllib.loads(text(settings, "data", "backstay.toml"))["clusters"][cluster]["endpoints"]
         except LookupError, ValueError:
-            continue  # it makes no backups either
+            continue  # A CronJob with an invalid configuration cannot be taking backups.
         yield BackupCronJob(manifest=manifest, cluster=cluster, endpoints=tuple(endpoints))
 
 

@@ -1,4 +1,4 @@
-"""Starts a Job for each volume of a StatefulSet, and a session in each Job. `kubectl exec` takes the place of ssh."""
+"""Starts a Job for each volume of a StatefulSet and opens a session in each Job, using `kubectl exec` instead of SSH."""
 
 import contextlib
 import shutil
@@ -56,20 +56,22 @@ class Target:
 
     @property
     def cluster_options(self) -> Command:
-        """The options that choose the Kubernetes cluster, for backstay and for kubectl."""
+        """The command-line options that select the Kubernetes cluster, valid for both backstay and kubectl."""
         file = options("--kubeconfig", filter(None, [self.kubeconfig]))
         return fragment("{}{}", file, options("--context", filter(None, [self.context])))
 
     @property
     def option(self) -> Command:
-        """For a suggested command."""
+        """The command-line options that select this StatefulSet, for use in suggested commands."""
         image = options("--image", filter(None, [self.image]))
         return fragment("--statefulset {}{}{}", self.reference, self.cluster_options, image)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Volumes:
-    """A StatefulSet whose volumes can be reached. `hosts` have the names of its pods."""
+    """A StatefulSet together with the sessions that give access to its volumes. The entries in `hosts` are named after
+    its pods.
+    """
 
     target: Target
     statefulset: StatefulSet
@@ -77,7 +79,7 @@ class Volumes:
     control: PodControl
     hosts: Hosts
     states: Mapping[str, VolumeState]
-    unread_claims: tuple[str, ...]  # with backups, and no Job mounts them
+    unread_claims: tuple[str, ...]  # PVCs that contain backups but that no Job can mount.
 
 
 class _JobSession(RemoteHost):
@@ -96,7 +98,9 @@ class _JobSession(RemoteHost):
         return problem
 
     def _located(self, kind: type[errors.BackstayError], step: str) -> str:
-        """The commands of a pod are typed on this machine."""
+        """Return the advice for an error from a pod. It has no host prefix because commands for pods are run on the
+        local machine.
+        """
         return (
             f"check the output of etcd and its startup script with `{self._log}`; {step}"
             if kind in _START_ERRORS
@@ -118,7 +122,7 @@ class _JobSession(RemoteHost):
 
 @contextmanager
 def open_statefulset(target: Target, environment: Mapping[str, str]) -> Iterator[StatefulSet]:
-    """Raises `Usage`, and as `StatefulSet` does."""
+    """Connect to the API server and yield the target StatefulSet. Raises `Usage` or the same errors as `StatefulSet`."""
     namespace, name = parse_reference(target.reference)
     access = read_access(environment, file=target.kubeconfig, context=target.context)
     with ApiServer(access, environment) as api:
@@ -129,15 +133,15 @@ def open_statefulset(target: Target, environment: Mapping[str, str]) -> Iterator
 def connect(
     target: Target, statefulset: StatefulSet, caller: Caller, *, is_recovery: bool, needs_volumes: bool = True
 ) -> Iterator[Volumes]:
-    """The Jobs last as long as the `with` block.
+    """Start a Job for each volume and yield the sessions. The Jobs are deleted when the `with` block exits.
 
-    For a recovery, it raises `Usage` and `LayoutUnsupported`. Otherwise each pod that no Job can examine is only unreachable.
-    Without `needs_volumes`, the Jobs only talk to the members.
+    During a recovery, `Usage` and `LayoutUnsupported` are raised; otherwise a pod that no Job can examine is reported
+    as unreachable. If `needs_volumes` is false, the Jobs only communicate with the members.
     """
     try:
         cronjob = find_cronjob(statefulset)
     except errors.ApiForbidden:
-        if is_recovery:  # it would overlook the backups
+        if is_recovery:  # A recovery must not proceed without considering the backups.
             raise
         cronjob = None
     image = target.image or (cronjob.container["image"] if cronjob else "")
@@ -177,7 +181,7 @@ class _Connector:
         names = self._set.pod_names
         lacks_no_backups = not self._needs_volumes or any(map(self._can_mount_backups, names))
         unread = () if lacks_no_backups else tuple(self._backups_claims)
-        for claim in unread:  # now, because without these backups there may be no plan
+        for claim in unread:  # Warn now, because planning may fail without these backups.
             self._caller.warn(
                 f"the backups in PVC {claim} cannot be read because it is not ReadWriteMany. {_USE_A_FILE}"
             )
@@ -223,7 +227,7 @@ class _Connector:
         return session
 
     def _start(self, name: str, job: JsonObject, cleanup: ExitStack) -> tuple[RemoteHost, str]:
-        """A session in `job`, and the node of its pod. Both end with `cleanup`."""
+        """Create `job` and return a session in it and the name of its node. `cleanup` closes the session and deletes the Job."""
         created = self._create_job(job)
         cleanup.callback(self._delete_job, created)
         pod = self._wait_for_pod(name, created)
@@ -244,7 +248,9 @@ class _Connector:
         return session, text(pod, "spec", "nodeName")
 
     def _require_volume(self, name: str) -> None:
-        """A Job would only get an empty directory of its own."""
+        """Raise `LayoutUnsupported` if the pod's data is on ephemeral storage, because a Job would see only its own
+        empty directory.
+        """
         if self._needs_volumes and not self._set.claims_of(name) and ends_with_pod(self._set, name):
             raise errors.LayoutUnsupported(
                 "the etcd data is on ephemeral pod storage, which a Job cannot read",
@@ -262,7 +268,9 @@ class _Connector:
             )
 
     def _require_node(self, name: str) -> None:
-        """A pod stays on a lost node until a person says that the node is gone. Its etcd may still run there."""
+        """Raise `HostUnreachable` if the pod is on an unresponsive node. The pod stays there until an operator declares
+        the node lost, and its etcd may still be running.
+        """
         node = text(self._pods[name], "spec", "nodeName")
         if is_on_lost_node(self._pods[name], self._set.cluster_object("nodes", node)):
             raise errors.HostUnreachable(
@@ -284,7 +292,7 @@ class _Connector:
                 )
 
     def _create_job(self, job: JsonObject) -> str:
-        # A Job whose pod is not admitted would only wait.
+        # Create the pod as a dry run first, because a Job whose pod is rejected at admission would hang.
         template = job["spec"]["template"]
         self._set.send(
             "POST", self._set.path("pods") + DRY_RUN, template | {"metadata": job["metadata"] | template["metadata"]}
@@ -292,7 +300,7 @@ class _Connector:
         return text(self._set.send("POST", self._set.path("jobs", group="batch"), job), "metadata", "name")
 
     def _delete_job(self, job: str) -> None:
-        with contextlib.suppress(BackstayError):  # it also ends by itself
+        with contextlib.suppress(BackstayError):  # The Job also exits on its own.
             self._set.send("DELETE", self._set.path("jobs", job, group="batch"), {"propagationPolicy": "Background"})
 
     @property
@@ -301,7 +309,9 @@ class _Connector:
         return [text(volume, "persistentVolumeClaim", "claimName") for volume in volumes if volume["name"] == BACKUPS]
 
     def _can_mount_backups(self, name: str) -> bool:
-        """A claim that attaches to only one node may be out of reach, and must not keep the Job from starting."""
+        """Check whether the Job for the pod `name` can mount the backup PVC. A PVC that attaches to a single node may
+        be unavailable, which must not prevent the Job from starting.
+        """
         for claim in (
             self._set.api.get(self._set.path("persistentvolumeclaims", claim)) for claim in self._backups_claims
         ):
@@ -319,7 +329,8 @@ class _Connector:
         path, why = f"{self._set.path('pods')}?labelSelector=job-name%3D{job}", "it has no pod"
         for _ in poll(self._caller.clock, timeout=POD_SECONDS, interval=POLL_SECONDS):
             pod = next(iter(mappings(self._set.send("GET", path), "items")), {})
-            # Containers start only after the init containers, which a service mesh may have added, have done their work.
+            # Wait for the main containers, which start only after any init containers injected by a service mesh have
+            # finished.
             containers = mappings(pod, "status", "containerStatuses")
             if containers and all("running" in mapping(status, "state") for status in containers):
                 return pod
@@ -349,7 +360,8 @@ class _Connector:
         others = set(self._set.pod_names) - {name}
         endpoints = self._job.cronjob.endpoints if self._job.cronjob else ()
         service = text(self._set.manifest, "spec", "serviceName")
-        # The Job sees a hostPath only on the node of the pod. After a recovery's scale down, the pod may get another node.
+        # The Job can see a hostPath volume only on the pod's node, and the pod may move to another node after a
+        # recovery scales the StatefulSet down.
         sees_node = not self._is_recovery and bool(text(self._pods[name], "spec", "nodeName"))
         host_paths = self._set.host_paths() if sees_node else []
         mounts = mappings(etcd, "volumeMounts")

@@ -1,4 +1,4 @@
-"""`doctor --statefulset`: each Job examines its member, and the API server adds the state of the pod."""
+"""Implements `doctor --statefulset`. Each Job examines its member, and the pod's status is added from the API server."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -45,7 +45,7 @@ CHECKS = (
     *(quorum.members, members.member_list, members.clusters, members.own_member, quorum.hashes, quota.large_keys),
     *(stalls.stalls, releases.releases, installation.probes),
 )
-"""The other checks concern a machine."""
+"""The checks that apply to pods. The remaining checks apply only to machines."""
 
 _OF_DATA = frozenset(
     rule.cause
@@ -69,7 +69,7 @@ _RESTORE_BY_HAND = (
 def diagnose_statefulset(
     volumes: Volumes, checks: Sequence[str], login: Login, skipped: tuple[str, ...], now: float
 ) -> ClusterDiagnosis:
-    """One answer for all pods."""
+    """Examine all pods and return a single diagnosis for the cluster."""
     if volumes.hosts.connected:
         diagnosis = _diagnose_in_jobs(volumes, checks, login, skipped, now)
     else:
@@ -87,7 +87,7 @@ def _diagnose_without_jobs(volumes: Volumes, skipped: tuple[str, ...], now: floa
 
 
 def _with_pod_facts(rows: Sequence[HostDiagnosis], volumes: Volumes, now: float) -> list[HostDiagnosis]:
-    """Add what the API server knows to the sheet, whose columns get the names of the pods."""
+    """Add information from the API server to each row's fact sheet, and label the sheet's columns with pod names."""
     statefulset = volumes.statefulset
     pods = {row.member: row.host for row in rows if row.member}
     completed = []
@@ -119,11 +119,14 @@ def _diagnose_in_jobs(
     diagnosis = with_stalls(diagnosis, partial(_inspect_pod_command, volumes), skipped)
     if diagnosis.cause in (NONE, *_TASKS) or diagnosis.next_command:
         return diagnosis
-    return replace(diagnosis, fault=Fault(link=Link.PROCESS, role=Role.SYMPTOM))  # without a remedy, the sheet is shown
+    # There is no specific remedy, so mark the fault as a symptom to display the fact sheet.
+    return replace(diagnosis, fault=Fault(link=Link.PROCESS, role=Role.SYMPTOM))
 
 
 def with_removal(row: HostDiagnosis, rows: Sequence[HostDiagnosis]) -> HostDiagnosis:
-    """A removed follower may not know of its removal, but the pods that serve do not list it. Pure."""
+    """Return `row` marked as a removed member if none of the healthy pods lists it. A removed follower may not know
+    that it was removed.
+    """
     lists = [other.members for other in rows if other.state == SERVES and other.members]
     is_unlisted = bool(lists) and all(row.member not in listed and len(listed) < len(rows) for listed in lists)
     removal = place_of(members.removed)
@@ -145,9 +148,11 @@ def with_removal(row: HostDiagnosis, rows: Sequence[HostDiagnosis]) -> HostDiagn
 def _examine_pods(
     volumes: Volumes, checks: tuple[str, ...], login: Login, skipped: tuple[str, ...]
 ) -> list[HostDiagnosis]:
-    """A row for each pod. They are examined at once, because each Job waits for a member without a quorum.
+    """Return a diagnosis for each pod. Pods are examined concurrently because each Job has to wait if its member has no
+    quorum.
 
-    With a password, one pod at a time: each Job logs in at all members, and pods often have only a fraction of a processor.
+    With password authentication they are examined one at a time, because each Job logs in to every member and pods
+    often have only a fraction of a CPU.
     """
     if login.user or any(state.has_password for state in volumes.states.values()):
         return [_examine(volumes.hosts, pod, checks, login, skipped) for pod in volumes.hosts.names]
@@ -161,7 +166,7 @@ def _examine(hosts: Hosts, pod: str, checks: tuple[str, ...], login: Login, skip
 
 
 def _with_log(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
-    """A Job cannot read the log of etcd's pod."""
+    """Return `row` with the etcd pod's log added from the API server, because a Job cannot read that log."""
     vitals = (
         replace(member, log=read_pod_log(volumes.statefulset, row.host, member.now)) if member.is_local else member
         for member in row.vitals
@@ -170,7 +175,9 @@ def _with_log(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
 
 
 def _inspect_pod_command(volumes: Volumes, row: HostDiagnosis, diagnosed: DiagnosedCause) -> str:
-    """The description has the limits, the node and the claim of a pod. The sheet has its log."""
+    """Return a `kubectl describe pod` command, which shows the pod's limits, node and PVC. The pod's log is already in
+    the fact sheet.
+    """
     if diagnosed.cause in (Cause.REQUESTS, Cause.UNKNOWN):
         return ""
     namespace, where = volumes.statefulset.namespace, volumes.target.cluster_options
@@ -178,7 +185,7 @@ def _inspect_pod_command(volumes: Volumes, row: HostDiagnosis, diagnosed: Diagno
 
 
 def _for_pod(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
-    """`row` with advice for a pod in the place of advice for a machine."""
+    """Return `row` with its host-specific advice replaced by advice for a pod."""
     target = volumes.target
     if row.state == UNKNOWN:
         return row
@@ -194,7 +201,7 @@ def _for_pod(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
         row = replace(row, decision=_task_for_pod(row), next_command="")
     remedy = row.decision or f"run `{row.next_command}`"
     findings = (replace(found, remedy=remedy) if found.severity is Severity.ERROR else found for found in row.findings)
-    # A pod may be missing only because the one before it is not ready, so that is no obstacle.
+    # A pod may be missing only because the previous pod is not ready, so a missing pod does not block a recovery.
     seen = row.seen and replace(row.seen, obstacle=row.cause if row.cause in _TASKS and not row.seen.serves else "")
     return replace(
         row,
@@ -207,7 +214,9 @@ def _for_pod(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
 
 
 def _task_for_pod(row: HostDiagnosis) -> str:
-    """Only Kubernetes knows why a pod with sound data does not run, and the sheet has its words."""
+    """Return the advice for a failing pod. Only Kubernetes can explain why a pod with intact data is not running, so
+    the default advice points to the fact sheet.
+    """
     is_whole = row.seen is not None and row.seen.data is Data.WHOLE
     intact = f". The data of {row.host} is intact, so do not delete its PVC" if is_whole else ""
     return _TASKS.get(row.cause, f"start with the items that doctor marks with !{intact}")

@@ -1,4 +1,6 @@
-"""The recovery of several hosts, for pods: the outage is a scale to zero, and the CronJob makes the backup at the end."""
+"""Adapts the multi-host recovery to a StatefulSet. The cluster is stopped by scaling to zero, and the final backup is
+taken by the CronJob.
+"""
 
 import contextlib
 from collections.abc import Callable, Sequence
@@ -29,20 +31,24 @@ from backstay.verdict.source_options import SourceOptions
 
 _PIECE_BYTES = 1 << 20
 _DURING_RESTART = (*UNANSWERED, errors.JoinRefused)
-"""A join is refused while another member does not answer."""
+"""The errors that can occur while a member restarts. A join is refused while another member is not responding."""
 _OLDEST_IMAGE = (3, 6)
-"""No image of an earlier release of etcd has that script."""
+"""The earliest etcd version whose Bitnami image may contain the startup script described in `login_notices`."""
 
 
 class StatefulSetDriver(Driver):
-    """It needs all volumes: a pod whose volume it cannot hold might start with the old data."""
+    """Runs a recovery on the pods of a StatefulSet. All volumes must be reachable, because a pod whose volume backstay
+    cannot control might start with the old data.
+    """
 
     def __init__(self, volumes: Volumes, request: Request, gone: tuple[str, ...], administrator: str) -> None:
         super().__init__(volumes.hosts, request, gone, administrator)
         self._volumes, self._set = volumes, volumes.statefulset
 
     def provide(self, source: SourceOptions) -> SourceOptions:
-        """Send a file of this machine to the first Job. To roll it forward, each log may be the best."""
+        """Upload a local source file to the first Job. To roll it forward, upload it to every Job, because any of them
+        may have the best WAL.
+        """
         file = Path(source.text).resolve()
         if not file_status.is_file(file):
             return source
@@ -66,7 +72,7 @@ class StatefulSetDriver(Driver):
         plan = super().plan_to_resume()
         refuse_interference(self._volumes, plan, is_paused=True)
         _, was_uploaded, file = (plan.source.options.text if plan.source else "").partition(UPLOADS)
-        if was_uploaded and file_status.is_file(Path(file)):  # the copy has ended with the earlier Job
+        if was_uploaded and file_status.is_file(Path(file)):  # The uploaded copy was deleted with the previous Job.
             self._upload(Path(file), self._doing(Action.BOOTSTRAP))
         return plan
 
@@ -76,7 +82,9 @@ class StatefulSetDriver(Driver):
         return plan, losses
 
     def record(self, entry: Entry) -> None:
-        """A Job has no repository. The next backup of the CronJob records the recovery, or its rollback."""
+        """Do nothing, because a Job has no repository to record the event in. The CronJob's next backup records the
+        recovery or its rollback.
+        """
 
     def _snapshot_reminder(self) -> str:
         return "take a new snapshot now, because the new WAL cannot be replayed on top of older backups"
@@ -96,13 +104,17 @@ class StatefulSetDriver(Driver):
         return super()._join(name, first, url, member)
 
     def _run_step[T](self, step: Callable[[], T]) -> T:
-        """A start script may restart etcd after it has served: Bitnami's does on pod 0, once it has set the password."""
+        """Run a step, retrying if etcd restarts. Startup scripts may restart etcd after it has begun serving; Bitnami's
+        does so on pod 0 after setting the password.
+        """
         with contextlib.suppress(*_DURING_RESTART):
-            return step()  # it may take longer than the time for the further attempts
+            return step()  # The first attempt may take longer than the retry timeout, so it is not counted against it.
         return retry(step, SystemClock(), on=_DURING_RESTART, timeout=ANSWER_SECONDS, interval=POLL_SECONDS)
 
     def _next_problem(self, plan: ClusterPlan, unrouted: str) -> str:
-        """Such a restart is no problem of the cluster."""
+        """Return any problem that remains after the recovery, checking twice so that a restart by the startup script is
+        not reported as a problem.
+        """
         if not super()._next_problem(plan, unrouted):
             return ""
         with contextlib.suppress(errors.ClusterUnavailable):
@@ -110,7 +122,9 @@ class StatefulSetDriver(Driver):
         return super()._next_problem(plan, unrouted)
 
     def _start_recovered(self) -> None:
-        """Somebody may have scaled the StatefulSet down while the recovery was interrupted."""
+        """Start any recovered pods that are missing, because the StatefulSet may have been scaled down while the
+        recovery was interrupted.
+        """
         control = self._volumes.control
         for name in self._parts:
             if (
@@ -150,11 +164,11 @@ class StatefulSetDriver(Driver):
 
 
 def login_notices(first_pod: str, image: str) -> list[str]:
-    """Warn if the plan starts `first_pod` with Bitnami's password but without ETCDCTL_USER.
+    """Return a warning for a plan that starts `first_pod` with a Bitnami password but without ETCDCTL_USER.
 
-    With a password, Bitnami's newest start script lists the members without logging in, and exits if etcd refuses. ETCDCTL_USER
-    would fix that, but it breaks the older scripts, which pass --user. backstay cannot see which script an image has, so it
-    neither refuses the plan nor sets the variable.
+    When a password is set, Bitnami's latest startup script lists the members without authenticating and exits if etcd
+    refuses. Setting ETCDCTL_USER fixes this but breaks the older scripts, which pass --user. backstay cannot tell which
+    script an image contains, so it neither rejects the plan nor sets the variable.
     """
     tag = image.partition("@")[0].rpartition("/")[2].partition(":")[2]
     if "." in tag and version_numbers(tag) < _OLDEST_IMAGE:

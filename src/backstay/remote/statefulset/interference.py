@@ -1,4 +1,4 @@
-"""Finds what would undo a recovery of a StatefulSet, or would delete its data. Changes nothing."""
+"""Read-only checks for settings and controllers that would undo a StatefulSet's recovery or delete its data."""
 
 import re
 from collections.abc import Iterator, Sequence
@@ -18,7 +18,10 @@ _HOW_TO_PAUSE = {
 
 
 def refuse_interference(volumes: Volumes, plan: ClusterPlan, *, is_paused: bool) -> None:
-    """Raise `StartPrevented`. The StatefulSet does not show whether a controller `is_paused`, so the user has to say that."""
+    """Raise `StartPrevented` if a setting or controller could interfere with the recovery.
+
+    The StatefulSet does not show whether its controllers are paused, so the user must confirm this through `is_paused`.
+    """
     scales = plan.source is not None
     dangers = [*_deleting_hook(volumes.statefulset), *(_dangers(volumes) if scales else ())]
     controllers = [] if is_paused else list(_controllers(volumes.statefulset, scales=scales))
@@ -27,7 +30,7 @@ def refuse_interference(volumes: Volumes, plan: ClusterPlan, *, is_paused: bool)
 
 
 def refuse_template_managers(statefulset: StatefulSet, *, is_paused: bool) -> None:
-    """Raise `StartPrevented` if something may put the updateStrategy back while the template is edited."""
+    """Raise `StartPrevented` if a controller might revert the updateStrategy while the pod template is being edited."""
     controllers = list(_controllers(statefulset, scales=False))
     if tool := gitops_tool(statefulset.manifest):
         controllers.append(Obstacle(why=f"{tool} may start a rolling update", remedy=_HOW_TO_PAUSE[tool]))

@@ -1,6 +1,8 @@
-"""The Job for one volume: backstay's image with the user, the variables and the mounts of etcd's container. Pure.
+"""Builds the manifest of the Job that accesses one volume. It runs backstay's image with the user, environment
+variables and mounts of etcd's container.
 
-It lacks the labels of etcd's pods, so no Service leads to it. It ends with its session, and Kubernetes then deletes it.
+The Job does not have the labels of etcd's pods, so no Service routes to it. It exits when its session ends, and
+Kubernetes then deletes it.
 """
 
 import posixpath
@@ -29,7 +31,9 @@ _PROBE_MEMORY = "256Mi"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JobOptions:
-    """With `lends_etcd`, the Job can prove restored data with the etcd of the StatefulSet."""
+    """The options for creating a volume Job. If `lends_etcd` is true, the Job gets a sidecar with the StatefulSet's
+    etcd so that it can verify restored data.
+    """
 
     image: str
     cronjob: BackupCronJob | None
@@ -39,17 +43,22 @@ class JobOptions:
 def volume_job(
     statefulset: StatefulSet, name: str, running: JsonObject | None, options: JobOptions, *, mounts_backups: bool
 ) -> JsonObject:
-    """The Job for the pod `name`. It runs on the node of the `running` pod, because most volumes attach to only one node."""
+    """Return the Job manifest for the pod `name`. The Job runs on the same node as the `running` pod, because most
+    volumes can be attached to only one node.
+    """
     pod, etcd = statefulset.new_pod(name), statefulset.container
     mounts = mappings(etcd, "volumeMounts")
     volumes = [one for one in pod["spec"]["volumes"] if any(mount["name"] == one["name"] for mount in mounts)]
     security = _security_context(pod, etcd, statefulset.status_in(running))
-    if selinux := fixed_options(running, etcd["name"]):  # the template may be newer, or lack what admission adds
+    # Use the running pod's options, because the template may be newer or may not include changes made at admission.
+    if selinux := fixed_options(running, etcd["name"]):
         security = security | {"seLinuxOptions": selinux}
-    # A quota may demand a limit on processor time. Then etcd has one too, unless a LimitRange gives one to every pod.
+    # A ResourceQuota may require a CPU limit. In that case etcd's container has one to copy, unless a LimitRange sets a
+    # default.
     limits = {key: value for key, value in mapping(etcd, "resources", "limits").items() if key == "cpu"}
     own = {"app.kubernetes.io/name": "backstay", "app.kubernetes.io/component": "volume"}
-    labels = own | {f"{statefulset.name}-client": "true"}  # the NetworkPolicy of Bitnami's chart admits such pods
+    # The NetworkPolicy in Bitnami's chart allows traffic from pods with this label.
+    labels = own | {f"{statefulset.name}-client": "true"}
     container: JsonObject = {
         "name": CONTAINER,
         "image": options.image,
@@ -72,7 +81,7 @@ def volume_job(
         "enableServiceLinks": False,
         "nodeName": text(running, "spec", "nodeName"),
         "affinity": _affinity(pod, own),
-        # Otherwise the kubelet would change the modes of all files, while etcd has them open.
+        # Prevent the kubelet from changing the permissions of every file while etcd has them open.
         "securityContext": mapping(pod, "spec", "securityContext") | {"fsGroupChangePolicy": "OnRootMismatch"},
         "imagePullSecrets": mappings(pod, "spec", "imagePullSecrets"),
         "containers": [container],
@@ -98,7 +107,9 @@ def volume_job(
 
 
 def probe_job(statefulset: StatefulSet, name: str, running: JsonObject | None, options: JobOptions) -> JsonObject:
-    """Like the Job for the pod `name`, but without its volumes. It shows which SELinux label such a pod gets."""
+    """Return a Job like the one for the pod `name` but without its volumes, used to find out which SELinux label such a
+    pod receives.
+    """
     job = volume_job(statefulset, name, running, replace(options, lends_etcd=False), mounts_backups=False)
     spec = job["spec"]["template"]["spec"]
     (container,) = spec["containers"]
@@ -109,7 +120,11 @@ def probe_job(statefulset: StatefulSet, name: str, running: JsonObject | None, o
 
 
 def _security_context(pod: JsonObject, etcd: JsonObject, status: JsonObject) -> JsonObject:
-    """If only etcd's image names a user, and the kubelet does not report it, root gives the new files to the old owner."""
+    """Return the security context that runs the Job as etcd's user.
+
+    If the user is set only in etcd's image and the kubelet does not report it, the Job runs as root and assigns new
+    files to the previous owner.
+    """
     context = mapping(etcd, "securityContext")
     effective = mapping(pod, "spec", "securityContext") | context
     if "runAsUser" in effective:
@@ -120,7 +135,9 @@ def _security_context(pod: JsonObject, etcd: JsonObject, status: JsonObject) -> 
 
 
 def _variables(etcd: JsonObject, pod: JsonObject) -> Iterator[JsonObject]:
-    """etcd's variables, with the values that they have in `pod`. Its address changes, and so counts as any address."""
+    """Yield etcd's environment variables with the values that they have in `pod`. The pod IP can change, so it is
+    replaced with 0.0.0.0.
+    """
     fields = {"metadata.name": pod["metadata"]["name"], "status.podIP": "0.0.0.0"}
     for part in ("labels", "annotations"):
         fields |= {f"metadata.{part}['{key}']": value for key, value in mapping(pod, "metadata", part).items()}
@@ -133,7 +150,9 @@ def _variables(etcd: JsonObject, pod: JsonObject) -> Iterator[JsonObject]:
 
 
 def _affinity(pod: JsonObject, own: JsonObject) -> JsonObject:
-    """Affinity works in both directions: it draws etcd's new pod to the node to which the Job has attached the volume."""
+    """Return the Job's affinity rules. Pod affinity is symmetric, so it also attracts etcd's new pod to the node where
+    the Job has attached the volume.
+    """
 
     def preferred(labels: JsonObject) -> JsonObject:
         term = {"labelSelector": {"matchLabels": labels}, "topologyKey": _NODE}
@@ -147,7 +166,9 @@ def _affinity(pod: JsonObject, own: JsonObject) -> JsonObject:
 
 
 def _add_backups(spec: JsonObject, cronjob: BackupCronJob, *, mounts_backups: bool) -> None:
-    """What it takes to read the backups. The signing key and the state stay with the CronJob."""
+    """Add the credentials and volumes needed to read the backups to `spec`. The CronJob's signing key and state
+    directory are not included.
+    """
     (container,), theirs = spec["containers"], cronjob.template["spec"]
     spec["serviceAccountName"] = text(theirs, "serviceAccountName")
     spec["imagePullSecrets"] += mappings(theirs, "imagePullSecrets")
@@ -161,7 +182,7 @@ def _add_backups(spec: JsonObject, cronjob: BackupCronJob, *, mounts_backups: bo
         if mount["name"] in wanted and mount["mountPath"] not in taken:
             name = {"name": f"backstay-{mount['name']}"}
             volume = volumes[mount["name"]] | name
-            if "secret" in volume:  # this pod may have no fsGroup
+            if "secret" in volume:  # Make the Secret world-readable because this pod may not have an fsGroup.
                 volume["secret"] = volume["secret"] | {"defaultMode": 0o444}
             spec["volumes"].append(volume)
             container["volumeMounts"].append(mount | name)

@@ -1,10 +1,11 @@
-"""Lets the controller create one pod whose etcd joins the cluster, and keeps it from replacing any other pod.
+"""Makes the StatefulSet controller create one pod whose etcd joins the existing cluster, without replacing any other
+pod.
 
-The settings of a pod cannot be changed, so the template gets `--initial-cluster-state=existing` for a moment. A rolling update
-would then delete all pods, with their data. Two rules prevent that, wherever the command is interrupted:
+A pod's settings are immutable, so `--initial-cluster-state=existing` is temporarily added to the pod template. A
+rolling update would then delete all pods and their data. Two rules prevent this even if the command is interrupted:
 
-* The request that edits the template also sets the updateStrategy OnDelete.
-* The old updateStrategy comes back only if each pod has the revision of the template.
+* The request that edits the template also sets the updateStrategy to OnDelete.
+* The original updateStrategy is restored only when every pod has the template's revision.
 """
 
 import json
@@ -21,7 +22,7 @@ from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll
 
 REPLACING = "backstay/replacing"
-"""While a member is replaced, this annotation names its pod, and has what must be put back."""
+"""The annotation that records, while a member is being replaced, the name of its pod and the settings to restore afterwards."""
 
 _FLAG = "initial-cluster-state"
 _VARIABLE = "ETCD_INITIAL_CLUSTER_STATE"
@@ -32,7 +33,9 @@ _CONFLICT = 409
 
 
 def joining(container: JsonObject) -> JsonObject | None:
-    """`container` with the state `existing`; None if a script or a file sets the state. Pure."""
+    """Return a copy of `container` with the initial cluster state set to `existing`, or None if a script or
+    configuration file sets that state.
+    """
     line = "\0".join(words_of(container))
     variables = [one for one in mappings(container, "env") if one["name"] != _VARIABLE]
     if "-config-file" in line or _VARIABLE in line or any(one["name"] == "ETCD_CONFIG_FILE" for one in variables):
@@ -49,12 +52,14 @@ def joining(container: JsonObject) -> JsonObject | None:
 
 
 def pod_in_replacement(statefulset: StatefulSet) -> str:
-    """The pod whose replacement is not finished; empty if there is none."""
+    """Return the name of the pod whose replacement is unfinished, or "" if there is none."""
     return text(_note_of(statefulset.manifest), "pod")
 
 
 class JoinTemplate:
-    """The changes of the StatefulSet for the replacement of `pod`. Each can be repeated. They raise `ComponentStuck`."""
+    """Applies the StatefulSet changes needed to replace `pod`. The methods are idempotent and raise `ComponentStuck` if
+    a change cannot be applied.
+    """
 
     def __init__(self, statefulset: StatefulSet, pod: str, clock: Clock) -> None:
         self._set = statefulset
@@ -63,19 +68,23 @@ class JoinTemplate:
         self._path = statefulset.path("statefulsets", statefulset.name, group="apps")
 
     def require_permissions(self) -> None:
-        """Try the change as a dry run. Raises `ApiForbidden`."""
+        """Check permissions by applying the change as a dry run. Raises `ApiForbidden` if it is not allowed."""
         self._set.send("PATCH", self._path + DRY_RUN, self._editing(self._set.manifest))
 
     def hold(self) -> None:
-        """Stop rolling updates, and note that a replacement has begun. An interrupted one may have left its edit."""
+        """Disable rolling updates and record that a replacement has started. Any template edit left by an interrupted
+        replacement is reverted.
+        """
         self.revert()
 
     def edit(self) -> None:
-        """Each pod that the controller creates from now on joins the cluster."""
+        """Edit the pod template so that newly created pods join the existing cluster."""
         self._change(self._editing)
 
     def revert(self) -> None:
-        """Put the template back. The new pod counts as one of that template, so that no later update replaces it."""
+        """Restore the original pod template, and label the new pod with that template's revision so that a later update
+        does not replace it.
+        """
         manifest = self._observed()
         revision = text(_note_of(manifest), "revision")
         if revision and _revision_of(self._set.pod(self._pod)) == text(manifest, "status", "updateRevision"):
@@ -83,7 +92,9 @@ class JoinTemplate:
         self._change(self._reverting)
 
     def release(self) -> tuple[str, ...]:
-        """End the replacement. Returns the pods that a rolling update would delete; if there are any, OnDelete stays."""
+        """Finish the replacement and return the pods that a rolling update would delete. If there are any, the
+        updateStrategy remains OnDelete.
+        """
         strategy = _strategy_of(self._set.read())
         manifest = self._change(self._releasing)
         is_back = text(manifest, "spec", "updateStrategy", "type") == strategy["type"]
@@ -110,7 +121,8 @@ class JoinTemplate:
         if settings is None:
             return patch
         container = self._container_in(manifest)
-        if _settings_of(container) != joining(settings):  # somebody has changed them since, and that stays
+        # The settings have since been changed by someone else, so leave them as they are.
+        if _settings_of(container) != joining(settings):
             return patch
         others = {field: value for field, value in container.items() if field not in _FIELDS}
         return _with_container(patch, manifest, others | settings)
@@ -119,7 +131,7 @@ class JoinTemplate:
         strategy = _strategy_of(manifest)
         if not self._outdated(manifest) or strategy["type"] == _ON_DELETE["type"]:
             return {"metadata": {"annotations": {REPLACING: None}}, "spec": {"updateStrategy": strategy}}
-        # The replacement of the last outdated pod puts it back.
+        # Keep the original strategy in the annotation so that it is restored when the last outdated pod is replaced.
         return {"metadata": {"annotations": {REPLACING: json.dumps({"strategy": strategy})}}, "spec": {}}
 
     def _outdated(self, manifest: JsonObject) -> tuple[str, ...]:
@@ -130,7 +142,7 @@ class JoinTemplate:
         return next(one for one in _containers_of(manifest) if one["name"] == self._set.container["name"])
 
     def _change(self, patch_for: Callable[[JsonObject], JsonObject]) -> JsonObject:
-        """Send a patch, unless the object has changed since it was made. Returns the object once the controller has seen it."""
+        """Patch the StatefulSet, retrying on conflicts, and return it once the controller has observed the change."""
         for _ in poll(self._clock, timeout=POD_SECONDS, interval=POLL_SECONDS):
             manifest = self._observed()
             patch = patch_for(manifest)
@@ -144,7 +156,7 @@ class JoinTemplate:
         )
 
     def _observed(self) -> JsonObject:
-        """The object, as soon as its status belongs to its spec."""
+        """Return the StatefulSet once its controller has observed the latest generation."""
         for _ in poll(self._clock, timeout=POD_SECONDS, interval=POLL_SECONDS):
             manifest = self._set.read()
             if mapping(manifest, "status").get("observedGeneration") == manifest["metadata"].get("generation"):
@@ -163,9 +175,10 @@ def _note_of(manifest: JsonObject) -> JsonObject:
 
 
 def _strategy_of(manifest: JsonObject) -> JsonObject:
-    """The updateStrategy from before the replacement."""
+    """Return the updateStrategy that was in effect before the replacement."""
     present = mapping(manifest, "spec", "updateStrategy") or {"type": "RollingUpdate"}
-    if present["type"] != _ON_DELETE["type"]:  # the replacement has not begun, or a person has chosen it since
+    # The replacement has not started, or an operator has since changed the strategy.
+    if present["type"] != _ON_DELETE["type"]:
         return present
     return mapping(_note_of(manifest), "strategy") or present
 

@@ -1,6 +1,6 @@
-"""Ends the Job of a volume with its session, even if the administrator's machine is lost.
+"""Terminates a volume's Job when its session ends, even if the administrator's machine has failed.
 
-The session is not the main process of the Job, because the output of that process would go into the logs of the cluster.
+The session is not the Job's main process, because the main process's output would be written to the cluster's logs.
 """
 
 import fcntl
@@ -16,7 +16,7 @@ _FIRST_CALL_SECONDS = 600.0
 
 
 def await_session(clock: Clock, root: Path = Path("/")) -> None:
-    """The main process: return when a session has ended, or if none begins."""
+    """Block until a session has ended, or until the timeout if none starts. This runs as the Job's main process."""
     if wait_until((root / _LOCK).exists, clock, timeout=_FIRST_CALL_SECONDS, interval=1.0):
         with (root / _LOCK).open("rb") as file:
             fcntl.flock(file, fcntl.LOCK_SH)
@@ -24,7 +24,7 @@ def await_session(clock: Clock, root: Path = Path("/")) -> None:
 
 @contextmanager
 def hold_open(root: Path) -> Iterator[None]:
-    """Keep `await_session` waiting. The file gets its name only after it is locked."""
+    """Hold the lock that keeps `await_session` waiting. The file is locked before it is renamed into place to avoid a race."""
     new = root / f"{_LOCK}.new"
     with new.open("wb") as file:
         fcntl.flock(file, fcntl.LOCK_EX)

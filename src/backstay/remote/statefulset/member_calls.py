@@ -1,4 +1,4 @@
-"""Runs in the Job of a pod, and needs no volume: asks its member, and changes the members of its cluster."""
+"""Functions that query a pod's member and change the cluster membership. They run in the pod's Job and do not need its volume."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -20,14 +20,16 @@ from backstay.verdict.state import MemberState, Status
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PodMember:
-    """`initial_peer_urls` are those of --initial-cluster; empty if the template does not show them."""
+    """The state of a pod's etcd member. `initial_peer_urls` contains the URLs from --initial-cluster, or is empty if
+    they cannot be read from the pod template.
+    """
 
     state: MemberState
     initial_peer_urls: tuple[str, ...]
 
 
 def ask_pod(session: Session, login: Login) -> PodMember:
-    """What the member of this pod answers. Changes nothing."""
+    """Query the state of this pod's member without changing anything."""
     etcd, credentials = _etcd_of(session, login)
     own = own_member(etcd, ())
     silent = MemberState(host=own.name, name=own.name, status=Status.SILENT, url=etcd.endpoint, peer_urls=own.peer_urls)
@@ -39,7 +41,7 @@ def ask_pod(session: Session, login: Login) -> PodMember:
 
 
 def renew_member(session: Session, login: Login, old: MemberId | None, peer_urls: tuple[str, ...], name: str) -> None:
-    """Remove the `old` member, and add a learner at its address."""
+    """Remove the `old` member, if any, and add a learner at the same address."""
     with _membership(session, login) as membership:
         if old is not None:
             session.watch().begin(f"removing the old member {name}", None)
@@ -49,7 +51,7 @@ def renew_member(session: Session, login: Login, old: MemberId | None, peer_urls
 
 
 def promote_member(session: Session, login: Login, peer_urls: tuple[str, ...], name: str) -> None:
-    """Give the learner its vote, once it has all data."""
+    """Promote the learner to a voting member once it has caught up."""
     session.watch().begin(f"waiting for {name} to replicate the data", None)
     with _membership(session, login) as membership:
         membership.promote(peer_urls, name, check=membership.append_entry)
@@ -59,7 +61,7 @@ def promote_member(session: Session, login: Login, peer_urls: tuple[str, ...], n
 def _etcd_of(session: Session, login: Login) -> tuple[Installation, Credentials]:
     here = this_host(session, Request(login=login))
     etcd = here.discover().chosen
-    assert etcd is not None  # `enter_pod` has found it
+    assert etcd is not None  # `enter_pod` has already discovered etcd.
     return etcd, here.tools.credentials.with_defaults(etcd.credentials)
 
 

@@ -1,8 +1,8 @@
-"""Stops and starts single pods of a StatefulSet, although Kubernetes only has a number of replicas.
+"""Stops and starts individual pods of a StatefulSet, although Kubernetes provides only a replica count.
 
-A pod that must exist but must not run is *parked*: its container gets backstay's image, which has neither etcd nor a start
-script. The image is the one thing in a container that can be changed. To start such a pod, it is deleted and created again, which
-also ends the kubelet's pauses between the starts of a failing container.
+A pod that must exist but must not run is *parked*: its container image, the only mutable setting, is replaced with
+backstay's image, which contains neither etcd nor a startup script. To start a parked pod, it is deleted and recreated,
+which also resets the kubelet's restart back-off.
 """
 
 import threading
@@ -24,11 +24,15 @@ POLL_SECONDS = 1.0
 
 _STRATEGIC_PATCH = "application/strategic-merge-patch+json"
 _OVERTAKEN = (404, 409)
-"""The statuses for a pod that the controller has deleted or created meanwhile."""
+"""The HTTP status codes returned when the controller has concurrently deleted or created the pod."""
 
 
 class PodControl:
-    """`held` are the pods that must not run, and `nodes` has the node to which each one's Job has attached its volume."""
+    """Stops and starts the pods of a StatefulSet.
+
+    `held` contains the pods that must not run. `nodes` maps each pod to the node on which its Job has attached the
+    volume.
+    """
 
     def __init__(self, statefulset: StatefulSet, image: str, clock: Clock) -> None:
         self.held: set[str] = set()
@@ -38,17 +42,17 @@ class PodControl:
         self._started: dict[str, datetime] = {}
 
     def require_permissions(self) -> None:
-        """Try each kind of change as a dry run. Raises `ApiForbidden`."""
+        """Check permissions by performing each kind of change as a dry run. Raises `ApiForbidden` if one is not allowed."""
         self._set.scale(0, is_dry_run=True)
         self.require_permissions_for(self._set.pod_names[0])
 
     def require_permissions_for(self, name: str) -> None:
-        """Try the changes of one pod as dry runs. Raises `ApiForbidden`."""
+        """Check permission to patch and delete the pod `name` using dry runs. Raises `ApiForbidden` if either is not allowed."""
         self._change("PATCH", name + DRY_RUN, self._parking)
         self._change("DELETE", name, {"dryRun": ["All"]})
 
     def recreate(self, name: str) -> None:
-        """Delete the pod, and wait until the controller has created another. Raises `ComponentStuck`."""
+        """Delete the pod and wait for the controller to recreate it. Raises `ComponentStuck` on timeout."""
         old = self._set.pod(name)
         if old is not None:
             self._delete(old)
@@ -61,7 +65,7 @@ class PodControl:
         )
 
     def stop_all(self) -> None:
-        """Scale to zero, and wait until all pods are gone. Raises `ComponentStuck`."""
+        """Scale the StatefulSet to zero and wait until all pods have been deleted. Raises `ComponentStuck` if they do not stop."""
         self._set.scale(0)
         for _ in poll(self._clock, timeout=self._stop_seconds, interval=POLL_SECONDS):
             pods = list(filter(None, map(self._set.pod, self._set.pod_names)))
@@ -73,11 +77,14 @@ class PodControl:
                     next_step="pause the controller or tool that manages the StatefulSet's replica count",
                 )
             for pod in pods:
-                self._delete(pod)  # with OrderedReady, the controller would wait for broken pods
+                # Delete the pods directly, because with OrderedReady the controller would wait for unhealthy pods.
+                self._delete(pod)
         raise self._stuck(pods[0]["metadata"]["name"])
 
     def stop(self, name: str) -> None:
-        """Park the pod, if it exists, and wait until its etcd has ended. Raises `ComponentStuck`."""
+        """Stop etcd in the pod, if it exists, by replacing its image, and wait for etcd to exit. Raises
+        `ComponentStuck` on timeout.
+        """
         with self._changing:
             self.held.add(name)
         for _ in poll(self._clock, timeout=self._stop_seconds, interval=POLL_SECONDS):
@@ -91,7 +98,7 @@ class PodControl:
         raise self._stuck(name)
 
     def start(self, name: str) -> None:
-        """Let the pod run, and wait a while for its container. The caller finds out whether etcd serves."""
+        """Start the pod and wait a limited time for its container. The caller must check whether etcd is healthy."""
         self._started[name] = self._clock.now()
         needed = self._set.pod_names.index(name) + 1
         with self._changing:
@@ -114,17 +121,20 @@ class PodControl:
                 self._refuse_other_node(name, text(pod, "spec", "nodeName"))
 
     def last_error(self, name: str) -> str:
-        """The last error that etcd has logged since `start`; "" if there is none, or if this user may not read the log."""
+        """Return the last error that etcd logged since the pod was started, or "" if there is none or the user cannot
+        read the log.
+        """
         if name not in self._started:
             return ""
-        for previous in (False, True):  # the kubelet may just have restarted it
+        # Also check the previous container, because the kubelet may have just restarted it.
+        for previous in (False, True):
             log = parse_log(name, log_lines(self._set, name, previous=previous))
             if error := log.error_since(self._started[name]):
                 return error
         return ""
 
     def _park_held(self) -> None:
-        """Scaling up creates the pods with lower numbers too."""
+        """Stop the pods that must not run, because scaling up also creates the pods with lower ordinals."""
         with self._changing:
             for name in self.held:
                 if (pod := self._set.pod(name)) is not None and not self._is_parked(pod):

@@ -1,4 +1,4 @@
-"""The cells of the fact sheet that the API server knows about a pod. They need neither a Job nor a volume."""
+"""Builds the fact sheet cells for a pod from API server data, without needing a Job or access to the volume."""
 
 import contextlib
 from collections.abc import Mapping
@@ -32,7 +32,9 @@ _METRICS_SECONDS = 5.0
 
 
 def pod_cells(statefulset: StatefulSet, name: str, member: Vitals | None, now: float) -> list[Cell]:
-    """`member` has the last hour of the pod's log, if etcd serves."""
+    """Return the fact sheet cells that describe the pod's status. If etcd is healthy, `member` contains the last hour
+    of the pod's log.
+    """
     pod = statefulset.pod(name)
     status = statefulset.status_in(pod)
     is_running = "running" in mapping(status, "state")
@@ -49,14 +51,18 @@ def pod_cells(statefulset: StatefulSet, name: str, member: Vitals | None, now: f
 
 
 def data_cell(statefulset: StatefulSet, name: str) -> list[Cell]:
-    """Where the template puts the data."""
+    """Return the fact sheet cell that shows where the pod template stores etcd's data."""
     draft = CellDraft()
     draft.add(place_of_data(statefulset, name), is_unusual=ends_with_pod(statefulset, name))
     return draft.cells(Row.DATA, name)
 
 
 def ends_with_pod(statefulset: StatefulSet, name: str) -> bool:
-    """Whether the template gives the data no place that outlasts the pod. Settings that it does not show may name a claim."""
+    """Check whether etcd's data is on ephemeral storage that is deleted with the pod.
+
+    Returns False if the pod has a PVC and settings that are not visible in the template, because they may place the
+    data on that PVC.
+    """
     has_other_settings = "envFrom" in statefulset.container or "config-file" in _flags(statefulset)
     if has_other_settings and statefulset.claims_of(name):
         return False
@@ -64,7 +70,7 @@ def ends_with_pod(statefulset: StatefulSet, name: str) -> bool:
 
 
 def place_of_data(statefulset: StatefulSet, name: str) -> str:
-    """The volume under --data-dir; empty if a script or a file sets that flag."""
+    """Describe the volume that contains --data-dir, or return "" if a script or configuration file sets that flag."""
     directory = _flags(statefulset).get("data-dir", "")
     mounts = mappings(statefulset.container, "volumeMounts")
     if not directory.startswith("/") or "$" in directory:
@@ -82,7 +88,9 @@ def place_of_data(statefulset: StatefulSet, name: str) -> str:
 
 
 def metrics_cells(statefulset: StatefulSet, name: str, now: float) -> list[Cell]:
-    """What a member says about itself through the proxy of the API server. That has no client certificate for etcd."""
+    """Return fact sheet cells built from the member's metrics. They are fetched through the API server's proxy, which
+    has no client certificate for etcd.
+    """
     metrics = Metrics(_read_metrics(statefulset, name))
     member_id = next(iter(metrics.label_values("etcd_server_id", "server_id")), "")
     if (reading := reading_of(metrics, member_id, now)) is None:
@@ -168,7 +176,9 @@ def _supervisor(
 
 
 def _last_warning(statefulset: StatefulSet, name: str, now: float) -> str:
-    """The newest recent warning of Kubernetes about an object. A back-off only follows from the others."""
+    """Return the latest recent Warning Event for an object. BackOff Events have the lowest priority because they are a
+    consequence of other failures.
+    """
     events: list[JsonObject] = []
     with contextlib.suppress(BackstayError):
         answer = statefulset.api.call("GET", f"{statefulset.path('events')}?fieldSelector=involvedObject.name%3D{name}")

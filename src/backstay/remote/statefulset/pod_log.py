@@ -1,4 +1,4 @@
-"""The last hour of etcd's log in a pod, and its crashes, as the API server reports them."""
+"""Reads the last hour of an etcd pod's log, and its crashes, from the API server."""
 
 import contextlib
 from dataclasses import replace
@@ -13,13 +13,13 @@ from backstay.remote.statefulset.workload import StatefulSet
 
 _LINES = 10_000
 _AFTER_REBOOT = "Unknown"
-"""The reason that the runtime gives for a container that it finds dead after a reboot."""
+"""The termination reason that the container runtime reports for a container found dead after a reboot."""
 _ORDERLY_STATUSES = (0, 143)
 """The exit statuses of an etcd that was stopped with SIGTERM."""
 
 
 def read_pod_log(statefulset: StatefulSet, pod: str, now: float) -> RecentLog | None:
-    """None if this user may not read the log, and the status of the pod shows no crash either."""
+    """Return the pod's recent log, or None if the user cannot read it and the pod's status does not show a crash."""
     status = statefulset.status_in(statefulset.pod(pod))
     restarts = status.get("restartCount", 0)
     earlier = log_lines(statefulset, pod, previous=True) if restarts else []
@@ -33,7 +33,7 @@ def read_pod_log(statefulset: StatefulSet, pod: str, now: float) -> RecentLog | 
 
 
 def log_lines(statefulset: StatefulSet, pod: str, *, previous: bool = False) -> list[str]:
-    """The end of the log of etcd's container, or of the `previous` one; empty if it cannot be read."""
+    """Return the last lines of the log of etcd's current or `previous` container, or an empty list if it cannot be read."""
     query = f"container={statefulset.container['name']}&timestamps=true&tailLines={_LINES}"
     with contextlib.suppress(BackstayError):
         answer = statefulset.api.call(
@@ -44,7 +44,7 @@ def log_lines(statefulset: StatefulSet, pod: str, *, previous: bool = False) -> 
 
 
 def _with_last_end(log: RecentLog, ended: JsonObject, now: float) -> RecentLog:
-    """The kubelet's account of the last end replaces that of the log, which cannot show that memory was lacking."""
+    """Replace the last exit in `log` with the one that the kubelet reports, because the log cannot show an OOM kill."""
     started, finished = (time_of(text(ended, name)) for name in ("startedAt", "finishedAt"))
     if finished is None or finished < now - HOUR:
         return log

@@ -1,4 +1,4 @@
-"""What the API server shows of etcd's pods. `doctor` answers with this if no Job can examine any of them."""
+"""Diagnoses etcd's pods from their status in the API server. `doctor` falls back to this if no Job can examine any pod."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -23,7 +23,9 @@ from backstay.remote.statefulset.workload import is_on_lost_node
 
 
 def row_from_status(name: str, volumes: Volumes, now: float) -> HostDiagnosis:
-    """The row of a pod that no Job has examined. A ready pod is a warning: its etcd may still refuse every write."""
+    """Return the diagnosis for a pod that no Job could examine. Even a ready pod gets a warning, because its etcd may
+    be rejecting writes.
+    """
     statefulset = volumes.statefulset
     problem = volumes.hosts.unreachable[name]
     pod = statefulset.pod(name)
@@ -54,7 +56,7 @@ def row_from_status(name: str, volumes: Volumes, now: float) -> HostDiagnosis:
 
 
 def with_lost_data(rows: Sequence[HostDiagnosis], volumes: Volumes) -> list[HostDiagnosis]:
-    """Name the pods whose data has ended with their predecessors, beside a majority that is ready."""
+    """Mark the pods that lost their ephemeral data when they were recreated, provided that a majority of the pods is ready."""
     statefulset = volumes.statefulset
     lost = pods_without_data(statefulset)
     replaceable = pod_to_replace(statefulset)
@@ -85,7 +87,9 @@ def _with_recover(row: HostDiagnosis, volumes: Volumes, option: Command) -> Host
 
 
 def _with_steps_by_hand(row: HostDiagnosis, volumes: Volumes, ready: str) -> HostDiagnosis:
-    """A change of the template alone would replace the other pods too, and so lose all data."""
+    """Add instructions for replacing the member manually. Changing only the pod template would replace the other pods
+    too and lose all data.
+    """
     statefulset = volumes.statefulset
     where = (statefulset.namespace, ready, statefulset.container["name"], volumes.target.cluster_options)
     return replace(
@@ -102,7 +106,9 @@ def _with_steps_by_hand(row: HostDiagnosis, volumes: Volumes, ready: str) -> Hos
 
 
 def conclude_from_status(rows: Sequence[HostDiagnosis]) -> ClusterDiagnosis:
-    """The answer of the worst row. A pod that is down may keep the others from being ready. Pure."""
+    """Return the cluster diagnosis based on the most severe row. A pod that is down takes priority because it may
+    prevent the others from becoming ready.
+    """
     first = min(rows, key=lambda row: (-row.severity, row.cause == CHECKS_UNFINISHED.code))
     alike = ", ".join(row.host for row in rows if row.sentence == first.sentence)
     return ClusterDiagnosis(

@@ -1,9 +1,9 @@
-"""Replaces one member whose data has ended with its pod, while all others serve.
+"""Replaces a member that lost its ephemeral data with its pod, while all other members remain healthy.
 
-    hold rolling updates -> remove the member, add a learner -> new pod -> promote -> release
+    pause rolling updates -> remove the member, add a learner -> recreate the pod -> promote -> resume updates
 
-The others have every acknowledged write, and none of them restarts. A repetition waits for a learner that is
-still copying, and otherwise begins anew.
+The other members have every acknowledged write, and none of them is restarted. If the command is rerun, it waits for a
+learner that is still catching up, and otherwise starts from the beginning.
 """
 
 import re
@@ -30,14 +30,19 @@ from backstay.text.values import MemberId
 from backstay.verdict.state import MemberState
 
 _WITHOUT_DATA = re.compile("has already been bootstrapped|tocommit.* is out of range|permanently removed from")
-"""The words of an etcd without a log, whose cluster knows its id. After a first replacement, that id is a removed one."""
+"""The errors that etcd logs when it starts without a WAL in a cluster that already knows its member ID. After an
+earlier replacement, that ID is reported as removed.
+"""
 _LINES_OF_A_START = 100
 _FEWEST_MEMBERS = 3
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReplacementPlan:
-    """`others` are the pods that serve. If the new member `serves` already, only the StatefulSet is put back."""
+    """The plan for replacing the member in one pod. `others` lists the healthy pods.
+
+    If `serves` is true, the new member is already healthy and only the StatefulSet's settings need to be restored.
+    """
 
     statefulset: str
     pod: str
@@ -47,12 +52,14 @@ class ReplacementPlan:
     others: tuple[str, ...]
     serves: bool
     is_copying: bool = False
-    """Whether an earlier attempt has started the learner, which then only needs its vote."""
+    """Whether an earlier attempt already started the learner, so that it only needs to be promoted."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReplacementReport:
-    """If there are `outdated` pods, the updateStrategy has stayed OnDelete. `problem` is empty if all members serve."""
+    """The result of replacing a member. If any pods are `outdated`, the updateStrategy has been left at OnDelete.
+    `problem` is empty if all members are healthy.
+    """
 
     replaced: str
     outdated: tuple[str, ...]
@@ -60,9 +67,9 @@ class ReplacementReport:
 
 
 def pods_without_data(statefulset: StatefulSet) -> list[str]:
-    """The pods whose etcd says that it lacks the data which has ended with their predecessors.
+    """Return the pods whose etcd log shows that their ephemeral data was lost when they were recreated.
 
-    Only the log tells: without a readiness probe, such a pod is ready for a moment after each start.
+    The log is the only reliable indicator, because a pod without a readiness probe is briefly ready after each start.
     """
 
     def lacks_data(name: str) -> bool:
@@ -77,7 +84,9 @@ def pods_without_data(statefulset: StatefulSet) -> list[str]:
 
 
 def pod_to_replace(statefulset: StatefulSet) -> str:
-    """The pod that `Replacement` is for; empty if there is none. `doctor` advises `recover` exactly then."""
+    """Return the pod whose member can be replaced automatically, or "" if there is none. `doctor` recommends `recover`
+    only for this pod.
+    """
     if len(statefulset.pod_names) < _FEWEST_MEMBERS:
         return ""
     if (begun := pod_in_replacement(statefulset)) in statefulset.pod_names:
@@ -87,7 +96,9 @@ def pod_to_replace(statefulset: StatefulSet) -> str:
 
 
 class Replacement:
-    """With `is_paused`, the user has paused whatever manages the StatefulSet."""
+    """Plans and performs the replacement of one pod's member. `is_paused` means that the user has paused any controller
+    that manages the StatefulSet.
+    """
 
     def __init__(self, volumes: Volumes, pod: str, login: Login, clock: Clock, *, is_paused: bool) -> None:
         self._volumes = volumes
@@ -98,7 +109,9 @@ class Replacement:
         self._template = JoinTemplate(volumes.statefulset, pod, clock)
 
     def plan(self) -> ReplacementPlan:
-        """Changes nothing. Raises `JoinRefused`, `StartPrevented`, `ApiForbidden`, and the error of a Job that cannot run."""
+        """Plan the replacement without changing anything. Raises `JoinRefused`, `StartPrevented`, `ApiForbidden` or the
+        error of a Job that could not run.
+        """
         for problem in self._volumes.hosts.unreachable.values():
             raise problem
         refuse_template_managers(self._volumes.statefulset, is_paused=self._is_paused)
@@ -107,7 +120,9 @@ class Replacement:
         return self._check()
 
     def carry_out(self, plan: ReplacementPlan) -> ReplacementReport:
-        """Raises `JoinRefused` if the cluster has changed since the `plan`, `MembershipStuck` and `ComponentStuck`."""
+        """Perform the replacement. Raises `JoinRefused` if the cluster has changed since `plan` was created, and
+        `MembershipStuck` or `ComponentStuck` if a step fails.
+        """
         if self._check() != plan:
             raise _refusal(self._pod, "the cluster has changed since the plan was created", "rerun the command")
         self._template.hold()
@@ -160,7 +175,11 @@ class Replacement:
 def plan_replacement(
     statefulset: str, pod: str, members: Mapping[str, PodMember], *, runs: bool = False
 ) -> ReplacementPlan:
-    """The plan for the `members` of all pods. `runs`: etcd runs in `pod`, without an error. Raises `JoinRefused`. Pure."""
+    """Plan the replacement of the member in `pod`, given the `members` of all pods. Raises `JoinRefused` if it cannot
+    be replaced.
+
+    `runs` means that etcd is running in `pod` and has not reported missing data.
+    """
     own = members[pod].state
     others = {name: member.state for name, member in members.items() if name != pod}
     _require_one_cluster(pod, own, others)

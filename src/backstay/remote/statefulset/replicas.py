@@ -1,7 +1,7 @@
-"""`doctor`'s answer for a StatefulSet that has fewer replicas than its etcd has members.
+"""Diagnoses a StatefulSet that has fewer replicas than its etcd cluster has members.
 
-Only a pod with its own data can rejoin. So scaling up is advised only if the claims of the missing pods still exist: on empty
-volumes, those pods could bootstrap a second cluster.
+A pod can rejoin only with its own data, so scaling up is recommended only if the missing pods' PVCs still exist. On
+empty volumes, those pods could bootstrap a second cluster.
 """
 
 from dataclasses import replace
@@ -17,7 +17,7 @@ from backstay.text.plural import counted
 
 
 def without_pods(target: Target, statefulset: StatefulSet) -> ClusterDiagnosis:
-    """The answer for a StatefulSet that somebody has scaled to zero."""
+    """Return the diagnosis for a StatefulSet that has been scaled to zero."""
     diagnosis = ClusterDiagnosis(
         cause=ETCD_NOT_RUNNING.code,
         sentence=f"{statefulset} has no replicas",
@@ -34,18 +34,20 @@ def without_pods(target: Target, statefulset: StatefulSet) -> ClusterDiagnosis:
 
 
 def with_missing_replicas(diagnosis: ClusterDiagnosis, target: Target, statefulset: StatefulSet) -> ClusterDiagnosis:
-    """`diagnosis`, unless members lack a pod. That comes first, because `recover` needs all volumes too."""
+    """Override `diagnosis` if some members have no pod. Missing pods take priority because `recover` also needs all volumes."""
     rows = diagnosis.hosts
     serving = [row for row in rows if row.state == SERVES]
     lists = [row.seen.lists for row in serving or rows if row.seen is not None and row.seen.lists]
     if not lists:
         return _with_left_claims(diagnosis, target, statefulset)
-    members = min(lists, key=len)  # a member that has stopped may not know of a removal
+    # Use the shortest list, because a stopped member may not know that another member was removed.
+    members = min(lists, key=len)
     if len(members) <= len(rows):
         return diagnosis
     missing = [member.name for member in members if member.name not in {row.member for row in rows}]
     if not all(name.rpartition("-")[0] == statefulset.name for name in missing):
-        return _with_left_claims(diagnosis, target, statefulset)  # these members may run elsewhere
+        # These members may be running outside this StatefulSet.
+        return _with_left_claims(diagnosis, target, statefulset)
     diagnosis = replace(
         diagnosis,
         cause=quorum.unreachable.cause if serving else quorum.lost.cause,
@@ -63,7 +65,9 @@ def with_missing_replicas(diagnosis: ClusterDiagnosis, target: Target, statefuls
 
 
 def _with_left_claims(diagnosis: ClusterDiagnosis, target: Target, statefulset: StatefulSet) -> ClusterDiagnosis:
-    """Claims alone prove nothing: they also stay if the members were removed properly."""
+    """Suggest scaling up if the cluster is down and PVCs exist for additional pods. The advice is conditional because
+    PVCs also remain after members are removed properly.
+    """
     rows = diagnosis.hosts
     if diagnosis.severity is not Severity.ERROR or any(row.state == SERVES for row in rows):
         return diagnosis
@@ -83,6 +87,7 @@ def _scaling_up(
 ) -> ClusterDiagnosis:
     now = statefulset.manifest["spec"]["replicas"]
     where = (statefulset.namespace, statefulset.name, now, replicas, target.cluster_options)
-    # With --current-replicas, kubectl refuses if somebody has scaled meanwhile. So this never scales down.
+    # With --current-replicas, kubectl fails if the replica count has changed in the meantime, so this command cannot
+    # scale down.
     command = suggest(ROUTINE, "kubectl -n {} scale statefulset {} --current-replicas {} --replicas {}{}", *where)
     return replace(diagnosis, decision="scale it back up", next_command=command)

@@ -1,8 +1,8 @@
-"""Keeps a Job from taking a volume away from its member.
+"""Prevents a Job from relabelling a volume so that its etcd member loses access.
 
-With SELinux, a pod without a level gets a random one. The runtime gives that level to all files of the pod's volumes, and no pod
-with another level can use them afterwards. So a Job may mount a claim only if it gets the level of etcd's pod, or if nothing is
-relabelled.
+Under SELinux, a pod without an explicit level is assigned a random one. The container runtime applies that level to
+every file in the pod's volumes, making them inaccessible to pods with other levels. A Job may therefore mount a PVC
+only if it has the same level as etcd's pod or the volume is not relabelled.
 """
 
 import errno
@@ -20,7 +20,7 @@ _NEVER_RELABELLED = {"hostPath", "nfs"}
 
 
 def fixed_options(pod: JsonObject | None, container: str) -> JsonObject:
-    """The `seLinuxOptions` of a container, if they have a level. Those of the container replace those of its pod."""
+    """Return a container's `seLinuxOptions` if they specify a level. Container-level options override pod-level options."""
     own = next((one for one in mappings(pod, "spec", "containers") if one["name"] == container), {})
     options = mapping(own, "securityContext", "seLinuxOptions") or mapping(
         pod, "spec", "securityContext", "seLinuxOptions"
@@ -29,7 +29,9 @@ def fixed_options(pod: JsonObject | None, container: str) -> JsonObject:
 
 
 def may_be_relabelled(statefulset: StatefulSet, name: str, pod: JsonObject | None) -> bool:
-    """False if the API server shows that a Job beside the pod `name` is harmless on every node."""
+    """Check whether a Job might relabel the volumes of the pod `name`. Returns False if the API objects show that this
+    cannot happen on any node.
+    """
     if fixed_options(pod or statefulset.new_pod(name), statefulset.container["name"]):
         return False
     for claim in statefulset.claims_of(name).values():
@@ -41,7 +43,9 @@ def may_be_relabelled(statefulset: StatefulSet, name: str, pod: JsonObject | Non
 
 
 def read_label(session: Session) -> str:
-    """Runs in a Job without claims: the security label of its process, or "" if the kernel has no such labels."""
+    """Return the security label of the current process, or "" if the kernel does not use labels. Runs in a Job that has
+    no PVCs mounted.
+    """
     path = session.host.path("/proc/self/attr/current")
     with translated(path):
         try:
@@ -53,7 +57,7 @@ def read_label(session: Session) -> str:
 
 
 def refuse_random_level(label: str, name: str) -> None:
-    """Raise `LayoutUnsupported` if a Job like the pod `name` has got a `label` with a level of its own."""
+    """Raise `LayoutUnsupported` if the probe Job for the pod `name` was assigned a random SELinux level, as shown by `label`."""
     if _WITH_CATEGORIES.fullmatch(label):
         raise errors.LayoutUnsupported(
             f"backstay did not mount the volume of {name} in a Job because etcd would lose access to it",

@@ -1,4 +1,4 @@
-"""Runs in the Job of a volume: makes it a host for the other functions of a session."""
+"""Runs in a volume's Job and sets it up so that the other remote functions can treat it as a host."""
 
 import contextlib
 import json
@@ -27,16 +27,16 @@ from backstay.text.typed_json import to_json
 
 UPLOADS = POD_UPLOADS
 _REACH_SECONDS = 45.0
-"""The DNS of a cluster may keep the old address of a pod for 30 seconds."""
+"""How long to wait for etcd to become reachable. Cluster DNS may cache a pod's old address for 30 seconds."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PodDescription:
-    """What the variables of the Job do not say. `volumes` are the mount points of the pod's own claims.
+    """Details of an etcd pod that are not available from the Job's environment variables.
 
-    `host_paths` are those of its node's directories, if the data may be there.
-
-    `statefulset` has the options with which the administrator has named the StatefulSet.
+    * `volumes`: the mount points of the pod's own PVCs
+    * `host_paths`: the mount points of its hostPath volumes, if they may contain the data
+    * `statefulset`: the options that the administrator used to identify the StatefulSet
     """
 
     name: str
@@ -52,9 +52,10 @@ class PodDescription:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VolumeState:
-    """`restores_itself` is true if the start script replaces the data whenever the cluster has no quorum.
+    """The state of a pod's volume and the settings that affect its recovery.
 
-    `lacks_etcdctl_user` is true if the pod has the password of root, but an etcdctl without options would not use it.
+    `restores_itself` is true if the startup script replaces the data whenever the cluster has no quorum.
+    `lacks_etcdctl_user` is true if the pod has etcd's root password but etcdctl would not use it by default.
     """
 
     peer_urls: tuple[str, ...]
@@ -66,7 +67,11 @@ class VolumeState:
 
 
 def enter_pod(session: Session, pod: PodDescription) -> VolumeState:
-    """The first call of a session. Raises `LayoutUnsupported` and `HostUnreachable`."""
+    """Initialise the session for an etcd pod. This must be the session's first call.
+
+    Raises `LayoutUnsupported` if the pod's configuration is not supported, or `HostUnreachable` if the Job cannot
+    connect to a running etcd.
+    """
     host = session.host
     session.until_exit.enter_context(typed_in(Shell(uses_sudo=False, statefulset=pod.statefulset)))
     session.until_exit.enter_context(hold_open(host.root))
@@ -98,7 +103,7 @@ def enter_pod(session: Session, pod: PodDescription) -> VolumeState:
 
 
 def append_to_upload(session: Session, name: str, piece: bytes, modified: float) -> str:
-    """Receive the next piece of the administrator's file `name`. Returns its path here."""
+    """Append a chunk to the uploaded file `name` and return its path in the Job."""
     path = session.host.path(f"{UPLOADS}/{name}")
     if not file_status.exists(path):
         session.watch().begin(f"receiving {name}", None)
@@ -116,7 +121,7 @@ def _flags(pod: PodDescription, variables: Mapping[str, str]) -> dict[str, str]:
         if words is None:
             words = list(pod.words) if pod.words and pod.words[0].startswith("-") else []
         typed = etcd_flags.of_words(command_lines.expand_variables(words, variables))
-        # With a value for each unknown variable, a flag that depends on one comes out differently.
+        # Expand again with a placeholder for each unknown environment variable, to detect the flags that depend on one.
         marked = etcd_flags.of_words(command_lines.expand_variables(words, _with_placeholders(words, variables)))
     except ValueError as problem:
         raise _unsupported(str(problem)) from problem
@@ -143,7 +148,7 @@ def _volume_of(etcd: Installation, flag: str, pod: PodDescription) -> str:
 
 
 def _root_password(session: Session, flags: Mapping[str, str]) -> str:
-    """The password of root from Bitnami's variables; "" if there is none."""
+    """Return etcd's root password from Bitnami's environment variables, or "" if it is not set."""
     if file := flags.get("root-password-file"):
         with contextlib.suppress(OSError):
             return session.host.path(file).read_text().rstrip("\n")
@@ -151,7 +156,9 @@ def _root_password(session: Session, flags: Mapping[str, str]) -> str:
 
 
 def _with_credentials(session: Session, etcd: Installation, password: str) -> dict[str, str]:
-    """The variables of etcdctl are meant for etcd's own pod."""
+    """Return the session's environment with etcd's credentials added. ETCDCTL_* variables are removed because they
+    apply only inside etcd's own pod.
+    """
     environment = {name: value for name, value in session.environment.items() if not name.startswith("ETCDCTL_")}
     if password:
         environment |= {"BACKSTAY_USER": "root", "BACKSTAY_PASSWORD": password}
@@ -162,9 +169,11 @@ def _with_credentials(session: Session, etcd: Installation, password: str) -> di
 
 
 def _require_reachable(session: Session, etcd: Installation, peer_urls: tuple[str, ...]) -> None:
-    """An etcd behind a NetworkPolicy must not look like one that is down. etcd opens its ports before its database.
+    """Raise `HostUnreachable` if etcd is running but cannot be reached, so that an etcd behind a NetworkPolicy is not
+    mistaken for one that is down.
 
-    Bitnami's newest script admits only local clients until there is a quorum. Then the peer port shows that etcd does not serve.
+    etcd opens its ports before its database, so a locked database implies that it is listening. Bitnami's latest script
+    accepts only local clients until there is quorum; in that case, the peer port shows that etcd is not serving.
     """
     assert etcd.data_dir is not None
     database = etcd.data_dir / "member/snap/db"

@@ -1,4 +1,4 @@
-"""A StatefulSet that runs etcd, and its pods."""
+"""Accesses a StatefulSet that runs etcd, and its pods, through the Kubernetes API."""
 
 import copy
 import posixpath
@@ -14,7 +14,7 @@ from backstay.kube.safe_access import mapping, mappings, text
 from backstay.kube.values import JsonObject
 
 REPLICAS = "backstay/replicas"
-"""While a recovery has scaled the StatefulSet down, this annotation has the original number."""
+"""The annotation that stores the original replica count while a recovery has scaled the StatefulSet down."""
 POD_NAME = "statefulset.kubernetes.io/pod-name"
 REVISION = "controller-revision-hash"
 DRY_RUN = "?dryRun=All"
@@ -23,14 +23,17 @@ _REFERENCE = re.compile(r"([a-z0-9][a-z0-9-]*)/([a-z0-9][a-z0-9.-]*)")
 
 
 def parse_reference(reference: str) -> tuple[str, str]:
-    """The namespace and the name. Raises `Usage`."""
+    """Split NAMESPACE/NAME into its two parts. Raises `Usage` if the format is invalid."""
     if (found := _REFERENCE.fullmatch(reference)) is None:
         raise errors.Usage(f"`{reference}` is not in the form NAMESPACE/NAME", where="--statefulset")
     return found[1], found[2]
 
 
 class StatefulSet:
-    """`manifest` is the object as this command has found it. Raises `NoEtcdFound`, and the errors of `ApiServer`."""
+    """A StatefulSet that runs etcd. `manifest` is the object as it was when this instance was created.
+
+    The constructor raises `NoEtcdFound` if the StatefulSet does not exist, and propagates API server errors.
+    """
 
     def __init__(self, api: ApiServer, namespace: str, name: str) -> None:
         self.api, self.namespace, self.name = api, namespace, name
@@ -41,17 +44,17 @@ class StatefulSet:
         return f"{self.namespace}/{self.name}"
 
     def path(self, resource: str, name: str = "", *, group: str = "") -> str:
-        """The path of an object or a collection in the namespace."""
+        """Return the API path of an object or collection in the StatefulSet's namespace."""
         api = f"/apis/{group}/v1" if group else "/api/v1"
         return f"{api}/namespaces/{self.namespace}/{resource}/{name}".rstrip("/")
 
     def send(self, method: str, path: str, body: JsonObject | None = None) -> JsonObject:
-        """A request that must succeed."""
+        """Send an API request and return the response body, raising an error if the request fails."""
         kind = MERGE_PATCH if method == "PATCH" else "application/json"
         return self.api.require(self.api.call(method, path, body, content_type=kind), method, path)
 
     def read(self) -> JsonObject:
-        """The object as it is now."""
+        """Fetch the current StatefulSet from the API server."""
         found = self.api.get(self.path("statefulsets", self.name, group="apps"))
         if found is None:
             raise errors.NoEtcdFound(
@@ -63,13 +66,13 @@ class StatefulSet:
 
     @property
     def replicas(self) -> int:
-        """How many pods it has when no recovery is at work."""
+        """The normal replica count, disregarding any scale-down by a recovery."""
         recorded = text(self.manifest, "metadata", "annotations", REPLICAS)
         return max(int(recorded) if recorded.isdecimal() else 0, int(self.manifest["spec"]["replicas"]))
 
     @cached_property
     def pod_names(self) -> tuple[str, ...]:
-        """The names of its `replicas`. Raises `InstallationUnclear` if there are none."""
+        """The names of the StatefulSet's pods. Raises `InstallationUnclear` if it has no replicas."""
         if not self.replicas:
             raise errors.InstallationUnclear(
                 f"{self} has no replicas, so the number of etcd members is unknown",
@@ -83,7 +86,7 @@ class StatefulSet:
 
     @cached_property
     def container(self) -> JsonObject:
-        """The container of etcd in the template. Raises `NoEtcdFound`."""
+        """The etcd container in the pod template. Raises `NoEtcdFound` if there is none."""
         containers = mappings(self.template, "spec", "containers")
         starting = [one for one in containers if _starts_etcd(one)]
         named = [
@@ -98,7 +101,7 @@ class StatefulSet:
         return (starting or named)[0]
 
     def claims_of(self, pod: str) -> dict[str, str]:
-        """The claims that only this pod has, by the names of their volumes."""
+        """Return the PVCs that belong exclusively to `pod`, keyed by volume name."""
         names = (text(claim, "metadata", "name") for claim in mappings(self.manifest, "spec", "volumeClaimTemplates"))
         claims = {name: f"{name}-{pod}" for name in names}
         if self.replicas != 1:
@@ -109,38 +112,40 @@ class StatefulSet:
         return claims
 
     def host_paths(self) -> list[str]:
-        """The names of the volumes that are directories of a pod's node."""
+        """Return the names of the hostPath volumes."""
         return [volume["name"] for volume in mappings(self.template, "spec", "volumes") if "hostPath" in volume]
 
     def count_claimed_pods(self) -> int:
-        """The number of replicas up to which each pod has its claims. These outlast a scale down."""
+        """Return the number of consecutive pods that have PVCs, including PVCs left behind by a scale-down."""
         count = self.replicas
         while self.left_claims(self._pod_name(count)):
             count += 1
         return count
 
     def access_modes(self, claim: str) -> list[str]:
-        """Empty if the claim does not exist."""
+        """Return the access modes of a PVC, or an empty list if it does not exist."""
         return list(mapping(self.api.get(self.path("persistentvolumeclaims", claim)), "spec").get("accessModes", ()))
 
     def cluster_object(self, resource: str, name: str) -> JsonObject | None:
-        """A Node or a PersistentVolume. None if it is unknown: the rights of one namespace do not include these."""
+        """Return a cluster-scoped object such as a Node or PersistentVolume, or None if it does not exist or the user's
+        permissions do not allow reading it.
+        """
         if not name:
             return None
         answer = self.api.call("GET", path := f"/api/v1/{resource}/{name}")
         return None if answer.status in (403, 404) else self.api.require(answer, "GET", path)
 
     def pod(self, name: str) -> JsonObject | None:
-        """None if the pod does not exist."""
+        """Return the pod `name`, or None if it does not exist."""
         return self.api.get(self.path("pods", name))
 
     def status_in(self, pod: JsonObject | None) -> JsonObject:
-        """The status of etcd's container; empty if there is none."""
+        """Return the status of the etcd container in `pod`, or an empty dictionary if there is none."""
         statuses = mappings(pod, "status", "containerStatuses")
         return next((status for status in statuses if status["name"] == self.container["name"]), {})
 
     def new_pod(self, name: str) -> JsonObject:
-        """The pod as the controller would create it."""
+        """Return the manifest of the pod `name` as the StatefulSet controller would create it."""
         template, claims = copy.deepcopy(self.template), self.claims_of(name)
         labels = mapping(template, "metadata", "labels") | {
             POD_NAME: name,
@@ -160,20 +165,22 @@ class StatefulSet:
         }
 
     def scale(self, replicas: int, *, is_dry_run: bool = False) -> None:
-        """One request also records the original number, or removes that record when all replicas are back."""
+        """Set the replica count. The same request records the original count in an annotation, or removes the
+        annotation once all replicas are restored.
+        """
         original = len(self.pod_names)
         annotations = {REPLICAS: str(original) if replicas < original else None}
         path = self.path("statefulsets", self.name, group="apps") + (DRY_RUN if is_dry_run else "")
         self.send("PATCH", path, {"metadata": {"annotations": annotations}, "spec": {"replicas": replicas}})
 
     def restore_replicas(self) -> None:
-        """Bring all replicas back. Somebody may have added more meanwhile, which stay."""
+        """Restore the original replica count, keeping any replicas that were added in the meantime."""
         now, original = self.read(), len(self.pod_names)
         if REPLICAS in mapping(now, "metadata", "annotations") or now["spec"]["replicas"] < original:
             self.scale(max(original, now["spec"]["replicas"]))
 
     def left_claims(self, pod: str) -> list[str]:
-        """The claims that a pod has left behind when somebody scaled down."""
+        """Return the PVCs that `pod` left behind when the StatefulSet was scaled down."""
         if self.replicas and pod in self.pod_names:
             return []
         claims = (claim for claim in self.claims_of(pod).values() if claim.endswith(f"-{pod}"))
@@ -181,12 +188,14 @@ class StatefulSet:
 
 
 def words_of(container: JsonObject) -> tuple[str, ...]:
-    """The command line, without the entry point of the image."""
+    """Return the container's command and arguments, excluding the image's entrypoint."""
     return (*container.get("command", ()), *container.get("args", ()))
 
 
 def is_on_lost_node(pod: JsonObject | None, node: JsonObject | None) -> bool:
-    """Whether the kubelet of `pod` has stopped reporting. Without the `node`, only an eviction that does not end shows that."""
+    """Check whether the kubelet of `pod` has stopped reporting. If `node` is unavailable, this is inferred from an
+    eviction that has not completed.
+    """
     if conditions := mappings(node, "status", "conditions"):
         return any((one["type"], one["status"]) == ("Ready", "Unknown") for one in conditions)
     reasons = (text(one, "reason") for one in mappings(pod, "status", "conditions"))

@@ -1,14 +1,15 @@
-"""The archive: every revision between two backups, so that any moment can be restored (docs/formats/repository.md, 11).
+"""The change archive, which stores every revision between two backups for point-in-time recovery
+(docs/formats/repository.md, section 11).
 
-timeline    what a repository can restore, and where its gaps are; every command asks this module
-batches     runs of class `log` that follow a backup: some seconds of records, and signed notes
-notes       the signed facts in each batch
-index       finds the batches of a backup by their names
-chains      puts these batches in order, and decides which of them count
-windows     the moments after one backup
-reader      reads the windows, from the next backup or from the batches
-spans       the times without a gap, for `backstay list`
-garbage     the batches that no state needs, for `sweep` and `copy`
-moments     reads the records of a moment between two backups like the records of a backup
-history     gives a new backup all records since the last one
+    timeline    what a repository can restore and where the gaps are; used by every command
+    batches     data files of class `log`, each with a few seconds of records and signed metadata
+    notes       the signed metadata in each batch
+    index       finds the batches that follow a backup by their names
+    chains      orders those batches and determines which are valid
+    windows     the restorable range after one backup
+    reader      reads those ranges from the next backup or from the batches
+    spans       the gap-free time ranges shown by `backstay list`
+    garbage     finds unneeded batches, for `sweep` and `copy`
+    moments     reads a point in time between two backups as if it were a backup
+    history     adds all records since the previous backup to a new backup
 """

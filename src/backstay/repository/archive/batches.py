@@ -1,8 +1,10 @@
-"""Batches: runs of class `log` with the records of some seconds. The follower writes one every few seconds.
+"""Reads and writes archive batches: data files of class `log` that each contain a few seconds of key-value records. The
+archiver writes one every few seconds.
 
-The first batch begins at the revision of the backup that it follows. Every other batch begins where the previous batch ends, and
-its field `before` is the SHA-256 in the name of the previous batch. No manifest names a batch, so a batch is trusted because of its
-signed notes. `open_batch` checks the notes, and `require_content` checks the records.
+The first batch starts at the revision of the backup that it follows. Each later batch starts where the previous one
+ends, and its `before` field is the SHA-256 in the previous batch's name. Batches are not listed in any manifest, so
+they are authenticated by their signed metadata (`Notes`). `open_batch` verifies the metadata, and `require_content`
+verifies the records.
 """
 
 import hashlib
@@ -24,23 +26,23 @@ lazy from backstay.blobs.wrappers.prefetch import ahead
 lazy from backstay.repository.run.writer import RunFacts, WrittenRun, write_log
 
 _WINDOW_BYTES = 256 << 10
-"""A restore reads all batches of a day side by side."""
+"""The read window per archive batch, kept small because a restore reads a whole day's batches at the same time."""
 
 
 class Batch(NamedTuple):
-    """An opened batch. `sha256` is the hash in its name; the next batch refers to it."""
+    """An open archive batch. `sha256` is the hash in its name, which the next batch refers to."""
 
     reader: RunReader
     notes: Notes
 
     @property
     def sha256(self) -> str:
-        """64 hex digits."""
+        """The SHA-256 in the batch's name, as 64 hex digits."""
         return object_names.run_sha256(self.reader.name)
 
 
 class Sealing(NamedTuple):
-    """The keys that seal and sign the runs of a host. `epoch` is None for a plaintext repository."""
+    """The keys that encrypt and sign a host's data files. `epoch` is None for an unencrypted repository."""
 
     repository: str
     epoch: EpochKey | None
@@ -50,7 +52,9 @@ class Sealing(NamedTuple):
 def write_batch(
     records: Sequence[StoredRecord], notes: Notes, sealing: Sealing, *, salt: bytes, spill: Path
 ) -> WrittenRun:
-    """Write a run of `records`, which must be sorted by key. The fields `content` and `records` of the notes are computed here."""
+    """Write an archive batch containing `records`, which must be sorted by key. The `content` and `records` fields of
+    `notes` are filled in automatically.
+    """
     notes = replace(notes, records=notes.records or len(records))
     return write_log(
         records,
@@ -72,9 +76,10 @@ def open_batch(
     keys: Keys | None = None,
     is_named: bool = False,
 ) -> Batch:
-    """Open the batch `name` of `repository`, from `store` if that is given. `is_named` tells whether a manifest names this run.
+    """Open the archive batch `name` in `repository`, reading from `store` if given. `is_named` indicates whether a
+    manifest lists this file.
 
-    Raises `SignatureWrong`, `ObjectMissing`, `ObjectDamaged`, `KeyUnavailable`.
+    Raises `SignatureWrong`, `ObjectMissing`, `ObjectDamaged` or `KeyUnavailable`.
     """
     reader = RunReader(
         store or repository.store,
@@ -103,9 +108,9 @@ def open_batch(
 
 
 def require_chain_content(chain: Sequence[Batch], reads_at_once: int) -> None:
-    """Prove the records of consecutive batches. Raises `ObjectDamaged`.
+    """Verify the records of consecutive archive batches. Raises `ObjectDamaged` on a mismatch.
 
-    The signed notes of a batch have the SHA-256 of the file before it. So only the last one must be unpacked.
+    Each batch's signed metadata contains the SHA-256 of the previous file, so only the last batch has to be decoded.
     """
     for call in ahead((batch.reader.authenticate for batch in chain[:-1]), reads_at_once):
         call()
@@ -114,7 +119,7 @@ def require_chain_content(chain: Sequence[Batch], reads_at_once: int) -> None:
 
 
 def require_content(batch: Batch) -> None:
-    """Read all records, and compare them with the signed hash. Raises `ObjectDamaged`."""
+    """Verify the batch's records against its signed hash. Raises `ObjectDamaged` on a mismatch."""
     digest = hashlib.sha256()
     for content, _ in batch.reader.frames():
         digest.update(content)

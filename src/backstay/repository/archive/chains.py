@@ -1,15 +1,16 @@
-"""The chain of batches that follow a backup: every revision after it, up to the newest in the archive.
+"""Assembles the archive batches that follow a backup into a chain covering every later revision in the change archive.
 
     backup at 100    L(100,140]    L(140,140]    L(140,205]    ...
 
-A chain ends where a batch is missing, damaged or forged, and `Chain.problem` has the reason. No later moment can be restored
-from these batches.
+A chain ends at the first missing, corrupt or forged batch, and `Chain.problem` gives the reason. Later points in time
+cannot be restored from these batches.
 
-Up to version 0.10.0, a host that had been reverted or had lost its spool added a second chain after the same backup. The two
-branches of such a fork may hold different changes under the same revisions, so each of them is a chain that can be restored.
+Up to version 0.10.0, a host that had been reverted or had lost its spool started a second chain after the same backup.
+The two branches of such a fork may contain different changes at the same revisions, so each is treated as a separate
+restorable chain.
 
-A batch of a revoked key counts if the root key has confirmed it at the revocation, or if a batch that counts continues it. A thief
-with the key can produce neither.
+A batch signed by a revoked key is accepted only if the root key confirmed it at the time of revocation or an accepted
+batch follows it. An attacker with the revoked key cannot forge either.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -27,13 +28,13 @@ from backstay.repository.repository import Repository
 
 
 class Chain(NamedTuple):
-    """Batches in their order. `end` is the last revision, or the revision of the backup if there are no batches."""
+    """A sequence of consecutive archive batches. `end` is the last revision, or the backup's revision if there are no batches."""
 
     batches: tuple[Batch, ...]
     end: int
     problem: errors.BackstayError | None = None
     reach: int = 0
-    """The newest revision in any readable batch after the backup. It is above `end` if changes lie behind a gap."""
+    """The highest revision in any readable batch after the backup. It exceeds `end` if there are changes beyond a gap."""
 
 
 def read_chains(
@@ -44,9 +45,10 @@ def read_chains(
     index: BatchIndex,
     is_trusted: Callable[[Batch], bool],
 ) -> list[Chain]:
-    """Return the chains that the batches `stored` form after `point`, whose revision is `revision`, as `chains_of` does.
+    """Open the archive batches in `stored` and return the chains that they form after the backup `point`, which is at
+    `revision`.
 
-    Raises the errors of the storage.
+    See `chains_of` for the order of the result. Storage errors are propagated.
     """
     found, problem, seen = list[Batch](), None, {blob.name for blob in stored}
     while stored:
@@ -58,7 +60,7 @@ def read_chains(
                 problem = opened
             else:
                 found.append(opened)
-        # A wrong clock may have put earlier batches into the folder of another day.
+        # An incorrect clock may have placed earlier batches in another day's directory.
         lacking = {batch.notes.before for batch in found[known:]} - {batch.sha256 for batch in found} - {""}
         stored = [blob for blob in map(index.dated, sorted(lacking)) if blob is not None and blob.name not in seen]
         seen.update(blob.name for blob in stored)
@@ -72,13 +74,16 @@ def read_chains(
 
 
 def checked_batch(repository: Repository, point: Manifest, blob: Blob) -> Batch | errors.BackstayError:
-    """Open a batch that is stored as one of `point`, or return why that fails. Raises the errors of the storage."""
+    """Open an archive batch that should follow the backup `point`, or return the error if it is invalid. Storage errors
+    are raised.
+    """
     try:
         batch = open_batch(repository, blob.name, blob.size)
         if batch.notes.root != point.sequence or batch.notes.is_complete:
             raise damaged(blob.name, f"it does not continue from backup {point.id}")
         writer = repository.trust.writer(batch.notes.writer)
-        # Only the hash in its name proves the batch of a revoked key. For a small batch the check costs no request.
+        # A batch signed by a revoked key can be authenticated only by the hash in its name. For small batches, the
+        # check needs no extra request.
         if batch.reader.is_in_memory or writer is None or writer.revoked is not None:
             batch.reader.require_name()
     except UNREADABLE as problem:
@@ -87,16 +92,19 @@ def checked_batch(repository: Repository, point: Manifest, blob: Blob) -> Batch 
 
 
 def chains_of(batches: Sequence[Batch], revision: int, problem: errors.BackstayError | None = None) -> list[Chain]:
-    """Return every chain that starts at `revision`, with the most recently written one last, or else one empty chain.
+    """Return every chain that starts at `revision`, with the most recently written last, or a single empty chain if
+    there are none.
 
-    `problem` is the error of a batch that could not be opened. All chains get it, because that batch may belong to any of them.
+    `problem` is the error from a batch that could not be opened. It is attached to every chain because the batch could
+    belong to any of them.
     """
     by_hash = {batch.sha256: batch for batch in batches}
     problem = problem or _swapped(by_hash)
     paths: dict[str, list[Batch]] = {}
     for last in sorted(by_hash.keys() - {batch.notes.before for batch in batches}):
         path, before = list[Batch](), last
-        while before in by_hash and len(path) < len(by_hash):  # a batch that was copied over another may follow itself
+        # Guard against cycles: a batch that was copied over another may refer to itself.
+        while before in by_hash and len(path) < len(by_hash):
             path.append(by_hash[before])
             before = path[-1].notes.before
         path.reverse()
@@ -113,13 +121,15 @@ def chains_of(batches: Sequence[Batch], revision: int, problem: errors.BackstayE
 
 
 def _recency(path: Sequence[Batch]) -> tuple[int, int, int]:
-    """Order the branches of a fork by time first, because a reverted etcd may not have reached its old revision yet."""
+    """Return the sort key for a branch of a forked chain. Time takes priority because a reverted etcd may not have
+    reached its old revision yet.
+    """
     last_second = next((batch.notes.seconds[-1][0] for batch in reversed(path) if batch.notes.seconds), 0)
     return last_second, path[-1].notes.end, len(path)
 
 
 def _counting(batches: Sequence[Batch], is_trusted: Callable[[Batch], bool]) -> set[str]:
-    """The hashes of the trusted batches, and of the batches before them."""
+    """Return the hashes of the trusted batches and of all their predecessors."""
     before = {batch.sha256: batch.notes.before for batch in batches}
     found = set[str]()
     for batch in filter(is_trusted, batches):
@@ -131,7 +141,7 @@ def _counting(batches: Sequence[Batch], is_trusted: Callable[[Batch], bool]) -> 
 
 
 def _continuous(path: Sequence[Batch], revision: int) -> list[Batch]:
-    """The first batches of `path`, as long as each begins where the one before it ends."""
+    """Return the longest prefix of `path` in which each batch starts where the previous one ends."""
     found = list[Batch]()
     for batch in path:
         if batch.notes.start != revision or batch.notes.end < revision:
@@ -142,9 +152,9 @@ def _continuous(path: Sequence[Batch], revision: int) -> list[Batch]:
 
 
 def _swapped(by_hash: Mapping[str, Batch]) -> errors.BackstayError | None:
-    """The error of a batch that has the content of another batch; None if there is none.
+    """Return an error if a batch has been overwritten with another batch's content, otherwise None.
 
-    The SHA-256 in a name would prove this too, but then every large batch would have to be read completely.
+    Checking the SHA-256 in each name would also detect this, but would require reading every large batch in full.
     """
     for batch in by_hash.values():
         previous = by_hash.get(batch.notes.before)

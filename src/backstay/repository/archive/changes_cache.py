@@ -1,10 +1,12 @@
-"""An encrypted cache on this host for the results of `last_changes.py`, so that a day of batches is unpacked only once.
+"""A local, encrypted cache for the results of `last_changes.py`, so that each day's archive batches are decoded only
+once.
 
-An entry describes a chain of batches from its first batch on. Its name is derived from the name of the last batch, which contains
-the hash of the whole chain. It is encrypted with a key that is derived from the epoch keys of all these batches, so reading or
-forging an entry requires the same keys as reading the batches. An entry that cannot be decrypted is treated as missing.
+Each entry covers a prefix of a batch chain. Its name is derived from the name of the last batch, whose hash covers the
+whole chain. Its encryption key is derived from the daily keys of all those batches, so reading or forging an entry
+requires the same keys as reading the batches. An entry that cannot be decrypted is treated as missing.
 
-The cache saves only decryption and decompression: callers still compare every stored batch with the SHA-256 in its name.
+The cache avoids only decryption and decompression: callers still verify every stored batch against the SHA-256 in its
+name.
 """
 
 import hashlib
@@ -25,15 +27,21 @@ from backstay.repository.compression import pack, unpack
 
 _LIMIT_BYTES = 256 << 20
 _BATCHES_PER_ENTRY = 256
-"""One entry is kept for this many batches, so that a week fits into the cache and each earlier state has an entry nearby."""
+"""The number of batches per retained cache entry, chosen so that a week of changes fits in the cache and every restore
+point has an entry nearby.
+"""
 _NONCE_BYTES = 12
 _KEY_BYTES = 32
 _PURPOSE = b"backstay/v1 last changes "
-"""Part of each name and key. Change it when the content of an entry changes, so that older entries are ignored."""
+"""A domain separator included in every entry's name and key. Change it when the entry format changes, so that older
+entries are ignored.
+"""
 
 
 class CachedChanges(NamedTuple):
-    """The last changes in the first `batches` batches of a chain: frames with their numbers of records, and the deleted keys."""
+    """The latest change to each key in the first `batches` batches of a chain, stored as frames with their record
+    counts and a list of deleted keys.
+    """
 
     batches: int
     frames: list[tuple[bytes, int]]
@@ -41,7 +49,9 @@ class CachedChanges(NamedTuple):
 
 
 class ChangesCache:
-    """The entries in `directory`, for an encrypted repository. Disk errors are ignored, and the directory may be deleted."""
+    """A cache of decoded archive batches for an encrypted repository, stored in `directory`. Disk errors are ignored,
+    and the directory can safely be deleted.
+    """
 
     def __init__(self, directory: Path) -> None:
         self._files = BlockFiles(directory, _LIMIT_BYTES, "`state_dir` in backstay.toml")
@@ -61,7 +71,7 @@ class ChangesCache:
         return None
 
     def add(self, chain: Sequence[Batch], entry: CachedChanges) -> None:
-        """Store the entry for all batches of `chain`, and remove the entries that end shortly before it."""
+        """Store an entry that covers all of `chain`, and remove the recent entries that it supersedes."""
         packed = entry._replace(frames=[(pack(frame), items) for frame, items in entry.frames])
         nonce = os.urandom(_NONCE_BYTES)
         self._files.write(_name(chain[-1]), nonce + _cipher(chain).encrypt(nonce, msgspec.msgpack.encode(packed), None))

@@ -1,8 +1,8 @@
-"""Finds the batches that no state of the timeline needs, and that no recall of a backup can make necessary again.
+"""Finds the archive batches that no restore point needs, even if the deletion of a backup is later undone.
 
-A sweep deletes them, and a copy leaves them out. A batch is judged by the backup that it follows, and together with all other
-batches after that backup: a chain is useless without its beginning, even if those batches are empty. So a batch is never garbage
-because it is damaged, or because its key is not trusted.
+Pruning deletes these batches, and copying a repository skips them. All batches that follow the same backup are kept or
+deleted together, because a chain is useless without its first batches even if they are empty. A batch is therefore
+never considered garbage merely because it is corrupt or its key is untrusted.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -22,10 +22,10 @@ _CLOCKS_DIFFER = timedelta(days=2)
 def garbage_batches(
     repository: Repository, catalogue: Catalogue, stored: Sequence[Blob], candidates: Sequence[Blob]
 ) -> dict[str, list[Blob]]:
-    """The batches among `candidates` that nothing needs, by the id of the backup that they follow.
+    """Return the unneeded archive batches among `candidates`, keyed by the ID of the backup that they follow.
 
-    `stored` are the objects below `runs/`, and may include the manifests. Without a key, only the batches of backups that have lost
-    their history are found.
+    `stored` lists the objects under `runs/` and may also include the manifests. Without a private key, only batches
+    that follow backups whose revision history has been pruned are found.
     """
     archive = ArchiveReader(repository, catalogue.points, stored)
     found: dict[str, list[Blob]] = {}
@@ -43,19 +43,23 @@ def _garbage_of(
     states, sizes = lineage.states, archive.sizes(lineage.id)
     points = {point.sequence: point for point in states.points}
     signed = {manifest.sequence: manifest for manifest in lineage.manifests}
-    # A commit alone never causes a deletion: it may be recalled, or come from a thief. Only the absence of runs is final.
+    # A commit alone does not justify deleting batches, because it may be undone or may come from an attacker. Only the
+    # absence of the backup's data files is conclusive.
     kept = {point.sequence for point in (*states.points, *states.expired, *still_readable(states, sizes))}
     with_history = {root for root in kept if root not in states.history_swept or has_history(signed[root], sizes)}
     evidence = {manifest.sequence for manifest in lineage.ignored}
 
     @cache
     def is_needed(root: int) -> bool:
-        if root > lineage.last or root in evidence:  # the first is a backup that this catalogue does not have yet
+        # A sequence number above `lineage.last` belongs to a backup that is newer than this catalogue.
+        if root > lineage.last or root in evidence:
             return True
         return root in with_history and (root not in points or archive.needs_batches(points[root]))
 
     def is_before_all(batch: Blob) -> bool:
-        """Whether a batch is days older than every backup with a history, by its name and by the clock of the storage."""
+        """Check whether a batch is days older than every backup that still has its revision history, according to both
+        its name and its storage timestamp.
+        """
         day = object_names.run_day(batch.name)
         return (
             bool(with_history)
@@ -71,8 +75,9 @@ def _garbage_of(
     links = archive.index(lineage.id).links_of(batches)
     for blob in batches:
         link = links[blob.name]
-        # Complete notes without a manifest are left over from an interrupted backup.
+        # A file that is marked complete but has no manifest was left by an interrupted backup.
         if link is not None and (link.is_complete or not is_needed(link.root)):
             yield link.root, blob
-        elif link is None and is_before_all(blob):  # a batch of version 0.2, whose backup only a key can tell
+        elif link is None and is_before_all(blob):
+            # This batch was written by version 0.2, so its backup cannot be identified without a private key.
             yield 0, blob

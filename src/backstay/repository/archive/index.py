@@ -1,8 +1,10 @@
-"""Finds the batches that follow a backup, by their names. Modification times are never used: copies and wrong clocks change them.
+"""Finds the archive batches that follow a backup by their names. Modification times are not used because copying and
+incorrect clocks change them.
 
-The name of a batch tells its backup. Version 0.2 put a day there instead, and only the notes of such a *dated* batch tell its
-backup. A repository can have hundreds of thousands of them, so only the days from the backup to the next one are read. A few
-batches of every other day are read as a sample, because the clock of the follower may have been wrong.
+A batch's name identifies its backup. Version 0.2 used the date instead, so the backup of such a *dated* batch can be
+determined only from its metadata. A repository may contain hundreds of thousands of dated batches, so only the days
+between the backup and the next one are read in full. A few batches from each other day are sampled in case the
+archiver's clock was wrong.
 """
 
 from collections import defaultdict
@@ -25,33 +27,35 @@ lazy from backstay.repository.archive.notes import Link, peek_link
 lazy from backstay.repository.run.reader import RunReader
 
 UNREADABLE = (*DAMAGE, errors.KeyUnavailable)
-"""Errors that concern one batch, and not the connection to the storage."""
+"""The errors that affect a single archive batch, as opposed to the connection to the storage."""
 _SAMPLE = 16
 _SMALL_BYTES = 64 << 10
 _FOLLOWERS = 3
-"""How many chains may be growing at the same time."""
+"""The number of batch chains that may be growing at the same time."""
 _LOG = f"/{ObjectClass.LOG.label}/"
 
 
 class IntactEnd(NamedTuple):
-    """The last second of the intact batches after a backup, or 0. `broken` is the number of the first other batch, or 0."""
+    """The end of the intact archive batches after a backup. `second` is their last timestamp, and `broken` is the
+    number of the first missing or corrupt batch. Each is 0 if there is none.
+    """
 
     second: int
     broken: int
 
 
 def batches_in(stored: Iterable[Blob], named: frozenset[str]) -> Sequence[Blob]:
-    """The batches among `stored` objects. `named` are the runs that manifests name; these are not batches."""
+    """Return the archive batches among the `stored` objects. Data files listed in a manifest (`named`) are not batches."""
     return [blob for blob in stored if is_log(blob.name) and blob.name not in named]
 
 
 def is_log(name: str) -> bool:
-    """Whether `name` is the name of a run of class `log`."""
+    """Check whether `name` is the name of a data file of class `log`."""
     return _LOG in name and object_names.is_run(name)
 
 
 class BatchIndex:
-    """The stored `batches` of one lineage. The methods raise the errors of the storage."""
+    """An index of the stored archive batches of one backup lineage. Its methods propagate storage errors."""
 
     def __init__(self, repository: Repository, batches: Iterable[Blob]) -> None:
         self._repository = repository
@@ -67,17 +71,18 @@ class BatchIndex:
 
     @property
     def is_empty(self) -> bool:
-        """Whether the lineage has no batches."""
+        """Whether the backup lineage has no archive batches."""
         return not self._numbered and not self._days
 
     def may_follow(self, point: Manifest) -> bool:
-        """Whether `following` may find a batch. Needs no identity."""
+        """Check whether any archive batches may follow the backup `point`. This does not require a private key."""
         return point.sequence in self._numbered or bool(self._days)
 
     def following(self, point: Manifest, until: datetime) -> list[Blob]:
-        """The batches that follow `point`. `until` is the time at which they presumably end.
+        """Return the archive batches that follow the backup `point`. `until` is the time at which they are expected to
+        end.
 
-        Unreadable dated batches of these days are included, because they may follow it.
+        Unreadable date-named batches from that period are included because they may belong to this backup.
         """
         found = [blob for _, blob in self._numbered.get(point.sequence, ())]
         first, last = _day(point.time), _day(until)
@@ -90,38 +95,45 @@ class BatchIndex:
         return found
 
     def dated(self, sha256: str) -> Blob | None:
-        """The dated batch with this hash in its name, whatever its day is."""
+        """Return the date-named batch with this hash in its name, regardless of its date, or None."""
         return self._by_hash.get(sha256)
 
     def last_of(self, point: Manifest) -> list[Blob]:
-        """The batches with the highest number after `point`. Dated batches have no number."""
+        """Return the highest-numbered batches after the backup `point`. Date-named batches are ignored because they
+        have no number.
+        """
         own = self._numbered.get(point.sequence, ())
         highest = max((parts.number for parts, _ in own), default=0)
         return [blob for parts, blob in own if parts.number == highest]
 
     def last_second(self, point: Manifest) -> int | None:
-        """The second in the name of the last batch after `point`, even behind a gap; None if no name refers to `point`."""
+        """Return the timestamp in the name of the last batch after the backup `point`, even if it follows a gap, or
+        None if no batch name refers to that backup.
+        """
         seconds = {parts.number: parts.second for parts, _ in self._numbered.get(point.sequence, ()) if parts.second}
         if not seconds:
             return None
         return max(seconds.values()) if self.is_forked(point) else seconds[max(seconds)]
 
     def is_forked(self, point: Manifest) -> bool:
-        """Check whether two batches after `point` have the same position, which means that there are several chains."""
+        """Check whether two batches after the backup `point` have the same number, which means that the chain has forked."""
         own = self._numbered.get(point.sequence, ())
         return len({parts.number for parts, _ in own}) < len(own)
 
     def abandoned_second(self, point: Manifest) -> int | None:
-        """Return the last second of the branch after `point` that was abandoned last, or None if there is no fork."""
+        """Return the last timestamp of the most recently abandoned branch after the backup `point`, or None if the
+        chain has not forked.
+        """
         if not self.is_forked(point):
             return None
         by_time = sorted((parts.second, parts.number) for parts, _ in self._numbered[point.sequence] if parts.second)
         return max((second for (second, number), (_, later) in pairwise(by_time) if later <= number), default=None)
 
     def busy_roots(self) -> set[int]:
-        """The sequences of the backups that followers may be following now.
+        """Return the sequence numbers of the backups to which archivers may currently be appending batches.
 
-        A follower's backup may be a day older than the backups of other hosts, also of hosts that share its key.
+        An archiver's base backup may be a day older than the backups of other hosts, including hosts that share its
+        key.
         """
         seconds = {root: max(parts.second for parts, _ in own) for root, own in self._numbered.items()}
         found = {*nlargest(_FOLLOWERS, seconds), *nlargest(_FOLLOWERS, seconds, key=seconds.__getitem__)}
@@ -129,7 +141,9 @@ class BatchIndex:
         return found | set(nlargest(_FOLLOWERS, {link.root for link in last_day if link is not None}))
 
     def intact_end(self, point: Manifest) -> IntactEnd | None:
-        """The end of the chain after `point`, for a reader without a key; None if no name refers to `point`."""
+        """Find the end of the intact chain after the backup `point` without using a private key. Returns None if no
+        batch name refers to that backup.
+        """
         own = self._numbered.get(point.sequence, ())
         if not own:
             return None
@@ -138,7 +152,7 @@ class BatchIndex:
         )
         seconds = {parts.number: parts.second for (parts, _), call in zip(own, calls, strict=True) if call()}
         numbers = [parts.number for parts, _ in own]
-        # The chain that a follower wrote while it was upgraded begins with dated batches.
+        # A chain that was being written during an upgrade starts with date-named batches.
         number, second = min(numbers) if self._days and point.sequence == min(self._numbered) else 1, 0
         is_forked = self.is_forked(point)
         while number in seconds:
@@ -148,11 +162,15 @@ class BatchIndex:
 
     @property
     def dated_arrival(self) -> datetime | None:
-        """When the storage received the last dated batch. It proves nothing, but a reader without a key can learn no more."""
+        """The time at which the storage received the last date-named batch. This is not authenticated, but it is all
+        that is available without a private key.
+        """
         return max((blob.modified for blobs in self._days.values() for blob in blobs), default=None)
 
     def links_of(self, batches: Sequence[Blob]) -> dict[str, Link | None]:
-        """The link of each of `batches` to its backup, by name; None for a dated batch that cannot be read."""
+        """Return each batch's link to its backup, keyed by batch name. The value is None for a date-named batch that
+        cannot be read.
+        """
         found = {blob.name: Link(parts.root) for blob in batches if (parts := object_names.parse_batch(blob.name))}
         unread = [blob for blob in batches if blob.name not in found and blob.name not in self._links]
         calls = ahead((partial(self._peek, blob) for blob in unread), self._repository.store.features().reads_at_once)
@@ -170,7 +188,9 @@ class BatchIndex:
 
     @cached_property
     def _samples(self) -> dict[str, set[Link | None]]:
-        """The links of some batches of each day. Their names begin with random digits, so the first ones are a fair sample."""
+        """The backup links of a sample of each day's batches. Batch names start with random digits, so the first few
+        are a representative sample.
+        """
         return {day: set(self.links_of(blobs[:_SAMPLE]).values()) for day, blobs in self._days.items()}
 
     @cached_property
@@ -178,7 +198,9 @@ class BatchIndex:
         return {blob.name.rpartition("-")[2]: blob for blobs in self._days.values() for blob in blobs}
 
     def _is_intact(self, blob: Blob) -> bool:
-        """Whether a small batch has the hash in its name, or a large one its trailer. Either takes one request, and no key."""
+        """Check a batch using one request and no private key: a small batch against the hash in its name, and a large
+        batch by its trailer.
+        """
         offset = 0 if blob.size <= _SMALL_BYTES else blob.size - TRAILER_SIZE
         try:
             data = b"".join(self._repository.store.get(blob.name, offset=offset))
@@ -208,7 +230,7 @@ def _day(time: datetime) -> str:
 
 
 def batch_chains(store: BlobStore, named_runs: frozenset[str]) -> dict[str, dict[str, int]]:
-    """Return the names and numbers of the batches after each backup, by the ID of the backup."""
+    """Return the names and numbers of the archive batches that follow each backup, keyed by backup ID."""
     chains: dict[str, dict[str, int]] = {}
     for blob in batches_in(store.list(object_names.RUNS), named_runs):
         if (batch := object_names.parse_batch(blob.name)) is not None:

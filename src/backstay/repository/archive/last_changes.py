@@ -1,8 +1,10 @@
-"""The last change of each key in the first batches after a backup. That is all that a later state needs of them.
+"""Computes the last change to each key in the archive batches after a backup, which is all that a later restore point
+needs from those batches.
 
-A day has millions of records, but few keys. So each batch is read once, and hashed on the way. The result stands in for hundreds
-of batches, and also tells which keys they delete. If there is none, callers merge the batches. `changes_cache.py` keeps
-results on the host, and then only the batches after a cached result are unpacked.
+A day of changes may have millions of records but few distinct keys, so each batch is read once and hashed at the same
+time. The result replaces hundreds of batches and also lists the keys that they delete. If no result is available,
+callers merge the batches instead. `changes_cache.py` caches results on the host so that only later batches have to be
+decoded.
 """
 
 from bisect import bisect_right
@@ -23,15 +25,19 @@ lazy from backstay.repository.archive.changes_cache import CachedChanges, Change
 
 _LEAST_BYTES = 48 << 20
 _MOST_BYTES = 256 << 20
-"""The keys with their last values may take the memory that can be spared, within these limits."""
+"""The upper bound on the memory used for keys and their latest values. Between the two bounds, the limit is the host's
+spare memory.
+"""
 _FRAME_BYTES = 128 << 10
 _LEAST_READERS = 2
 _MOST_READERS = 6
-"""So many threads read and unpack batches. Each keeps two of them in memory."""
+"""The maximum number of threads that read and decode archive batches. Each thread keeps two batches in memory."""
 _LEFT_OUT = 8
-"""So many of the last batches are left out. Then the state just before a recent accident can use the same result."""
+"""The number of most recent batches excluded from the result, so that it can also be used to restore to just before a
+recent incident.
+"""
 _MOST_MERGED = 24
-"""Up to so many batches are merged one by one."""
+"""The maximum number of archive batches that are merged individually."""
 _MOST_KEPT = 2
 _WORTH_CACHING_BYTES = 128 << 20
 """A result is cached if at least this many bytes had to be unpacked for it."""
@@ -39,7 +45,9 @@ _WORTH_CACHING_BYTES = 128 << 20
 
 @dataclass(frozen=True, eq=False)
 class LastChanges:
-    """`run` has the last record of each key in the `batches`. `deleted` has the keys that they delete, with the last revision."""
+    """The combined changes of several archive batches. `run` contains the last record of each key, and `deleted` lists
+    the deleted keys with the revision of their last deletion.
+    """
 
     batches: Sequence[str]
     run: RunReader
@@ -47,27 +55,31 @@ class LastChanges:
 
 
 _known: WeakKeyDictionary[RunReader, deque[LastChanges | None]] = WeakKeyDictionary()
-"""The last results for each opened chain, by its first batch. None is a reading that has given up."""
+"""The most recent results for each open batch chain, keyed by its first batch. None marks an attempt that was abandoned."""
 _in_use: WeakValueDictionary[str, LastChanges] = WeakValueDictionary()
-"""The same results by their last batch, whose name has the hash of the whole chain. A command may open a repository twice."""
+"""The results keyed by the name of their last batch, whose hash covers the whole chain. This allows reuse when a
+command opens a repository twice.
+"""
 
 
 def are_few(batches: Sequence[Batch]) -> bool:
-    """Whether `batches` are best merged one by one."""
+    """Check whether there are few enough `batches` to merge them individually."""
     return len(batches) <= _MOST_MERGED
 
 
 def known_changes(window: Window, revision: int) -> LastChanges | None:
-    """An earlier result of `last_changes` that suits the state at `revision`. This reads nothing."""
+    """Return an earlier result of `last_changes` that can be used for `revision`, or None. This does not read from storage."""
     newest_first = reversed(_up_to(window, revision)[-_MOST_MERGED - 1 :])
     return next(filter(None, (_in_use.get(batch.reader.name) for batch in newest_first)), None)
 
 
 def last_changes(repository: Repository, window: Window, revision: int) -> LastChanges | None:
-    """Those of most batches of `window` up to `revision`. Raises `ObjectDamaged`, and the errors of the storage.
+    """Return the last change to each key in all but the last few batches of `window` up to `revision`. Raises
+    `ObjectDamaged` or a storage error.
 
-    None for a few batches, without the Rust extension, if the keys need too much memory, or if a record is unusual. Only the name
-    of each batch is proven; the caller must prove the chain (`require_chain_content`).
+    Returns None if there are only a few batches, the Rust extension is unavailable, the keys need too much memory or a
+    record is unsupported. Each batch is verified only against its name; the caller must verify the chain with
+    `require_chain_content`.
     """
     batches = _up_to(window, revision)
     if native.absent is not None or are_few(batches):
@@ -84,7 +96,7 @@ def last_changes(repository: Repository, window: Window, revision: int) -> LastC
 
 
 def _up_to(window: Window, revision: int) -> Sequence[Batch]:
-    """The batches that have no record after `revision`."""
+    """Return the batches in `window` that end at or before `revision`."""
     return window.batches[: bisect_right(window.batches, revision, key=lambda batch: batch.notes.end)]
 
 
@@ -105,9 +117,10 @@ def _read(repository: Repository, batches: Sequence[Batch]) -> LastChanges | Non
     first = batches[0].notes
     if covered and not changes.add_run(cached.frames, first.start, covered[-1].notes.end):
         return None
-    cached.frames.clear()  # frees their memory before the result is built
+    cached.frames.clear()  # Free the cached frames before the result is built.
     contents, deleted = changes.finish(_FRAME_BYTES)
-    # The cached frames do not show the deletion of a key that was created again.
+    # Merge in the cached deletions, because the cached frames do not show the deletion of a key that was later
+    # recreated.
     deleted = sorted((dict(cached.deleted) | dict(deleted)).items())
     if cache is not None and _unpacked_bytes(later) >= _WORTH_CACHING_BYTES:
         cache.add(batches, CachedChanges(len(batches), [(content, items) for content, items, *_ in contents], deleted))

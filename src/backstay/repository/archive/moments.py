@@ -1,11 +1,12 @@
-"""Reads a moment between two backups as if it were an older revision of a backup.
+"""Reads a point in time between two backups through the same interface as an older revision of a backup.
 
-The records are those of the last backup before the moment, and all later records in the archive up to the moment. They are
-compacted at the same revision as that backup, because HashKV depends on it. The other buckets are those of the backup. No
-digest of all these records is stored. Instead, signed manifests contain the SHA-256 of runs, and each batch has signed notes.
+The data consists of the preceding backup's records plus the archived records up to that point. It is compacted at the
+same revision as that backup, because HashKV depends on the compact revision. The other buckets come from the backup.
+There is no stored digest of the combined records; instead, signed manifests contain the SHA-256 of each data file, and
+each archive batch has signed metadata.
 
-A restore compacts further (`to_restore`). The archive has every change, also those that etcd had compacted long before the moment.
-With all of them, the database could be many times as large as the source ever was, and exceed its quota.
+A restore compacts further (`to_restore`), because the archive also contains changes that etcd had compacted long
+before. Keeping them all could make the database many times larger than the original and exceed its quota.
 """
 
 import copy
@@ -32,40 +33,40 @@ lazy from backstay.repository.points import merge
 
 
 def open_chosen(repository: Repository, chosen: State) -> PointReader:
-    """The reader for a choice of `--at`, which may be a moment that only the archive has."""
+    """Return a reader for the restore point selected with `--at`, which may exist only in the change archive."""
     if chosen.window is not None:
         return MomentReader(repository, chosen.window)
     return PointReader(repository, chosen.point)
 
 
 class Changes(NamedTuple):
-    """Proven `runs` that have the last record of each key which has changed since a backup."""
+    """Verified data files that contain the last record of each key changed since a backup."""
 
     runs: Sequence[RunReader]
 
     @property
     def size(self) -> int:
-        """At least the bytes of these records."""
+        """An upper bound on the size of the records in bytes."""
         return sum(frame.unpacked for run in self.runs for frame in run.footer.frames)
 
     def last_records(self) -> Iterator[StoredRecord]:
-        """These records, in the order of keys."""
+        """Yield the last record of each changed key, in key order."""
         merged = merge.merged(run.records() for run in self.runs)
         for _, records in groupby(merged, key=attrgetter("key")):
             yield deque(records, maxlen=1).pop()
 
 
 class MomentReader(PointReader):
-    """The backup at the beginning of `window`, with every record up to the end of it.
+    """A reader for the backup at the start of `window` together with all archived records up to its end.
 
-    Raises what `PointReader` raises, and `PointNotFound` if the backup has lost its history.
+    Raises the same errors as `PointReader`, or `PointNotFound` if the backup's revision history has been pruned.
     """
 
     has_digest = False
 
     def __init__(self, repository: Repository, window: Window, stored: Mapping[str, int] | None = None) -> None:
         super().__init__(repository, window.point, stored)
-        if self.manifest.is_state_only:  # the history was deleted after `window` had been read
+        if self.manifest.is_state_only:  # The revision history was pruned after `window` was read.
             raise errors.PointNotFound(
                 f"the changes after backup {window.point.id} can no longer be restored",
                 why="the archived changes that follow this backup have just been deleted",
@@ -75,7 +76,7 @@ class MomentReader(PointReader):
         self.granted = window.leases
         self._is_compacted = False
         self._only_revision: int | None = None
-        """If it is set, this reader may lack any record that the state at this revision does not have."""
+        """If set, the reader may omit records that are not part of the data at this revision."""
 
     @property
     def seconds(self) -> Mapping[int, int]:
@@ -86,10 +87,10 @@ class MomentReader(PointReader):
         return self._archived.end
 
     def to_restore(self, revision: int) -> PointReader:
-        """A reader with only the history that etcd certainly had at `revision`.
+        """Return a reader that contains only the history that etcd is known to have had at `revision`.
 
-        A watch does not report compactions. But the compact revision never falls, so that of the next backup is an upper bound.
-        Without a next backup, the only bound is `revision` itself.
+        Watches do not report compactions, but the compact revision never decreases, so the next backup's compact
+        revision is an upper bound. If there is no next backup, the only bound is `revision` itself.
         """
         rule = merge.CompactionRule(revision, keeps_tombstones=True)
         if self._archived.next is not None:
@@ -121,7 +122,9 @@ class MomentReader(PointReader):
         return ((), ()) if changes is None else (changes.deleted, frozenset(changes.batches))
 
     def changes_at_end(self) -> Changes | None:
-        """What the batches have changed up to the end of the window. None if finding that out takes as long as a restore."""
+        """Return the changes in the archive batches up to the end of the window, or None if computing them would take
+        as long as a restore.
+        """
         window = self._archived
         if window.next is not None or window.end <= window.start:
             return None
@@ -149,10 +152,10 @@ class MomentReader(PointReader):
         yield from merge.everything(merged, self.facts.rule, vanished_records(readers))
 
     def _after(self) -> list[RunReader]:
-        """The runs with the records of the window, after their content was proven."""
+        """Verify and return the data files that contain the window's records."""
         if self._later is None:
             window = self._archived
-            # This comes first, because it hashes the batches while it reads them.
+            # Do this first because it hashes the batches as it reads them, so they need not be verified again.
             changes = None if self._only_revision is None else self._last_changes(self._only_revision)
             proven = frozenset(() if changes is None else changes.batches)
             unproven = [batch for batch in window.batches[:-1] if batch.reader.name not in proven]
@@ -165,9 +168,9 @@ class MomentReader(PointReader):
         return last_changes(self._repository, self._archived, revision)
 
     def _of_next(self, window: Window) -> list[RunReader]:
-        """The runs of the next backup that begin where the window does.
+        """Return the next backup's data files that start at the beginning of `window`.
 
-        Raises `PointUnproven` if they do not have as many records as the notes say.
+        Raises `PointUnproven` if their record count does not match the signed metadata.
         """
         found = [
             run_reader for run_reader in map(self.run, new_runs(window)) if run_reader.footer.start == window.start
@@ -182,6 +185,7 @@ class MomentReader(PointReader):
                 next_step=advice("restore backup {} or the next backup shown by `backstay list REPO`", window.point.id),
             )
         for reader in found:
-            # `vanished` lists records that compaction removed before the next backup. They still existed at this moment.
+            # `vanished` lists records that were compacted before the next backup, but they still existed at this point
+            # in time.
             reader.footer = replace(reader.footer, vanished=())
         return found

@@ -1,15 +1,17 @@
-"""Notes: the facts that the archive stores beside records. They are a signed document in the last frame of a run of class `log`.
+"""The metadata ("notes") that the change archive stores with its records, as a signed document in the last frame of a
+data file of class `log`.
 
     document, format, repository    as in every document; `document` is `archive`
-    lineage, from, to, before       as in the footer of the run
-    content                         SHA-256 over the contents of the frames with records
-    root                            the sequence of the backup that the records follow
-    records                         how many records the revisions above `from` up to `to` have
-    seconds                         [[second since 1970, newest revision that etcd had then], ...]; a timer lists each twice
-    leases                          [[id, TTL in seconds], ...] of new leases
-    complete                        whether a backup has all these records in its own runs
+    lineage, from, to, before       as in the data file's footer
+    content                         SHA-256 of the contents of the record frames
+    root                            the sequence number of the backup that the records follow
+    records                         the number of records in the revision range (`from`, `to`]
+    seconds                         [[Unix time, etcd's revision at that time], ...]; listed twice if archived by a timer
+    leases                          [[ID, TTL in seconds], ...] for new leases
+    complete                        whether a backup contains all of these records in its own data files
 
-No manifest names a batch, so the notes of a batch are signed. The signature also covers the records, through their hash.
+The metadata is signed because batches are not listed in any manifest. The signature also covers the records through
+their hash.
 """
 
 from collections.abc import Mapping, Sequence
@@ -29,7 +31,7 @@ Pair = tuple[int, int]
 
 @dataclass(frozen=True, slots=True)
 class Notes:
-    """The notes of one run. `writer` is the key that signed them."""
+    """The signed metadata of an archive data file. `writer` is the key that signed it."""
 
     lineage: str
     start: int
@@ -45,22 +47,26 @@ class Notes:
 
     @property
     def is_sampled(self) -> bool:
-        """Whether `as_samples` has marked its seconds."""
+        """Whether the timestamps are periodic samples taken by a timer, as marked by `as_samples`."""
         return bool(self.seconds) and self.seconds == as_samples(self.seconds)
 
     def batch_name(self, number: int, sha256: str) -> str:
-        """The name of the batch with these notes. `number` is its position in the chain after its backup, from 1."""
+        """Return the object name of the batch with this metadata. `number` is its 1-based position in the chain after
+        its backup.
+        """
         second = self.seconds[-1][0] if self.seconds else 0
         return object_names.batch(object_names.BatchName(self.lineage, self.root, number, second), sha256)
 
 
 def as_samples(seconds: Sequence[Pair]) -> tuple[Pair, ...]:
-    """Mark `seconds` as those of a timer, by listing each twice."""
+    """Mark `seconds` as periodic samples taken by a timer, which is encoded by listing each entry twice."""
     return tuple(pair for pair in dict.fromkeys(seconds) for _ in range(2))
 
 
 def encode_notes(notes: Notes, repository: str, key: SigningKey) -> bytes:
-    """The signed document. It is part of a data file, and data files are the same in both formats of a repository."""
+    """Encode `notes` as a signed document. It always uses format 1 because it is part of a data file, and data files
+    are identical in both repository formats.
+    """
     return sign_document(
         {
             "document": _KIND,
@@ -82,11 +88,12 @@ def encode_notes(notes: Notes, repository: str, key: SigningKey) -> bytes:
 
 
 def decode_notes(data: bytes, repository: Repository, where: str, *, is_named: bool) -> Notes:
-    """The notes in `data`. Raises `SignatureWrong`, `ObjectDamaged`, `RepositoryNewer`.
+    """Decode and verify the archive metadata in `data`. Raises `SignatureWrong`, `ObjectDamaged` or `RepositoryNewer`.
 
-    If a manifest names the run, the signature of the manifest is enough. All other notes must be signed by a writer of the
-    repository. The writer may be revoked: `chains` decides whether such a batch counts. So a follower continues its chain after its
-    host got a new key, and the first batch with the new key confirms the batches before it.
+    If a manifest lists the data file, the manifest's signature is sufficient. Otherwise the metadata must be signed by
+    one of the repository's writer keys. That key may have been revoked, in which case `chains` decides whether to
+    accept the batch. This lets an archiver continue its chain after a key rotation: the first batch signed with the new
+    key vouches for the earlier ones.
     """
     document = read_document(data, where)
     if not is_named and repository.trust.writer(document.key) is None:
@@ -114,14 +121,20 @@ def decode_notes(data: bytes, repository: Repository, where: str, *, is_named: b
 
 
 class Link(NamedTuple):
-    """The sequence of the backup that a run of class `log` follows, and whether the run has only the notes of a later backup."""
+    """The link from an archive data file to the backup that it follows.
+
+    `root` is that backup's sequence number. `is_complete` is true if the file contains only the metadata for records
+    stored in a later backup.
+    """
 
     root: int
     is_complete: bool = False
 
 
 def peek_link(data: bytes, where: str) -> Link:
-    """The link in the notes `data`, without a check of their signature. Raises `ObjectDamaged`."""
+    """Read the backup link from the archive metadata in `data` without verifying its signature. Raises `ObjectDamaged`
+    if it is malformed.
+    """
     fields = Fields(read_document(data, where, is_checked=True).fields, where)
     return Link(fields.number("root", 1), fields.flag("complete"))
 

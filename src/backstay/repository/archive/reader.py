@@ -1,4 +1,4 @@
-"""Reads the windows after the backups of a repository, each when it is first needed. `timeline` and `garbage` use this module."""
+"""Lazily reads the restorable window of archived changes after each backup in a repository. Used by `timeline` and `garbage`."""
 
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -25,18 +25,20 @@ lazy from backstay.repository.archive.windows import Window
 
 _CHAIN = (ObjectClass.BASE, ObjectClass.STATE, ObjectClass.MERGED)
 _LONGEST_CHAIN = timedelta(days=2)
-"""A follower makes a backup after a day, so its batches rarely follow the same backup for longer."""
+"""The expected maximum time span of a batch chain. The archiver takes a new backup after a day, so chains are rarely longer."""
 
 
 def has_taken_over(point: Manifest) -> bool:
-    """Whether the backup has all records since an earlier backup. Needs no identity."""
+    """Check whether the backup contains all records since an earlier backup. This does not require a private key."""
     return not point.is_state_only and point.has_kind(ObjectClass.LOG)
 
 
 class ArchiveReader:
-    """The archive after the backups `points`. `stored` are the objects below `runs/`, if the caller has listed them.
+    """Reads the change archive that follows the backups in `points`. `stored` is the list of objects under `runs/`, if
+    the caller already has it.
 
-    The methods raise the errors of the storage. Damage and missing keys only shorten a window, and are in `problems`.
+    Storage errors are propagated. Corruption and missing keys only shorten a restorable window and are reported in
+    `problems`.
     """
 
     def __init__(
@@ -56,38 +58,38 @@ class ArchiveReader:
 
     @cached_property
     def exists(self) -> bool:
-        """Whether changes between these backups were ever archived. Needs no identity."""
+        """Whether any changes between these backups were archived. This does not require a private key."""
         return bool(self._successors) or not all(self.index(lineage).is_empty for lineage in self._lineages)
 
     @property
     def problems(self) -> list[errors.BackstayError]:
-        """Why parts of the archive cannot be used, as far as it was read."""
+        """The errors that make parts of the change archive unusable, covering the parts read so far."""
         of_batches = (window.problem for windows in self._windows.values() for window in windows if window.problem)
         return list({str(problem): problem for problem in (*self._unreadable.values(), *of_batches)}.values())
 
     def problems_within(self, losses: Losses) -> list[errors.BackstayError]:
-        """Those of the `problems` that `losses` explain."""
+        """Return the entries of `problems` that are explained by `losses`."""
         of_notes = [problem for name, problem in self._unreadable.items() if name in losses.files]
         windows = (window for point in losses.archives for window in self._windows.get(point, ()))
         return [*of_notes, *(window.problem for window in windows if window.problem is not None)]
 
     def has_taken_over(self, point: Manifest) -> bool:
-        """Whether the backup, as it is stored, has all records since an earlier backup."""
+        """Check whether the backup's files, as currently stored, contain all records since an earlier backup."""
         return has_taken_over(self._as_stored(point))
 
     def is_locked(self, point: Manifest) -> bool:
-        """Whether a key is missing to read the batches after `point`."""
+        """Check whether the key needed to decrypt the archive batches after the backup `point` is unavailable."""
         problems = [*(window.problem for window in self.after(point)), self._unreadable.get(point.id)]
         return any(problem is not None and isinstance(problem, errors.KeyUnavailable) for problem in problems)
 
     def facts(self, point: Manifest) -> PointFacts:
-        """The facts of a backup. Raises `KeyUnavailable`, `ObjectDamaged`."""
+        """Return a backup's metadata. Raises `KeyUnavailable` or `ObjectDamaged` if it cannot be read."""
         if point.id not in self._facts:
             self._facts[point.id] = facts_of(self._repository, self._as_stored(point))
         return self._facts[point.id]
 
     def windows(self) -> list[Window]:
-        """All windows, in the order of their backups."""
+        """Return all restorable windows, ordered by the backup that they follow."""
         if not self.exists:
             return []
         calls = (partial(self._notes_of, point) for points in self._successors.values() for point in points)
@@ -96,9 +98,10 @@ class ArchiveReader:
         return [window for point in self._points for window in self.after(point)]
 
     def after(self, point: Manifest) -> tuple[Window, ...]:
-        """The windows that begin at `point`: the one that a later backup has taken over, and one for each chain of batches.
+        """Return the restorable windows that start at the backup `point`: the window stored in a later backup, if any,
+        and one for each batch chain.
 
-        The batches are left out if other windows have all their moments.
+        Batch chains are omitted if other windows already cover all of their restore points.
         """
         if point.id not in self._windows:
             complete = self._complete(point)
@@ -107,17 +110,19 @@ class ArchiveReader:
         return self._windows[point.id]
 
     def needs_batches(self, point: Manifest) -> bool:
-        """Whether the batches after `point` may hold a state that nothing else holds. In doubt, and without a key, they do."""
+        """Check whether the batches after the backup `point` may contain a restore point that exists nowhere else.
+        Returns True if in doubt or if the private key is unavailable.
+        """
         complete = self._complete(point)
         if complete is None or complete.next is None or not self._replaces_batches(complete):
             return True
         if any(isinstance(batch, errors.KeyUnavailable) for batch in self._last_batches(point)):
-            return True  # a reverted host may have taken over only the batches that it remembered
+            return True  # A reverted host may have included only the batches that it knew about in its next backup.
         sizes = self.sizes(point.lineage)
         return any(sizes.get(run.name) != run.size for run in as_stored(complete.next, sizes).runs)
 
     def index(self, lineage: str) -> BatchIndex:
-        """The stored batches of a lineage."""
+        """Return the index of a backup lineage's archive batches."""
         if lineage not in self._indexes:
             own = self._lineages.get(lineage, ())
             named = frozenset(run.name for point in own for run in point.of_kind(ObjectClass.LOG))
@@ -126,19 +131,20 @@ class ArchiveReader:
         return self._indexes[lineage]
 
     def sizes(self, lineage: str) -> Mapping[str, int]:
-        """The size of each stored run of a lineage."""
+        """Return the size of each stored data file in a backup lineage."""
         if lineage not in self._sizes:
             self._sizes[lineage] = {blob.name: blob.size for blob in self._listed(f"{object_names.RUNS}{lineage}/")}
         return self._sizes[lineage]
 
     def _complete(self, point: Manifest) -> Window | None:
-        """The window after `point` that a later backup has taken over."""
+        """Return the window after the backup `point` whose records are stored in a later backup, or None."""
         if point.id not in self._completes:
             self._completes[point.id] = None if point.is_state_only else self._find_complete(point)
         return self._completes[point.id]
 
     def _find_complete(self, point: Manifest) -> Window | None:
-        # The notes tell which backup was continued. The signing key does not: hosts change keys, and may share them.
+        # Use the archive metadata to find which backup was continued. The signing key cannot be used because hosts
+        # rotate and may share keys.
         successors = self._successors.get(point.lineage, ())
         first = bisect_right(successors, point.sequence, key=lambda later: later.sequence)
         for later in islice(successors, first, None):
@@ -150,8 +156,8 @@ class ArchiveReader:
         return None
 
     def _has_records(self, point: Manifest, later: Manifest) -> bool:
-        """Whether maintenance has left the runs in which `later` keeps the records since `point`."""
-        # A merge may have joined the changes since `point` with older ones while `point` was marked for deletion.
+        """Check whether maintenance has preserved the data files in which `later` stores the records since `point`."""
+        # While `point` was marked for deletion, a merge may have combined the changes since `point` with older ones.
         last = later.of_kind(*_CHAIN)[-1]
         is_joined = last.kind is ObjectClass.MERGED and last != point.of_kind(*_CHAIN)[-1]
         return not is_joined and self._has_history(point) and self._has_history(later)
@@ -160,14 +166,18 @@ class ArchiveReader:
         return not self._as_stored(point).is_state_only
 
     def _as_stored(self, point: Manifest) -> Manifest:
-        """A recall cannot bring back the history that a sweep has deleted."""
+        """Return the manifest as it matches the stored files, because undoing a deletion cannot restore revision
+        history that has already been pruned.
+        """
         return as_stored(point, self.sizes(point.lineage)) if point.may_lack_history else point
 
     def _replaces_batches(self, complete: Window) -> bool:
-        """Whether `complete` and the window after it have every moment of the batches after `complete.point`.
+        """Check whether `complete` and the window after it cover every restore point in the batches after
+        `complete.point`.
 
-        Batches go on while the next backup is made. The follower writes these last moments again after the new backup, unless it is
-        killed first. A backup takes over only one branch of a fork, so it never replaces the batches of a fork.
+        Archiving continues while the next backup is being taken. The archiver writes those last changes again after the
+        new backup, unless it is killed first. A backup includes only one branch of a forked chain, so it never replaces
+        the batches of a fork.
         """
         assert complete.next is not None
         if self.index(complete.point.lineage).is_forked(complete.point):
@@ -176,7 +186,7 @@ class ArchiveReader:
         is_continued = following is not None and bool(following.notes)
         batches = self._last_batches(complete.point)
         readable = [batch.notes for batch in batches if not isinstance(batch, errors.BackstayError)]
-        if not readable:  # dated batches have no number, so the last one is not known
+        if not readable:  # Date-named batches have no number, so the last one cannot be identified.
             return is_continued
         windows = [complete, *filter(None, [following])]
         return all(
@@ -192,7 +202,7 @@ class ArchiveReader:
         return self._lasts[point.id]
 
     def _chains_after(self, point: Manifest) -> tuple[Window, ...]:
-        """Return a window for each chain of batches after `point`, with the most recently written one last."""
+        """Return a window for each batch chain after the backup `point`, with the most recently written last."""
         if point.id not in self._chains:
             self._chains[point.id] = self._attempt(point.id, partial(self._read_chains, point)) or ()
         return self._chains[point.id]
@@ -220,7 +230,7 @@ class ArchiveReader:
         )
 
     def _replaced_at(self, point: Manifest) -> datetime:
-        """When the host that made `point` presumably made its next backup."""
+        """Estimate when the host that took the backup `point` took its next backup."""
         if (complete := self._complete(point)) is not None and complete.next is not None:
             return complete.next.time
         own = self._lineages[point.lineage]
@@ -233,7 +243,7 @@ class ArchiveReader:
         return writer is not None and (writer.revoked is None or self._confirmed.has(writer, batch.sha256))
 
     def _notes_of(self, point: Manifest) -> Notes | None:
-        """The notes of the changes that `point` has taken over; None if they cannot be read."""
+        """Return the archive metadata for the changes included in the backup `point`, or None if it cannot be read."""
         if point.id not in self._notes:
             (run, *_) = point.of_kind(ObjectClass.LOG)
             batch = self._attempt(run.name, partial(open_batch, self._repository, run.name, run.size, is_named=True))
@@ -241,7 +251,7 @@ class ArchiveReader:
         return self._notes[point.id]
 
     def _attempt[T](self, what: str, read: Callable[[], T]) -> T | None:
-        """The result of `read`; None after damage or for a missing key, which is then remembered."""
+        """Return the result of `read`. If the data is corrupt or a key is missing, record the error and return None."""
         try:
             return read()
         except UNREADABLE as problem:
@@ -259,7 +269,7 @@ class ArchiveReader:
 
     @cached_property
     def _successors(self) -> Mapping[str, Sequence[Manifest]]:
-        """The backups of each lineage that have taken over batches."""
+        """The backups in each lineage that include the records of earlier archive batches."""
         return _by_lineage(filter(has_taken_over, self._points))
 
 

@@ -1,4 +1,6 @@
-"""The times that the archive covers without a gap: the rows of `backstay list`, and what a plan would lose."""
+"""Computes the time ranges that the change archive covers without gaps, for `backstay list` and for showing which
+ranges a plan would remove.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -11,9 +13,10 @@ lazy from backstay.repository.archive.windows import Window
 
 @dataclass(frozen=True, slots=True)
 class ArchivedSpan:
-    """Any second from `begin` to `end` can be restored, and any revision from `start` to `last`.
+    """A gap-free range of the change archive: any second from `begin` to `end`, and any revision from `start` to
+    `last`, can be restored.
 
-    If it `is_sampled`, only the revisions at which a timer has run have a time.
+    If `is_sampled` is true, timestamps are known only for the revisions at which the timer ran.
     """
 
     cluster: str
@@ -24,16 +27,18 @@ class ArchivedSpan:
     last: int
     is_sampled: bool = False
     branch_end: str = ""
-    """The value of `--at` for the last state of this span, if it is on one branch of a fork in the archive."""
+    """The `--at` value for the end of this span, set if the span is on one branch of a forked change archive."""
 
 
 def archived_spans(timeline: Timeline) -> Sequence[ArchivedSpan]:
-    """The spans of each cluster, by their beginning. Parts of the archive that cannot be read are left out."""
+    """Return the archived spans, sorted by cluster and start time. Unreadable parts of the change archive are omitted."""
     return _joined([span for window in timeline.windows for span in _up_to_next_backups(timeline, window)])
 
 
 def _up_to_next_backups(timeline: Timeline, window: Window) -> Iterator[ArchivedSpan]:
-    """The spans of `window`. That of a timer goes on through each backup whose own history reaches back to it."""
+    """Yield the spans of `window`. A span archived by a timer is extended through each later backup whose revision
+    history reaches back to it.
+    """
     if window.is_branch:
         yield from (replace(span, branch_end=State.within(window, span.last).address()) for span in _spans_of(window))
         return
@@ -50,7 +55,9 @@ def _up_to_next_backups(timeline: Timeline, window: Window) -> Iterator[Archived
 
 
 def gap_ends(spans: Sequence[ArchivedSpan]) -> Iterator[datetime | None]:
-    """For each of `spans`, when the gap after it ends; None if it is the last one, or if another span has the next second."""
+    """Yield, for each span, the time at which the gap after it ends, or None if it is the last span or is not followed
+    by a gap.
+    """
     covered: dict[str, datetime] = {}
     for span, following in zip_longest(spans, spans[1:]):
         end = covered[span.cluster] = max(span.end, covered.get(span.cluster, span.end))
@@ -59,7 +66,7 @@ def gap_ends(spans: Sequence[ArchivedSpan]) -> Iterator[datetime | None]:
 
 
 def lost_spans(before: Timeline, after: Timeline) -> Sequence[ArchivedSpan]:
-    """The spans of the windows of `before` that `after` lacks, completely or in part."""
+    """Return the spans of the windows in `before` that are wholly or partly missing from `after`."""
     kept = {(window.point.id, window.end, len(window.seconds)) for window in after.windows}
     lost = (window for window in before.windows if (window.point.id, window.end, len(window.seconds)) not in kept)
     return _joined([span for window in lost for span in _spans_of(window)])
@@ -83,7 +90,9 @@ def _joined(pieces: Sequence[ArchivedSpan]) -> Sequence[ArchivedSpan]:
 
 
 def _spans_of(window: Window) -> Iterator[ArchivedSpan]:
-    """One span for each row of consecutive seconds. Revisions between two rows belong to the later row."""
+    """Yield one span for each sequence of consecutive seconds in `window`. Revisions that fall between two sequences
+    belong to the later one.
+    """
     point, seconds = window.point, window.seconds
     if window.is_sampled:
         begin = point.time.replace(microsecond=0)
@@ -106,7 +115,7 @@ def _spans_of(window: Window) -> Iterator[ArchivedSpan]:
 
 
 def _touch(one: ArchivedSpan, later: ArchivedSpan) -> bool:
-    """Whether no second and no revision lies between the two spans."""
+    """Check whether two spans are contiguous in both time and revision."""
     is_close = (
         (later.begin - one.end).total_seconds() <= 1 and later.start <= one.last + 1 and one.start <= later.last + 1
     )

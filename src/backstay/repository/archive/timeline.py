@@ -1,14 +1,14 @@
-"""The timeline of a repository: the states that can be restored, and the gaps between them.
+"""The timeline of a repository: its restore points and the gaps between them.
 
-Every command that lists, restores, verifies, copies or deletes archived changes asks this module, and has no rule of its own.
-`spans` turns it into the rows of `backstay list`, and `garbage` finds the batches that no state needs.
+Every command that lists, restores, verifies, copies or deletes archived changes relies on this module. `spans` converts
+the timeline into the rows of `backstay list`, and `garbage` finds the archive batches that no restore point needs.
 
-    a state is      a backup, a revision in the history of a backup, or a revision in a window of the archive
-    a second is     restorable if a backup was made in it, or if a window has noted it
-    the order is    that of the backups in the catalogue, and then that of revisions
+* A restore point (`State`) is a backup, a revision in a backup's history or a revision in the change archive.
+* A second is restorable if a backup was taken during it or the change archive recorded it.
+* Restore points are ordered by their backup's position in the catalogue, then by revision.
 
-The timeline is computed from signed contents and from names. Modification times are not used, and a time is only a label of a
-state: a clock may show the same second twice, and then the second means the later state.
+The timeline is computed from signed content and object names, not from modification times. Timestamps are only labels:
+if a clock shows the same second twice, that second refers to the later restore point.
 """
 
 from collections import Counter
@@ -30,29 +30,31 @@ lazy from backstay.repository.lineage.stale_backups import without_outdated
 lazy from backstay.repository.notes.write_offs import written_off
 lazy from backstay.repository.points.reader import PointReader
 
-type _Window = Window | None  # an alias does not resolve the lazy import
+type _Window = Window | None  # A type alias avoids triggering the lazy import.
 _CLOCK_TOLERANCE = timedelta(seconds=2)
 History = tuple[str, int]
-"""A lineage, and the number of a history in it."""
+"""Identifies a revision history by its backup lineage and its number within that lineage."""
 
 
 class State(NamedTuple):
-    """A state that can be restored: the backup `point`, an older revision in its history, or a newer revision in `window`."""
+    """A restore point: the backup `point`, an older revision in its history, or a later revision in the archived `window`."""
 
     point: Manifest
     revision: int | None = None
-    """None for the revision of `point`."""
+    """The revision to restore, or None for the backup's own revision."""
     window: _Window = None
     time: datetime | None = None
-    """A second in which the archive saw this state, or the first one after it; None if there is no such second."""
+    """The second at which the change archive recorded this revision, or the first recorded second after it. None if
+    there is neither.
+    """
     doubt: str = ""
-    """Why the state may not be the one that the user wants, although it fits `--at`."""
+    """A warning that this restore point may not be the one the user intended, even though it matches `--at`."""
     since: datetime | None = None
-    """For a revision of the archive that no second has noted: the last known time before it."""
+    """The last known time before this revision, set if the change archive has no timestamp for the revision itself."""
 
     @classmethod
     def within(cls, window: Window, revision: int, second: int | None = None) -> State:
-        """The state at a revision of a window."""
+        """Return the restore point at `revision` in `window`."""
         second = second if window.seconds.get(second or 0) == revision else window.second_of(revision)
         time = None if second is None else time_of(second)
         if revision == window.start:
@@ -64,7 +66,9 @@ class State(NamedTuple):
         return cls(window.point, revision, window.up_to(revision), time, since=since)
 
     def address(self, *, names_file: bool = False) -> str:
-        """Return the value of `--at` that selects this state. In a fork, or with `names_file`, it also identifies the branch."""
+        """Return the `--at` value that selects this restore point. It includes a branch identifier if the change
+        archive is forked or `names_file` is true.
+        """
         if self.revision is None:
             return self.point.id
         address = f"{self.point.id}@{self.revision}"
@@ -74,29 +78,31 @@ class State(NamedTuple):
 
 
 class Newest(NamedTuple):
-    """The newest state that can be restored. `problem` is the error of a batch behind which newer changes may lie."""
+    """The most recent restore point. `problem` is the error from an unusable archive batch that may be hiding later changes."""
 
     state: State
     problem: errors.BackstayError | None = None
 
 
 class ArchiveEnd(NamedTuple):
-    """The archive has every change up to `time`, which is None without an archive. `problem` tells why it ends there."""
+    """The end of the change archive. All changes up to `time` are archived, and `time` is None if there is no archive.
+    `problem` describes any error that cut it short.
+    """
 
     time: datetime | None = None
     problem: str = ""
 
 
 def time_of(second: int) -> datetime:
-    """The time of a second since 1970."""
+    """Convert a Unix timestamp to a UTC datetime."""
     return datetime.fromtimestamp(second, UTC)
 
 
 class Timeline:
-    """The timeline of the backups `points`, which are in the order of the catalogue.
+    """The restore points provided by the backups in `points`, which must be in catalogue order.
 
-    Everything is read when it is first needed, so all methods raise the errors of the storage. Damage is not raised: it shortens a
-    window, and is in `problems`.
+    Data is read lazily, so any method may raise a storage error. Corruption in the change archive does not raise; it
+    shortens the restorable window and is reported in `problems`.
     """
 
     def __init__(self, repository: Repository, points: Sequence[Manifest]) -> None:
@@ -105,17 +111,17 @@ class Timeline:
 
     @property
     def has_archive(self) -> bool:
-        """Whether changes between these backups were ever archived. Needs no identity."""
+        """Whether any changes between these backups were archived. This does not require a private key."""
         return self._archive.exists
 
     @cached_property
     def windows(self) -> Sequence[Window]:
-        """All windows, in the order of their backups."""
+        """All restorable windows, ordered by the backup that they follow."""
         return self._archive.windows()
 
     @cached_property
     def seconds(self) -> Mapping[int, Window]:
-        """The window that restores each noted second."""
+        """A mapping from each recorded second to the window that can restore it."""
         found: dict[int, Window] = {}
         for window in self.windows:
             found.update(dict.fromkeys(window.seconds, window))
@@ -123,12 +129,14 @@ class Timeline:
 
     @property
     def problems(self) -> Sequence[errors.BackstayError]:
-        """Why the parts of the archive that were read so far end early: missing, damaged, forged and distrusted files."""
+        """The errors that truncate the parts of the change archive read so far: missing, corrupt, forged or untrusted files."""
         return [problem for problem in self._archive.problems if not isinstance(problem, errors.KeyUnavailable)]
 
     @property
     def damage(self) -> Sequence[errors.BackstayError]:
-        """The `problems` that somebody should look into. A revocation is deliberate, so it matters only until the next backup."""
+        """The entries of `problems` that need an operator's attention. Key revocations are deliberate, so they are
+        reported only until the next backup.
+        """
         newest = [window.problem for point in self.points[-1:] for window in self.after(point)]
         problems = [problem for problem in self.problems if not _is_revoked(problem) or problem in newest]
         accepted = self._archive.problems_within(written_off(self.repository)) if problems else []
@@ -136,15 +144,17 @@ class Timeline:
 
     @property
     def missing_key(self) -> errors.BackstayError | None:
-        """The error of a part of the archive that no given identity decrypts; None if there was no such part so far."""
+        """The error for a part of the change archive that none of the available keys can decrypt, or None if no such
+        part has been read.
+        """
         return next((problem for problem in self._archive.problems if isinstance(problem, errors.KeyUnavailable)), None)
 
     def facts(self, point: Manifest) -> PointFacts:
-        """The facts of a backup. Raises `KeyUnavailable`, `ObjectDamaged`."""
+        """Return a backup's metadata. Raises `KeyUnavailable` or `ObjectDamaged` if it cannot be read."""
         return self._archive.facts(point)
 
     def is_locked(self, point: Manifest) -> bool:
-        """Whether no available key decrypts a backup. Raises `ObjectDamaged`."""
+        """Check whether the key needed to decrypt a backup is unavailable. Raises `ObjectDamaged` if the backup is corrupt."""
         try:
             self.facts(point)
         except errors.KeyUnavailable:
@@ -152,48 +162,59 @@ class Timeline:
         return False
 
     def locked_after(self, time: datetime) -> Manifest | None:
-        """The newest backup with archived changes after `time` that no available key decrypts. The names of batches tell that."""
+        """Return the newest backup that has archived changes after `time` that cannot be decrypted, or None. The times
+        are taken from the batch names.
+        """
         for point in reversed(self.points) if self.has_archive else ():
             if point.time > time and self._archive.has_taken_over(point) and self.is_locked(point):
                 return point
             if self._reaches_beyond(point, time) and self._archive.is_locked(point):
                 return point
         last = next((point for point in reversed(self.points) if point.time <= time), None)
-        is_unknown = last is not None and self._reaches_beyond(last, time) is None  # dated batches
+        # Date-named batches do not have a timestamp in their names.
+        is_unknown = last is not None and self._reaches_beyond(last, time) is None
         return last if last is not None and is_unknown and self._archive.is_locked(last) else None
 
     def locked_beyond(self, newest: State) -> Manifest | None:
-        """`locked_after` for the newest state that can be read."""
+        """Return the newest backup that has undecryptable archived changes later than the readable restore point
+        `newest`, or None.
+        """
         return self.locked_after(max(_seen(newest), self.points[-1].time))
 
     def last_archived(self, point: Manifest) -> datetime | None:
-        """The last second of any batch after `point`; None if the names of the batches do not tell. Needs no identity."""
+        """Return the latest timestamp of the batches after the backup `point`, or None if their names do not contain
+        one. This does not require a private key.
+        """
         second = self._archive.index(point.lineage).last_second(point)
         return None if second is None else time_of(second)
 
     def abandoned_at(self, point: Manifest) -> datetime | None:
-        """Return when the last abandoned branch after `point` ends, or None if the archive is not forked. Needs no identity."""
+        """Return the end time of the most recently abandoned branch after the backup `point`, or None if the change
+        archive is not forked. This does not require a private key.
+        """
         second = self._archive.index(point.lineage).abandoned_second(point)
         return None if second is None else time_of(second)
 
     def after(self, point: Manifest) -> tuple[Window, ...]:
-        """The windows that begin at `point`."""
+        """Return the restorable windows that start at the backup `point`."""
         return self._archive.after(point)
 
     def at_second(self, second: int) -> State:
-        """The state of a second that is in `seconds`."""
+        """Return the restore point for `second`, which must be a key of `seconds`."""
         window = self.seconds[second]
         revision, later = window.seconds[second], window.next
         if later is not None and self.is_locked(window.point):
             facts = self.facts(later)
-            if facts.compact_revision <= revision:  # the history of the later backup has the same state
+            if facts.compact_revision <= revision:  # The later backup's revision history contains the same data.
                 return State(later, None if revision == facts.revision else revision, time=time_of(second))
         return State.within(window, revision, second)
 
     def at_revision(self, revision: int, points: Sequence[Manifest], *, only_backups: bool = False) -> list[State]:
-        """One state with this revision for each history that has it, in `points` or in the archive after them.
+        """Return one restore point at `revision` for each revision history that contains it, searching `points` and the
+        change archive after them.
 
-        With `only_backups`, the revision must be that of a backup. Raises `KeyUnavailable` if one of `points` is locked.
+        If `only_backups` is true, the result is empty unless a backup was taken at exactly that revision. Raises
+        `KeyUnavailable` if one of `points` cannot be decrypted.
         """
         found: dict[object, State] = {}
         for point in points:
@@ -207,7 +228,8 @@ class Timeline:
         is_in_backup = bool(found)
         for point in points if self.has_archive else ():
             facts, history = self.facts(point), self.histories[point.id]
-            # A new key of a store that encrypts its values begins a lineage too, but the changes stay the same.
+            # Rotating the embedded server's encryption key also starts a new backup lineage, although the changes are
+            # the same.
             if facts.revision >= revision or (is_in_backup and has_store_keys(facts.source)):
                 continue
             for window in self.after(point):
@@ -223,20 +245,26 @@ class Timeline:
         return list(found.values())
 
     def in_file(self, revision: int, points: Sequence[Manifest], file_id: str) -> State | None:
-        """Return the state at `revision` in the branch that `State.address` has identified, or None if there is none."""
+        """Return the restore point at `revision` on the branch identified by `file_id`, or None if there is none.
+        `State.address` generates such IDs.
+        """
         for window in (window for point in points for window in self.after(point)):
             if window.start < revision <= window.end and window.file_id(revision) == file_id:
                 return State.within(window, revision)
         return None
 
     def branch_ends(self, point: Manifest) -> list[State]:
-        """Return the last state of each branch after `point`, oldest first. The list is empty unless the archive is forked."""
+        """Return the last restore point of each branch after the backup `point`, oldest first. The list is empty unless
+        the change archive is forked.
+        """
         return [_end_of(window) for window in self.after(point) if window.is_branch and window.end > window.start]
 
     def hides_changes(self, state: State, second: int) -> bool:
-        """Whether a gap of the archive lies between `state` and `second`, so that etcd may have changed meanwhile.
+        """Check whether the change archive has a gap between `state` and `second`, during which etcd's data may have
+        changed.
 
-        The time after the newest state is no gap, and neither is the time between backups before or after the whole archive.
+        The time after the newest restore point is not considered a gap, nor is the time between backups taken before or
+        after the archived period.
         """
         seen = int((state.time or state.point.time).timestamp())
         if seen >= second:
@@ -252,7 +280,9 @@ class Timeline:
         return following is not None and self._identity(following) != self._identity(state)
 
     def newest(self) -> Newest:
-        """The newest state: the last backup, or the last archived revision that continues it. Raises `KeyUnavailable`."""
+        """Return the most recent restore point: the last backup, or the last archived revision that follows it. Raises
+        `KeyUnavailable` if it cannot be decrypted.
+        """
         last = without_outdated(self.repository, self.points)[-1]
         own = self.after(last)
         best = _end_of(own[-1]) if own else State(last)
@@ -276,7 +306,9 @@ class Timeline:
         return Newest(best, problem)
 
     def archive_end(self) -> ArchiveEnd:
-        """How far the archive reaches. Needs no identity: without one, the names and the hashes of the batches tell that."""
+        """Return the time up to which changes are archived. Without a private key, this is determined from the batches'
+        names and hashes.
+        """
         ends = ((point, self._end_after(point)) for point in reversed(self.points) if self.has_archive)
         last, end = next(((point, end) for point, end in ends if end is not None), (None, None))
         if last is None or end is None or end.time is None:
@@ -287,7 +319,7 @@ class Timeline:
         if not any(self._archive.is_locked(point) for point, _ in (*others, (self.points[-1], end))):
             with suppress(errors.KeyUnavailable):
                 return ArchiveEnd(time, str(self.newest().problem or ""))
-        # Nothing is lost behind a gap if another chain or a later backup has the changes.
+        # A gap does not lose any data if another chain or a later backup contains the changes.
         seen = max(time, self.points[-1].time)
         problems = [end.problem] if last is self.points[-1] and time == end.time else []
         problems += [other.problem for point, other in ((last, end), *others) if self._reaches_beyond(point, seen)]
@@ -295,11 +327,13 @@ class Timeline:
 
     @cached_property
     def histories(self) -> Mapping[str, History]:
-        """The history of each backup, by its id. A locked backup counts to the history of the backup before it.
+        """The revision history of each backup, keyed by backup ID. A backup that cannot be decrypted is assigned to the
+        previous backup's history.
 
-        A writer that has lost its memory continues the newest lineage, even if the cluster was restored meanwhile. So a lineage can
-        contain several histories. A new history begins at a point that has a lower revision than the point before it, or the same
-        revision with a different state, or a different cluster id, or whose host was reverted.
+        A host that has lost its local state continues the newest backup lineage even if the cluster has since been
+        restored, so one lineage can contain several histories. A new history starts at a backup that has a lower
+        revision than its predecessor, the same revision with different data or a different cluster ID, or whose host
+        was reverted.
         """
         found: dict[str, History] = {}
         before: dict[str, Manifest] = {}
@@ -312,7 +346,9 @@ class Timeline:
         return found
 
     def continues(self, older: Manifest, newer: Manifest) -> bool:
-        """Whether a backup and the one after it have the same history. Reads no other backup. Raises `KeyUnavailable`."""
+        """Check whether two consecutive backups belong to the same revision history, without reading any other backup.
+        Raises `KeyUnavailable` if either cannot be decrypted.
+        """
         if older.lineage != newer.lineage:
             return False
         if older is not newer and (comparison := newer.comparison) and comparison.outcome is ComparisonResult.REVERTED:
@@ -323,9 +359,11 @@ class Timeline:
         return later.revision >= earlier.revision and not differs and len(ids) <= 1
 
     def surely_continues(self, older: Manifest, newer: Manifest) -> bool:
-        """As `continues`, but the host of `newer` must also have compared its backups since `older`, or since an earlier one.
+        """Check whether `newer` continues `older`, additionally requiring that its host has compared each of its
+        backups with the previous one since `older` or earlier.
 
-        Otherwise etcd may have been emptied in between, and have counted past the revision of `older`.
+        Without those comparisons, etcd could have been wiped in between and then have passed the revision of `older`
+        again.
         """
         if not self.continues(older, newer):
             return False
@@ -336,18 +374,18 @@ class Timeline:
 
     @cached_property
     def _first_of_series(self) -> Mapping[tuple[str, str, str], int]:
-        """The lowest sequence of each series, by lineage, writer and series."""
+        """The lowest sequence number in each series of compared backups, keyed by lineage, writer and series."""
         comparisons = ((point, point.comparison) for point in reversed(self.points))
         return {(point.lineage, point.writer, own.series): point.sequence for point, own in comparisons if own}
 
     def agrees(self, window: Window, other: State, revision: int) -> bool:
-        """Whether `other` has the same records of `revision` as the batches of `window`.
+        """Check whether `other` has the same records at `revision` as the batches of `window`.
 
-        Numbers prove nothing: a restored etcd uses the same revisions again.
+        Comparing revision numbers is not enough, because a restored etcd reuses them.
         """
         batches = (batch for batch in window.batches if batch.notes.start < revision <= batch.notes.end)
         records = [record for batch in batches for record in batch.reader.records() if record.main == revision]
-        if not records:  # `revision` is that of the backup below the window
+        if not records:  # `revision` is the revision of the backup at the start of the window.
             return (
                 other.window is None and self.facts(other.point).state_digest == self.facts(window.point).state_digest
             )
@@ -360,17 +398,19 @@ class Timeline:
             runs = [batch.reader for batch in other.window.batches if batch.notes.start < revision <= batch.notes.end]
         last = max(records, key=lambda record: record.sub)
         theirs = [record for run in runs for record in run.of_key(last.key) if record.main == revision]
-        # Some releases of etcd drop the deletions of the revision at which they compact.
+        # Some etcd releases drop the tombstones at the compact revision.
         return last in theirs or (
             last.tombstone and not theirs and self.facts(other.point).compact_revision == revision
         )
 
     def _identity(self, state: State) -> tuple[str, int]:
-        """The lineage and the revision of a state."""
+        """Return the backup lineage and revision that identify a restore point."""
         return state.point.lineage, state.revision or self.facts(state.point).revision
 
     def _beside_last(self) -> list[Manifest]:
-        """The backups whose batches may reach beyond the last backup, unless etcd has left their lineage."""
+        """Return the backups whose archive batches may extend beyond the last backup, excluding lineages that have been
+        superseded.
+        """
         last, left = self.points[-1], set[str]()
         parents = {point.lineage: point.parent.lineage for point in self.points if point.parent is not None}
         lineage = last.lineage
@@ -386,23 +426,26 @@ class Timeline:
         return [point for point in points if point.id in wanted and point is not last]
 
     def _may_be_followed(self, point: Manifest) -> bool:
-        """Whether `point` may have batches that no later backup has taken over."""
+        """Check whether the backup `point` may have archive batches that are not included in any later backup."""
         return self._archive.is_locked(point) or any(window.next is None for window in self.after(point))
 
     def _ended_before(self, window: Window, state: State) -> bool:
-        """Whether etcd was seen in `state` after the end of `window`, although the window has later revisions.
+        """Check whether etcd was observed at `state` after `window` ended, even though the window has higher revisions.
 
-        Then etcd was restored to this very revision, and has not changed since. The records agree, so only clocks can tell.
+        This means that etcd was restored to exactly this revision and has not changed since. The records match, so only
+        timestamps can reveal it.
         """
         return window.last_noted is not None and time_of(window.last_noted[0]) < _seen(state) - _CLOCK_TOLERANCE
 
     def _reaches_beyond(self, point: Manifest, time: datetime) -> bool | None:
-        """Whether any batch after `point` has a second after `time`; None if the names of the batches do not tell."""
+        """Check whether any batch after the backup `point` has a timestamp later than `time`. Returns None if the batch
+        names do not contain timestamps.
+        """
         last = self.last_archived(point)
         return None if last is None else last > time
 
     def _end_after(self, point: Manifest) -> ArchiveEnd | None:
-        """How far the archive reaches from `point` on; None if it has nothing there."""
+        """Return the end of the change archive that follows the backup `point`, or None if nothing was archived there."""
         windows = self.after(point)
         if not self._archive.is_locked(point):
             if not windows:
@@ -425,7 +468,7 @@ def _end_of(window: Window) -> State:
 
 
 def _seen(state: State) -> datetime:
-    """The last time at which etcd had `state` or an older one."""
+    """Return the latest known time at which etcd was at `state` or an earlier revision."""
     return state.time or state.since or state.point.time
 
 

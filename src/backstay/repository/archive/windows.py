@@ -1,7 +1,7 @@
-"""A window contains the moments from one backup to the last change that the archive has after this backup.
+"""Defines a window: the restore points from one backup up to the last archived change that follows it.
 
-The records come from the next backup if it has taken them over, otherwise from the batches after the first backup. The notes turn
-a second into a revision: they have the newest revision of each second in which the follower asked etcd.
+The records come from the next backup if it includes them, and otherwise from the archive batches. The batch metadata
+maps times to revisions by recording the latest revision for each second in which the archiver queried etcd.
 """
 
 from collections.abc import Mapping
@@ -21,9 +21,9 @@ _ID_DIGITS = 8
 
 @dataclass(frozen=True, eq=False)
 class Window:
-    """Every revision after the backup `point` up to `end`. `start` is the revision of `point`.
+    """The restorable revisions after the backup `point`, from its revision `start` up to `end`.
 
-    The records are in `batches`, or in runs of the `next` backup.
+    The records are stored either in `batches` or in the data files of the `next` backup.
     """
 
     point: Manifest
@@ -33,15 +33,17 @@ class Window:
     batches: tuple[Batch, ...] = ()
     next: Manifest | None = None
     problem: errors.BackstayError | None = None
-    """The error of a batch that cannot be used, so that the window ends at `end`; None if there is no such batch."""
+    """The error from an unusable batch that cuts the window off at `end`, or None."""
     reach: int = 0
-    """The newest revision in any readable batch after `point`. It is above `end` if changes lie behind a gap."""
+    """The highest revision in any readable batch after `point`. It exceeds `end` if there are changes beyond a gap."""
     is_branch: bool = False
-    """Whether another chain of batches follows `point` too, so that a revision alone may not identify a state."""
+    """Whether another batch chain also follows `point`, in which case a revision alone may not identify a restore point."""
 
     @cached_property
     def seconds(self) -> Mapping[int, int]:
-        """The newest revision of each noted second since 1970. A second that a clock has shown twice has its later revision."""
+        """The latest revision at each recorded Unix timestamp. If the clock showed the same second twice, the later
+        revision is used.
+        """
         found: dict[int, int] = {}
         for notes in self.notes:
             for second, revision in notes.seconds:
@@ -51,33 +53,36 @@ class Window:
 
     @cached_property
     def is_sampled(self) -> bool:
-        """Whether only the runs of a timer have written it. Then a time without a noted second is no gap."""
+        """Whether the window was archived only by periodic timer runs, in which case seconds without a timestamp are not gaps."""
         return bool(self.seconds) and all(notes.is_sampled for notes in self.notes if notes.seconds)
 
     @cached_property
     def last_noted(self) -> Pair | None:
-        """The second that was noted last, and its revision. After a clock was set back, it is not the highest second."""
-        if self.next is not None:  # a backup sorts the seconds, so only their revisions tell the order
+        """The most recently recorded timestamp and its revision. If the clock was set back, this is not the highest timestamp."""
+        # Backups store the timestamps sorted, so the original order must be inferred from the revisions.
+        if self.next is not None:
             return max(self.seconds.items(), key=lambda pair: pair[::-1], default=None)
         return next((notes.seconds[-1] for notes in reversed(self.notes) if notes.seconds), None)
 
     @cached_property
     def leases(self) -> Mapping[int, int]:
-        """The TTL in seconds of each new lease, by the id of the lease."""
+        """The TTL in seconds of each new lease, keyed by lease ID."""
         return {lease: ttl for notes in self.notes for lease, ttl in notes.leases.items()}
 
     def second_of(self, revision: int) -> int | None:
-        """The first noted second in which etcd had reached `revision`; None if there is none."""
+        """Return the first recorded second at which etcd had reached `revision`, or None if there is none."""
         reached = ((noted, second) for second, noted in self.seconds.items() if noted >= revision)
         return min(reached, default=(0, None))[1]
 
     def second_before(self, revision: int) -> int | None:
-        """The last noted second in which etcd had not reached `revision` yet; None if there is none."""
+        """Return the last recorded second at which etcd had not yet reached `revision`, or None if there is none."""
         before = ((noted, second) for second, noted in self.seconds.items() if noted < revision)
         return max(before, default=(0, None))[1]
 
     def file_id(self, revision: int) -> str:
-        """Return the start of the SHA-256 of the file that describes `revision`. It tells the branches of a fork apart."""
+        """Return a prefix of the SHA-256 of the archive file that covers `revision`, which distinguishes the branches
+        of a forked chain.
+        """
         if self.next is not None:
             name = self.next.of_kind(ObjectClass.LOG)[0].name
         else:
@@ -85,13 +90,13 @@ class Window:
         return object_names.run_sha256(name)[:_ID_DIGITS]
 
     def up_to(self, revision: int) -> Window:
-        """This window without the batches after `revision`, so that their damage does not prevent a restore."""
+        """Return this window without the batches after `revision`, so that corruption in them does not prevent a restore."""
         needed = tuple(takewhile(lambda batch: batch.notes.start < revision, self.batches))
         return replace(self, batches=needed, end=needed[-1].notes.end) if needed else self
 
 
 def new_runs(window: Window) -> tuple[RunReference, ...]:
-    """The runs of the next backup that the backup at the beginning of the window does not have."""
+    """Return the next backup's data files that the backup at the start of `window` does not have."""
     if window.next is None:
         return ()
     known = {run.name for run in window.point.runs}

@@ -1,15 +1,17 @@
-"""Reads the manifests of a repository, lineage by lineage, and checks each against the one before it.
+"""Read the manifests of a repository and validate the hash chain of each backup lineage.
 
-The manifests of a lineage are numbered without a gap. Each holds the SHA-256 of its predecessor, and is signed by a writer that
-the repository trusts. The numbers begin at 1. After a sweep they may begin later, because old manifests may be deleted (`Floor`).
-A break in the chain is an error (`chain-broken`, `signature-wrong`). The manifests after the break cannot be trusted.
-`read_lineage` returns the manifests before the break, together with the error (`damage`).
+The manifests of a lineage are numbered consecutively. Each contains the SHA-256 of its predecessor and is signed by a
+writer that the repository trusts. Numbering starts at 1, but the first stored manifest may have a higher number because
+pruning can delete old manifests (see `Floor`). A broken chain is an error (`chain-broken`, `signature-wrong`), and the
+manifests after that position cannot be trusted. `read_lineage` returns the preceding manifests together with the error
+(`damage`).
 
-Manifests that a writer signed after its revocation are ignored and do not break the chain, so a thief with the key cannot end a
-lineage. Later manifests of other writers still count, because no point needs the runs of another writer's point.
+Manifests that a writer signed after its revocation are ignored and do not break the chain, so that an attacker with a
+revoked key cannot cut off a lineage. Later manifests from other writers remain valid because a backup does not depend
+on the data files of another writer's backup.
 
-A catalogue shows the result of all maintenance commits (`point_states`): `points` are the backups that stay, and merged
-runs take the place of the runs that they replace. So readers need not handle maintenance.
+A catalogue already reflects all maintenance commits (see `point_states`), so callers do not have to handle them:
+`points` contains the retained backups, with merged data files substituted for the originals.
 """
 
 import itertools
@@ -36,10 +38,12 @@ _NEVER = datetime.min.replace(tzinfo=UTC)
 
 @dataclass(frozen=True)
 class Lineage:
-    """One history: its manifests of all kinds, in order, and the error that broke the chain after the last of them.
+    """A backup lineage: its manifests of all kinds in sequence order, and the error that broke the chain after them, if
+    any.
 
-    `ignored` manifests do not count: their writers were revoked, or may not make maintenance commits. `gaps` are missing numbers
-    between complete parts of the chain. `bridged` are the manifests whose predecessors were written off: they continue the chain.
+    `ignored` contains manifests whose writers were revoked or are not authorised to make maintenance commits. `gaps`
+    contains the first missing sequence number of each gap between complete segments of the chain. `bridged` lists the
+    manifests that continue the chain although their predecessors were written off as lost.
     """
 
     id: str
@@ -56,47 +60,54 @@ class Lineage:
 
     @property
     def last(self) -> int:
-        """The highest sequence, also of ignored manifests; 0 if there are no manifests."""
+        """The highest sequence number, including ignored manifests, or 0 if there are no manifests."""
         return max((manifest.sequence for manifest in (*self.manifests, *self.ignored)), default=0)
 
     @cached_property
     def branching(self) -> Manifest | None:
-        """The first backup, if the lineage has branched off from another one. Only this manifest has a `parent`."""
+        """The manifest of the first backup if this lineage branched from another lineage, otherwise None. Only this
+        manifest has a `parent`.
+        """
         return next((manifest for manifest in self.manifests if manifest.parent is not None), None)
 
     @property
     def parent(self) -> Parent | None:
-        """The point from which the lineage has branched off."""
+        """The backup from which this lineage branched, if any."""
         return None if self.branching is None else self.branching.parent
 
     @cached_property
     def states(self) -> PointStates:
-        """The state of its points after all maintenance commits."""
+        """The status of the lineage's backups after all maintenance commits have been applied."""
         return point_states_of(self.manifests, self.ignored)
 
 
 @dataclass(frozen=True)
 class Catalogue:
-    """All lineages of a repository."""
+    """All backup lineages in a repository."""
 
     lineages: tuple[Lineage, ...]
 
     @cached_property
     def points(self) -> tuple[Manifest, ...]:
-        """Every backup that stays, oldest first. Within a lineage the sequence decides, because a clock may have been set back."""
+        """The retained backups, oldest first. Backups within a lineage are ordered by sequence number because the clock
+        may have been set back.
+        """
         return self._ordered({lineage.id: lineage.states.points for lineage in self.lineages})
 
     def last_of(self, lineage: str) -> int:
-        """The highest sequence of a lineage; 0 if there are no manifests."""
+        """Return the highest sequence number in a lineage, or 0 if it has no manifests."""
         return next((candidate.last for candidate in self.lineages if candidate.id == lineage), 0)
 
     def parents_among(self, points: Iterable[Manifest]) -> Mapping[str, str]:
-        """For each lineage, the nearest one before it that has any of `points`. Lineages without such an ancestor are absent."""
+        """Map each lineage to its nearest ancestor that contains one of the backups in `points`. Lineages without such
+        an ancestor are omitted.
+        """
         present = {point.lineage for point in points}
         parents = {lineage.id: lineage.parent.lineage for lineage in self.lineages if lineage.parent is not None}
         found = {}
         for lineage, parent in parents.items():
-            at, passed = parent, {lineage}  # a thief can sign a circle
+            # Track visited lineages because an attacker could sign manifests that form a cycle.
+            at, passed = parent, {lineage}
             while at not in present and at in parents and at not in passed:
                 passed.add(at)
                 at = parents[at]
@@ -105,7 +116,9 @@ class Catalogue:
         return found
 
     def of_cluster(self, cluster: str) -> tuple[Manifest, ...]:
-        """The backups of `cluster`, or all if it is empty. Raises `PointNotFound` if only other clusters have backups."""
+        """Return the backups of `cluster`, or all backups if `cluster` is empty. Raises `PointNotFound` if only other
+        clusters have backups.
+        """
         found = tuple(point for point in self.points if cluster in ("", point.cluster))
         if others := self.others_than(cluster) if not found else "":
             raise errors.PointNotFound(
@@ -116,23 +129,25 @@ class Catalogue:
         return found
 
     def others_than(self, cluster: str) -> str:
-        """The clusters that have backups, in one line; empty if `cluster` is among them, or if there are no backups."""
+        """Return a comma-separated list of the clusters that have backups, or an empty string if `cluster` is empty or
+        is one of them.
+        """
         names = sorted({point.cluster for point in self.points})
         return "" if not cluster or cluster in names else ", ".join(names[:_MOST_NAMED])
 
     @cached_property
     def expired(self) -> tuple[Manifest, ...]:
-        """Backups that are marked and not swept yet, oldest first. They can be recalled."""
+        """The backups that are marked for deletion but not yet pruned, oldest first. They can still be unmarked."""
         return self._ordered({lineage.id: lineage.states.expired for lineage in self.lineages})
 
     @cached_property
     def swept(self) -> tuple[Manifest, ...]:
-        """Swept backups whose manifests still exist, oldest first. Their runs may still exist too."""
+        """The pruned backups whose manifests still exist, oldest first. Their data files may also still exist."""
         return self._ordered({lineage.id: lineage.states.swept for lineage in self.lineages})
 
     @cached_property
     def named_runs(self) -> frozenset[str]:
-        """Every run that any manifest names."""
+        """The names of all data files referenced by a manifest."""
         return frozenset(
             run.name for lineage in self.lineages for manifest in lineage.manifests for run in manifest.runs
         )
@@ -145,10 +160,10 @@ class Catalogue:
 
     @cached_property
     def _ranks(self) -> Mapping[str, tuple[datetime, int, str, int]]:
-        """The sort key of each manifest, by its id.
+        """The sort key of each manifest, indexed by manifest ID.
 
-        A clock may have been set back, so times decide only where no signed link does. A manifest comes after its predecessor,
-        and a lineage comes after the point from which it has branched off.
+        Signed links take precedence over timestamps because the clock may have been set back. A manifest sorts after
+        its predecessor, and a lineage sorts after the backup from which it branched.
         """
         found: dict[str, tuple[datetime, int, str, int]] = {}
         waiting = {lineage.id: lineage for lineage in self.lineages}
@@ -169,32 +184,34 @@ class Catalogue:
 
     @property
     def ignored(self) -> tuple[Manifest, ...]:
-        """Manifests whose writers were already revoked, or may not make maintenance commits."""
+        """The manifests signed by writers that were already revoked or are not authorised to make maintenance commits."""
         return tuple(manifest for lineage in self.lineages for manifest in lineage.ignored)
 
     @property
     def damage(self) -> tuple[errors.BackstayError, ...]:
-        """The errors that broke chains."""
+        """The errors of all lineages whose manifest chain is broken."""
         return tuple(lineage.damage for lineage in self.lineages if lineage.damage is not None)
 
     def require_intact(self) -> Catalogue:
-        """Return the catalogue, or raise the first damage."""
+        """Return the catalogue, or raise the first error if a manifest chain is broken."""
         for problem in self.damage:
             raise problem
         return self
 
     def is_named(self, wanted: str) -> bool:
-        """Whether `wanted` is the complete id of a listed point. Such a point can be used despite damage elsewhere."""
+        """Check whether `wanted` is the full ID of a retained backup. A backup selected by its full ID can be used even
+        if other manifests are corrupt.
+        """
         return any(point.id == wanted for point in self.points)
 
 
 def read_catalogue(repository: Repository) -> Catalogue:
-    """Read every manifest. Damage is in the catalogue; only the store's own errors are raised."""
+    """Read all manifests into a catalogue. Corruption is recorded in the catalogue, and only storage errors are raised."""
     found = []
     for lineage, numbers in listed_manifests(repository).items():
         read = read_lineage(repository, lineage, numbers)
         if read.damage is not None:
-            # A sweep may have removed the oldest manifests since they were listed.
+            # The oldest manifests may have been pruned since they were listed.
             again = listed_manifests(repository, f"{lineage}/").get(lineage, [])
             if again and again != numbers:
                 read = read_lineage(repository, lineage, again)
@@ -203,12 +220,13 @@ def read_catalogue(repository: Repository) -> Catalogue:
 
 
 def read_lineage(repository: Repository, lineage: str, sequences: Sequence[int]) -> Lineage:
-    """The manifests of one lineage, up to the first that cannot be trusted.
+    """Read the manifests of one lineage, stopping at the first one that cannot be trusted.
 
-    Numbers can be missing in a copy that was updated after months, or because somebody with a stolen key tries to hide all earlier
-    points. The chain may begin after such a gap if a sweep has set a floor, or if a revoked writer made the gap. The manifests
-    before the gap count only if they form a complete chain. Otherwise they are ignored: a writer that was suspended for a long time
-    may have reused the number of a removed manifest. Manifests that were written off are no gap.
+    Sequence numbers can be missing if a replica was not updated for months, or if an attacker with a stolen key is
+    trying to hide all earlier backups. The chain may start after such a gap if pruning has set a `Floor` or if a
+    revoked writer created the gap. Manifests before the gap are accepted only if they form a complete chain, because a
+    writer that was suspended for a long time may have reused the number of a deleted manifest. Manifests that were
+    written off as lost are not treated as a gap.
     """
     read = _read_parts(repository, lineage, sequences, repository.losses or NO_LOSSES)
     has_gap = bool(sequences) and sequences[-1] - sequences[0] >= len(sequences)
@@ -248,14 +266,14 @@ def _is_readable(repository: Repository, lineage: str, sequence: int) -> bool:
     try:
         read_manifest(repository, lineage, sequence, None)
     except errors.RepositoryNewer:
-        return True  # a newer release can read it, so it must not be skipped
+        return True  # A newer release can read this manifest, so it must not be skipped.
     except DAMAGE:
         return False
     return True
 
 
 def read_end(repository: Repository, lineage: str, sequences: Sequence[int]) -> Lineage:
-    """The last manifests of a lineage. `sequences` has their numbers, without a gap. Earlier manifests are not considered."""
+    """Read the last manifests of a lineage, ignoring earlier ones. `sequences` must contain consecutive sequence numbers."""
     return _read_chain(repository, lineage, sequences, NO_LOSSES, is_end=True)
 
 
@@ -289,7 +307,7 @@ def _read_chain(
             try:
                 is_accepted = is_authorized(repository, before)
             except errors.RepositoryRolledBack as problem:
-                # The chain is intact up to here, so users can still restore this point by its id.
+                # The chain is intact up to this manifest, so users can still restore the backup by its ID.
                 damage, is_accepted = damage or problem, True
             (manifests if is_accepted else ignored).append(before)
     except DAMAGE as problem:
@@ -298,14 +316,15 @@ def _read_chain(
     if lacks_beginning and not is_end and not (follows_gap and ignored and ignored[0].sequence == first):
         floor = floor_of(manifests)
         if floor is None or floor.sequence < first or read.get(floor.sequence) != floor.sha256:
-            if isinstance(damage, errors.RepositoryNewer):  # the floor may be in the manifests that were not read
+            # The pruning floor may be recorded in a manifest that was not read.
+            if isinstance(damage, errors.RepositoryNewer):
                 return Lineage(lineage, (), damage)
             return Lineage(lineage, (), _absent(lineage, first - 1))
     return Lineage(lineage, tuple(manifests), damage, tuple(ignored), bridged=tuple(bridged))
 
 
 def floor_of(manifests: Sequence[Manifest]) -> Floor | None:
-    """The floor that the newest sweep of a chain sets; None if the chain begins at 1."""
+    """Return the `Floor` (the oldest required manifest) set by the latest prune commit, or None if the chain starts at 1."""
     for manifest in reversed(manifests):
         if isinstance(manifest.change, Sweep):
             return manifest.change.floor
@@ -313,12 +332,13 @@ def floor_of(manifests: Sequence[Manifest]) -> Floor | None:
 
 
 def is_authorized(repository: Repository, manifest: Manifest) -> bool:
-    """Whether the writer was allowed to sign this manifest.
+    """Check whether the manifest's writer was authorised to sign it.
 
-    A writer must not sign anything after its revocation, and only maintainers may sign maintenance.
+    A writer must not sign anything after its revocation, and only maintenance hosts may sign maintenance commits.
 
-    Raises `RepositoryRolledBack` if an allowed manifest names a trust document that does not exist: somebody may have deleted
-    that document to undo a revocation. A manifest by an untrusted writer is not evidence of this.
+    Raises `RepositoryRolledBack` if an authorised manifest refers to a trust document that does not exist, because an
+    attacker may have deleted that document to undo a revocation. A manifest from an untrusted writer does not trigger
+    this error.
     """
     if not _is_trusted(repository, manifest):
         return False
@@ -334,9 +354,11 @@ def _is_trusted(repository: Repository, manifest: Manifest) -> bool:
 
 
 def read_manifest(repository: Repository, lineage: str, sequence: int, before: Manifest | None) -> Manifest:
-    """Read one manifest. It must follow `before`, if given. The repository must know its writer, who may be revoked by now.
+    """Read one manifest and, if `before` is given, check that it links to that predecessor. Manifest 1 has no
+    predecessor.
 
-    Raises the reason why the manifest cannot be trusted. Manifest number 1 has no predecessor.
+    The writer must be known to the repository, but may have been revoked. Raises an error if the manifest cannot be
+    trusted.
     """
     name = object_names.manifest(lineage, sequence)
     return _require_follows(repository, before, _decode(repository, name, repository.fetch(name)))
@@ -351,9 +373,11 @@ def _decode(repository: Repository, name: str, data: bytes) -> Manifest:
 
 
 def _require_follows(repository: Repository, before: Manifest | None, manifest: Manifest) -> Manifest:
-    """Return `manifest`, if the repository knows its writer and it follows `before`."""
+    """Return `manifest` after checking that its writer is known to the repository and that it links to its predecessor
+    `before`.
+    """
     if repository.trust.writer(manifest.writer) is None:
-        repository.check_for_trust_document(manifest.trust)  # the writer may have been admitted a moment ago
+        repository.check_for_trust_document(manifest.trust)  # The writer may have been granted access very recently.
     if repository.trust.writer(manifest.writer) is None:
         raise errors.SignatureWrong(
             f"`{manifest.where}` is signed by a key that the repository does not trust",
@@ -371,9 +395,9 @@ def _require_follows(repository: Repository, before: Manifest | None, manifest: 
 
 
 def head_number(repository: Repository, lineage: str, known: int = 0) -> int:
-    """The highest sequence among the stored manifests of a lineage; 0 if there are no manifests.
+    """Return the highest sequence number among the stored manifests of a lineage, or 0 if there are none.
 
-    If the manifest with the number `known` still exists, the older ones are not listed.
+    If manifest number `known` still exists, older manifests are not listed.
     """
     prefix = f"{object_names.MANIFESTS}{lineage}/"
     blobs = list_after(repository.store, prefix, object_names.manifest(lineage, known - 1)) if known else ()
@@ -384,7 +408,10 @@ def head_number(repository: Repository, lineage: str, known: int = 0) -> int:
 
 
 def without_lost_history(repository: Repository, point: Manifest) -> Manifest:
-    """The point, but state-only if a sweep has deleted its history. A recall cannot bring that history back."""
+    """Return the backup, marked as having no revision history if pruning has deleted its history files.
+
+    Unmarking a backup does not restore deleted history.
+    """
     if point.is_state_only or not point.may_lack_history:
         return point
     sizes = {blob.name: blob.size for blob in repository.store.list(f"{object_names.RUNS}{point.lineage}/")}
@@ -392,7 +419,10 @@ def without_lost_history(repository: Repository, point: Manifest) -> Manifest:
 
 
 def facts_of(repository: Repository, manifest: Manifest) -> PointFacts:
-    """The facts of a point; a state-only point has no history. Raises `KeyUnavailable`, `ObjectDamaged`."""
+    """Decrypt and return a backup's private metadata, adjusted if its revision history has been removed.
+
+    Raises `KeyUnavailable` or `ObjectDamaged`.
+    """
     try:
         facts = open_facts(manifest, repository.id, repository.key_of)
     except errors.KeyUnavailable as problem:
@@ -407,7 +437,7 @@ def facts_of(repository: Repository, manifest: Manifest) -> PointFacts:
 
 
 def readable_facts(repository: Repository, manifest: Manifest) -> PointFacts | None:
-    """The facts of a point, or None if no identity opens it."""
+    """Return a backup's private metadata, or None if no available key can decrypt it."""
     try:
         return facts_of(repository, manifest)
     except errors.KeyUnavailable:
@@ -415,10 +445,10 @@ def readable_facts(repository: Repository, manifest: Manifest) -> PointFacts | N
 
 
 BROKEN = (errors.ChainBroken, errors.SignatureWrong, errors.ObjectDamaged)
-"""Errors of a document that exists but cannot be trusted."""
+"""The errors raised for a document that exists but cannot be trusted."""
 
 DAMAGE = (*BROKEN, errors.ObjectMissing, errors.RepositoryNewer)
-"""Errors of a document itself, not of the connection to the storage."""
+"""The errors caused by a document itself rather than by the connection to the storage backend."""
 
 
 def _absent(lineage: str, sequence: int) -> errors.BackstayError:
@@ -429,7 +459,7 @@ def _absent(lineage: str, sequence: int) -> errors.BackstayError:
 
 
 def listed_manifests(repository: Repository, below: str = "") -> dict[str, list[int]]:
-    """The sequences of the stored manifests, in order, by lineage."""
+    """Return the sorted sequence numbers of the stored manifests, grouped by lineage."""
     sequences: dict[str, list[int]] = {}
     for blob in repository.store.list(object_names.MANIFESTS + below):
         position = object_names.parse_manifest_name(blob.name)

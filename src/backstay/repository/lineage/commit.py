@@ -1,9 +1,10 @@
-"""Commits a backup or a maintenance step: creates a manifest under the next free number of its lineage.
+"""Commit a backup or maintenance step by creating a manifest with the next free sequence number in its lineage.
 
-Two writers of one lineage need no lock. If the name of a new manifest is taken, the writer reads the existing manifest. If both
-are equal, only the answer of the storage was lost, and the commit has succeeded. Otherwise the writer takes the other manifest
-into account and tries the next number. So each commit takes all earlier ones into account. A sweep deletes only after its commit.
-Manifests that a writer has seen before must still exist, or be below the floor of a sweep; else the repository was rolled back.
+Concurrent writers do not need a lock. If the name of a new manifest is already taken, the writer reads the existing
+manifest. If the two are identical, the commit succeeded and only the storage response was lost. Otherwise the writer
+processes the other manifest and retries with the next number, so every commit takes all earlier commits into account.
+Pruning deletes files only after its own commit. A manifest that a writer has seen before must still exist or be below
+the pruning floor; otherwise the repository has been rolled back.
 """
 
 import hashlib
@@ -31,17 +32,19 @@ ATTEMPTS = 20
 
 
 class OvertakenError(Exception):
-    """Another commit has changed what the new commit depends on. Prepare the new commit again."""
+    """Raised when a concurrent commit has invalidated a pending commit, which must then be prepared again."""
 
 
 def put_slots(repository: Repository, epoch: EpochKey) -> tuple[SlotReference, ...]:
-    """Create the missing slots of this epoch, and return all of them.
+    """Create the missing key slots (wrapped copies of the epoch key) and return all slots of the epoch.
 
-    If a key service does not answer, its slot is left out, so that the backup does not fail. `backup` warns, and a later
-    backup of the same epoch creates the slot. The error of the service is raised only if the epoch would have no slot at all.
+    If a key management service fails, its slot is skipped so that the backup can still succeed. `backup` prints a
+    warning, and a later backup in the same epoch creates the slot. The service's error is raised only if the epoch
+    would have no slots at all.
 
-    The keys may be replaced while a long command works, and the old ones thrown away. So the slots are those of the recipients
-    that are trusted after the last one is stored. A later replacement finds the epoch, and adds its own.
+    Keys may be rotated, and the old keys discarded, during a long-running command. The slots are therefore created for
+    the recipients that are trusted after the last slot has been stored. A later rotation finds the epoch and adds its
+    own slots.
     """
     repository.refresh_trust()
     while True:
@@ -67,7 +70,7 @@ def _put_slots_of_trust(repository: Repository, epoch: EpochKey) -> tuple[SlotRe
                 failure = problem
                 continue
             if not put_once(repository.store, name, slot):
-                slot = repository.fetch(name)  # another process of this host created it in the meantime
+                slot = repository.fetch(name)  # Another process on this host created the slot concurrently.
         found.append(SlotReference(name, len(slot), hashlib.sha256(slot).hexdigest()))
     if failure is not None and not found:
         raise failure
@@ -75,7 +78,9 @@ def _put_slots_of_trust(repository: Repository, epoch: EpochKey) -> tuple[SlotRe
 
 
 def put_once(store: BlobStore, name: str, data: bytes) -> bool:
-    """Create `name`. Returns False if it exists with other content; the same content counts as success."""
+    """Create the object `name`. Return False if it already exists with different content; identical content is treated
+    as success.
+    """
     try:
         store.put(name, data)
     except errors.BlobExists:
@@ -84,17 +89,17 @@ def put_once(store: BlobStore, name: str, data: bytes) -> bool:
 
 
 def put_run(store: BlobStore, name: str, content: Content, size: int) -> None:
-    """Put a run of `size` bytes.
+    """Upload a data file of `size` bytes.
 
-    Some storages cannot refuse to replace a large object. Such a storage may replace an existing run, which does no harm: the name
-    of a run contains its SHA-256, so the old and the new content are the same.
+    Some storage backends do not support create-only writes for large objects and may overwrite an existing data file.
+    This is harmless because the file name contains the SHA-256 of the content, so the content is identical.
     """
     limit = store.features().create_limit_bytes
     store.put(name, content, create_only=limit is None or size <= limit)
 
 
 def require_runs(store: BlobStore, runs: tuple[RunReference, ...]) -> None:
-    """Check the size of each run in the storage. Raises `ObjectMissing`, `ObjectDamaged`."""
+    """Check that each data file exists in storage and has the expected size. Raises `ObjectMissing` or `ObjectDamaged`."""
     for run in runs:
         try:
             size = store.stat(run.name).size
@@ -107,9 +112,9 @@ def require_runs(store: BlobStore, runs: tuple[RunReference, ...]) -> None:
 
 
 def require_seen(repository: Repository, lineage: str, sequence: int, sha256: str) -> bool:
-    """Raise `RepositoryRolledBack` if a manifest that this host has seen is missing or different.
+    """Raise `RepositoryRolledBack` if a manifest that this host has previously read is missing or modified.
 
-    Returns False if it is missing because a sweep has removed it, or if it was written off.
+    Return False instead if the manifest was pruned or written off as lost.
     """
     name = object_names.manifest(lineage, sequence)
     try:
@@ -137,9 +142,10 @@ def _is_below_floor(repository: Repository, lineage: str, sequence: int) -> bool
 
 
 def read_following(repository: Repository, lineage: str, since: int) -> tuple[Manifest, ...]:
-    """The manifests after number `since`, without those of revoked writers.
+    """Return the manifests after sequence number `since`, excluding those from revoked writers.
 
-    Raises `RepositoryNewer`, and `OvertakenError` if a manifest was removed by a sweep or cannot be read.
+    Raises `OvertakenError` if a manifest was pruned or is unreadable, and `RepositoryNewer` if it requires a newer
+    release.
     """
     read = (
         _read_or_overtaken(repository, lineage, sequence)
@@ -156,11 +162,12 @@ def commit(
     since: int,
     meanwhile: Callable[[Manifest], None],
 ) -> Manifest:
-    """Create `draft` under the next free number of its lineage.
+    """Store the manifest `draft` under the next free sequence number of its lineage.
 
-    `since` is the newest number that the caller has read. `meanwhile` is called with every later manifest, and raises
-    `OvertakenError` if the draft is no longer right. Raises `CommitLost`, and `OvertakenError` if the number was free only because
-    a sweep had removed its manifest.
+    `since` is the highest number that the caller has read. The callback `meanwhile` is called with each later manifest
+    and raises `OvertakenError` if that manifest invalidates the draft. `OvertakenError` is also raised if the number
+    was free only because its manifest had been pruned. Raises `CommitLost` if every attempt conflicts with another
+    commit.
     """
     taken = 0
     for _ in range(ATTEMPTS):
@@ -193,15 +200,16 @@ def _read_or_overtaken(repository: Repository, lineage: str, sequence: int) -> M
     except errors.ObjectMissing as problem:
         raise OvertakenError(f"entry {sequence} is missing from the chain of backups") from problem
     except BROKEN as problem:
-        # Anybody who can write to the storage can put a broken manifest there, and that must not stop backups.
+        # Anyone with write access to the storage can upload a corrupt manifest, which must not prevent further backups.
         raise OvertakenError(str(problem)) from problem
 
 
 def _require_followed(repository: Repository, manifest: Manifest) -> None:
-    """Raise `OvertakenError` unless the manifest with the next number continues `manifest`.
+    """Raise `OvertakenError` if later manifests exist and the next one does not link to `manifest`.
 
-    A writer may pause between reading the newest number and creating its manifest. Meanwhile others can use the number, and a sweep
-    can remove their manifest. Then the name is free again, but a manifest below the floor is ignored.
+    A writer may be suspended between reading the latest sequence number and creating its manifest. During that time,
+    another writer can use the number and its manifest can be pruned. The name is then free again, but a manifest below
+    the pruning floor is ignored.
     """
     if head_number(repository, manifest.lineage, manifest.sequence) <= manifest.sequence:
         return

@@ -1,15 +1,16 @@
-"""Makes the ids of new lineages, so that hosts without a key can tell which lineage is theirs (docs/formats/history.md).
+"""Generate lineage IDs that let a host recognise its cluster's lineage without a decryption key
+(docs/formats/history.md).
 
-    5d1c9f3a 77e2 b014      a seed; a hash of the seed, which marks this form; a hash of the seed and etcd's cluster id
+    5d1c9f3a 77e2 b014      seed; hash of the seed (identifies this format); hash of the seed and the etcd cluster ID
 
-Earlier releases made all 16 digits at random. Such an id says nothing about its cluster.
+Earlier releases generated all 16 digits randomly, so their IDs do not identify a cluster.
 """
 
 import hashlib
 
 
 def lineage_id(seed: bytes, cluster_id: str) -> str:
-    """The id for a lineage of the etcd with `cluster_id`, which is empty if it is unknown. Equal seeds give equal ids."""
+    """Derive a lineage ID deterministically from `seed` and the etcd cluster ID. `cluster_id` is empty if it is unknown."""
     digits = hashlib.sha256(seed).hexdigest()
     if not cluster_id:
         return digits[:16]
@@ -18,7 +19,7 @@ def lineage_id(seed: bytes, cluster_id: str) -> str:
 
 
 def is_of_other_cluster(lineage: str, cluster_id: str) -> bool:
-    """Whether the id shows that the lineage began with a backup of an etcd with another cluster id."""
+    """Check whether the lineage ID indicates that the lineage's first backup came from a different etcd cluster ID."""
     head = lineage[:8]
     return bool(cluster_id) and lineage[8:12] == _tag(head, "") and lineage[12:] != _tag(head, cluster_id)
 
@@ -28,10 +29,10 @@ def _tag(head: str, text: str) -> str:
 
 
 def lineage_of(backup: str) -> str:
-    """The lineage in the id of a backup."""
+    """Return the lineage part of a backup ID."""
     return backup.partition("-")[0]
 
 
 def sequence_of(backup: str) -> int:
-    """The sequence in the id of a backup."""
+    """Return the sequence number part of a backup ID."""
     return int(backup.partition("-")[2])

@@ -1,10 +1,11 @@
-"""Searches among backups of which some are locked: no available key decrypts them.
+"""Helpers for searching backups when some are locked, meaning that no available key can decrypt them.
 
-Without a secret key, a host reads only its own backups of one day. So every search follows one rule:
+Without a private key, a host can read only its own backups from one day. Every search therefore follows these rules:
 
-    it goes from the newest backup to the oldest, and stops when it has the answer
-    a locked backup that cannot change this answer needs no key
-    a locked backup that could change it is never passed over in silence: the search ends with `key_needed`
+* It proceeds from the newest backup to the oldest and stops as soon as it has a result.
+* A locked backup that cannot affect the result does not require a key.
+* A locked backup that could affect the result is never skipped silently: the search fails with the error from
+  `key_needed`.
 """
 
 from collections.abc import Iterable, Sequence
@@ -20,9 +21,11 @@ from backstay.text.escapes import escaped
 
 
 def key_needed(repository: Repository, locked: Manifest, purpose: str, *, at: str = "") -> errors.BackstayError:
-    """The `KeyUnavailable` of a search that has reached the backup `locked`, or the archive after it.
+    """Return the `KeyUnavailable` error for a search that cannot decrypt the backup `locked` or the change archive
+    after it.
 
-    `purpose` completes "needs a key to". `at` is the value of --at for the best answer of the readable backups.
+    `purpose` completes the sentence "a private key is required to ...". `at` is the `--at` value that selects the best
+    match among the readable backups.
     """
     why = f"none of the available keys can decrypt the backup from {locked.time:%Y-%m-%d %H:%M} UTC"
     writer = repository.trust.writer(locked.writer)
@@ -41,10 +44,11 @@ def key_needed(repository: Repository, locked: Manifest, purpose: str, *, at: st
 
 
 def of_other_history(points: Iterable[Manifest], locked: Sequence[Manifest], known: Manifest) -> Manifest | None:
-    """The newest of `locked` that may use the revisions of the backup `known` for other changes. All are among `points`.
+    """Return the newest backup in `locked` that may use the same revision numbers as `known` for different changes.
 
-    A writer compares each backup with its own last one, and begins a new lineage if etcd was restored in between. If it has lost
-    its memory, or was reverted with it, it continues the lineage.
+    `points` must include all of these backups. A writer compares each backup with its own previous backup and starts a
+    new lineage if etcd was restored in between. However, the writer continues the same lineage if its local state was
+    lost or was reverted together with etcd.
     """
     if not locked:
         return None

@@ -1,14 +1,15 @@
-"""The changes that maintenance commits make, in the public part of their manifests (docs/formats/repository.md, 3).
+"""The changes that maintenance commits record in the public part of their manifests (docs/formats/repository.md,
+section 3).
 
-    expiry   {"points": [3, 4], "plan": "<sha256>", "reason": "...", "window": 31622400}     marked; nothing is deleted yet
-    fade     the same fields; `window` is how far back every revision was promised           points become state-only
+    expiry   {"points": [3, 4], "plan": "<sha256>", "reason": "...", "window": 31622400}     marks backups for deletion
+    fade     the same fields; `window` is the retention period for revision history          expires revision history
     recall   {"points": [3], "reason": "..."}                                                undoes expiry and fade
-    merge    {"rows": [{"run": "runs/...", "replaces": ["runs/...", "runs/..."]}]}           one run replaces several
-    sweep    {"points": [3, 4], "deleted": ["runs/..."], "floor": {"sequence", "sha256"}}    deleted, or about to be
+    merge    {"rows": [{"run": "runs/...", "replaces": ["runs/...", "runs/..."]}]}           merges data files
+    sweep    {"points": [3, 4], "deleted": ["runs/..."], "floor": {"sequence", "sha256"}}    prunes backups and files
 
-Points are sequences of the manifest's own lineage. A sweep is committed before anything is deleted. So a
-later committer has read the sweep, and the sweep has taken every earlier commit into account. Manifests below the floor may be
-deleted.
+`points` contains the sequence numbers of backups in the manifest's own lineage. A `sweep` is committed before anything
+is deleted, so it takes every earlier commit into account and is seen by every later committer. Manifests below `floor`
+may be deleted.
 """
 
 from dataclasses import dataclass
@@ -20,12 +21,12 @@ from backstay.repository.document_fields import Fields
 
 LONGEST_REASON = 500
 BY_HAND = "0" * 64
-"""The `plan` of an `Expiry` with which a person deletes backups."""
+"""The `plan` value of an `Expiry` that records a manual deletion of backups."""
 
 
 @dataclass(frozen=True, slots=True)
 class Expiry:
-    """Points that may be deleted after the grace period. `window` is how many seconds back the policy keeps backups."""
+    """A change that marks backups for deletion after the grace period. `window` is the policy's retention period in seconds."""
 
     points: tuple[int, ...]
     plan: str
@@ -35,7 +36,11 @@ class Expiry:
 
 @dataclass(frozen=True, slots=True)
 class Fade:
-    """Points that keep only their own revision: their history may be deleted. Histories of the last `window` seconds stay."""
+    """A change that allows the revision history of backups to be deleted, leaving only the data at each backup's own
+    revision.
+
+    History from the last `window` seconds is retained.
+    """
 
     points: tuple[int, ...]
     plan: str
@@ -45,7 +50,7 @@ class Fade:
 
 @dataclass(frozen=True, slots=True)
 class Recall:
-    """Points that are kept after all, with their history if it still exists."""
+    """A change that unmarks backups so that they are retained, including their revision history if it still exists."""
 
     points: tuple[int, ...]
     reason: str
@@ -53,7 +58,7 @@ class Recall:
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """A merged run, and the consecutive runs that it replaces."""
+    """A merged data file and the consecutive data files that it replaces."""
 
     run: str
     replaces: tuple[str, ...]
@@ -61,14 +66,14 @@ class Row:
 
 @dataclass(frozen=True, slots=True)
 class Merge:
-    """Merged rows. The manifest lists their runs in the same order."""
+    """A change that records merged data files. The manifest lists the merged files in the same order as `rows`."""
 
     rows: tuple[Row, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Floor:
-    """The oldest manifest that must still exist, and the SHA-256 of its bytes."""
+    """The sequence number and SHA-256 of the oldest manifest that must still exist after pruning."""
 
     sequence: int
     sha256: str
@@ -76,7 +81,7 @@ class Floor:
 
 @dataclass(frozen=True, slots=True)
 class Sweep:
-    """Deleted points, and the runs that no later manifest may name."""
+    """A change that records pruned backups and the deleted data files, which later manifests must not reference."""
 
     points: tuple[int, ...]
     deleted: tuple[str, ...]
@@ -90,17 +95,17 @@ KINDS: dict[type[Change], str] = {Expiry: EXPIRY, Fade: FADE, Recall: RECALL, Me
 
 
 def is_by_hand(change: Change | None) -> bool:
-    """Whether this is the mark of a person, who has deleted the points whatever the policy says."""
+    """Check whether the change is a manual deletion, which applies regardless of the retention policy."""
     return isinstance(change, Expiry) and change.plan == BY_HAND
 
 
 def kind_of(change: Change) -> str:
-    """The kind of the manifest that makes the change."""
+    """Return the manifest kind that corresponds to the change."""
     return KINDS[type(change)]
 
 
 def encode_change(change: Change) -> dict[str, Any]:
-    """The field `change`."""
+    """Encode a maintenance change as the manifest's `change` field."""
     match change:
         case Expiry() | Fade():
             return {
@@ -123,7 +128,7 @@ def encode_change(change: Change) -> dict[str, Any]:
 
 
 def decode_change(kind: str, sequence: int, fields: Fields) -> Change:
-    """The change in manifest number `sequence`. Raises `ObjectDamaged`, `RepositoryNewer`."""
+    """Decode the `change` field of manifest number `sequence`. Raises `ObjectDamaged` or `RepositoryNewer`."""
     change: Change
     if kind == MERGE:
         change = Merge(tuple(_row(row) for row in fields.objects("rows")))
@@ -139,7 +144,7 @@ def decode_change(kind: str, sequence: int, fields: Fields) -> Change:
         elif kind == RECALL:
             change = Recall(points, fields.text("reason", longest=LONGEST_REASON))
         else:
-            # Releases up to commit 6084967 also named other programs' files that lay between the runs.
+            # Releases up to commit 6084967 also listed unrelated files that were stored among the data files.
             deleted = tuple(filter(object_names.is_run, fields.texts("deleted")))
             change = Sweep(points, deleted, _floor(fields, sequence))
     fields.finish()

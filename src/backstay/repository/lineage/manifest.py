@@ -1,7 +1,9 @@
-"""Manifests: a point, or a maintenance commit, as one signed document (docs/formats/repository.md, 3).
+"""Manifests: the signed documents that describe a backup or a maintenance commit (docs/formats/repository.md, section
+3).
 
-Everybody with access to the storage can read the lineage, sequence, time, and the names and sizes of runs. Revisions, digests,
-the source and the tags are in a sealed part, which only the recipients of the repository can open.
+Anyone with access to the storage can read the lineage, sequence number and time, and the names and sizes of the data
+files. Revisions, digests, the source and the tags are stored in an encrypted section that only the repository's
+recipients can decrypt.
 """
 
 import base64
@@ -44,16 +46,17 @@ lazy from backstay.repository.run.reader import Keys
 BACKUP = "backup"
 _CLUSTER = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}")
 _ANY_CLUSTER = r"[^\x00-\x1f\x7f]+"
-"""The cluster names that are accepted when a manifest is read: releases up to commit 6084967 allowed any name."""
+"""The pattern for cluster names in existing manifests. It is permissive because releases up to commit 6084967 allowed any name."""
 _HASH = "[0-9a-f]{64}"
 _KIND, _SIZE = attrgetter("kind"), attrgetter("size")
 
 
 @dataclass(frozen=True, slots=True)
 class FileFacts:
-    """The canonical bbolt file of a point. Every restore must produce this file.
+    """The size and hashes of the canonical bbolt file that every restore of a backup must produce.
 
-    `pages_sha256` is SHA-256 of its pages from 2 on, then of pages 0 and 1; `hash` is the HASH of `snapshot status`.
+    `pages_sha256` is the SHA-256 of pages 2 onwards followed by pages 0 and 1. `hash` is the HASH reported by
+    `snapshot status`.
     """
 
     pages_sha256: str
@@ -73,7 +76,7 @@ class HashFacts:
 
 @dataclass(frozen=True, slots=True)
 class PointFacts:
-    """The private part of a manifest: revisions, digests and counts of a point."""
+    """The private section of a manifest, which contains the backup's revisions, digests and counts."""
 
     revision: int
     compact_revision: int
@@ -91,7 +94,8 @@ class PointFacts:
 
     @property
     def of_state(self) -> PointFacts:
-        """The facts after the history has faded: as if the source had been compacted at its own revision.
+        """The metadata after the revision history has been removed, as if the source had been compacted at the backup's
+        revision.
 
         `file`, `records_digest` and `hash_kv` still describe the original source.
         """
@@ -99,13 +103,13 @@ class PointFacts:
 
     @property
     def rule(self) -> CompactionRule:
-        """The rule by which the records of the point are selected from its runs, as compaction did at the source."""
+        """The rule that selects the backup's key-value records from its data files, reproducing the compaction of the source."""
         return CompactionRule(self.compact_revision, self.keeps_tombstones)
 
 
 @dataclass(frozen=True, slots=True)
 class Parent:
-    """The point of another lineage that this lineage continues."""
+    """The backup in another lineage from which a lineage branched."""
 
     lineage: str
     sequence: int
@@ -113,10 +117,11 @@ class Parent:
 
 @dataclass(frozen=True, slots=True)
 class Manifest:
-    """The public part of a manifest, and the sealed private part. `sha256` is the hash of the whole document.
+    """A manifest's public fields and its encrypted private section. `sha256` is the hash of the whole document.
 
-    Maintenance commits have a `change` and no private part; backups have a private part and no `change`. A point that
-    `is_state_only` (see `point_states`) has lost its history runs and can restore only its own revision.
+    Maintenance commits have a `change` but no private section, whereas backups have a private section but no `change`.
+    If `is_state_only` is set (see `point_states`), the backup no longer has history files and can be restored only to
+    its own revision.
     """
 
     lineage: str
@@ -137,18 +142,21 @@ class Manifest:
     public: PublicFacts = NO_FACTS
     is_state_only: bool = field(default=False, compare=False)
     may_lack_history: bool = field(default=False, compare=False)
-    """Whether a sweep has listed its history runs. They may still exist if the point was recalled in time."""
+    """Whether pruning has listed the backup's history files for deletion. They may still exist if the backup was
+    unmarked in time.
+    """
     replaced: Mapping[str, tuple[RunReference, ...]] = field(default_factory=dict, compare=False, repr=False)
-    """The runs that each merged run replaced, by the name of the merged run."""
+    """The original data files that each merged file replaced, indexed by the merged file's name."""
     fallback: Manifest | None = field(default=None, compare=False, repr=False)
-    """The same point with merged runs of revoked writers.
+    """A variant of this backup that also uses data files merged by revoked writers.
 
-    It is used if the original runs are deleted. Digests prove that the merged runs have the right records.
+    It is used if the original files have been deleted. Digests verify that the merged files contain the correct
+    records.
     """
 
     @property
     def id(self) -> str:
-        """The id that users type and see."""
+        """The user-visible backup ID."""
         return f"{self.lineage}-{self.sequence}"
 
     @property
@@ -158,17 +166,19 @@ class Manifest:
 
     @property
     def comparison(self) -> Comparison | None:
-        """What the writer has found when it compared this backup with its last one. None for backups of earlier releases."""
+        """The result of the writer's comparison of this backup with its previous backup. None for backups from earlier
+        releases.
+        """
         return self.public.comparison
 
     @property
     def assessment(self) -> Assessment:
-        """Whether the writer has found this backup current, readable and complete."""
+        """The writer's assessment of whether this backup is up to date, readable and complete."""
         return self.public.assessment
 
     @property
     def original(self) -> tuple[str, int]:
-        """The lineage and the sequence of this backup, or of the lost one that it replaces."""
+        """The lineage and sequence number of this backup or, if it replaces a lost backup, of the lost backup."""
         comparison = self.comparison
         if comparison is None or comparison.outcome is not ComparisonResult.REPLACES or not comparison.other:
             return self.lineage, self.sequence
@@ -177,31 +187,33 @@ class Manifest:
 
     @property
     def stored_bytes(self) -> int:
-        """The size of all runs that the point needs, including runs that it shares with other points."""
+        """The total size of the backup's data files, including files shared with other backups."""
         return sum(map(_SIZE, self.runs))
 
     @property
     def objects(self) -> tuple[RunReference | SlotReference, ...]:
-        """All runs and slots that the point needs."""
+        """All data files and key slots that the backup requires."""
         return (*self.runs, *self.slots)
 
     def is_after(self, other: Manifest) -> bool:
-        """Whether this backup was made after `other`. Within a lineage the sequence decides, because a clock may be set back."""
+        """Check whether this backup was taken after `other`. Within a lineage, sequence numbers are compared because
+        the clock may have been set back.
+        """
         lineage, sequence = self.original
         other_lineage, other_sequence = other.original
         return sequence > other_sequence if lineage == other_lineage else self.time > other.time
 
     def of_kind(self, *kinds: ObjectClass) -> tuple[RunReference, ...]:
-        """The runs of the classes `kinds`, in the order of the manifest."""
+        """Return the data files of the given classes in manifest order."""
         return tuple(run for run in self.runs if run.kind in kinds)
 
     def has_kind(self, kind: ObjectClass) -> bool:
-        """Whether the manifest names a run of the class `kind`."""
+        """Check whether the manifest references a data file of class `kind`."""
         return kind in map(_KIND, self.runs)
 
 
 def require_cluster(name: str) -> str:
-    """Return `name`, or raise `Usage` if it is not a valid name of a cluster."""
+    """Return `name`, or raise `Usage` if it is not a valid cluster name."""
     if not _CLUSTER.fullmatch(name):
         better = re.sub(r"[^A-Za-z0-9._-]+", "-", name).strip("-._")[:63]
         raise errors.Usage(
@@ -214,14 +226,14 @@ def require_cluster(name: str) -> str:
 
 
 def seal_facts(facts: PointFacts, repository: str, epoch: EpochKey | None, salt: bytes) -> bytes:
-    """Seal the private part of a manifest."""
+    """Encode and encrypt the private section of a manifest."""
     content = json.dumps(asdict(facts), sort_keys=True, separators=(",", ":")).encode()
     seal = SealWriter(ObjectClass.MANIFEST, repository, epoch, salt)
     return seal.header + seal.finish(pack(content))
 
 
 def open_facts(manifest: Manifest, repository: str, keys: Keys) -> PointFacts:
-    """Open the private part. Raises `KeyUnavailable`, `ObjectDamaged`, `RepositoryNewer`."""
+    """Decrypt and decode the private section of a manifest. Raises `KeyUnavailable`, `ObjectDamaged` or `RepositoryNewer`."""
     where, data = manifest.where, manifest.sealed
     header = decode_header(data, where)
     trailer = decode_trailer(data[-TRAILER_SIZE:], len(data), where)
@@ -233,7 +245,7 @@ def open_facts(manifest: Manifest, repository: str, keys: Keys) -> PointFacts:
 
 
 def encode_manifest(manifest: Manifest, repository: str, key: SigningKey) -> bytes:
-    """The document, signed by the writer."""
+    """Serialise the manifest and sign it with the writer's key."""
     parent = manifest.parent
     change = {} if manifest.change is None else {"change": encode_change(manifest.change)}
     public = encode_fields(manifest.public) if manifest.kind == BACKUP else {}
@@ -261,10 +273,11 @@ def encode_manifest(manifest: Manifest, repository: str, key: SigningKey) -> byt
 def decode_manifest(
     data: bytes, lineage: str, sequence: int, repository: str, sha256: str, *, is_checked: bool = False
 ) -> Manifest:
-    """The manifest in `data`. Raises `SignatureWrong`, `ChainBroken`, `ObjectDamaged`, `RepositoryNewer`.
+    """Decode a manifest and verify its signature. Raises `SignatureWrong`, `ChainBroken`, `ObjectDamaged` or
+    `RepositoryNewer`.
 
-    `is_checked` tells that the signature of the same bytes was checked before (see `signature_cache`). The caller must check
-    whether `writer` was allowed to sign it (see `catalogue`).
+    `is_checked` indicates that the signature of the same bytes has already been verified (see `signature_cache`). The
+    caller must check whether `writer` was authorised to sign the manifest (see `catalogue`).
     """
     where = object_names.manifest(lineage, sequence)
     document = read_document(data, where, parse=parse_manifest, is_checked=is_checked)
@@ -311,7 +324,7 @@ def decode_manifest(
 
 
 def _check_runs(manifest: Manifest) -> None:
-    """Raise `ObjectDamaged` if the runs do not fit the kind of the manifest."""
+    """Raise `ObjectDamaged` if the list of data files is not valid for this kind of manifest."""
     where = manifest.where
     kinds = list(map(_KIND, manifest.runs))
     if manifest.change is not None:

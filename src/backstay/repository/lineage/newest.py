@@ -1,9 +1,10 @@
-"""Finds the newest backup of a cluster without reading every manifest.
+"""Find the newest backup of a cluster without reading every manifest.
 
-The commits that mark, sweep or recall a backup come after it, so the last manifests of a lineage tell which backup is the newest
-and which runs it needs. These manifests are checked as usual. `read_newest` returns None if one of them is damaged or signed by a
-revoked writer, if a sweep has deleted runs of the backup, or if the cluster has several lineages. Then the caller reads the whole
-catalogue. Damage of older manifests is not noticed; `list`, `status` and `verify` report it.
+Commits that mark, prune or unmark a backup always follow it, so the last manifests of a lineage are sufficient to
+determine the newest backup and its data files. These manifests are validated as usual. `read_newest` returns None if
+one of them is corrupt or signed by a revoked writer, if any of the backup's data files were pruned, or if the cluster
+has several lineages. The caller then reads the whole catalogue. Corruption in older manifests is not detected here, but
+`list`, `status` and `verify` report it.
 """
 
 from collections.abc import Mapping, Sequence
@@ -21,13 +22,15 @@ from backstay.repository.lineage.catalogue import (
 from backstay.repository.repository import Repository, sha256_text
 
 MOST_READ = 1000
-"""The most manifests to read: about ten days with a backup every quarter of an hour, and some maintenance commits."""
+"""The maximum number of manifests to read. This covers about ten days of backups at 15-minute intervals, plus some
+maintenance commits.
+"""
 
 
 def read_newest(repository: Repository, cluster: str) -> Catalogue | None:
-    """The newest backups of `cluster`, or of the only cluster if `cluster` is empty. None if the whole catalogue must be read.
+    """Return a catalogue of the newest backups of `cluster`, or of the only cluster if `cluster` is empty.
 
-    Raises the errors of the storage.
+    Return None if the whole catalogue must be read. Storage errors are propagated.
     """
     try:
         return _read(repository, cluster)
@@ -48,7 +51,10 @@ def _read(repository: Repository, cluster: str) -> Catalogue | None:
 
 
 def _only_lineage(repository: Repository, numbers: Mapping[str, Sequence[int]], cluster: str) -> str | None:
-    """The lineage of `cluster`; None if it has several: only the times of all backups tell which is the newest."""
+    """Return the lineage of `cluster`, or None unless there is exactly one.
+
+    With several lineages, finding the newest backup requires the timestamps of all backups.
+    """
     if cluster and len(numbers) > 1:
         heads = {lineage: read_manifest(repository, lineage, own[-1], None) for lineage, own in numbers.items()}
         numbers = {lineage: own for lineage, own in numbers.items() if heads[lineage].cluster == cluster}
@@ -56,7 +62,7 @@ def _only_lineage(repository: Repository, numbers: Mapping[str, Sequence[int]], 
 
 
 def _is_usual(lineage: Lineage) -> bool:
-    """Whether the newest backup depends on nothing but these manifests."""
+    """Check whether the manifests that were read are sufficient to resolve the newest backup."""
     if lineage.damage is not None or lineage.ignored or not lineage.states.points:
         return False
     newest = lineage.states.points[-1]
@@ -64,7 +70,7 @@ def _is_usual(lineage: Lineage) -> bool:
 
 
 def _begins_well(repository: Repository, lineage: Lineage, first: int) -> bool:
-    """Whether the lineage may begin with number `first`: see `Floor`."""
+    """Check whether `first` is valid as the lineage's oldest stored sequence number (see `Floor`)."""
     if first == 1:
         return True
     floor = floor_of(lineage.manifests)

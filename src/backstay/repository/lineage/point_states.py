@@ -1,15 +1,19 @@
-"""Applies the maintenance commits of a lineage: decides which points stay, which are marked, and which are deleted.
+"""Apply a lineage's maintenance commits to determine which backups are retained, marked for deletion or pruned.
 
     1 backup   2 backup   3 backup   4 expiry of 2   5 merge (s2 s3 -> m)   6 sweep of 2, deleting s2 and s3
 
-After 4 the points are 1 and 3, and 2 can be recalled. After 5, m replaces s2 and s3 in point 3. After 6, nothing uses s2 and s3.
-A fade removes the history runs from points; a sweep that deletes one of these runs has the same effect.
-The latest commit counts. A recall undoes an expiry, a fade, and also a sweep as long as the runs still exist.
-A row is the list of consecutive runs from which a merged run was made. The merged run replaces the row in every point that contains
-the whole row, also in points that are newer than the merge. A point that contains only a part of the row keeps its runs.
+After commit 4, backups 1 and 3 are retained and backup 2 can still be unmarked. After commit 5, the data file m
+replaces s2 and s3 in backup 3. After commit 6, s2 and s3 are unused.
 
-Anybody with a writer's key can make maintenance commits. So these commits alone never cause a deletion: `retention` applies
-the policy to each point again, and proves each merged run.
+A `Fade` removes the history files from backups, as does a `Sweep` that deletes one of those files. The latest commit
+takes precedence. A `Recall` undoes an `Expiry` or a `Fade`, and also a `Sweep` if the data files still exist.
+
+A `Row` lists the consecutive data files from which a merged file was created. The merged file replaces them in every
+backup that contains all of them, including backups taken after the merge. A backup that contains only some of them is
+unchanged.
+
+Anyone with a writer's key can create maintenance commits, so these commits alone never cause a deletion: `retention`
+re-applies the policy to each backup and verifies each merged file.
 """
 
 import hashlib
@@ -28,7 +32,7 @@ _NAME = attrgetter("name")
 
 @dataclass(frozen=True, slots=True)
 class MergedRow:
-    """A row, its merged run, and the sequence and time of the manifest that committed the merge."""
+    """A merged data file, the files it replaces, and the sequence number and time of the manifest that committed the merge."""
 
     row: Row
     run: RunReference
@@ -37,7 +41,9 @@ class MergedRow:
 
     @property
     def id(self) -> str:
-        """Identifies the claim that the run is equivalent to the runs it replaces; proofs refer to it. 64 hex digits."""
+        """An ID of 64 hex digits derived from the names of the merged file and the files it replaces. Verification
+        records refer to the merge by this ID.
+        """
         return _row_id(self.run.name, self.row.replaces)
 
 
@@ -47,30 +53,33 @@ def _row_id(run: str, replaces: Iterable[str]) -> str:
 
 @dataclass(frozen=True, slots=True)
 class PointStates:
-    """The points of a lineage, with merged runs in place of the runs they replace."""
+    """The backups of a lineage, grouped by status, with merged data files substituted for the originals."""
 
     points: tuple[Manifest, ...]
-    """The backups that stay."""
+    """The retained backups."""
     expired: tuple[Manifest, ...]
-    """Marked, but not swept yet."""
+    """The backups that are marked for deletion but not yet pruned."""
     swept: tuple[Manifest, ...]
-    """Swept; only their manifests are certain to exist."""
+    """The pruned backups. Their manifests still exist, but their data files may not."""
     marks: Mapping[int, Manifest]
-    """The commit that first marked or swept a point, by the sequence of the point."""
+    """The commit that marked each backup for deletion, or that pruned it if it was not marked, indexed by the backup's
+    sequence number.
+    """
     swept_runs: frozenset[str]
-    """The names of all runs that a sweep has listed for deletion."""
+    """The names of all data files that a prune commit has listed for deletion."""
     rows: tuple[MergedRow, ...]
     fades: Mapping[int, Manifest]
-    """The commit that removed the history of a state-only point, by the sequence of the point."""
+    """The commit that removed each backup's revision history, indexed by the backup's sequence number."""
     history_swept: frozenset[int]
-    """The sequences of points whose history a sweep has deleted."""
+    """The sequence numbers of the backups whose revision history has been pruned."""
 
 
 def point_states_of(manifests: Sequence[Manifest], ignored: Sequence[Manifest] = ()) -> PointStates:
-    """Apply the maintenance commits among `manifests`, which are in order.
+    """Apply the maintenance commits in `manifests`, which must be in sequence order.
 
-    `ignored` manifests have no effect, with one exception. Before a writer was revoked, maintenance may have proved a
-    merged run of this writer, and deleted the original runs. Then only the merged run still has the records.
+    `ignored` manifests have no effect, except that their merged data files are kept as a fallback. Before a writer was
+    revoked, maintenance may have verified one of its merged files and deleted the originals, leaving the merged file as
+    the only source of the records.
     """
     marks: dict[int, Manifest] = {}
     swept: set[int] = set()
@@ -110,7 +119,8 @@ def point_states_of(manifests: Sequence[Manifest], ignored: Sequence[Manifest] =
         if _has_any(backup, swept_runs)
         and (sweep := _history_sweep(backup, swept_runs, recalled.get(backup.sequence, 0))) is not None
     }
-    # If a point was faded and then swept, the time of the fade counts, so that an interrupted sweep can finish at once.
+    # If a backup's history was marked for deletion and later pruned, use the time of the mark so that an interrupted
+    # prune can resume immediately.
     fades = history_swept | {backup.sequence: fades[backup.sequence] for backup in backups if backup.sequence in fades}
     resolved = [
         _with_warning(without_history(backup) if backup.sequence in fades else backup, swept_runs)
@@ -129,13 +139,17 @@ def point_states_of(manifests: Sequence[Manifest], ignored: Sequence[Manifest] =
 
 
 def _history_sweep(point: Manifest, swept_runs: Mapping[str, Manifest], recalled: int) -> Manifest | None:
-    """The first sweep that deleted a history run of the point after its last recall, which is commit number `recalled`."""
+    """Return the first prune commit that deleted one of the backup's history files after commit number `recalled`,
+    which last unmarked the backup.
+    """
     sweeps = (swept_runs[run.name] for run in point.of_kind(ObjectClass.HISTORY) if run.name in swept_runs)
     return next((sweep for sweep in sweeps if sweep.sequence > recalled), None)
 
 
 def _with_warning(point: Manifest, swept_runs: Mapping[str, Manifest]) -> Manifest:
-    """Flag the point if a sweep has listed its history runs. They may be deleted, even if the point was recalled since."""
+    """Set `may_lack_history` if pruning has listed the backup's history files. They may have been deleted even if the
+    backup was later unmarked.
+    """
     if not _has_any(point, swept_runs):
         return point
     is_swept = any(run.name in swept_runs for run in point.of_kind(ObjectClass.HISTORY))
@@ -143,12 +157,14 @@ def _with_warning(point: Manifest, swept_runs: Mapping[str, Manifest]) -> Manife
 
 
 def _has_any(point: Manifest, runs: Mapping[str, Manifest]) -> bool:
-    """Whether the point names any of `runs`. This is fast for ten thousand points that name a million runs."""
+    """Check whether the backup references any data file in `runs`. This is fast enough for 10,000 backups with a
+    million references in total.
+    """
     return not runs.keys().isdisjoint(map(_NAME, point.runs)) if runs else False
 
 
 def without_history(point: Manifest) -> Manifest:
-    """The point without its history runs: it can restore only its own revision."""
+    """Return the backup without its history files, so that it can be restored only to its own revision."""
     runs = tuple(run for run in point.runs if run.kind is not ObjectClass.HISTORY)
     return replace(point, runs=runs, is_state_only=True)
 
@@ -156,9 +172,10 @@ def without_history(point: Manifest) -> Manifest:
 def _read_through(
     point: Manifest, by_first_run: RowsByFirstRun, slots_of: Mapping[str, tuple[SlotReference, ...]]
 ) -> Manifest:
-    """The point with merged runs, and with all slots that are needed to open its runs."""
+    """Return the backup with merged data files substituted, and with all key slots required to decrypt its files."""
     runs, replaced = _replace_rows(point.runs, by_first_run) if by_first_run else (point.runs, {})
-    # Ten thousand points name a million runs, but all runs of an epoch share one tuple of slots. So each tuple is used only once.
+    # 10,000 backups can contain a million file references, but all data files of a key epoch share one tuple of key
+    # slots, so process each tuple only once.
     found = list(map(slots_of.get, map(_NAME, runs)))
     more = dict(zip(map(id, found), found, strict=True)).values()
     slots = tuple(dict.fromkeys((*point.slots, *(slot for references in more for slot in references or ()))))
@@ -168,7 +185,7 @@ def _read_through(
 
 
 def slots_by_run(manifests: Sequence[Manifest]) -> Mapping[str, tuple[SlotReference, ...]]:
-    """The slots for the key of each run: those of the first commit that named the run."""
+    """Map each data file to the key slots of the first commit that referenced it."""
     found: dict[str, tuple[SlotReference, ...]] = {}
     for manifest in reversed(manifests):
         found.update(dict.fromkeys(map(_NAME, manifest.runs), manifest.slots))
@@ -176,7 +193,7 @@ def slots_by_run(manifests: Sequence[Manifest]) -> Mapping[str, tuple[SlotRefere
 
 
 def rows_of(manifests: Iterable[Manifest]) -> tuple[MergedRow, ...]:
-    """The rows that were merged, in the order of their commits."""
+    """Return the merges recorded in `manifests`, in commit order."""
     return tuple(
         MergedRow(row, run, manifest.sequence, manifest.time)
         for manifest in manifests
@@ -186,11 +203,11 @@ def rows_of(manifests: Iterable[Manifest]) -> tuple[MergedRow, ...]:
 
 
 type RowsByFirstRun = Mapping[str, Sequence[tuple[int, MergedRow]]]
-"""Merged rows by the name of the first run that they replace, each with its place in the order of commits."""
+"""Merges indexed by the name of the first data file they replace, each paired with its position in commit order."""
 
 
 def rows_by_first_run(rows: Iterable[MergedRow]) -> RowsByFirstRun:
-    """Index the rows for `resolve`."""
+    """Index merges by the first data file they replace, for use by `resolve`."""
     found: dict[str, list[tuple[int, MergedRow]]] = {}
     for index, row in enumerate(rows):
         found.setdefault(row.row.replaces[0], []).append((index, row))
@@ -198,17 +215,19 @@ def rows_by_first_run(rows: Iterable[MergedRow]) -> RowsByFirstRun:
 
 
 def resolve(runs: Sequence[RunReference], by_first_run: RowsByFirstRun) -> tuple[RunReference, ...]:
-    """Replace each complete row in `runs` with its merged run. Rows of merged runs are replaced too."""
+    """Substitute each merged data file whose original files all appear consecutively in `runs`. Nested merges are also applied."""
     return _replace_rows(runs, by_first_run)[0]
 
 
 def _replace_rows(
     runs: Sequence[RunReference], by_first_run: RowsByFirstRun
 ) -> tuple[tuple[RunReference, ...], Mapping[str, tuple[RunReference, ...]]]:
-    """Do what `resolve` does, and also return the runs that each merged run replaced, by the name of the merged run.
+    """Apply merges like `resolve`, and also return a mapping from each merged file's name to the data files it
+    replaced.
 
-    Rows apply in the order of their commits, so a later row cannot require runs that a sweep deleted because of an earlier row. A
-    merged run is not used if its name already occurred. So the replacements always form a tree, whoever wrote the rows.
+    Merges are applied in commit order, so a later merge cannot require files that were pruned because of an earlier
+    merge. A merged file is skipped if its name has already occurred, so the replacements form a tree regardless of who
+    wrote the commits.
     """
     left, known = list(runs), {run.name for run in runs}
     replaced: dict[str, tuple[RunReference, ...]] = {}
@@ -230,7 +249,7 @@ def _replace_rows(
 
 
 def index_of_runs(names: Sequence[str], runs: Sequence[RunReference]) -> int | None:
-    """The index at which runs with these names follow one another; None if they do not."""
+    """Return the index at which the named data files appear consecutively in `runs`, or None if they do not."""
     for at in range(len(runs) - len(names) + 1):
         if runs[at].name == names[0] and all(run.name == name for run, name in zip(runs[at:], names, strict=False)):
             return at
@@ -238,11 +257,12 @@ def index_of_runs(names: Sequence[str], runs: Sequence[RunReference]) -> int | N
 
 
 def as_stored(point: Manifest, stored: Mapping[str, int], proven: Collection[str] = ()) -> Manifest:
-    """Choose the runs to read: a merged run only if it is `proven`, or if a run that it replaces is missing.
+    """Select the data files to read for a backup, using a merged file only if it is verified (`proven`) or an original
+    is missing.
 
-    Anybody with a writer's key can claim that a merged run is equivalent to the runs that it replaces. So these runs are read as
-    long as they exist. `stored` has the sizes of existing runs by name. A recalled point whose history is incomplete becomes
-    state-only.
+    Anyone with a writer's key can claim that a merged file is equivalent to the originals, so the originals are
+    preferred while they exist. `stored` maps the names of existing files to their sizes. An unmarked backup whose
+    revision history is incomplete is returned without its history.
     """
     seen = replace(point, runs=_with_originals(point.runs, point, stored, proven))
     if point.fallback is not None and not _has_state(seen, stored):
@@ -253,9 +273,10 @@ def as_stored(point: Manifest, stored: Mapping[str, int], proven: Collection[str
 
 
 def as_promised(point: Manifest, stored: Mapping[str, int]) -> Manifest:
-    """Like `as_stored`, but a recalled point keeps its missing history, so that `verify` and `repair` report it.
+    """Select data files like `as_stored`, but keep an unmarked backup's missing history files so that `verify` and
+    `repair` report them.
 
-    No commit tells whether a sweep deleted that history before the recall, or whether it was lost afterwards.
+    The commits do not record whether those files were pruned before the backup was unmarked or were lost afterwards.
     """
     return as_stored(replace(point, may_lack_history=False), stored)
 
@@ -263,9 +284,10 @@ def as_promised(point: Manifest, stored: Mapping[str, int]) -> Manifest:
 def replaced_by(
     row: MergedRow, point: Manifest, stored: Mapping[str, int], proven: Collection[str]
 ) -> tuple[RunReference, ...]:
-    """The runs that the merged run of `row` replaces in `point`, and to which it must be equivalent.
+    """Return the data files of the backup that the merged file of `row` replaces and must be equivalent to.
 
-    They are chosen as in `as_stored`. Empty if it replaces nothing in this point, or if some of these runs no longer exist.
+    The files are selected as in `as_stored`. The result is empty if the merge does not apply to this backup or if some
+    of the files no longer exist.
     """
     parts = point.replaced.get(row.run.name, ())
     if tuple(run.name for run in parts) != row.row.replaces:
@@ -277,7 +299,7 @@ def replaced_by(
 def _with_originals(
     runs: Sequence[RunReference], point: Manifest, stored: Mapping[str, int], proven: Collection[str]
 ) -> tuple[RunReference, ...]:
-    """`runs`, with the original runs in place of each merged run that is unproven and whose originals still exist."""
+    """Return `runs` with each unverified merged file expanded into its original data files, if they still exist."""
     there = {
         run.name
         for references in (point.runs, *point.replaced.values())
@@ -300,7 +322,7 @@ def _with_originals(
 
 
 def still_readable(states: PointStates, stored: Mapping[str, int]) -> tuple[Manifest, ...]:
-    """The swept points whose state can still be read."""
+    """Return the pruned backups whose data files, apart from revision history, still exist."""
     return tuple(manifest for manifest in states.swept if _has_state(as_stored(manifest, stored), stored))
 
 
@@ -313,5 +335,5 @@ def _is_there(run: RunReference, stored: Mapping[str, int]) -> bool:
 
 
 def has_history(named: Manifest, stored: Mapping[str, int]) -> bool:
-    """Whether all history runs that the point names exist, whatever maintenance commits say."""
+    """Check whether all of the backup's history files exist in storage, regardless of maintenance commits."""
     return all(_is_there(run, stored) for run in named.of_kind(ObjectClass.HISTORY))

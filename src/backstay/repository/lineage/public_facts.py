@@ -1,4 +1,4 @@
-"""What the host of a backup says about it in the manifest: signed, and readable without a key."""
+"""Backup metadata that the backup host records in the manifest. It is signed, but can be read without a key."""
 
 import re
 from typing import NamedTuple
@@ -14,19 +14,21 @@ _OPTIONAL_ID = re.compile(rf"({object_names.LINEAGE}-[0-9]{{1,16}})?")
 
 
 class PublicFacts(NamedTuple):
-    """The optional fields of a manifest. For a new one, add an attribute with a default; format 1 will not store it."""
+    """The optional public fields of a manifest. To add a field, add an attribute with a default; format 1 will not store it."""
 
     comparison: Comparison | None = None
     assessment: Assessment = NOT_ASSESSED
     extra: bool = False
-    """Whether it is an extra backup. Ask `extra_backups`, which also knows those of format 1."""
+    """Whether this is an extra (unscheduled) backup. Use `extra_backups` instead of reading this field, because it also
+    handles format 1.
+    """
 
 
 NO_FACTS = PublicFacts()
 
 
 def decode_public_facts(fields: Fields) -> PublicFacts:
-    """The facts among the `fields` of a manifest of format 2. Raises `ObjectDamaged`, `RepositoryNewer`."""
+    """Decode the optional public fields of a format 2 manifest. Raises `ObjectDamaged` or `RepositoryNewer`."""
     facts = decode_fields(PublicFacts, fields)
     if facts.comparison is not None and not _OPTIONAL_ID.fullmatch(facts.comparison.other):
         raise damaged(fields.where, "its comparison does not refer to a backup")

@@ -1,8 +1,8 @@
-"""The runs and slots that a manifest names, and a parser that reads each of them only once.
+"""References from manifests to data files and key slots, and a caching parser for them.
 
-A manifest names every run of its point, so the manifests of ten thousand backups name thirty thousand runs a million times.
-Consecutive manifests repeat the same text for a run. `parse_manifest` looks that text up instead of decoding it again, and all
-manifests share one object for it. Most lists also begin like the list before them, and `_Repeated` decodes only the rest.
+A manifest lists every data file of its backup, so 10,000 manifests can contain a million references to 30,000 files.
+Consecutive manifests repeat the same text for a file, so `parse_manifest` caches the decoded reference and shares it
+between manifests. Most lists also share a prefix with the previous list, so `_Repeated` decodes only the remainder.
 """
 
 import re
@@ -23,12 +23,12 @@ _USUAL_RUN = re.compile(
 )
 _HISTORY = b'"class":"%b"' % ObjectClass.HISTORY.label.encode()
 _REMEMBERED = 1 << 14
-"""How many decoded runs are cached. The manifests of one day name fewer runs."""
+"""The cache size for decoded data file references. It exceeds the number of files referenced by one day's manifests."""
 
 
 @dataclass(frozen=True, slots=True)
 class RunReference:
-    """A run that a point needs."""
+    """A reference to one of a backup's data files."""
 
     kind: ObjectClass
     name: str
@@ -36,13 +36,13 @@ class RunReference:
 
     @property
     def sha256(self) -> str:
-        """The hash in its name."""
+        """The SHA-256 contained in the file name."""
         return object_names.run_sha256(self.name)
 
 
 @dataclass(frozen=True, slots=True)
 class SlotReference:
-    """A slot of the epoch that a commit used."""
+    """A reference to a key slot (a wrapped copy of the encryption key) that a commit used."""
 
     name: str
     size: int
@@ -53,9 +53,10 @@ type Reference = RunReference | SlotReference
 
 
 def parse_manifest(data: bytes, where: str) -> dict[str, Any]:
-    """Parse the JSON of a manifest as `parse_object` does, but with tuples of references as `runs` and `slots`.
+    """Parse a manifest's JSON like `parse_object`, but decode `runs` and `slots` into tuples of references.
 
-    If anything in these lists is unusual, they stay as they are, and `runs_in` and `slots_in` explain what is wrong.
+    If either list contains anything unexpected, the lists are left undecoded so that `runs_in` and `slots_in` can
+    report the error.
     """
     found: dict[str, tuple[Reference, ...]] = {}
     rest = data
@@ -70,24 +71,25 @@ def parse_manifest(data: bytes, where: str) -> dict[str, Any]:
                 return parse_object(data, where)
             rest = before + begin + b"null" + after
     values = parse_object(rest, where)
-    # The search above may have found a list of the same name inside another field. Then parse the whole manifest as usual.
+    # The byte search above may have matched a list with the same name inside another field. In that case, fall back to
+    # the regular parser.
     is_usual = all(name in values and values[name] is None for name in found)
     return values | found if is_usual else parse_object(data, where)
 
 
 def runs_in(fields: Fields) -> tuple[RunReference, ...]:
-    """The field `runs`. Raises `ObjectDamaged`, `RepositoryNewer`."""
+    """Decode the manifest's `runs` field. Raises `ObjectDamaged` or `RepositoryNewer`."""
     return _read(fields, "runs", _run)
 
 
 def slots_in(fields: Fields) -> tuple[SlotReference, ...]:
-    """The field `slots`. Raises as `runs_in` does."""
+    """Decode the manifest's `slots` field. Raises `ObjectDamaged` or `RepositoryNewer`."""
     return _read(fields, "slots", _slot)
 
 
 def _read(fields: Fields, name: str, read: Callable[[Fields], Any]) -> tuple[Any, ...]:
     value = fields.take(name)
-    if isinstance(value, tuple):  # `parse_manifest` has decoded the list already
+    if isinstance(value, tuple):  # `parse_manifest` has already decoded the list.
         return value
     return tuple(read(element) for element in fields.part({name: value}).objects(name))
 
@@ -108,13 +110,15 @@ def _slot(fields: Fields) -> SlotReference:
 
 
 class _Repeated:
-    """Decodes lists of runs that mostly begin like the previous list. It remembers that list without its last runs."""
+    """A decoder for data file lists that caches the previous list, minus its last entries, because most lists share
+    that prefix.
+    """
 
     def __init__(self) -> None:
         self._begin: tuple[bytes, tuple[RunReference, ...]] = (b"", ())
 
     def runs_of(self, text: bytes) -> tuple[RunReference, ...]:
-        known, runs = self._begin  # one step, because another thread may replace it
+        known, runs = self._begin  # Read the tuple in one step because another thread may replace it.
         if not text.startswith(known):
             known, runs = b"", ()
         found = (*runs, *map(_run_of, text[len(known) :].split(_BETWEEN)))
@@ -126,12 +130,14 @@ class _Repeated:
 
 _BETWEEN = b"},{"
 _CHANGING = 3
-"""The runs at the end of a list, which the next backup replaces: notes of the archive, entries and companions."""
+"""The number of trailing data files that change with each backup: archive notes, metadata entries and control-plane files."""
 _STATES, _HISTORIES = _Repeated(), _Repeated()
 
 
 def _runs_of(text: bytes) -> tuple[RunReference, ...]:
-    """A new state run comes before the history runs, so both parts of the list are decoded on their own."""
+    """Decode a list of data files. The state files and history files are decoded separately because new state files are
+    inserted before the history files.
+    """
     states, found, histories = text.partition(_BETWEEN + _HISTORY)
     return _STATES.runs_of(states) + (_HISTORIES.runs_of(_HISTORY + histories) if found else ())
 
@@ -145,7 +151,7 @@ def _run_of(text: bytes) -> RunReference:
 
 @lru_cache
 def _slots_of(text: bytes) -> tuple[SlotReference, ...]:
-    """All manifests of an epoch name the same slots, and share one tuple."""
+    """Decode a list of key slots. The result is cached because all manifests of a key epoch list the same slots."""
     return tuple(_slot(Fields(parse_object(b"{%b}" % encoded, ""), "")) for encoded in text.split(b"},{"))
 
 

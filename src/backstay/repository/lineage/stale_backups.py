@@ -1,4 +1,6 @@
-"""The newest backup is the one with the newest data. That of a member without a quorum may have older data than its time says."""
+"""Identify the backup with the newest data. A backup from a member without quorum may contain older data than its
+timestamp suggests.
+"""
 
 from collections.abc import Sequence
 
@@ -9,7 +11,9 @@ from backstay.repository.repository import Repository
 
 
 def without_outdated(repository: Repository, points: Sequence[Manifest]) -> list[Manifest]:
-    """`points`, oldest first, without the stale ones that are not proven to have reached the backup before them."""
+    """Filter out stale backups that cannot be shown to be at least as recent as the preceding backup. `points` is
+    ordered oldest first.
+    """
     kept: list[Manifest] = []
     best: dict[str, Manifest] = {}
     for point in points:
@@ -21,7 +25,10 @@ def without_outdated(repository: Repository, points: Sequence[Manifest]) -> list
 
 
 def hidden_by_stale(points: Sequence[Manifest]) -> set[str]:
-    """The ids of the `points` that may have newer data than a stale last one: the last current one, and each host's last since."""
+    """Return the IDs of the backups that may contain the newest data if the latest backup is stale.
+
+    These are the last backup that is not stale and each host's latest backup since then.
+    """
     hidden: dict[str, str] = {}
     for point in reversed(points):
         if not point.assessment.is_stale:

@@ -1,1 +1,1 @@
-"""Small signed documents beside the manifests: which points were verified, how they are tagged, which keys still open."""
+"""Small signed documents (notes) stored alongside the manifests. They record backup verifications, tags and key tests."""

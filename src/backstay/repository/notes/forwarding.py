@@ -21,7 +21,7 @@ _KIND = "forwarding"
 
 
 class ForwardingNote(NamedTuple):
-    """`host` moved the repository to `location` at `time`. The fields are empty if the note cannot be verified."""
+    """A record that `host` moved the repository to `location` at `time`. The fields are empty if the note cannot be verified."""
 
     location: str = ""
     host: str = ""
@@ -29,7 +29,7 @@ class ForwardingNote(NamedTuple):
 
 
 def read_forwarding(repository: Repository) -> ForwardingNote | None:
-    """Return the forwarding note, or None if there is none. Raises the errors of the storage."""
+    """Return the forwarding note, or None if there is none. Storage errors are propagated."""
     name = _name(repository)
     try:
         data = read_all(repository.store, name, limit_bytes=LARGEST_DOCUMENT)
@@ -41,13 +41,13 @@ def read_forwarding(repository: Repository) -> ForwardingNote | None:
 
 
 def put_forwarding(repository: Repository, location: str, key: SigningKey, now: datetime) -> None:
-    """Store a note that points to `location`, replacing any earlier note. Raises the errors of the storage."""
+    """Store a forwarding note that points to `location`, replacing any earlier note. Storage errors are propagated."""
     document = repository.head_of(_KIND) | {"time": time_text(now), "location": location}
     repository.store.put(_name(repository), sign_document(document, key), create_only=False)
 
 
 def remove_forwarding(repository: Repository) -> None:
-    """Remove the note, or empty it if the credentials cannot delete objects. Raises the errors of the storage."""
+    """Delete the forwarding note, or empty it if the credentials do not allow deleting objects. Storage errors are propagated."""
     if read_forwarding(repository) is None:
         return
     try:

@@ -1,4 +1,7 @@
-"""Signed notes beside the manifests: facts, tags, proofs. Each is a separate object; invalid or untrusted ones are ignored."""
+"""Read the signed notes stored alongside the manifests, such as metadata, tags and verification results.
+
+Each note is a separate object. Invalid or untrusted notes are ignored.
+"""
 
 import re
 from collections.abc import Callable
@@ -14,11 +17,11 @@ INVALID = (errors.ObjectDamaged, errors.ObjectMissing, errors.SignatureWrong)
 
 
 class Dated(Protocol):
-    """A note with a time, by which `read_notes` sorts."""
+    """A note with a timestamp, which `read_notes` uses for sorting."""
 
     @property
     def time(self) -> datetime:
-        """When it was signed."""
+        """The time at which the note was signed."""
         ...
 
 
@@ -27,7 +30,7 @@ Signer = Callable[[Repository, str], "str | None"]
 
 
 def writer(repository: Repository, key: str) -> str | None:
-    """The label of the trusted writer with this key; None for another key, or a revoked writer."""
+    """Return the label of the trusted writer that owns this key, or None if the key is unknown or revoked."""
     found = repository.trust.writer(key)
     return found.label if found is not None and found.revoked is None else None
 
@@ -40,10 +43,12 @@ def read_notes[Note: Dated](
     decode: Callable[[Fields, str], Note],
     signer: Signer = writer,
 ) -> tuple[tuple[str, Note], ...]:
-    """Pairs of object name and note, oldest first: the notes of this kind below `prefix` whose object names match `name`.
+    """Return (object name, note) pairs, oldest first, for the notes of this kind under `prefix` whose names match
+    `name`.
 
-    `decode` gets the fields and the label of the signer. Notes that are damaged, untrusted or deleted meanwhile are left out; the
-    storage's own errors are raised. So is `RepositoryNewer`: if a newer tag were left out, its name would mean an older backup.
+    `decode` is called with the fields and the signer's label. Notes that are corrupt, untrusted or concurrently deleted
+    are skipped. Storage errors are propagated. `RepositoryNewer` is also propagated, because skipping a newer tag would
+    make its name resolve to an older backup.
     """
 
     def signed_note(where: str, data: bytes) -> tuple[str, Note | None]:
@@ -61,7 +66,8 @@ def read_notes[Note: Dated](
     for blob_name, decoded in zip(listed, repository.read_documents(listed, signed_note), strict=True):
         try:
             key, note = decoded()
-            if note is not None and signer(repository, key) is not None:  # it may be revoked since it was decoded
+            # The signer may have been revoked since the note was decoded.
+            if note is not None and signer(repository, key) is not None:
                 found.append((blob_name, note))
         except INVALID:
             pass

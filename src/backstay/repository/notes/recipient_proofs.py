@@ -1,10 +1,12 @@
-"""Dated proofs that a recipient's identity opens the backups. `backstay recipient test` tests an identity and stores the proof.
+"""Decryption tests, which check that a recipient's private key can decrypt the backups.
 
-    proofs/20261125/5d1c9f3a77e2b014     signed by a writer the repository trusts, or by its root key
+`backstay recipient test` runs the test and stores a timestamped result:
 
-The test opens the slot of every epoch. With the key in the slot, it opens the private part of a manifest of that epoch, so it also
-detects a slot with a wrong key. The proof records how many epochs could be opened. "Last proven" is the time of the newest test
-that opened all epochs.
+    proofs/20261125/5d1c9f3a77e2b014     signed by a trusted writer or by the repository's root key
+
+The test decrypts the recipient's key slot for every key epoch. It then uses the recovered key to decrypt the private
+section of a manifest from that epoch, which also detects a slot that contains the wrong key. The result records how
+many epochs could be decrypted. A recipient's last successful test is the newest one that decrypted all epochs.
 """
 
 import re
@@ -34,7 +36,7 @@ _RECIPIENT = "[0-9a-f]{16}"
 
 @dataclass(frozen=True, slots=True)
 class EpochProof:
-    """Whether a recipient's identity opened one epoch. If it did not, `why` is the reason."""
+    """The result of decrypting one key epoch with a recipient's private key. `why` is the reason if decryption failed."""
 
     epoch: EpochId
     opened: bool
@@ -43,7 +45,7 @@ class EpochProof:
 
 @dataclass(frozen=True, slots=True)
 class RecipientProof:
-    """How many of all `epochs` the identity of a recipient opened."""
+    """The number of key epochs that a recipient's private key could decrypt, and the total number of epochs."""
 
     recipient: str
     opened: int
@@ -51,13 +53,13 @@ class RecipientProof:
 
     @property
     def is_whole(self) -> bool:
-        """Whether there were epochs, and all of them opened."""
+        """Whether there is at least one key epoch and all epochs were decrypted."""
         return self.epochs > 0 and self.opened == self.epochs
 
 
 @dataclass(frozen=True, slots=True)
 class KeyProof:
-    """The results of one test of keys. `by` is the label of the signer."""
+    """The results of one decryption test. `by` is the label of the signer."""
 
     time: datetime
     recipients: tuple[RecipientProof, ...]
@@ -67,7 +69,9 @@ class KeyProof:
 def prove(
     repository: Repository, catalogue: Catalogue, recipient: TrustedRecipient, identities: Sequence[SlotIdentity]
 ) -> list[EpochProof]:
-    """Try to open every epoch through the recipient's own slot. Raises only the storage's own errors."""
+    """Try to decrypt every key epoch using the recipient's key slot. Decryption failures are returned, and only storage
+    errors are raised.
+    """
     samples: dict[EpochId, Manifest] = {}
     for manifest in catalogue.points:
         samples.setdefault(decode_header(manifest.sealed, manifest.where).epoch, manifest)
@@ -104,7 +108,9 @@ def _only(key: EpochKey) -> Keys:
 
 
 def put_proof(repository: Repository, proof: KeyProof, key: SigningKey, entropy: Entropy) -> None:
-    """Store a proof. Raises `SigningKeyInvalid` for a key that the repository does not trust."""
+    """Sign and store the result of a decryption test. Raises `SigningKeyInvalid` if the repository does not trust the
+    signing key.
+    """
     if _signer(repository, key.public) is None:
         raise errors.SigningKeyInvalid(
             "cannot store the decryption test result because the repository does not trust the signing key",
@@ -126,17 +132,19 @@ def put_proof(repository: Repository, proof: KeyProof, key: SigningKey, entropy:
 
 
 def read_proofs(repository: Repository) -> tuple[KeyProof, ...]:
-    """All valid proofs, oldest first."""
+    """Return all valid decryption test results, oldest first."""
     return tuple(proof for _, proof in read_named_proofs(repository))
 
 
 def read_named_proofs(repository: Repository) -> tuple[tuple[str, KeyProof], ...]:
-    """All valid proofs, oldest first, each with the name of its object."""
+    """Return all valid decryption test results with their object names, oldest first."""
     return read_notes(repository, PREFIX, _NAME, "proof", _decode, _signer)
 
 
 def last_proven(proofs: Sequence[KeyProof]) -> Mapping[str, datetime]:
-    """When each recipient (by id) last opened all epochs. Recipients that never did are absent."""
+    """Map each recipient ID to the time of its last fully successful decryption test. Recipients that have never passed
+    a test are omitted.
+    """
     return {recipient.recipient: proof.time for proof in proofs for recipient in proof.recipients if recipient.is_whole}
 
 
@@ -150,7 +158,7 @@ _NOT_OPENED = (
 
 
 def _signer(repository: Repository, key: str) -> str | None:
-    """The label of the owner if `key` is the root key or the key of a trusted writer; None for every other key."""
+    """Return the owner's label if `key` is the root key or belongs to a trusted writer, otherwise None."""
     if key in repository.roots:
         return "the root key"
     return writer(repository, key)

@@ -1,9 +1,10 @@
-"""Releases: signed notes that let backups expire, although no later manifest says that it continues them (`history.proof`).
+"""Releases: signed notes that allow backups to expire even though no later manifest confirms that it continues their
+revision history (see `history.proof`).
 
     releases/5d1c9f3a77e2b014
 
-Either somebody has compared the backups afterwards, which any writer may do, or a person has decided, which needs a maintainer.
-An invalid release is ignored, so its backups stay.
+A release records either a later comparison of the backups, which any writer may sign, or an operator's decision, which
+requires maintenance rights. An invalid release is ignored, so its backups are retained.
 """
 
 import re
@@ -25,28 +26,32 @@ _NAME = re.compile(rf"{object_names.RELEASES}[0-9a-f]{{16}}")
 
 
 class Release(NamedTuple):
-    """The stored fields of a release. `compared_with` is the later backup that showed no break; empty if a person has decided."""
+    """A stored note that allows backups to expire.
+
+    `compared_with` is the ID of the later backup whose comparison found no history break. It is empty if an operator
+    released the backups manually.
+    """
 
     time: datetime
     points: tuple[str, ...]
     compared_with: str = ""
     reason: str = ""
     most_keys_back: str = ""
-    """The id of the hold for a deletion whose warning ends, because nine of ten keys are back."""
+    """The ID of the retention hold for a deletion whose warning is resolved because 90% of the keys have been restored."""
     all_keys_back: str = ""
-    """The id of the hold for a break, after which all keys of `points` are back."""
+    """The ID of the retention hold for a history break after which all keys from the released backups have been restored."""
     accepted: Acceptance | None = None
-    """The loss that a person has accepted, for the repositories that did not answer at that time."""
+    """The data loss that an operator acknowledged, recorded for repositories that were unreachable at the time."""
 
 
 def put_release(repository: Repository, release: Release, key: SigningKey, entropy: Entropy) -> None:
-    """Store a release. Raises the errors of the storage."""
+    """Sign and store a note that allows backups to expire. Storage errors are propagated."""
     document = repository.head_of(_KIND) | encode_fields(release)
     put_once(repository.store, f"{object_names.RELEASES}{entropy(8).hex()}", sign_document(document, key))
 
 
 def read_releases(repository: Repository) -> Iterable[Release]:
-    """The valid releases, oldest first. Raises the errors of the storage."""
+    """Return the valid notes that allow backups to expire, oldest first. Storage errors are propagated."""
     notes = read_notes(repository, object_names.RELEASES, _NAME, _KIND, _decode, _signer)
     return [note.release for _, note in notes if note.release.compared_with or _may_decide(repository, note.key)]
 
@@ -64,7 +69,7 @@ def _signer(repository: Repository, key: str) -> str | None:
 
 def _may_decide(repository: Repository, key: str) -> bool:
     writer = repository.trust.writer(key)
-    return writer is None or writer.maintains  # the root key is no writer
+    return writer is None or writer.maintains  # The root key has no writer entry.
 
 
 def _decode(fields: Fields, key: str) -> _Signed:

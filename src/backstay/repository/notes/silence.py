@@ -1,8 +1,9 @@
-"""The silence note, with which `backstay silence` defers the availability alerts of a cluster on all of its hosts.
+"""The silence note, which `backstay silence` stores to defer a cluster's availability alerts on all of its hosts.
 
     silences/<cluster>
 
-Each cluster has one note, which a later one replaces, so that a run needs a single request to read it. Notes are not copied.
+Each cluster has a single note that is overwritten on update, so a scheduled run can read it with one request. Silence
+notes are not replicated to other repositories.
 """
 
 import hashlib
@@ -23,7 +24,9 @@ _KIND = "silence"
 
 
 class Silence(NamedTuple):
-    """A silence that `user` on `host` set at `time`. A note whose `until` equals its `time` ends the previous silence."""
+    """An alert silence that `user` created on `host` at `time`. A note with `until` equal to `time` cancels the
+    previous silence.
+    """
 
     time: datetime
     until: datetime
@@ -32,7 +35,9 @@ class Silence(NamedTuple):
     host: str = ""
 
     def is_valid(self, now: datetime) -> bool:
-        """Check that the note is neither too long nor dated in the future, either of which would exceed the limit of 24 hours."""
+        """Check that the silence does not exceed the 24-hour limit, either through its duration or by being dated in
+        the future.
+        """
         return self.until - self.time <= LONGEST and self.time <= now + _CLOCK_SKEW
 
     def is_active(self, now: datetime) -> bool:
@@ -41,13 +46,13 @@ class Silence(NamedTuple):
 
 
 def newest_silence(notes: list[Silence | None], now: datetime) -> Silence | None:
-    """Return the valid note that was set last. Of two that were set at the same time, the shorter one counts."""
+    """Return the most recent valid silence. If two have the same timestamp, the shorter silence takes precedence."""
     valid = (note for note in notes if note is not None and note.is_valid(now))
     return max(valid, key=lambda note: (note.time, note.time - note.until), default=None)
 
 
 def fetch_silence(store: BlobStore, cluster: str) -> bytes:
-    """Return the unverified note, which is empty if there is none. Raises the errors of the storage."""
+    """Return the raw, unverified silence note, or empty bytes if there is none. Storage errors are propagated."""
     try:
         return read_all(store, _name(cluster), limit_bytes=LARGEST_DOCUMENT)
     except errors.BlobNotFound, errors.BlobTooLarge:
@@ -55,7 +60,7 @@ def fetch_silence(store: BlobStore, cluster: str) -> bytes:
 
 
 def verify_silence(repository: Repository, cluster: str, data: bytes) -> Silence | None:
-    """Decode a note. Returns None unless a trusted host has signed it for this repository and cluster."""
+    """Decode a silence note. Return None unless a trusted host signed it for this repository and cluster."""
     if not data:
         return None
     try:
@@ -70,12 +75,14 @@ def verify_silence(repository: Repository, cluster: str, data: bytes) -> Silence
 
 
 def read_silence(repository: Repository, cluster: str) -> Silence | None:
-    """Return the verified note of `cluster`, which may have expired. Raises the errors of the storage."""
+    """Return the cluster's verified silence note, which may have expired. Storage errors are propagated."""
     return verify_silence(repository, cluster, fetch_silence(repository.store, cluster))
 
 
 def put_silence(repository: Repository, cluster: str, silence: Silence, key: SigningKey) -> Silence:
-    """Replace the note, and return it as readers will see it. Raises `SigningKeyInvalid`, and the errors of the storage."""
+    """Replace the cluster's silence note and return it as readers will decode it. Raises `SigningKeyInvalid` or a
+    storage error.
+    """
     fields = {
         "cluster": cluster,
         "time": time_text(silence.time),
@@ -91,7 +98,11 @@ def put_silence(repository: Repository, cluster: str, silence: Silence, key: Sig
 
 
 def is_misdated(store: BlobStore, cluster: str, silence: Silence) -> bool:
-    """Check whether the time in a note that has just been stored contradicts the storage's clock. Raises the storage's errors."""
+    """Check whether the timestamp of a newly stored silence differs from the storage backend's clock by more than the
+    allowed skew.
+
+    Storage errors are propagated.
+    """
     return abs(store.stat(_name(cluster)).modified - silence.time) > _CLOCK_SKEW
 
 

@@ -1,10 +1,10 @@
-"""Tags: signed documents that give names to existing points, in addition to the tags that a backup was made with.
+"""Signed documents that add tags to existing backups, in addition to the tags set when a backup was taken.
 
     tags/5d1c9f3a77e2b014     text, points, time
 
-Tags are public like the names of runs. They never change, and are copied together with their points. If several points have the
-same tag, the tag refers to the newest of these points. So users move a tag by giving it to a later point. Invalid or untrusted tags
-are ignored.
+Like the names of data files, these tags are not encrypted. They are immutable and are replicated together with their
+backups. If several backups have the same tag, it refers to the newest, so users can move a tag by applying it to a
+later backup. Invalid or untrusted tags are ignored.
 """
 
 import re
@@ -24,7 +24,7 @@ lazy from backstay.repository.notes.note import read_notes
 PREFIX = "tags/"
 EXTRA_TAG = "extra-backup"
 TEXT = re.compile(r"[A-Za-z_][A-Za-z0-9._+-]{0,62}")
-"""The form of a tag. With `_RESERVED` it excludes everything that `--at` reads as an id, a time or a revision."""
+"""The pattern for a tag. Together with `_RESERVED`, it excludes anything that `--at` would parse as an ID, time or revision."""
 
 _NAME = re.compile(r"tags/[0-9a-f]{16}")
 _RESERVED = re.compile(r"latest|before-delete|[0-9a-f]{4,16}(-[0-9]+)?")
@@ -32,7 +32,7 @@ _RESERVED = re.compile(r"latest|before-delete|[0-9a-f]{4,16}(-[0-9]+)?")
 
 @dataclass(frozen=True, slots=True)
 class Tag:
-    """A name for some points; `by` is the label of the writer who signed it."""
+    """A tag applied to one or more backups. `by` is the label of the writer that signed it."""
 
     text: str
     time: datetime
@@ -41,7 +41,7 @@ class Tag:
 
 
 def is_tag(text: str) -> bool:
-    """Whether a backup can have the tag `text`."""
+    """Check whether `text` is a valid backup tag."""
     return bool(TEXT.fullmatch(text)) and not _RESERVED.fullmatch(text)
 
 
@@ -66,7 +66,9 @@ def put_tag(
     now: datetime,
     entropy: Entropy,
 ) -> Tag:
-    """Give `points` a tag. Raises `Usage`, and `SigningKeyInvalid` for a key that the repository does not trust."""
+    """Add a tag to the given backups. Raises `Usage` if the tag is invalid, or `SigningKeyInvalid` if the repository
+    does not trust the signing key.
+    """
     writer = repository.trust.writer(key.public)
     if writer is None or writer.revoked is not None:
         raise errors.SigningKeyInvalid(
@@ -85,17 +87,17 @@ def put_tag(
 
 
 def read_tags(repository: Repository) -> tuple[Tag, ...]:
-    """All valid tags, oldest first."""
+    """Return all valid tags, oldest first."""
     return tuple(tag for _, tag in read_named_tags(repository))
 
 
 def read_named_tags(repository: Repository) -> tuple[tuple[str, Tag], ...]:
-    """All valid tags, oldest first, each with the name of its object."""
+    """Return all valid tags with their object names, oldest first."""
     return read_notes(repository, PREFIX, _NAME, "tag", _decode)
 
 
 def tags_by_point(tags: Sequence[Tag]) -> Mapping[str, tuple[str, ...]]:
-    """The tags of each point, in the order in which they were given."""
+    """Map each backup ID to its tags, in the order in which they were added."""
     found: dict[str, dict[str, None]] = {}
     for tag in tags:
         for point in tag.points:
@@ -104,7 +106,7 @@ def tags_by_point(tags: Sequence[Tag]) -> Mapping[str, tuple[str, ...]]:
 
 
 def all_tags(manifest: Manifest, facts: PointFacts | None, given: Sequence[str]) -> tuple[str, ...]:
-    """The tags that a backup was made with, if they can be decrypted, and the tags that `backstay tag` added (`given`)."""
+    """Return a backup's original tags, if they can be decrypted, and those added later with `backstay tag` (`given`)."""
     kind = [EXTRA_TAG] if manifest.public.extra else []
     return tuple(dict.fromkeys((*kind, *(facts.tags if facts is not None else ()), *given)))
 

@@ -1,12 +1,15 @@
-"""The notes with which the hosts of one cluster take turns. They only save work: no backup depends on them.
+"""Notes that coordinate the hosts of a cluster to avoid duplicate work. They are only an optimisation, and no backup
+depends on them.
 
-turns/<cluster>/hosts/<key>-20261125020003          a heartbeat of one host
-turns/<cluster>/claims/20261124020001-<lineage>-0   the first claim of the backup that follows the one of this time
-turns/<cluster>/claims/20261124140731-extra-0       the same for an extra backup
-turns/<cluster>/notices/4711                        the claim of the notice about what etcd had created at this revision
-turns/<cluster>/notices/archived-<backup>-120-4800  the claim that the archive after this backup has these revisions
-turns/<cluster>/notices/auth-state-on-7             when a host first saw this revision of etcd's users and roles
-turns/<cluster>/notices/auth-backup-2026112514      the claim of this hour's backup for a change to users or roles
+The following objects are stored under `turns/<cluster>/`:
+
+    hosts/<key>-20261125020003           a host's heartbeat
+    claims/20261124020001-<lineage>-0    the first claim on the backup that follows the backup taken at this time
+    claims/20261124140731-extra-0        the same for an extra backup
+    notices/4711                         a claim on the notification about the object created at this revision
+    notices/archived-<backup>-120-4800   the revision range of the change archive after this backup
+    notices/auth-state-on-7              when a host first saw this revision of etcd's users and roles
+    notices/auth-backup-2026112514       a claim on this hour's backup for a change to users or roles
 """
 
 import contextlib
@@ -30,19 +33,24 @@ _NOTICES_KEPT = timedelta(days=30)
 
 @dataclass(frozen=True, slots=True)
 class Heartbeat:
-    """A host has run at `time`. `saved` is the time of its own last backup. `alerts` has those that it has sent, and not ended."""
+    """A record that a host was running at `time`.
+
+    `saved` is the time of the host's last backup, and `alerts` lists the alerts that it has sent and not yet resolved.
+    """
 
     time: datetime
     saved: datetime | None
     alerts: tuple[str, ...]
     host: str = ""
     rpo: timedelta | None = None
-    """That of its backstay.toml, by which the next heartbeat is due. Older heartbeats do not contain it."""
+    """The RPO from the host's backstay.toml, which determines when the next heartbeat is due. Older heartbeats do not
+    include it.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class Claim:
-    """A host has begun a backup at `time`."""
+    """A record that a host started a backup at `time`."""
 
     time: datetime
     host: str
@@ -50,7 +58,10 @@ class Claim:
 
 @dataclass(frozen=True, slots=True)
 class ArchivedRange:
-    """The archive after `backup` has every revision from `first` to `last`. `host` has stored it, if that is another one."""
+    """The contiguous range of revisions, `first` to `last`, in the change archive after `backup`.
+
+    `host` is set if another host stored the range.
+    """
 
     backup: str
     first: int
@@ -58,12 +69,12 @@ class ArchivedRange:
     host: str = ""
 
     def has_change_after(self, revision: int) -> bool:
-        """Whether it has the state at `revision`, and the change that has ended it."""
+        """Check whether the range includes both `revision` and the next revision."""
         return self.first <= revision < self.last
 
 
 class TurnNotes:
-    """The notes about one cluster. The methods raise the errors of the storage."""
+    """The coordination notes (heartbeats and claims) of one cluster. The methods propagate storage errors."""
 
     def __init__(self, repository: Repository, cluster: str) -> None:
         self._repository = repository
@@ -72,7 +83,7 @@ class TurnNotes:
         self._notices = f"{PREFIX}{_short_hash(cluster)}/notices/"
 
     def read_heartbeats(self) -> Mapping[str, Heartbeat]:
-        """The newest heartbeat of each trusted host, by its label."""
+        """Return the newest heartbeat of each trusted host, indexed by host label."""
         newest = _newest_of_each_key(self._names(self._hosts))
         if not newest:
             return {}
@@ -80,7 +91,9 @@ class TurnNotes:
         return {heartbeat.host: heartbeat for _, heartbeat in notes}
 
     def put_heartbeat(self, heartbeat: Heartbeat, key: SigningKey) -> None:
-        """Store a heartbeat, and delete the others of this key: a wrong clock may have given one of them a later time."""
+        """Store a heartbeat and delete the other heartbeats signed with the same key, because an incorrect clock may
+        have given one a later timestamp.
+        """
         own = f"{self._hosts}{_short_hash(key.public)}-"
         name = own + _stamp(heartbeat.time)
         fields: dict[str, object] = {"time": time_text(heartbeat.time), "alerts": list(heartbeat.alerts)}
@@ -92,23 +105,30 @@ class TurnNotes:
         self._delete(other for other in self._names(own) if other != name)
 
     def claim(self, lineage: str, after: datetime, number: int, now: datetime, key: SigningKey) -> Claim | None:
-        """Claim the backup that follows the one of the time `after`. Returns the valid claim of a host that was faster, if any."""
+        """Claim the next backup after the backup taken at `after`. If another host claimed it first, return that host's
+        valid claim.
+        """
         return self._claim(f"{self._claims}{_stamp(after)}-{lineage}-{number}", now, key)
 
     def claim_notice(self, create_revision: int, noticed: datetime, key: SigningKey) -> Claim | None:
-        """Claim the notice about a deleted namespace, whose name the storage must not learn. Returns as `claim` does."""
+        """Claim the notification about a deleted namespace, or return the claim of a host that claimed it first.
+
+        The namespace is identified by its creation revision so that its name is not exposed in storage.
+        """
         return self._claim(f"{self._notices}{create_revision}", noticed, key)
 
     def claim_archived(self, archived: ArchivedRange, now: datetime, key: SigningKey) -> None:
-        """Tell the hosts that cannot decrypt the batches of this one how far they reach."""
+        """Publish the revision range of this host's archive batches for other hosts, which cannot decrypt them."""
         self._claim(f"{self._notices}archived-{archived.backup}-{archived.first}-{archived.last}", now, key)
 
     def claim_auth_state(self, state: str, now: datetime, key: SigningKey) -> Claim | None:
-        """Record that etcd's users and roles have this `state`. Returns the claim of a host that saw it earlier, if any."""
+        """Record the given `state` of etcd's users and roles. If another host recorded it first, return that host's claim."""
         return self._claim(f"{self._notices}auth-state-{state}", now, key)
 
     def claim_auth_backup(self, now: datetime, key: SigningKey) -> Claim | None:
-        """Claim a backup for a change to users or roles. Returns the claim of such a backup within the last hour, if any."""
+        """Claim the backup triggered by a change to users or roles. If one was already claimed within the last hour,
+        return that claim.
+        """
         hour = timedelta(hours=1)
         previous, current = (
             f"{self._notices}auth-backup-{time.astimezone(UTC):%Y%m%d%H}" for time in (now - hour, now)
@@ -118,7 +138,7 @@ class TurnNotes:
         return recent or self._claim(current, now, key)
 
     def read_archived(self, lineage: str, revisions: Collection[int]) -> Iterator[ArchivedRange]:
-        """The valid claims of archives that have the change after one of `revisions`."""
+        """Yield the published change archive ranges that include the change after any of `revisions`."""
         for name in self._names(f"{self._notices}archived-{lineage}-"):
             if (parts := _ARCHIVED.search(name)) is None:
                 continue
@@ -128,7 +148,7 @@ class TurnNotes:
                 yield from (replace(archived, host=claim.host) for _, claim in notes)
 
     def prune_notices(self, now: datetime) -> None:
-        """Delete the claims of old notices."""
+        """Delete expired notification claims."""
         stored = self._repository.store.list(self._notices)
         self._delete(blob.name for blob in stored if now - blob.modified > _NOTICES_KEPT)
 
@@ -141,7 +161,7 @@ class TurnNotes:
         return None
 
     def prune(self) -> None:
-        """Delete the notes that no host reads any more."""
+        """Delete superseded heartbeats and old backup claims."""
         heartbeats = self._names(self._hosts)
         self._delete(sorted({*heartbeats} - {*_newest_of_each_key(heartbeats)}))
         self._delete(self._names(self._claims)[:-_KEPT_CLAIMS])

@@ -1,9 +1,10 @@
-"""Dated facts: which points were verified up to which level, when, by whom, and with what. Signed by a trusted writer.
+"""Verification results: signed records of which backups were verified, to which level, when, by whom and with which
+software.
 
     facts/20261125/5d1c9f3a77e2b014
 
-Wherever backstay shows "verified", it takes the level and the date from these facts. A fact reveals nothing about the
-content of a point, so it is public like the names of runs. Facts are ignored unless a trusted writer has signed them.
+Whenever backstay reports a backup as verified, the level and date come from these records. They do not reveal anything
+about a backup's content, so they are not encrypted. Results are ignored unless they are signed by a trusted writer.
 """
 
 import re
@@ -23,7 +24,9 @@ LEVELS = ("listed", "intact", "authentic", "coherent", "rebuilt", "drilled")
 DRILLED = LEVELS[-1]
 """The level that requires a real etcd."""
 SAME_FILE = " on an identical file"
-"""Follows the etcd in `Fact.engine` if it was started only on a restore from another repository, which had the same SHA-256."""
+"""The suffix added to the etcd description in `Fact.engine` if etcd was started only on a file restored from another
+repository that had the same SHA-256.
+"""
 
 PREFIX = "facts/"
 _NAME = re.compile(r"facts/[0-9]{8}/[0-9a-f]{16}")
@@ -32,9 +35,10 @@ _LEVEL = "|".join(("none", *LEVELS))
 
 @dataclass(frozen=True, slots=True)
 class PointFact:
-    """The level that a point reached in one verification, or `none`; `wanted` is the level that was requested.
+    """The verification level that a backup reached (or `none`), and the level that was requested (`wanted`).
 
-    `milliseconds` is how long the verification took, for points that were rebuilt. A restore takes no longer than that.
+    `milliseconds` is the duration of the verification for backups that were rebuilt, which is an upper bound for the
+    restore time.
     """
 
     lineage: str
@@ -45,13 +49,13 @@ class PointFact:
 
     @property
     def point(self) -> str:
-        """The id of the point."""
+        """The backup ID."""
         return f"{self.lineage}-{self.sequence}"
 
 
 @dataclass(frozen=True, slots=True)
 class Fact:
-    """One verification. `engine` names the programs that did it, `by` the writer who signed."""
+    """The results of one verification. `engine` identifies the software used, and `by` is the writer that signed the results."""
 
     time: datetime
     engine: str
@@ -60,7 +64,7 @@ class Fact:
 
 
 def put_fact(repository: Repository, fact: Fact, key: SigningKey, entropy: Entropy) -> None:
-    """Store a fact."""
+    """Sign and store a verification result."""
     document = sign_document(
         repository.head_of("verification")
         | {
@@ -75,17 +79,19 @@ def put_fact(repository: Repository, fact: Fact, key: SigningKey, entropy: Entro
 
 
 def read_facts(repository: Repository) -> tuple[Fact, ...]:
-    """All valid facts, oldest first. Damaged or untrusted ones are left out."""
+    """Return all valid verification results, oldest first. Corrupt or untrusted results are skipped."""
     return tuple(fact for _, fact in read_named_facts(repository))
 
 
 def read_named_facts(repository: Repository) -> tuple[tuple[str, Fact], ...]:
-    """All valid facts, oldest first, each with the name of its object."""
+    """Return all valid verification results with their object names, oldest first."""
     return read_notes(repository, PREFIX, _NAME, "verification", _decode)
 
 
 def newest_by_point(facts: Sequence[Fact]) -> Mapping[str, tuple[Fact, PointFact]]:
-    """For each point the newest fact with its highest level. Points that never reached a level are absent."""
+    """Map each backup to the newest verification result at the highest level it reached. Backups that never reached a
+    level are omitted.
+    """
     best: dict[str, tuple[Fact, PointFact]] = {}
     for fact in facts:
         for point in fact.points:
@@ -96,9 +102,10 @@ def newest_by_point(facts: Sequence[Fact]) -> Mapping[str, tuple[Fact, PointFact
 
 
 def unresolved_failures(facts: Sequence[Fact]) -> Mapping[str, tuple[Fact, PointFact]]:
-    """For each point its last failed verification, unless a later one has got further. Failed drills are left out.
+    """Map each backup to its last failed verification, unless a later verification reached a higher level. Failed
+    drills are excluded.
 
-    A pass at a lower level proves nothing about the check that failed.
+    Passing at a lower level does not clear a failure because it does not repeat the check that failed.
     """
     failed: dict[str, tuple[Fact, PointFact]] = {}
     for fact in facts:
@@ -111,13 +118,13 @@ def unresolved_failures(facts: Sequence[Fact]) -> Mapping[str, tuple[Fact, Point
 
 
 def failed_points(facts: Sequence[Fact]) -> set[str]:
-    """The ids of the points with a standing failure, or whose last drill has failed."""
+    """Return the IDs of the backups that have an unresolved verification failure or whose last drill (restore test) failed."""
     drills = {point.point: point.level for fact in facts for point in fact.points if point.wanted == DRILLED}
     return {*unresolved_failures(facts), *(name for name, level in drills.items() if level != DRILLED)}
 
 
 def rank(level: str) -> int:
-    """The index of a level in `LEVELS`; -1 for `none`."""
+    """Return the index of a verification level in `LEVELS`, or -1 for `none`."""
     return LEVELS.index(level) if level in LEVELS else -1
 
 

@@ -1,9 +1,10 @@
-"""Write-offs: signed lists of the damage that `backstay repair` could not undo, and that a person has accepted.
+"""Write-offs: signed lists of lost or corrupt files that `backstay repair` could not recover and an operator has
+acknowledged.
 
     write-offs/5d1c9f3a77e2b014
 
-Readers ask for them only when they meet damage. A write-off gives a maintainer no new power: it removes no backup from the list,
-and permits no deletion.
+Readers load them only when they encounter corruption. A write-off does not give a maintenance host any additional
+privileges, because it neither hides a backup nor permits a deletion.
 """
 
 import re
@@ -27,7 +28,7 @@ class _WriteOff(NamedTuple):
 
 
 def written_off(repository: Repository) -> Losses:
-    """The losses in all valid write-offs. They are read once. Raises the errors of the storage."""
+    """Return the combined losses from all valid write-offs. The result is cached. Storage errors are propagated."""
     if repository.losses is None:
         losses = Losses()
         for _, note in read_notes(repository, object_names.WRITE_OFFS, _NAME, _KIND, _decode, _signer):
@@ -37,7 +38,9 @@ def written_off(repository: Repository) -> Losses:
 
 
 def put_write_off(repository: Repository, losses: Losses, key: SigningKey, *, now: datetime, entropy: Entropy) -> None:
-    """Store a write-off, unless `losses` is empty. `key` is a maintainer's key or the root key."""
+    """Store a signed list of acknowledged losses, unless `losses` is empty. `key` must be a maintenance host's key or
+    the root key.
+    """
     if not losses:
         return
     document = repository.head_of(_KIND) | {
@@ -52,7 +55,7 @@ def put_write_off(repository: Repository, losses: Losses, key: SigningKey, *, no
 
 
 def countersign(repository: Repository, root: SigningKey, *, now: datetime, entropy: Entropy) -> None:
-    """Sign all write-offs with the root key, so that they stay valid when their author stops being a maintainer."""
+    """Re-sign all write-offs with the root key so that they remain valid if their original signer loses its maintenance rights."""
     put_write_off(repository, written_off(repository), root, now=now, entropy=entropy)
 
 

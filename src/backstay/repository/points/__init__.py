@@ -1,4 +1,5 @@
-"""A point, from its making to its reading.
+"""Create, select and read backups.
 
-`writer` makes a point, `selection` finds one, `reader` returns all its records, and `key_reader` returns single keys.
+`writer` creates a backup, `selection` finds one, `reader` reads all of its key-value records, and `key_reader` reads
+individual keys.
 """

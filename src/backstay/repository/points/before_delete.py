@@ -1,8 +1,9 @@
-"""Finds the state for `--at before-delete:KEY`: the last one before the deletion of the key began.
+"""Resolve `--at before-delete:KEY` to the last restore point before the deletion of the key began.
 
-Kubernetes deletes many objects in steps. It sets `deletionTimestamp`, deletes what the object contains, and removes its key last.
-In any state in between, the object is Terminating, and a restored cluster would finish the deletion. An encrypted value does not
-show the timestamp; then the result says so, or is refused.
+Kubernetes deletes many objects in stages: it sets `deletionTimestamp`, deletes the object's contents and finally
+removes the key. At any restore point in between, the object is Terminating and a restored cluster would complete the
+deletion. The timestamp cannot be read from an encrypted value, in which case the result includes a warning or the
+request is rejected.
 """
 
 import re
@@ -16,20 +17,21 @@ from backstay.repository.archive.timeline import State, Timeline
 from backstay.repository.points.key_history import KeyHistory, Version
 
 _CONTAINER = re.compile(rb"/(namespaces|apiextensions\.k8s\.io/customresourcedefinitions)/[^/]+$")
-"""The keys of objects that are always Terminating before they are removed, while their contents are deleted."""
+"""Matches the keys of namespaces and CRDs, which always pass through Terminating while their contents are deleted."""
 _SHOWN = 5
 
 
 def before_delete(timeline: Timeline, name: str, *, only_backups: bool = False) -> State:
-    """The last state in which the key `name` exists and is not Terminating. With `only_backups`, it is that of a backup.
+    """Return the last restore point at which the key `name` exists and is not Terminating.
 
-    Raises `PointNotFound`, `KeyUnavailable`, and the errors of reading.
+    If `only_backups` is set, only the backups' own revisions are considered. Raises `PointNotFound`, `KeyUnavailable`
+    or a read error.
     """
     key = name.encode("utf-8", "surrogateescape")
     versions = KeyHistory(timeline, key).versions(only_backups=only_backups)
     terminating: KeyValue | None = None
     for number, (item, state) in enumerate(versions):
-        # An older object with the same name is not the one that was deleted.
+        # Skip older objects that had the same name as the deleted object.
         if item is None or (terminating is not None and item.create_revision != terminating.create_revision):
             continue
         verdict = is_terminating(item)
@@ -58,7 +60,7 @@ def before_delete(timeline: Timeline, name: str, *, only_backups: bool = False) 
 
 
 def _doubt(timeline: Timeline, name: str, item: KeyValue, state: State) -> str:
-    """Why a restored cluster may delete the object again; empty if it does not."""
+    """Return a warning if a restored cluster might delete the object again, otherwise an empty string."""
     if is_terminating(item) is None:
         return (
             f"cannot check whether `{name}` was already Terminating at this restore point, because its value is "
@@ -77,7 +79,7 @@ def _doubt(timeline: Timeline, name: str, item: KeyValue, state: State) -> str:
 
 
 def _namespace_key(key: bytes) -> bytes | None:
-    """The key of the namespace, if `key` has the form PREFIX/RESOURCE/NAMESPACE/NAME."""
+    """Return the etcd key of the object's namespace if `key` has the form PREFIX/RESOURCE/NAMESPACE/NAME."""
     prefix = next((prefix for prefix in KUBERNETES_PREFIXES if key.startswith(prefix)), None)
     parts = key.removeprefix(prefix or b"").split(b"/")
     return prefix + b"namespaces/" + parts[-2] if prefix is not None and parts[2:] else None
@@ -99,7 +101,9 @@ def _not_deleted(timeline: Timeline, name: str, item: KeyValue, *, only_backups:
 
 
 def _unreadable(timeline: Timeline, name: str, item: KeyValue, versions: list[Version]) -> errors.BackstayError:
-    """The refusal for an object whose deletion began with one of its changes. It names the last state of each version."""
+    """Return the error for an object whose deletion start cannot be determined. It lists the last restore point of each
+    candidate version.
+    """
     states: dict[int, str] = {}
     for version, state in versions:
         if version is not None and version.create_revision == item.create_revision:

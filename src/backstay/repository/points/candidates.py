@@ -1,6 +1,6 @@
-"""Reads the list of backups in which `selection.choose` looks for the value of `--at`.
+"""Read the list of backups from which `selection.choose` resolves the value of `--at`.
 
-To find the newest backup, the last manifests are enough. To find any other backup, the whole catalogue is read.
+Only the most recent manifests are needed to find the latest backup. For any other backup, the whole catalogue is read.
 """
 
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
@@ -10,6 +10,8 @@ from backstay.repository.repository import Repository
 
 
 def read_candidates(repository: Repository, at: str, cluster: str) -> Catalogue:
-    """The catalogue for `choose(..., at)`. Old backups may be missing in it. Damage is not raised, but is in `Catalogue.damage`."""
+    """Return the catalogue to pass to `choose(..., at)`, which may omit old backups. Corruption is reported in
+    `Catalogue.damage` rather than raised.
+    """
     newest = read_newest(repository, cluster) if at == LATEST else None
     return newest if newest is not None else read_catalogue(repository)

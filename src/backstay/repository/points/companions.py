@@ -1,12 +1,14 @@
-"""Companions: the files that a restore needs beside etcd's data, as one run of a point (docs/formats/repository.md, 5).
+"""Encode and decode control-plane files, which a restore requires in addition to etcd's data.
+
+They are stored as one data file of a backup (docs/formats/repository.md, section 5):
 
     bucket `about`      key empty: {"layouts": [...], "recipients": [...]}
     bucket `content`    key path: the bytes of the file, encrypted with age if `recipients` is not empty
     bucket `listing`    key path: {"group", "kind", "link", "mode", "owner", "sha256", "size", "uid", "gid"}
 
-Everybody who can open the point can read the names, modes and sizes. If there are `recipients`, only they can read the contents.
-So the people who restore the data of a cluster need no access to its PKI. Paths are those of the host. A file is not trusted until
-its path, size and hash have been checked. This module writes no files.
+Anyone who can decrypt the backup can read the names, modes and sizes. If `recipients` is set, only those recipients can
+read the contents, so operators can restore a cluster's data without access to its PKI. Paths are the original paths on
+the host. A file is not trusted until its path, size and hash have been checked. This module does not write any files.
 """
 
 import hashlib
@@ -27,7 +29,7 @@ lazy from backstay.crypto.recipients import AgeRecipients, read_recipients
 lazy from backstay.repository.points.reader import PointReader
 
 LARGEST_FILE = 16 << 20
-"""The most bytes of one companion. Certificates, manifests and tokens are never larger."""
+"""The maximum size of a control-plane file in bytes. Certificates, manifests and tokens do not exceed this size."""
 
 ABOUT, CONTENT, LISTING = b"about", b"content", b"listing"
 _PATH = re.compile(r"(/[^/\0]+)+")
@@ -37,7 +39,9 @@ _HASH = "[0-9a-f]{64}"
 
 @dataclass(frozen=True, slots=True)
 class Companion:
-    """The listing of one file. `link` is the target of a symbolic link, empty for a file; `kind` is its purpose."""
+    """The metadata of a control-plane file. `kind` is its purpose, and `link` is the target if it is a symbolic link,
+    otherwise empty.
+    """
 
     path: str
     kind: str
@@ -53,7 +57,7 @@ class Companion:
 
 @dataclass(frozen=True, slots=True)
 class CompanionFile:
-    """One file with its content."""
+    """A control-plane file's metadata and content."""
 
     listed: Companion
     content: bytes = field(repr=False)
@@ -61,7 +65,9 @@ class CompanionFile:
 
 @dataclass(frozen=True, slots=True)
 class CompanionSet:
-    """The companions of a point: the layouts they were found by, the recipients of their contents, and the files by path."""
+    """A backup's control-plane files, ordered by path, with the layouts used to find them and the recipients that can
+    decrypt them.
+    """
 
     layouts: tuple[str, ...]
     recipients: tuple[str, ...]
@@ -69,14 +75,14 @@ class CompanionSet:
 
     @property
     def digest(self) -> str:
-        """A hash of the whole set, to detect changes."""
+        """A hash of the whole file set, used to detect changes."""
         digest = hashlib.sha256(json.dumps([self.layouts, self.recipients]).encode())
         for file in self.files:
             digest.update(_listing(file.listed) + file.listed.path.encode())
         return digest.hexdigest()
 
     def entries(self) -> Iterator[BucketElement]:
-        """The elements of the run, in order. Raises `RecipientInvalid`, `EncryptionFailed`."""
+        """Yield the bucket entries of the data file in order. Raises `RecipientInvalid` or `EncryptionFailed`."""
         about = {"layouts": list(self.layouts), "recipients": list(self.recipients)}
         yield BucketElement(ABOUT, b"", json.dumps(about, sort_keys=True, separators=(",", ":")).encode())
         sealing = companion_recipients(self.recipients)
@@ -89,19 +95,23 @@ class CompanionSet:
 
 @dataclass(frozen=True, slots=True)
 class CopiedCompanions:
-    """The companions of a backup in another repository. Contents that are encrypted to other recipients stay so."""
+    """Control-plane files copied from a backup in another repository. Contents that are encrypted to separate
+    recipients remain encrypted.
+    """
 
     digest: str
     elements: tuple[BucketElement, ...] = field(repr=False)
 
     def entries(self) -> Iterator[BucketElement]:
-        """The elements of the run, in order."""
+        """Return the bucket entries of the data file in order."""
         return iter(self.elements)
 
 
 @dataclass(frozen=True, slots=True)
 class StoredCompanions:
-    """The companions that a writer stored last. `run` contains them, and `base` is the base of the point that they belong to."""
+    """The control-plane files that a writer last stored. `run` is the data file that contains them, and `base` is the
+    full backup file of their backup.
+    """
 
     digest: str
     base: str
@@ -110,13 +120,16 @@ class StoredCompanions:
 
 @dataclass(frozen=True, slots=True)
 class CompanionsDraft:
-    """The companions for a new point, and those that the repository already has."""
+    """The control-plane files for a new backup, and the version that the repository already contains."""
 
     wanted: CompanionSet | CopiedCompanions
     stored: StoredCompanions | None = None
 
     def reusable(self, base: str) -> RunReference | None:
-        """The stored run if its content is the same. A new base needs a new run: companions are never older than their base."""
+        """Return the stored data file if it can be reused, which requires the same content and the same full backup.
+
+        Each full backup gets a new data file, so the control-plane files are never older than the full backup.
+        """
         stored = self.stored
         same = stored is not None and (stored.digest, stored.base) == (self.wanted.digest, base)
         return stored.run if stored is not None and same else None
@@ -124,7 +137,7 @@ class CompanionsDraft:
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """The companions without their contents; readable for everybody who can open the point."""
+    """The list of control-plane files without their contents. Anyone who can decrypt the backup can read it."""
 
     layouts: tuple[str, ...]
     recipients: tuple[str, ...]
@@ -132,7 +145,7 @@ class Listing:
 
 
 def companions_of(point: PointReader) -> Listing | None:
-    """The companions of a point; None if it has no companions. Raises `ObjectDamaged`, `ObjectMissing`."""
+    """Return the list of a backup's control-plane files, or None if it has none. Raises `ObjectDamaged` or `ObjectMissing`."""
     reference = _reference(point)
     if reference is None:
         return None
@@ -151,9 +164,11 @@ def companions_of(point: PointReader) -> Listing | None:
 
 
 def contents_of(point: PointReader, listing: Listing, identities: Sequence[AgeIdentity]) -> Iterator[CompanionFile]:
-    """Every file with its content, in the order of paths. `identities` decrypt sealed contents.
+    """Yield each control-plane file with its content, ordered by path. Encrypted contents are decrypted with
+    `identities`.
 
-    Raises `CompanionsSealed` if no identity can decrypt them, and `ObjectDamaged` if a file differs from its listing.
+    Raises `CompanionsSealed` if no identity can decrypt them, or `ObjectDamaged` if a file does not match its entry in
+    the listing.
     """
     reference = _reference(point)
     assert reference is not None
@@ -179,7 +194,9 @@ def _reference(point: PointReader) -> RunReference | None:
 
 
 def companion_recipients(texts: Sequence[str]) -> AgeRecipients | None:
-    """The age recipients in `texts`, who alone can read the contents; None without `texts`. Raises `RecipientInvalid`."""
+    """Parse the age recipients to which control-plane files are encrypted, or return None if `texts` is empty. Raises
+    `RecipientInvalid`.
+    """
     for text in texts:
         if not text.startswith("age1"):
             raise errors.RecipientInvalid(

@@ -1,4 +1,7 @@
-"""Tells which backups are affected by reported damage. Reports and write-offs only say where to look; the files decide."""
+"""Determine which backups are affected by reported corruption.
+
+Corruption reports and write-offs only identify the files to check; the result depends on the files' actual content.
+"""
 
 from collections.abc import Sequence
 from functools import cache
@@ -13,14 +16,14 @@ lazy from backstay.repository.lineage.point_states import as_stored
 lazy from backstay.repository.notes.write_offs import written_off
 
 ESSENTIAL = (ObjectClass.BASE, ObjectClass.STATE, ObjectClass.MERGED, ObjectClass.ENTRIES)
-"""Without one of these runs, nothing of a backup can be restored."""
+"""The classes of data files without which a backup cannot be restored at all."""
 OPTIONAL = (ObjectClass.LOG, ObjectClass.COMPANIONS)
-"""etcd's data can be restored without these runs."""
+"""The classes of data files that are not required to restore etcd's data."""
 _NO_HASH = "0" * 64
 
 
 def epoch_of_run(repository: Repository, run: RunReference) -> EpochId | None:
-    """The epoch whose key encrypts a run; None if its header cannot be read."""
+    """Return the key epoch with which a data file is encrypted, or None if its header cannot be read."""
     try:
         return decode_header(b"".join(repository.store.get(run.name, length=HEADER_SIZE)), run.name).epoch
     except errors.BlobNotFound, errors.ObjectDamaged, errors.RepositoryNewer:
@@ -28,14 +31,15 @@ def epoch_of_run(repository: Repository, run: RunReference) -> EpochId | None:
 
 
 def expected_sha256(repository: Repository, file: Reference) -> str:
-    """The hash in the manifest, or that of the slot with which a repair has replaced `file`."""
+    """Return the file's SHA-256 from the manifest or, if a repair has replaced this key slot, the hash of the replacement."""
     return written_off(repository).slots.get(file.name, file.sha256) if isinstance(file, SlotReference) else file.sha256
 
 
 def needed_slots(repository: Repository, point: Manifest) -> list[SlotReference]:
-    """The slots of `point` that must exist: those of today's recipients, if the manifest or a later signed note has their hash.
+    """Return the key slots that a backup requires.
 
-    One that only a note knows has no size and no hash here; `expected_sha256` has the hash.
+    A slot is required if it belongs to a current recipient and its hash is in the manifest or in a later signed note. A
+    slot that is known only from a note has a placeholder size and hash; use `expected_sha256` to get its hash.
     """
     listed = {slot.name: slot for slot in point.slots}
     needed = []
@@ -50,12 +54,12 @@ def needed_slots(repository: Repository, point: Manifest) -> list[SlotReference]
 
 
 def is_accepted_loss(repository: Repository, file: Reference) -> bool:
-    """Whether `file` was written off, and its backups restore without it."""
+    """Check whether `file` was written off as lost and its backups can be restored without it."""
     return isinstance(file, RunReference) and file.kind in OPTIONAL and file.name in written_off(repository).files
 
 
 def damaged_points(repository: Repository, points: Sequence[Manifest]) -> list[Manifest]:
-    """Those of `points` with a file that a reader has reported, and that is still damaged."""
+    """Return the backups that contain a file that was reported as corrupt and is still corrupt."""
     reports = repository.damage_reports.read()
 
     @cache
@@ -68,7 +72,7 @@ def damaged_points(repository: Repository, points: Sequence[Manifest]) -> list[M
 
 
 def lost_points(repository: Repository, points: Sequence[Manifest]) -> frozenset[str]:
-    """The ids of those of `points` that were written off, and that really cannot be restored."""
+    """Return the IDs of the backups that were written off as lost and are confirmed to be unrestorable."""
     names = written_off(repository).files if points else frozenset()
     if not names:
         return frozenset()
@@ -90,7 +94,7 @@ def lost_points(repository: Repository, points: Sequence[Manifest]) -> frozenset
 
 
 def _as_read(repository: Repository, points: Sequence[Manifest]) -> Sequence[Manifest]:
-    """The points with the runs that a restore would read."""
+    """Return the backups with the data files that a restore would actually read."""
     if not any(point.replaced or point.may_lack_history or point.fallback for point in points):
         return points
     sizes = {blob.name: blob.size for blob in repository.store.list(object_names.RUNS)}

@@ -1,4 +1,4 @@
-"""The types for making a point: its facts, its writer, its place in a lineage, and the committed point."""
+"""Types used to create a backup: its metadata, its writer, its position in a lineage and the committed result."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -18,16 +18,16 @@ from backstay.telemetry import Progress
 
 
 def _nothing() -> None:
-    """The default of `BackupDraft.confirm`."""
+    """Do nothing. This is the default for `BackupDraft.confirm`."""
 
 
 def _no_archive(memory: WriterMemory, revision: int) -> None:
-    """The default of `BackupDraft.archived`."""
+    """Return no archived records. This is the default for `BackupDraft.archived`."""
 
 
 @dataclass(frozen=True, slots=True)
 class BackupDraft:
-    """The facts about a point that is to be made."""
+    """The metadata and options for a backup that is about to be created."""
 
     cluster: str
     file: FileFacts
@@ -36,27 +36,37 @@ class BackupDraft:
     tags: tuple[str, ...] = ()
     companions: CompanionsDraft | None = None
     lineage: str = ""
-    """The lineage to continue if the writer remembers no backup. If empty, it is the newest lineage of the cluster."""
+    """The lineage to continue if the writer has no record of a previous backup. If empty, the cluster's newest lineage is used."""
     differs: str = ""
-    """Why the source does not continue the last point, if the caller knows this. Then the new point begins a new lineage."""
+    """The reason why the source does not continue the previous backup, if the caller knows one. If set, the backup
+    starts a new lineage.
+    """
     next_lineage: str = ""
-    """The lineage of a point that `differs`. Other hosts may have begun it already. If empty, it is a new one."""
+    """The lineage to use if `differs` is set, which other hosts may already have started. If empty, a new lineage is created."""
     public: PublicFacts = NO_FACTS
-    """What the caller has found. Without a comparison, a point counts as compared if the writer remembers the point before it."""
+    """The caller's findings, for the manifest's public fields. If they include no comparison, the backup is treated as
+    compared when the writer has a record of the previous backup.
+    """
     archived: Callable[[WriterMemory, int], Archived | None] = _no_archive
-    """Returns the archive's records between the last point and a revision; None if the archive lacks some of them."""
+    """A callback that returns the archived records between the previous backup and a revision, or None if some are
+    missing from the change archive.
+    """
     confirm: Callable[[], None] = _nothing
-    """Called right before the commit, and again if another writer was faster; raises if the point must not be made."""
+    """A callback that raises an exception if the backup must be aborted. It is called just before the commit, and again
+    after a concurrent commit.
+    """
 
     @property
     def cluster_id(self) -> str:
-        """etcd's id of the cluster, in hex; empty if the source is a file."""
+        """The etcd cluster ID in hex, or an empty string if the source is a file."""
         return self.source.get("cluster", "")
 
 
 @dataclass(frozen=True, slots=True)
 class Writer:
-    """The writer of a point, with its key and a directory for temporary sealed data. `epoch` is None for a plaintext repository."""
+    """The context for writing a backup, including the signing key and a directory for encrypted temporary data. `epoch`
+    is None for a plaintext repository.
+    """
 
     key: SigningKey
     epoch: EpochKey | None
@@ -69,7 +79,9 @@ class Writer:
 
 @dataclass(frozen=True, slots=True)
 class LineageTip:
-    """The end of a lineage, where the new point is added. `since` is the highest sequence that the writer has read."""
+    """The end of the lineage to which a new backup is appended. `since` is the highest sequence number that the writer
+    has read.
+    """
 
     lineage: str
     since: int
@@ -78,7 +90,7 @@ class LineageTip:
 
 @dataclass(frozen=True, slots=True)
 class CommittedPoint:
-    """A point that was committed. `memory` is what the writer must remember for the next backup."""
+    """A committed backup. `memory` is the state that the writer must persist for the next backup."""
 
     manifest: Manifest
     facts: PointFacts
@@ -86,6 +98,6 @@ class CommittedPoint:
     new_bytes: int
     new_runs: frozenset[str]
     base_reason: str
-    """Why a base was made; empty when only new records were written."""
+    """The reason for taking a full backup, or an empty string for an incremental backup."""
     is_complete: bool = False
-    """Whether it has every record since the last point, also those that were compacted away."""
+    """Whether the backup contains every key-value record since the previous backup, including records that etcd has compacted."""

@@ -1,6 +1,7 @@
-"""Extra backups: those that save etcd's history after an accident, outside the schedule (decision 0099).
+"""Identify extra backups, which are taken outside the schedule to preserve etcd's revision history after an incident
+(decision 0099).
 
-In format 2, the manifest says that a backup is one. Format 1 has no such field, so such a backup has an ordinary tag instead.
+In format 2, a manifest field marks an extra backup. Format 1 has no such field and uses an ordinary tag instead.
 """
 
 from collections.abc import Sequence
@@ -14,7 +15,9 @@ lazy from backstay.repository.notes.tags import EXTRA_TAG, read_tags
 
 
 def extra_backups(repository: Repository, points: Sequence[Manifest]) -> frozenset[str]:
-    """The ids of the extra backups among `points`. It needs no key. Raises the errors of the storage."""
+    """Return the IDs of the extra (unscheduled) backups in `points`. No decryption key is required. Storage errors are
+    propagated.
+    """
     extra = {point.id for point in points if point.public.extra}
     of_format_1 = {point.id for point in points if point.format == FORMAT_1}
     if of_format_1:
@@ -23,13 +26,15 @@ def extra_backups(repository: Repository, points: Sequence[Manifest]) -> frozens
 
 
 def regular_backups(repository: Repository, points: Sequence[Manifest]) -> list[Manifest]:
-    """The scheduled and manual backups among `points`. Raises the errors of the storage."""
+    """Return the scheduled and manual backups in `points`. Storage errors are propagated."""
     extra = extra_backups(repository, points)
     return [point for point in points if point.id not in extra]
 
 
 def extra_backup_warning(repository: Repository, point: Manifest) -> str:
-    """What a person who expects last night's backup must know about `point`; empty unless it is an extra backup."""
+    """Return a warning if the selected backup is an extra (unscheduled) backup, which the user may not expect.
+    Otherwise return an empty string.
+    """
     if not extra_backups(repository, [point]):
         return ""
     warning = (
@@ -43,5 +48,5 @@ def extra_backup_warning(repository: Repository, point: Manifest) -> str:
 
 
 def tagged_as_extra(repository: Repository) -> frozenset[str]:
-    """The ids of the backups with the tag, which counts only for those of format 1."""
+    """Return the IDs of the backups tagged `extra-backup`. The tag is significant only for format 1 backups."""
     return frozenset(point for tag in read_tags(repository) if tag.text == EXTRA_TAG for point in tag.points)

@@ -1,8 +1,9 @@
-"""Decides whether a new point can continue the last one, or needs a new base.
+"""Decide whether the next backup can be incremental or must be a full backup.
 
-A new base is needed if the last base is old, or if runs of the last point were swept, lost or damaged. This module reads only
-public documents, so it needs no identity. A point never continues a merged run: without an identity, the writer cannot check that
-the merged run is equivalent to the original runs.
+A full backup is required if the last one is too old or if any data files of the previous backup were pruned, lost or
+corrupted. This module reads only unencrypted documents, so it does not need a private key. An incremental backup never
+builds on a merged data file, because without a private key the writer cannot verify that it is equivalent to the
+original files.
 """
 
 from collections.abc import Collection
@@ -24,23 +25,23 @@ lazy from backstay.repository.notes.write_offs import written_off
 
 @dataclass(frozen=True, slots=True)
 class BaseRule:
-    """When to make a new base although the last point could be continued."""
+    """The conditions for taking a full backup even though an incremental backup is possible."""
 
     max_age: timedelta = timedelta(hours=24)
     max_ratio: float = 8.0
-    """The largest size of the state runs since the last base, as a multiple of the size of that base."""
+    """The maximum total size of the incremental state files since the last full backup, as a multiple of that backup's size."""
     is_readable: bool = False
-    """Whether the writer must be able to read the new point."""
+    """Whether the writer must be able to decrypt the new backup."""
     kept_epochs: Collection[EpochId] = ()
-    """The earlier keys that the writer has too, and on which the new point may rest."""
+    """The earlier key epochs whose keys the writer still holds, so that the new backup may depend on files encrypted with them."""
     forced: str = ""
-    """Why the caller wants a full backup in any case."""
+    """The caller's reason for forcing a full backup, if any."""
 
     def reason(self, memory: WriterMemory, now: datetime) -> str:
-        """Why a new base is due; empty if it is not."""
+        """Return the reason why a full backup is due, or an empty string if it is not."""
         if self.forced:
             return self.forced
-        if not timedelta(0) <= now - memory.based_at < self.max_age:  # the age is negative if a clock was ahead
+        if not timedelta(0) <= now - memory.based_at < self.max_age:  # The age is negative if the clock was ahead.
             return f"the last full backup was taken at {memory.based_at:%Y-%m-%d %H:%M} UTC"
         if sum(run.size for run in memory.chain) > self.max_ratio * memory.base.size:
             return (
@@ -50,7 +51,7 @@ class BaseRule:
 
 
 def swept_since(repository: Repository, memory: WriterMemory) -> str:
-    """Why a deletion prevents continuing the last point; empty if none affects this point."""
+    """Return the reason why a deletion since the last backup prevents an incremental backup, or an empty string if none does."""
     if not require_seen(repository, memory.lineage, memory.sequence, memory.head):
         return "maintenance has deleted the record of the last backup"
     try:
@@ -61,7 +62,8 @@ def swept_since(repository: Repository, memory: WriterMemory) -> str:
             return "the repository has been repaired since the last backup"
         raise
     if any(is_by_hand(manifest.change) for manifest in following):
-        return "a backup was deleted manually"  # whose files would else stay for as long as the new one
+        # Otherwise the deleted backup's files would be kept for as long as the new backup.
+        return "a backup was deleted manually"
     declared = {
         name for manifest in following if isinstance(manifest.change, Sweep) for name in manifest.change.deleted
     }
@@ -70,9 +72,11 @@ def swept_since(repository: Repository, memory: WriterMemory) -> str:
 
 
 def lost_run(repository: Repository, memory: WriterMemory) -> str:
-    """Why the remembered runs cannot be continued; empty if all exist, and nobody has reported damage."""
+    """Return the reason why the last backup's data files cannot be reused, or an empty string if they all exist and
+    none is reported as corrupt.
+    """
     wanted = _remembered(memory)
-    # Only the folders of these runs, because the lineage may have a hundred thousand batches.
+    # List only the directories that contain these files, because the lineage may have 100,000 archive batches.
     folders = dict.fromkeys(f"{run.name.rpartition('/')[0]}/" for run in wanted)
     there = {blob.name: blob.size for folder in folders for blob in repository.store.list(folder)}
     lost = [run for run in wanted if there.get(run.name) != run.size]
@@ -87,7 +91,9 @@ def lost_run(repository: Repository, memory: WriterMemory) -> str:
 
 
 def earlier_key(repository: Repository, memory: WriterMemory, epoch: EpochKey | None, kept: Collection[EpochId]) -> str:
-    """Why a writer with the keys `epoch` and `kept` could not read a point that continues the last one; else empty."""
+    """Return the reason why a writer with the keys `epoch` and `kept` could not read an incremental backup, or an empty
+    string if it could.
+    """
     if epoch is None:
         return ""
     base_epoch = epoch_of_run(repository, memory.base)
@@ -97,11 +103,12 @@ def earlier_key(repository: Repository, memory: WriterMemory, epoch: EpochKey | 
 
 
 def newest_lineage(repository: Repository, cluster: str, cluster_id: str) -> str:
-    """The newest lineage of this cluster; empty if it has none, or if the chain of the newest is damaged.
+    """Return the cluster's newest lineage, or an empty string if it has none or that lineage's manifest chain is
+    broken.
 
-    `cluster_id` is etcd's, if it is known: two clusters may have been given the same name.
+    `cluster_id` is the etcd cluster ID, if known, which distinguishes clusters that have the same name.
 
-    Raises `RepositoryRolledBack` and `RepositoryNewer`. Other damage of old backups does not prevent a new backup.
+    Raises `RepositoryRolledBack` or `RepositoryNewer`. Other corruption in old backups does not prevent a new backup.
     """
     catalogue = read_catalogue(repository)
     for problem in catalogue.damage:

@@ -1,4 +1,6 @@
-"""The versions of one key in a repository, newest first: in its backups, in their histories, and in the archive."""
+"""List the versions of one etcd key, newest first, from a repository's backups, their revision histories and the change
+archive.
+"""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence, Set
 from functools import partial
@@ -18,20 +20,20 @@ from backstay.repository.records import StoredRecord
 
 _CHAIN = (ObjectClass.BASE, ObjectClass.STATE, ObjectClass.MERGED)
 Position = tuple[int, int]
-"""The main and the sub revision of a record."""
+"""The main revision and sub-revision of a key-value record."""
 
 
 class Version(NamedTuple):
-    """A version of the key, or None for its absence, and the last restorable state that has it."""
+    """A version of a key (None if the key did not exist) and the last restore point that contains this version."""
 
     item: mvcc.KeyValue | None
     state: State
 
 
 class KeyHistory:
-    """The versions of one key. Each run is read only once, because backups share most of their runs.
+    """The version history of one key. Results are cached per data file because backups share most of their files.
 
-    All methods raise the errors of reading, and `KeyUnavailable`.
+    The methods can raise read errors and `KeyUnavailable`.
     """
 
     def __init__(self, timeline: Timeline, key: bytes) -> None:
@@ -40,7 +42,9 @@ class KeyHistory:
         self._runs: dict[str, tuple[Sequence[StoredRecord], Sequence[Position]]] = {}
 
     def versions(self, *, only_backups: bool = False) -> Iterator[Version]:
-        """The versions from the newest state back. A version appears once for each backup and each window that has it."""
+        """Yield the key's versions, newest first. A version is yielded once for each backup and each archive window
+        that contains it.
+        """
         timeline = self._timeline
         if timeline.has_archive and not only_backups:
             newest = timeline.newest().state
@@ -63,7 +67,7 @@ class KeyHistory:
             yield from self._in_backup(reader, point, last if only_backups else self._first_own(reader, number), last)
 
     def at(self, state: State) -> mvcc.KeyValue | None:
-        """The version in one state."""
+        """Return the key's version at the given restore point."""
         reader = self._reader(state.point)
         revision = state.revision or reader.facts.revision
         if state.window is not None:
@@ -76,7 +80,7 @@ class KeyHistory:
         return key_needed(self._timeline.repository, locked, f"search for versions of `{name}`")
 
     def _first_own(self, reader: PointReader, number: int) -> int:
-        """The oldest revision that a backup has and the backup before it lacks."""
+        """Return the oldest revision that is in this backup but not in the previous backup."""
         facts = reader.facts
         if reader.manifest.is_state_only:
             return facts.revision
@@ -110,7 +114,9 @@ class KeyHistory:
         return PointReader(self._timeline.repository, point, self._sizes)
 
     def _records(self, reader: PointReader, runs: Sequence[RunReference]) -> tuple[list[StoredRecord], Set[Position]]:
-        """The key's records in some runs, newest first, and the records that these runs list as vanished."""
+        """Return the key's records in the given data files, newest first, and the positions that those files list as
+        deleted without a tombstone.
+        """
         for run in runs:
             if run.name not in self._runs:
                 opened = reader.run(run)
@@ -123,7 +129,7 @@ class KeyHistory:
 def _versions(
     records: Iterable[StoredRecord], vanished: Set[Position], first: int, last: int, state_at: Callable[[int], State]
 ) -> Iterator[Version]:
-    """The versions in the revisions from `last` back to `first`. `records` are newest first."""
+    """Yield the key's versions from revision `last` down to `first`. `records` must be ordered newest first."""
     for record in records:
         if last < first:
             return

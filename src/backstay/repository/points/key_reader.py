@@ -1,12 +1,14 @@
-"""Reads keys of a point without restoring it, at any revision that its runs contain.
+"""Read keys from a backup without restoring it, at any revision that its data files contain.
 
-Runs are sorted by key and have an index of frames. So reading one key takes one frame of each run, and reading ranges takes the
-frames that overlap them. Reading all keys takes one pass over the runs. Nothing is written to disk.
+Data files are sorted by key and have a frame index. Reading one key requires one frame from each file, reading a range
+requires the overlapping frames, and reading all keys requires one pass over the files. Nothing is written to disk.
 
-    what is read        what is checked, besides the seal of each frame
-    all keys            the digest in the manifest; of a moment in the archive, the SHA-256 of each run
-    a key, a prefix     nothing
-    with `seek`         that each run is the one in the manifest (`RunReader.authenticate`)
+Each frame is authenticated when it is read. Additional checks depend on the type of read:
+
+    read                additional check
+    all keys            the digest in the manifest, or each file's SHA-256 for a restore point in the change archive
+    a key or prefix     none
+    with `seek`         each file matches the manifest (`RunReader.authenticate`)
 """
 
 import heapq
@@ -27,14 +29,16 @@ from backstay.runtime import native
 lazy from backstay.repository.points.native_records import deleted_keys, streamed_fields, streamed_records
 
 _NEAR_FRAMES = 4
-"""Reading this many frames costs no more than a second search in every run."""
+"""The number of frames that can be read sequentially for no more than the cost of another lookup in every data file."""
 _CACHE_BYTES, _CACHE_BYTES_PER_RUN = 48 << 20, 1 << 20
 _SMALL_BYTES = 256 << 10
-"""A point whose runs are no larger than this is read sooner than threads can help."""
+"""The total data file size up to which reading a backup is too fast to benefit from threads."""
 
 
 class PointView:
-    """Reads keys of one point. It reads the footers of runs once, and need not be closed. Raises the errors of `PointReader`."""
+    """A key reader for one backup. It caches the footers of the data files and does not need to be closed. It raises
+    the same errors as `PointReader`.
+    """
 
     def __init__(self, point: PointReader) -> None:
         self.point = point
@@ -43,20 +47,21 @@ class PointView:
 
     @property
     def revision(self) -> int:
-        """The point's own revision."""
+        """The revision at which the backup was taken."""
         return self.point.facts.revision
 
     @property
     def compact_revision(self) -> int:
-        """The oldest revision that can be read; -1 if nothing was compacted."""
+        """The oldest readable revision, or -1 if the source was never compacted."""
         return self.point.facts.compact_revision
 
     def alive(self, at: int, first: bytes = b"", end: bytes = b"", seek: Seek | None = None) -> Iterator[StoredRecord]:
-        """The keys that exist at revision `at`, from `first` up to but excluding `end` (empty: to the last), in order.
+        """Yield the records of the keys in [`first`, `end`) that exist at revision `at`, in key order.
 
-        Keys that `seek` skips are left out.
+        An empty `end` means no upper bound. Keys that `seek` skips are omitted.
         """
-        if at == self.revision and self.point.has_digest:  # the runs of a moment go on after this revision
+        # For a restore point in the change archive, the data files extend beyond this revision.
+        if at == self.revision and self.point.has_digest:
             records = self._state(first, end, seek) if first or end or seek else self._whole(is_state=True)
             return (record for record in records if not record.tombstone)
         return _newest_of_each(self._for_state(at, may_read=True).records(first, end, seek), at)
@@ -64,9 +69,9 @@ class PointView:
     def records(
         self, first: bytes = b"", end: bytes = b"", seek: Seek | None = None, *, since: int = 0
     ) -> Iterator[StoredRecord]:
-        """All records of the source (puts and deletions) for the keys that `alive` reads, in the order of keys.
+        """Yield all puts and deletions for the keys in [`first`, `end`) that `seek` does not skip, in key order.
 
-        Records before the revision `since` may be missing.
+        Records older than revision `since` may be omitted.
         """
         readers = [reader for reader in self._readers if since <= 1 or reader.footer.end >= since]
         if first or end or seek:
@@ -78,7 +83,7 @@ class PointView:
         return merge.everything(merge.merged(runs), self.point.facts.rule, self._vanished)
 
     def deleted_keys(self, revisions: range, seek: Seek) -> Iterator[bytes]:
-        """The key of each deletion at these `revisions`, in any order, without the keys that `seek` skips."""
+        """Yield the key of each deletion within `revisions`, in no particular order. Keys that `seek` skips are omitted."""
         deleted, covered = self.point.known_deletions(revisions.stop - 1)
         readers = [one for one in self._readers if one.footer.end >= revisions.start and one.name not in covered]
         yield from (key for key, last in deleted if last >= revisions.start and seek(key) == key)
@@ -87,17 +92,21 @@ class PointView:
             yield from _deleted_keys(reader, revisions, seek)
 
     def alive_fields(self, at: int) -> Iterator[RecordFields]:
-        """The `fields` of all keys that are `alive`. This is faster, because no value is decoded in Python."""
+        """Yield the `fields` of all keys that exist at revision `at`. This is faster than `alive` because values are
+        not decoded in Python.
+        """
         if at == self.revision and self.point.has_digest:
             return (fields for fields in self._whole_fields(is_state=True) if not fields[-1])
         return (record.fields for record in self.alive(at) if record.key)
 
     def all_fields(self) -> Iterator[RecordFields]:
-        """Likewise, the `fields` of all `records` that have a key."""
+        """Yield the `fields` of all records that have a key. This is the faster equivalent of `records`."""
         return self._whole_fields(is_state=self._is_state_only)
 
     def neighbours(self, keys: Sequence[bytes]) -> Iterator[tuple[bytes, bytes]]:
-        """Divides sorted keys into ranges of keys that are close in the base. Yields the first and the last key of each."""
+        """Group sorted keys into ranges that are stored close together in the full backup file. Yield the first and
+        last key of each range.
+        """
         frames = self._chain[0].footer.frames
         first, last, before = b"", b"", -1
         for key in keys:
@@ -110,16 +119,17 @@ class PointView:
             yield first, last
 
     def shares_base(self, other: PointView) -> bool:
-        """Whether both are whole backups that continue the same base, so that `differing` can compare them."""
+        """Check whether both views are complete backups based on the same full backup, which `differing` requires."""
         return self.point.has_digest and other.point.has_digest and self._chain[0].name == other._chain[0].name
 
     def differing(
         self, other: PointView, seek: Seek | None = None
     ) -> Iterator[tuple[StoredRecord | None, StoredRecord | None]]:
-        """The newest record in this point and in `other` for each key that differs, in order. None stands for a missing key.
+        """Yield the newest records from this backup and `other` for each key that differs, in key order. None
+        represents a missing key.
 
-        Runs that both points need are read only once. The SHA-256 in the name of each run proves the records, unless `seek`
-        skips some keys.
+        Data files shared by both backups are read only once. The records are verified against the SHA-256 in each
+        file's name, unless `seek` skips some keys.
         """
         mine, others = ({reader.name: reader for reader in view._chain} for view in (self, other))
         runs = {
@@ -136,17 +146,17 @@ class PointView:
                 yield old, new
 
     def forget_frames(self) -> None:
-        """Free the memory of the frames that were read. The point can still be read."""
+        """Clear the frame cache to free memory. The backup remains readable."""
         self._cache.clear()
 
     def _if_alive(self, record: StoredRecord | None) -> StoredRecord | None:
         return None if record is None or record.tombstone or record[1:3] in self._vanished else record
 
     def versions(self, key: bytes) -> list[StoredRecord]:
-        """All records of one key in all runs, oldest first. They include records that etcd compacted after an earlier backup.
+        """Return all records of one key, oldest first, including records that etcd compacted after an earlier backup.
 
-        If etcd compacted the deletion of a key before the next backup, the exact revision of the deletion is unknown. Then the
-        result has a deletion with the revision of that backup.
+        If etcd compacted a key's deletion before the next backup, the exact revision of the deletion is unknown and the
+        result contains a deletion at that backup's revision.
         """
         found: dict[tuple[int, int], StoredRecord] = {}
         ends: dict[tuple[int, int], int] = {}
@@ -159,7 +169,7 @@ class PointView:
         return sorted(found.values(), key=by_revision)
 
     def newest(self, key: bytes, at: int) -> StoredRecord | None:
-        """The record of one key at revision `at`; None if the key did not exist."""
+        """Return the record of one key at revision `at`, or None if the key did not exist."""
         found: StoredRecord | None = None
         view = self if at == self.revision else self._for_state(at, may_read=False)
         readers = self._chain if at == self.revision else view._readers
@@ -173,7 +183,9 @@ class PointView:
         return view._if_alive(found)
 
     def _for_state(self, at: int, *, may_read: bool) -> PointView:
-        """A view that has the state at `at`, and perhaps no other. After a day of changes, it has far fewer runs."""
+        """Return a view that is only guaranteed to contain the data at revision `at`. After a day of changes, it needs
+        far fewer data files.
+        """
         if (view := self._states.get(at)) is not None:
             return view
         point = self.point.for_state(at, may_read=may_read)
@@ -240,7 +252,7 @@ def _is_for_extension(readers: Sequence[RunReader]) -> bool:
 
 
 def _newest_of_each(records: Iterable[StoredRecord], at: int) -> Iterator[StoredRecord]:
-    """The newest record of each key at or below `at`, if it is a put."""
+    """Yield the newest record of each key at or below revision `at`, unless it is a deletion."""
     newest: StoredRecord | None = None
     for record in records:
         if newest is not None and newest.key != record.key:

@@ -1,12 +1,12 @@
-"""Merges runs into the records of a point, and leaves out the records that etcd's compaction would have removed.
+"""Merge data files into a backup's key-value records, omitting the records that etcd's compaction would have removed.
 
-    everything  all records above the compact revision C; and each key's last record up to C, if this record is a put (some
-                releases of etcd also keep a tombstone at exactly C)
-    state       the newest record of each key if it is a put; and the records of the point's own revision, so that the
-                restored etcd has the same revision as the source
+* `everything` yields all records above the compact revision C, plus each key's last record up to C if it is a put. Some
+  etcd releases also keep a tombstone at exactly C.
+* `state` yields the newest record of each key if it is a put, plus the records at the backup's own revision so that the
+  restored etcd has the same revision as the source.
 
-Both functions leave out the records that a run lists as vanished. If two runs have different data for the same revision, the runs
-belong to two histories. This is always an error.
+Both functions omit records that a data file lists as vanished (deleted without a tombstone). If two files contain
+different data for the same revision, they belong to different revision histories, which is always an error.
 """
 
 import heapq
@@ -28,7 +28,7 @@ class CompactionRule:
 
 
 def merged(runs: Iterable[Iterable[StoredRecord]]) -> Iterator[StoredRecord]:
-    """The records of all runs in the order of keys, without duplicates. Raises `ChainBroken` if two runs contradict each other."""
+    """Yield the records of all data files in key order, without duplicates. Raises `ChainBroken` if two files conflict."""
     previous: StoredRecord | None = None
     for record in heapq.merge(*runs):
         if previous is not None and previous.main == record.main and previous[:3] == record[:3]:
@@ -46,7 +46,7 @@ def merged(runs: Iterable[Iterable[StoredRecord]]) -> Iterator[StoredRecord]:
 def everything(
     records: Iterable[StoredRecord], rule: CompactionRule, vanished: Set[tuple[int, int]]
 ) -> Iterator[StoredRecord]:
-    """All records that bucket `key` of the source had, in the order of keys."""
+    """Yield all records that were in the source's `key` bucket, in key order."""
     compact = rule.compact_revision
     candidate: StoredRecord | None = None
     for record in records:
@@ -67,7 +67,7 @@ def everything(
 
 
 def state(records: Iterable[StoredRecord], revision: int, vanished: Set[tuple[int, int]]) -> Iterator[StoredRecord]:
-    """The newest record of each key that exists, and the records of `revision`, in the order of keys."""
+    """Yield the newest record of each existing key, and the records at `revision`, in key order."""
     newest: StoredRecord | None = None
     for record in records:
         if newest is not None and newest.key != record.key and _is_state(newest, revision, vanished):
@@ -78,7 +78,7 @@ def state(records: Iterable[StoredRecord], revision: int, vanished: Set[tuple[in
 
 
 def compacted_entries(entries: Iterable[BucketElement], revision: int) -> Iterator[BucketElement]:
-    """The elements of the other buckets, as if the source had been compacted at `revision`."""
+    """Return the entries of the buckets other than `key`, updated as if the source had been compacted at `revision`."""
     found = {(element.bucket, element.key): element for element in entries}
     value = mvcc.encode_revision(mvcc.RevisionKey(Revision(revision), 0))
     for key in (schema.SCHEDULED_COMPACT, schema.FINISHED_COMPACT):

@@ -1,8 +1,9 @@
-"""Detects two running clusters whose backups have the same cluster name.
+"""Detect two running clusters that back up under the same cluster name.
 
-A restore gives a cluster a new id, and the cluster never gets its old id back. So if an old id comes back in a later backup, two
-clusters are running, unless it comes back with a lower revision: an emptied etcd derives its first id from its flags again.
-The id is in the sealed part of a manifest, so the check needs an identity (a private key).
+A restore assigns a new cluster ID, and the old ID is never reused. If an old ID reappears in a later backup, two
+clusters must therefore be running. The exception is an ID that reappears with a lower revision, because an etcd whose
+data was wiped derives its original ID from its flags again. The check requires a private key because the ID is in the
+manifest's encrypted section.
 """
 
 import contextlib
@@ -16,15 +17,16 @@ from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.repository import Repository
 
 _RECENT = timedelta(days=3)
-"""Only backups from this period before the newest backup are compared. Each host makes a backup at least once a day."""
+"""How far back from the newest backup to compare backups. Each host takes a backup at least once a day."""
 _FEWEST = 10
-"""At least this many backups are compared, even if they are older than `_RECENT`."""
+"""The minimum number of backups to compare, even if they are older than `_RECENT`."""
 
 
 def conflicting_clusters(repository: Repository, points: Sequence[Manifest]) -> str:
-    """The ids and endpoints of two clusters that both made some of `points`, which are sorted, oldest first.
+    """Describe the IDs and endpoints of two clusters that both produced backups in `points`, which must be sorted
+    oldest first.
 
-    The text is empty if one cluster made all points, or if no identity can open the points.
+    Return an empty string if all backups come from one cluster or if they cannot be decrypted.
     """
     sources: dict[str, Mapping[str, str]] = {}
     revisions: dict[str, int] = {}
@@ -50,13 +52,16 @@ def conflicting_clusters(repository: Repository, points: Sequence[Manifest]) -> 
 
 
 def _is_loss(point: Manifest, source: Mapping[str, str], before: Mapping[str, str] | None) -> bool:
-    """Whether the host of `point` has found a break at the same endpoint. A second loss brings the id of the first one back."""
+    """Check whether the backup recorded a history break at the same endpoint as the previous backup.
+
+    This is not a name conflict, because a second data loss produces the same cluster ID as the first.
+    """
     has_break = point.comparison is not None and point.comparison.outcome is ComparisonResult.BREAK
     return has_break and before is not None and before.get("endpoint") == source.get("endpoint")
 
 
 def name_conflicts(repository: Repository, points: Sequence[Manifest]) -> Mapping[str, str]:
-    """The names that two clusters share, each with the result of `conflicting_clusters`."""
+    """Map each cluster name that is used by two clusters to the description from `conflicting_clusters`."""
     found = {}
     for name in sorted({point.cluster for point in points}):
         if clusters := conflicting_clusters(repository, [point for point in points if point.cluster == name]):
@@ -65,7 +70,9 @@ def name_conflicts(repository: Repository, points: Sequence[Manifest]) -> Mappin
 
 
 def _source(repository: Repository, point: Manifest) -> Mapping[str, str]:
-    """The source of a point; empty if the point cannot be opened. Verification reports such a point."""
+    """Return a backup's source metadata, or an empty mapping if it cannot be read. Verification reports unreadable
+    backups separately.
+    """
     with contextlib.suppress(errors.BackstayError):
         return facts_of(repository, point).source
     return {}

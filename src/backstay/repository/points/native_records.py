@@ -1,6 +1,7 @@
-"""Processes the records of points and backups in the Rust extension, without creating Python objects for them.
+"""Process the key-value records of backups in the Rust extension, without creating Python objects for them.
 
-If a function returns None, the caller uses the Python implementation in `reader`, `merge`, `source` and `repository.external_sort`.
+If a function returns None, the caller falls back to the Python implementation in `reader`, `merge`, `source` and
+`repository.external_sort`.
 """
 
 import os
@@ -40,19 +41,21 @@ lazy from backstay.repository.points.reader import PointReader, VerifyingReader,
 _EVERYTHING = (1 << 64) - 1
 _KEY_SIZE = 32
 _PART_BYTES = 48 << 20
-"""The most bytes of records in memory; all other records are in a temporary file."""
+"""The maximum number of record bytes held in memory. The remainder spills to a temporary file."""
 _AHEAD_BYTES = 24 << 20
-"""The most bytes that are read ahead, of all runs together. Reading continues while a part is sorted and written."""
+"""The total read-ahead limit in bytes across all data files. Reading continues while a chunk is being sorted and written."""
 _PLACES_BYTES = 16 << 20
-"""The limit if memory holds only the keys, and the places of the values in the source file."""
+"""The memory limit when only the keys and the offsets of their values in the source file are held in memory."""
 _PLACE_BYTES = 160
-"""About the size of one key with its place."""
+"""The approximate size of one key and its value offset."""
 _LEFT_OUT, _STATE, _OTHERS = range(3)
 _KINDS = bytes(_STATE if flags == NEWEST | PUT else _OTHERS if flags < DOOMED else _LEFT_OUT for flags in range(256))
 
 
 def spilled_bytes(point: PointReader) -> int:
-    """The minimum size of the temporary file that `sorted_point` writes. It is 0 if the records of the base fit in memory."""
+    """Return the minimum size of the temporary file that `sorted_point` writes, or 0 if the full backup's records fit
+    in memory.
+    """
     if point.facts.file.size <= _PART_BYTES:
         return 0
     base = point.manifest.of_kind(ObjectClass.BASE)
@@ -61,7 +64,7 @@ def spilled_bytes(point: PointReader) -> int:
 
 
 class SortedPoint(NamedTuple):
-    """The records of a point in the order of revisions, and the leases that its keys are attached to."""
+    """A backup's records in revision order, and the leases attached to its keys."""
 
     records: native.extension.SortedRecords
     leases: set[int]
@@ -77,10 +80,11 @@ def sorted_point(
     *,
     is_digested: bool = True,
 ) -> SortedPoint | None:
-    """Merge the runs of `point`, check their digest if `is_digested`, and keep the records up to `until`.
+    """Merge a backup's data files and return the records up to revision `until`, verifying their digest if
+    `is_digested` is set.
 
-    Records that do not fit in memory are in a temporary file in the directory `spill`, which `stack` closes. Raises the errors of
-    reading runs, and `PointUnproven`.
+    Records that do not fit in memory spill to a temporary file in the directory `spill`, which is closed by `stack`.
+    Raises `PointUnproven` or a read error.
     """
     with translated(spill):
         size = point.facts.file.size
@@ -95,7 +99,7 @@ def sorted_point(
 
 
 def proven_revisions(point: PointReader, spill: Path, entropy: Entropy, progress: Progress) -> int | None:
-    """Does the same as `PointReader.proven_revisions`."""
+    """Count the revisions above the compact revision, like `PointReader.proven_revisions`, using the Rust extension."""
     with translated(spill), _SpillFile(spill, 0, _PART_BYTES) as file:
         merger = _merged(point, 0, file, entropy, progress, is_digested=True)
     return None if merger is None else merger.revisions
@@ -104,7 +108,9 @@ def proven_revisions(point: PointReader, spill: Path, entropy: Entropy, progress
 def _merged(
     point: PointReader, until: int, spill: _SpillFile, entropy: Entropy, progress: Progress, *, is_digested: bool
 ) -> native.extension.PointMerger | None:
-    """The records of `point.everything` up to `until`, with the same proofs; None if Python must process them."""
+    """Merge and verify the records up to `until` like `point.everything`. Return None if the Python implementation must
+    be used.
+    """
     is_state, chain = point.manifest.is_state_only, point.chain()
     histories = [] if is_state else point.histories()
     readers = [*chain, *histories]
@@ -113,7 +119,7 @@ def _merged(
     )
     checks_state = isinstance(point, VerifyingReader) and not is_state
     if checks_state:
-        if vanished_records(histories):  # the merger has one list for all runs
+        if vanished_records(histories):  # The merger keeps a single list of vanished records for all data files.
             return None
         merger.check_state(len(chain))
     with ExitStack() as stack:
@@ -134,7 +140,7 @@ def _merged(
 def _merge_frames(
     merger: native.extension.PointMerger, readers: Sequence[RunReader], pool: ThreadPoolExecutor
 ) -> Iterator[int]:
-    """Give `merger` each frame that it asks for, and yield the frame's size. The one thread of `pool` reads ahead."""
+    """Feed `merger` each frame that it requests and yield the frame's size. The single thread in `pool` reads ahead."""
     total = sum(reader.size for reader in readers)
     frames = [_read_ahead(reader, pool, _AHEAD_BYTES * reader.size // total) for reader in readers]
     while not merger.is_unusual and (wanted := merger.merge()) is not None:
@@ -168,7 +174,7 @@ def _merger(
 
 
 def streamed_records(point: PointReader, readers: Sequence[RunReader], *, is_state: bool) -> Iterator[StoredRecord]:
-    """Does the same as `PointReader.state` or `everything`, whose runs are `readers`."""
+    """Yield the same records as `PointReader.state` or `PointReader.everything`, using the Rust extension to merge `readers`."""
     python_fallback = point.state if is_state else point.everything
     return _streamed(
         point,
@@ -180,7 +186,7 @@ def streamed_records(point: PointReader, readers: Sequence[RunReader], *, is_sta
 
 
 def streamed_fields(point: PointReader, readers: Sequence[RunReader], *, is_state: bool) -> Iterator[RecordFields]:
-    """The `fields` of those `streamed_records` that have a key."""
+    """Yield the `fields` of each record from `streamed_records` that has a key."""
 
     def python_fallback() -> Iterator[RecordFields]:
         return (record.fields for record in (point.state() if is_state else point.everything()) if record.key)
@@ -189,7 +195,7 @@ def streamed_fields(point: PointReader, readers: Sequence[RunReader], *, is_stat
 
 
 def deleted_keys(frames: Iterator[tuple[bytes, int]], revisions: range) -> list[bytes] | None:
-    """The keys with a deletion at these `revisions`, in some `frames` of one run."""
+    """Return the keys deleted within `revisions` in the given frames of one data file."""
     with open(os.devnull, "rb") as unused:
         merger = native.extension.PointMerger(
             1, unused.fileno(), bytes(_KEY_SIZE), _PART_BYTES,
@@ -215,15 +221,19 @@ def _streamed[Item](
     *,
     is_state: bool,
 ) -> Iterator[Item]:
-    """If the extension meets anything unusual, `twin` reads the point again. It gives the remaining items, or names the damage."""
-    with open(os.devnull, "rb") as unused:  # a merger that keeps no record writes no file
+    """Stream items from the Rust extension.
+
+    If the extension encounters unexpected data, the Python implementation (`twin`) re-reads the backup and either
+    yields the remaining items or reports the corruption.
+    """
+    with open(os.devnull, "rb") as unused:  # A merger that does not retain records never writes to the spill file.
         merger = _merger(
             point, readers, 0, unused.fileno(), bytes(_KEY_SIZE), is_state=is_state, is_digested=point.has_digest
         )
     merger.start_stream()
     pool, given = ThreadPoolExecutor(1, thread_name_prefix="backstay-frames"), 0
     try:
-        for _ in chain(_merge_frames(merger, readers, pool), [0]):  # and once more, for the last record
+        for _ in chain(_merge_frames(merger, readers, pool), [0]):  # One extra iteration collects the last record.
             if not merger.is_unusual:
                 given += len(items := take(merger))
                 yield from items
@@ -232,12 +242,12 @@ def _streamed[Item](
     if merger.is_unusual:
         yield from islice(python_fallback(), given, None)
     elif point.has_digest and merger.digest != (point.facts.state_digest if is_state else point.facts.records_digest):
-        deque(python_fallback(), maxlen=0)  # it can name the damaged file
+        deque(python_fallback(), maxlen=0)  # The Python implementation can identify the corrupt file.
         point.require_digest(merger.digest, is_state=is_state)
 
 
 def _read_ahead(reader: RunReader, pool: ThreadPoolExecutor, size: int) -> Iterator[tuple[bytes, int]]:
-    """The frames of a run. The one thread of `pool` reads, decrypts and unpacks up to `size` bytes before they are needed."""
+    """Yield the frames of a data file. The single thread in `pool` reads, decrypts and decompresses up to `size` bytes ahead."""
     frames, index = reader.frames(), reader.footer.frames
     largest = max([FRAME_BYTES, *(frame.unpacked for frame in index)])
     count = min(len(index) - 1, size // largest)
@@ -252,10 +262,11 @@ def _read_ahead(reader: RunReader, pool: ThreadPoolExecutor, size: int) -> Itera
 
 
 def classification_of(found: native.extension.Classified) -> Classification:
-    """Convert the result of the extension to the type that `source.Classifier` returns."""
+    """Convert the Rust extension's result to the type that `source.Classifier` returns."""
     flags, numbers, keeps_tombstones, state, everything = found
     numbers.reverse()
-    # With `pop`, each of the four byte strings is freed before the next is copied. For a large store, each has tens of megabytes.
+    # `pop` frees each of the four byte strings before the next is copied. Each is tens of megabytes for a large
+    # database.
     mains, marks, digests, keys = (array("Q", numbers.pop()) for _ in range(4))
     index = RecordIndex(mains, marks, digests, keys)
     if max(flags, default=0) >= DOOMED:
@@ -264,7 +275,7 @@ def classification_of(found: native.extension.Classified) -> Classification:
 
 
 class BaseRows:
-    """Records of a base in the order of keys. Values in the page cache are read only when their frame is written."""
+    """The records of a full backup in key order. Values in the page cache are not read until their frame is written."""
 
     def __init__(self, rows: native.extension.RecordRows, buffer: Buffer) -> None:
         self._rows, self._buffer = rows, buffer
@@ -275,20 +286,20 @@ class BaseRows:
         return self._rows.count
 
     def next_frame(self, size: int) -> tuple[bytes, int, int, int, bytes] | None:
-        """The next frame of about `size` bytes, in the form that `run.writer` expects. Raises `OSError`."""
+        """Return the next frame of about `size` bytes in the format that `run.writer` expects. Raises `OSError`."""
         return self._rows.next_frame(self._buffer, size)
 
 
 def base_rows(
     source: RecordSource, classification: Classification, spill: Path, entropy: Entropy, stack: ExitStack
 ) -> tuple[BaseRows, BaseRows] | None:
-    """Sort the records of a new base by key. Returns the records of the state, and all other kept records."""
+    """Sort the records of a new full backup by key. Return the current records and the retained history records separately."""
     elements = source.elements()
     if not isinstance(elements, Grown):
         return None
     buffer, size, place = elements.database.buffer, elements.database.page_size, 0
     kinds, is_cached = _kinds(classification, source.revision), source.is_cached
-    part_bytes = _PLACES_BYTES if is_cached else _PART_BYTES // 2  # `state` and `others` share the memory
+    part_bytes = _PLACES_BYTES if is_cached else _PART_BYTES // 2  # `state` and `others` share the memory budget.
     with translated(spill):
         record_bytes = _PLACE_BYTES if is_cached else len(buffer) // max(1, len(kinds))
         files = [
@@ -319,19 +330,22 @@ def base_rows(
 
 
 def _kinds(classification: Classification, revision: int) -> bytes:
-    """The destination of each record: `_STATE`, `_OTHERS` or `_LEFT_OUT`."""
+    """Return the destination of each record: `_STATE`, `_OTHERS` or `_LEFT_OUT`."""
     flags, mains = classification.flags, classification.mains
     kinds = bytearray(flags.translate(_KINDS))
     for index in range(len(flags) - 1, -1, -1):
         if mains[index] != revision:
             break
         if flags[index] == NEWEST:
-            kinds[index] = _STATE  # a deletion, kept because the restored store must have its revision
+            kinds[index] = _STATE  # Keep this tombstone so that the restored database has the same revision.
     return bytes(kinds)
 
 
 class _SpillFile(NamelessFile):
-    """The file into which the extension sorts about `size` bytes. It writes them in parts, without asking for room."""
+    """A temporary file that the Rust extension uses to sort about `size` bytes.
+
+    The extension writes it in chunks and does not check for free space itself.
+    """
 
     def __init__(self, directory: Path, size: int, part_bytes: int) -> None:
         super().__init__(directory)
@@ -341,17 +355,20 @@ class _SpillFile(NamelessFile):
         if self._is_needed:
             self.expect(size, can_wait=True)
         elif part_bytes > spare_memory():
-            self.move_to_disk()  # long keys may need the file all the same, and it cannot move later
+            self.move_to_disk()  # Long keys may still require the file, and it cannot be moved later.
         self.pace_other_writers()
 
     def note_added(self, size: int) -> None:
-        """Ask for room a few times for each part. Asking takes a millisecond, and a day of batches has 20,000 frames."""
+        """Check for free space a few times per chunk rather than for every frame.
+
+        A check takes a millisecond, and a day of archive batches contains 20,000 frames.
+        """
         self._unasked_bytes += size
         if self._unasked_bytes >= self._part_bytes // 4:
             self._unasked_bytes = 0
             self.require_next_part()
 
     def require_next_part(self) -> None:
-        """Raise `OSError` if there is no room for another part."""
+        """Raise `OSError` if there is not enough space for another chunk."""
         if self._is_needed or os.fstat(self.fileno()).st_size:
             grant_room(self.fileno(), self._part_bytes)

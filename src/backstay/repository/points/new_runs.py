@@ -1,8 +1,10 @@
-"""Writes the runs of a new point: sorts, packs, seals and stores records. Nothing refers to the runs until the manifest exists.
+"""Write the data files of a new backup by sorting, compressing, encrypting and uploading its records.
 
-base      all records of the source: one run has its state, and a history run has all other records
-delta     the records since the last point of this writer
-entries   the elements of all buckets except `key`, which has the records
+The files are unreferenced until the manifest is committed. The main operations are:
+
+* `base` writes all records of the source: the current data to one file and all other records to a history file.
+* `delta` writes the records since this writer's previous backup.
+* `entries` writes the contents of all buckets except `key`, which holds the records.
 """
 
 import contextlib
@@ -35,7 +37,7 @@ _ADVANCE_BYTES = 1 << 20
 
 
 class RecordRuns(NamedTuple):
-    """The runs that hold the records of a point."""
+    """The data files that contain a backup's key-value records."""
 
     base: RunReference
     based_at: datetime
@@ -44,7 +46,7 @@ class RecordRuns(NamedTuple):
 
 
 class NewRuns:
-    """Makes and stores the runs of one point of `lineage`. Use this as a context manager, because it holds temporary files."""
+    """Creates and uploads the data files of one backup. Use it as a context manager because it holds temporary files."""
 
     def __init__(
         self,
@@ -60,11 +62,11 @@ class NewRuns:
         self._archived = archived
         self._stack = contextlib.ExitStack()
         self.sizes: dict[str, int] = {}
-        """The size in bytes of each stored run, by its name."""
+        """The size in bytes of each uploaded data file, indexed by name."""
         self.slots: tuple[SlotReference, ...] = ()
-        """The slots of the key that seals the runs."""
+        """The key slots for the key that encrypts the data files."""
         self.complete: RunReference | None = None
-        """The run that has every record since the last point; None if no such run was stored."""
+        """The history file that completes the set of records since the previous backup, or None if no such file was stored."""
         self._notes: Notes | None = None
 
     def __enter__(self) -> NewRuns:
@@ -74,7 +76,9 @@ class NewRuns:
         self._stack.close()
 
     def base(self, memory: WriterMemory | None) -> RecordRuns:
-        """Store all records of the source, and the archive's records since the remembered point if the archive is complete."""
+        """Store all records of the source, plus the archived records since the previous backup if the change archive is
+        complete.
+        """
         revision = self._source.revision
         self._writer.progress.begin("sorting", None)
         state, others = self._rows() or self._sorted_base()
@@ -90,7 +94,7 @@ class NewRuns:
         return RecordRuns(base, self._writer.now, (), histories)
 
     def delta(self, memory: WriterMemory, vanished: tuple[tuple[int, int], ...]) -> RecordRuns:
-        """Store the records since the remembered point. `vanished` are records of that point that the source no longer has."""
+        """Store the records since the previous backup. `vanished` lists that backup's records that are no longer in the source."""
         before, revision = memory.revision, self._source.revision
         newest, others = self._sorter(), self._sorter()
         for flags, record in self._records(before + 1):
@@ -110,7 +114,7 @@ class NewRuns:
         return RecordRuns(memory.base, memory.based_at, chain, memory.histories + self._complete_history(rest, before))
 
     def archive_notes(self) -> tuple[RunReference, ...]:
-        """Store the notes of the archive, if this point has all of the archive's records; otherwise return nothing."""
+        """Store the change archive's metadata if this backup contains all archived records. Otherwise return an empty tuple."""
         writer, notes = self._writer, self._notes
         if notes is None or self.complete is None:
             return ()
@@ -119,14 +123,16 @@ class NewRuns:
         return (self._put(ObjectClass.LOG, written),)
 
     def entries(self) -> tuple[RunReference, str]:
-        """Store the elements of all buckets except `key`. Returns their run and digest."""
+        """Store the entries of all buckets except `key`, and return the data file and its digest."""
         written = self._written_entries(
             ObjectClass.ENTRIES, (BucketElement(*entry) for entry in self._source.entries())
         )
         return self._put(ObjectClass.ENTRIES, written), written.plain_sha256
 
     def companions(self, draft: CompanionsDraft | None, base: str) -> tuple[RunReference, ...]:
-        """Store the companions, or reuse the old run if nothing has changed. Without a `draft`, the result is empty."""
+        """Store the control-plane files, or reuse the previous data file if they are unchanged. Return an empty tuple
+        if `draft` is None.
+        """
         if draft is None:
             return ()
         old = draft.reusable(base)
@@ -140,12 +146,12 @@ class NewRuns:
         return is_stored and run.name not in self._repository.damage_reports.read()
 
     def _put_slots(self) -> None:
-        # The slots come before the runs, because nobody could open a run without them.
+        # Store the key slots first, because the data files cannot be decrypted without them.
         if self._writer.epoch is not None:
             self.slots = put_slots(self._repository, self._writer.epoch)
 
     def _rows(self) -> tuple[BaseRows, BaseRows] | None:
-        """The records of the state, and all other records, sorted by the extension; None if the extension cannot sort them."""
+        """Sort the current records and the history records using the Rust extension, or return None if it cannot be used."""
         if native.absent is not None:
             return None
         return base_rows(self._source, self._classification, self._writer.spill, self._writer.entropy, self._stack)
@@ -161,7 +167,7 @@ class NewRuns:
         return self._stack.enter_context(RecordSorter(by_key, self._writer.spill, self._writer.entropy))
 
     def _records(self, start: int = 0) -> Iterator[tuple[int, StoredRecord]]:
-        """(flags, record) of every record that is kept, from revision `start` on."""
+        """Yield (flags, record) for each retained record from revision `start` onwards."""
         pending = 0
         self._writer.progress.begin("sorting", None)
         for flags, element in self._classification.kept(self._source, start):
@@ -176,7 +182,9 @@ class NewRuns:
         return CompactionRule(self._source.compact_revision, self._classification.keeps_tombstones)
 
     def _compared(self, memory: WriterMemory, *source: RecordSorter) -> RecordSorter | None:
-        """The archived records since `memory`; None if a compaction would not turn them into the records in `source`."""
+        """Return the archived records since the previous backup, or None if compacting them would not produce the
+        records in `source`.
+        """
         if self._archived is None:
             return None
         archived, root, start = self._sorter(), memory.sequence, memory.revision
@@ -185,12 +193,12 @@ class NewRuns:
                 archived.add(record)
             self._notes = self._archived.notes(self._lineage, root, start, self._source.revision, archived.count)
         except errors.ObjectMissing, errors.ObjectDamaged, errors.KeyUnavailable:
-            return None  # a damaged spool must not prevent the backup
+            return None  # A corrupt archive spool must not prevent the backup.
         wanted = digest_of(record for records in source for record in records)
         return archived if is_same_history(archived, self._rule, wanted) else None
 
     def _complete_history(self, records: RecordSorter, start: int) -> tuple[RangedRun, ...]:
-        """Store a history run with all of `records`, even if `records` is empty."""
+        """Store `records` as a history file, even if there are no records."""
         revision = self._source.revision
         self.complete = self._run(records, RunFacts(ObjectClass.HISTORY, self._lineage, start, revision))
         return (RangedRun(self.complete, start, revision),)

@@ -1,7 +1,8 @@
-"""Reads the records of a point: merges its runs, applies the compaction, and compares each stream with its digest.
+"""Read a backup's key-value records by merging its data files, applying compaction and verifying the result against its
+digest.
 
-The digest is compared at the end of an iteration. If the iteration raises an error, the records that it returned may be wrong. So
-callers write files under temporary names, and delete these files after an error.
+The digest is checked at the end of iteration. If iteration raises an error, the records already yielded may be wrong,
+so callers write to temporary files and delete them on error.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -26,20 +27,24 @@ _ALL_WINDOWS = 48 << 20
 _SMALLEST_WINDOW = 256 << 10
 _CHAIN = (ObjectClass.BASE, ObjectClass.STATE, ObjectClass.MERGED)
 RESTORED_CLASSES = (*_CHAIN, ObjectClass.HISTORY, ObjectClass.ENTRIES)
-"""The classes of the runs that a restore reads."""
+"""The classes of data files that a restore reads."""
 
 
 class PointReader:
-    """An opened point. A merged run is read only if the runs that it replaced are gone.
+    """A reader for one backup. A merged data file is read only if the files that it replaced no longer exist.
 
-    Raises `KeyUnavailable`, `ObjectMissing`, `ObjectDamaged`.
+    Raises `KeyUnavailable`, `ObjectMissing` or `ObjectDamaged`.
     """
 
     has_digest = True
-    """Whether the backup has a digest of all records. Otherwise the SHA-256 in the name of each run proves them."""
+    """Whether the backup has a digest of all its records. If not, the records are verified using the SHA-256 in each
+    data file's name.
+    """
 
     def __init__(self, repository: Repository, manifest: Manifest, stored: Mapping[str, int] | None = None) -> None:
-        """`stored` are the sizes of all runs in the storage. Pass them if many points are read, to list the runs only once."""
+        """Open a backup. When opening many backups, pass the sizes of all stored data files as `stored` to avoid
+        listing them repeatedly.
+        """
         if manifest.replaced or manifest.may_lack_history or manifest.fallback is not None:
             if stored is None:
                 listed = repository.store.list(f"{object_names.RUNS}{manifest.lineage}/")
@@ -48,14 +53,14 @@ class PointReader:
         self.manifest = manifest
         self.facts = facts_of(repository, manifest)
         self.granted: Mapping[int, int] = {}
-        """The TTLs of leases that were granted after the backup, by lease id. Always empty, except in a `MomentReader`."""
+        """The TTLs of leases granted after the backup, indexed by lease ID. This is empty except in a `MomentReader`."""
         self._repository = repository
         self._store: BlobStore = repository.store
         self._window = max(_SMALLEST_WINDOW, min(WINDOW_BYTES, _ALL_WINDOWS // max(1, len(manifest.runs))))
 
     @property
     def seconds(self) -> Mapping[int, int]:
-        """The revision of each second that the archive has noted after the backup; empty for a backup alone."""
+        """The revision at each second recorded in the change archive after the backup. It is empty when only a backup is read."""
         return {}
 
     @property
@@ -64,7 +69,9 @@ class PointReader:
         return self.facts.revision
 
     def require_revision(self, revision: int | None) -> None:
-        """Raise `PointNotFound` unless the records make up the whole state at `revision`. None is the backup itself."""
+        """Raise `PointNotFound` unless the backup contains the complete data at `revision`. None means the backup's own
+        revision.
+        """
         oldest = max(1, self.facts.compact_revision)
         if revision is not None and not oldest <= revision <= self.newest_revision:
             raise errors.PointNotFound(
@@ -73,20 +80,27 @@ class PointReader:
             )
 
     def to_restore(self, revision: int) -> PointReader:
-        """The reader whose records belong into a restored `revision`. A backup has only history that its source still had."""
+        """Return the reader to use for restoring `revision`. For a backup this is `self`, because it contains only
+        history that its source still had.
+        """
         return self
 
     def for_state(self, revision: int, *, may_read: bool) -> PointReader:
-        """A reader that has the state at `revision` in fewer runs, or else this one. Making one `may_read` a whole archive."""
+        """Return a reader that provides the data at `revision` from fewer data files, or `self` if there is none.
+
+        `may_read` allows reading the whole change archive to build that reader.
+        """
         return self
 
     def known_deletions(self, revision: int) -> tuple[Sequence[tuple[bytes, int]], Collection[str]]:
-        """The keys that some runs up to `revision` delete, each with its last deletion; and the names of these runs."""
+        """Return the known deletions up to `revision` as (key, last deletion revision) pairs, and the names of the data
+        files they cover.
+        """
         return (), ()
 
     @contextmanager
     def watched(self, report: Callable[[int], None]) -> Iterator[None]:
-        """In this block, `report` gets the size of everything that arrives from the storage."""
+        """Call `report` with the size of each chunk read from storage while the context is active."""
         unwatched = self._store
         self._store = WatchedStore(unwatched, report)
         try:
@@ -95,7 +109,7 @@ class PointReader:
             self._store = unwatched
 
     def run(self, reference: RunReference) -> RunReader:
-        """Open a run of the point. Raises `ChainBroken` for a run of another lineage."""
+        """Open one of the backup's data files. Raises `ChainBroken` if it belongs to another lineage."""
         reader = RunReader(
             self._store,
             reference.name,
@@ -114,9 +128,10 @@ class PointReader:
         return reader
 
     def everything(self) -> Iterator[StoredRecord]:
-        """All records of the source, in the order of keys. Raises `PointUnproven` at the end if their digest is wrong.
+        """Yield all records of the source in key order. Raises `PointUnproven` at the end if their digest does not
+        match.
 
-        A state-only point has only the records of its state.
+        A backup whose revision history was removed yields only the records returned by `state`.
         """
         if self.manifest.is_state_only:
             yield from self.state()
@@ -127,21 +142,24 @@ class PointReader:
         yield from self._proven(records, self.facts.records_digest, "records")
 
     def state(self) -> Iterator[StoredRecord]:
-        """The newest record of every key that existed, and the records of the point's revision, in the order of keys."""
+        """Yield the newest record of every existing key, and the records at the backup's revision, in key order."""
         readers = self.chain()
         merged = merge.merged(reader.records() for reader in readers)
         records = merge.state(merged, self.facts.revision, vanished_records(readers))
         return self._proven(records, self.facts.state_digest, "state", with_tombstones=False)
 
     def proven_revisions(self) -> int:
-        """Read all records, and count the revisions above the compact revision. Raises `PointUnproven`."""
+        """Read all records and count the revisions above the compact revision. Raises `PointUnproven` if the digest
+        does not match.
+        """
         floor = max(self.facts.compact_revision, 1)
         return len({record.main for record in self.everything() if record.main > floor})
 
     def newest(self, key: bytes) -> StoredRecord | None:
-        """The newest record of one key; None if the key does not exist at the point. Reads at most one frame of each run.
+        """Return the newest record of one key, or None if the key does not exist in the backup.
 
-        The seals are checked, but no digest is compared.
+        At most one frame is read from each data file. The frames are authenticated, but the backup's digest is not
+        checked.
         """
         readers = self.chain()
         vanished = vanished_records(readers)
@@ -152,7 +170,9 @@ class PointReader:
         return None
 
     def entries(self) -> Iterator[BucketElement]:
-        """The elements of all buckets except `key`. Raises `PointUnproven` before the first element if their digest is wrong."""
+        """Yield the entries of all buckets except `key`. Raises `PointUnproven` before the first entry if their digest
+        does not match.
+        """
         for reference in self.manifest.of_kind(ObjectClass.ENTRIES):
             reader = self.run(reference)
             if reader.plain_sha256() != self.facts.entries_digest:
@@ -162,7 +182,9 @@ class PointReader:
             yield from reader.entries()
 
     def chain(self) -> list[RunReader]:
-        """The base and the state runs that continue it. Raises `PointUnproven` if they do not fit together."""
+        """Open the full backup file and the incremental files that follow it. Raises `PointUnproven` if they do not
+        form a valid chain.
+        """
         readers = [self.run(run) for run in self.manifest.of_kind(*_CHAIN)]
         self._check_chain(readers)
         for reader in readers:
@@ -170,13 +192,14 @@ class PointReader:
         return readers
 
     def histories(self) -> list[RunReader]:
-        """The runs with the older records, which the chain does not contain."""
+        """Open the history files, which contain the older records that are not in `chain`."""
         return [self.run(run) for run in self.manifest.of_kind(ObjectClass.HISTORY)]
 
     def _check_chain(self, readers: list[RunReader]) -> None:
-        """Check that each run continues the state of the previous run, and that the last run ends with the state of the point.
+        """Check that each data file continues from the previous one and that the last file matches the backup's state
+        digest.
 
-        Revisions may be missing between two runs, if all their records were compacted before the next backup.
+        Revisions may be missing between two files if all of their records were compacted before the next backup.
         """
         at, state = 0, ""
         for number, reader in enumerate(readers):
@@ -201,13 +224,17 @@ class PointReader:
         self._require(total.text, wanted, what)
 
     def require_revisions(self, found: int) -> None:
-        """Raise `PointUnproven` unless each revision above the compact revision has a record. `found` of them have one."""
+        """Raise `PointUnproven` unless every revision above the compact revision has a record. `found` is the number of
+        revisions that do.
+        """
         floor = max(self.facts.compact_revision, 1)
         if (missing := self.facts.revision - floor - found) > 0:
             raise self._unproven(f"revisions missing after revision {floor}: {missing}")
 
     def require_digest(self, found: str, *, is_state: bool = False) -> None:
-        """Raise `PointUnproven` unless `found` is the digest of `everything`, or with `is_state` that of `state`."""
+        """Raise `PointUnproven` unless `found` matches the digest of all records or, if `is_state` is set, the digest
+        of the current data.
+        """
         if is_state or self.manifest.is_state_only:
             self._require(found, self.facts.state_digest, "state")
         else:
@@ -224,7 +251,7 @@ class PointReader:
 
 
 class VerifyingReader(PointReader):
-    """A reader whose one pass over all records also proves the SHA-256 of each run, and the state without the history."""
+    """A backup reader that also verifies each data file's SHA-256 and the digest of the current data in the same pass."""
 
     def run(self, reference: RunReference) -> RunReader:
         reader = super().run(reference)
@@ -241,7 +268,7 @@ class VerifyingReader(PointReader):
         yield from self._proven(records, self.facts.records_digest, "records")
 
     def _proving_state(self, chain: list[RunReader]) -> Iterator[StoredRecord]:
-        """All records of `chain`. Raises `PointUnproven` at the end if the digest of their state is wrong."""
+        """Yield all records in `chain`. Raises `PointUnproven` at the end if the digest of the current data does not match."""
         total, vanished = DigestSum(), vanished_records(chain)
         for _, versions in groupby(merge.merged(reader.records() for reader in chain), attrgetter("key")):
             for newest in versions:
@@ -252,5 +279,5 @@ class VerifyingReader(PointReader):
 
 
 def vanished_records(readers: Iterable[RunReader]) -> frozenset[tuple[int, int]]:
-    """The records that a run lists as removed by compaction."""
+    """Return the positions of the records that the data files list as removed by compaction."""
     return frozenset(span for reader in readers for span in reader.footer.vanished)

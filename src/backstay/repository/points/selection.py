@@ -1,25 +1,25 @@
-"""Finds the point, and the revision of its history, that the value of `--at` refers to.
+"""Resolve the value of `--at` to a backup and a revision.
 
-    latest                    the point with the newest data; `latest~1` is the point before it
-    before-upgrade            a tag; the newest point that has it
-    5d1c9f3a77e2b014-12       an id, or a shorter form that fits one point: 5d1c9f3a-12
-    5d1c9f3a77e2b014          the newest point of this lineage
-    120431                    the revision of a point, or an older revision in its history
-    5d1c9f3a@120431           a revision of this point, or of this lineage
-    5d1c9f3a@120431.77aa01ce  the same in one branch of a forked archive, as `backstay list --archive` shows it
-    2026-11-25T00:10          a time, here any time in that minute; in UTC, or with an offset (+02:00)
-    2026-11-25T00:10:07       a second; if no backup was made in it, the archive may have the revision of that second
-    20261125                  the day, if the revisions of all points are lower than this number
-    yesterday                 the newest point of that day; an extra backup only if the day has no other
-    yesterday 07:00, 2h       the backup of that minute, else the data at that moment; `2h` is two hours ago
-    before 2026-11-25         the data at the end of the day before; also `before friday`
-    before-delete:KEY         the last state before the deletion of the key began (`before_delete`)
+    latest                    the backup with the newest data; `latest~1` is the backup before it
+    before-upgrade            the newest backup with this tag
+    5d1c9f3a77e2b014-12       a backup ID, or an unambiguous abbreviation such as 5d1c9f3a-12
+    5d1c9f3a77e2b014          the newest backup in this lineage
+    120431                    a backup's revision, or an older revision in its history
+    5d1c9f3a@120431           a revision in this backup or lineage
+    5d1c9f3a@120431.77aa01ce  a revision in one branch of a forked archive, as shown by `backstay list --archive`
+    2026-11-25T00:10          any time within this minute, in UTC or with an offset (+02:00)
+    2026-11-25T00:10:07       a backup taken in this second, or else the archived revision at this second
+    20261125                  a date, if the number is higher than every backup's revision
+    yesterday                 the newest backup of that day; an extra backup only if there is no other
+    yesterday 07:00, 2h       the backup from that minute, or else the data at that time; `2h` is two hours ago
+    before 2026-11-25         the data at the end of the previous day; `before friday` also works
+    before-delete:KEY         the last restore point before the key's deletion began (`before_delete`)
 
-Backups that no available key decrypts matter only if they could change the answer (`lineage.locked_backups`).
+Backups that no available key can decrypt matter only if they could affect the result (`lineage.locked_backups`).
 
-The timeline decides what can be restored. If nothing matches exactly, or if a moment lies in a gap of the archive, the error names
-the nearest states. If the points belong to several clusters, only an id is accepted.
-Otherwise a user might restore another cluster because its backup happened to be newer.
+The timeline determines what can be restored. If there is no exact match, or the time falls in a gap in the change
+archive, the error lists the nearest restore points. If the backups belong to several clusters, only an ID is accepted,
+so that a user does not restore the wrong cluster because its backup happens to be newer.
 """
 
 import re
@@ -51,14 +51,14 @@ _ID = re.compile(r"[0-9a-f]{4,16}(-[0-9]+)?")
 _REVISION_OF = re.compile(r"([0-9a-f]{4,16}(?:-[0-9]+)?)@([0-9]{1,19})(?:\.([0-9a-f]{8}))?")
 _REVISION = re.compile(r"[0-9]{1,19}")
 _SECONDS = range(1_420_070_400, 2_000_000_000)
-"""A number in this range may be a time in seconds since 1970, from the years 2015 to 2033."""
+"""The range of numbers that may be Unix timestamps, covering the years 2015 to 2033."""
 _SHOWN = 3
 _BACK_UP = (
     "run `backstay backup` on the host that archives changes, because that host may still have the missing changes"
 )
 _SOON = timedelta(seconds=30)
 _MOST_OFFSET = timedelta(hours=14)
-"""No time zone is further ahead of UTC."""
+"""The largest UTC offset of any time zone."""
 _MOST_NAMED = 10
 
 
@@ -71,11 +71,12 @@ def choose(
     now: datetime | None = None,
     timeline: Timeline | None = None,
 ) -> State:
-    """Find `wanted` among `points`, which are oldest first. Older revisions are considered only if `within_history`.
+    """Resolve `wanted` to a restore point among `points`, which must be sorted oldest first.
 
-    A caller that has the `timeline` of these points passes it, so that the archive is read only once.
+    Older revisions are considered only if `within_history` is set. Pass `timeline` if it is already available so that
+    the change archive is read only once.
 
-    Raises `PointNotFound`, `Usage`, and `KeyUnavailable` where an identity is needed.
+    Raises `PointNotFound`, `Usage`, or `KeyUnavailable` if a private key is required.
     """
     if not points:
         raise errors.PointNotFound(
@@ -95,7 +96,7 @@ def choose(
     if found := _BEFORE_DELETE.fullmatch(wanted):
         return before_delete(Timeline(repository, _of_one_cluster(points)), found[1], only_backups=not within_history)
     if _REVISION.fullmatch(wanted):
-        if any(point.lineage == wanted for point in points):  # an id may happen to have no letter
+        if any(point.lineage == wanted for point in points):  # A lineage ID may consist entirely of digits.
             return State(_one_with_id(points, wanted))
         if (day := _day(wanted)) and _is_above_all(repository, points, int(wanted)):
             return _at_time(repository, points, wanted, day, timeline, now)
@@ -110,9 +111,11 @@ def _by_age(repository: Repository, points: Sequence[Manifest]) -> Sequence[Mani
 
 
 def choose_newest(repository: Repository, points: Sequence[Manifest], *, accepts_older: bool = False) -> Newest:
-    """Return the newest state of `points` and of the archive after them. Raises as `choose` does.
+    """Return the newest restore point in `points` and the change archive after them. Raises the same errors as
+    `choose`.
 
-    With `accepts_older`, backups at the end that cannot be decrypted are skipped, and the result has that as its problem.
+    If `accepts_older` is set, the most recent backups are skipped if they cannot be decrypted, and the result's
+    `problem` reports this.
     """
     latest = choose_point(repository, points, LATEST)
     timeline = Timeline(repository, [point for point in points if point.cluster == latest.cluster])
@@ -120,7 +123,7 @@ def choose_newest(repository: Repository, points: Sequence[Manifest], *, accepts
 
 
 def newest_of(timeline: Timeline, *, accepts_older: bool) -> Newest:
-    """As `choose_newest`, for a caller that already has the timeline of one cluster."""
+    """Return the newest restore point like `choose_newest`, given an existing timeline for one cluster."""
     try:
         return timeline.newest()
     except errors.KeyUnavailable:
@@ -133,20 +136,22 @@ def newest_of(timeline: Timeline, *, accepts_older: bool) -> Newest:
 
 
 def choose_point(repository: Repository, points: Sequence[Manifest], wanted: str) -> Manifest:
-    """Find a point. Older revisions in the history of a point are not considered. Raises as `choose` does."""
+    """Resolve `wanted` to a backup, without considering older revisions in backup histories. Raises the same errors as
+    `choose`.
+    """
     return choose(repository, points, wanted, within_history=False).point
 
 
 def _named(
     repository: Repository, points: Sequence[Manifest], wanted: str, timeline: Timeline | None, now: datetime
 ) -> State:
-    """The point that `wanted` names by its tag, its id or its time."""
+    """Resolve `wanted` as a tag, a backup ID or a relative time."""
     tagged, locked = _tagged(repository, points, wanted)
     if tagged:
         point = _of_one_cluster(tagged)[0]
         if locked is not None and readable_facts(repository, point) is not None:
             raise key_needed(repository, locked, f"look for the tag `{wanted}` in newer backups", at=point.id)
-        if locked is not None:  # the command needs no key for `point`, or asks for one anyway
+        if locked is not None:  # The command either does not need a key for this backup or will request one anyway.
             repository.warn(
                 f"backups after {point.id} may also be tagged `{wanted}`, but none of the available keys can decrypt them"
             )
@@ -176,7 +181,7 @@ def _named(
 
 
 def _earlier(points: Sequence[Manifest], count: int) -> State:
-    """The point `count` points before the newest."""
+    """Return the backup that is `count` positions before the newest."""
     if count >= len(points):
         raise errors.PointNotFound(
             f"the repository contains only {len(points)} {'backup' if len(points) == 1 else 'backups'}",
@@ -198,9 +203,10 @@ def _of_one_cluster(points: Sequence[Manifest]) -> Sequence[Manifest]:
 
 
 def _tagged(repository: Repository, points: Sequence[Manifest], wanted: str) -> tuple[list[Manifest], Manifest | None]:
-    """The newest point of each cluster with the tag `wanted`, and the newest locked point that the search has passed.
+    """Return each cluster's newest backup with the tag `wanted`, and the newest backup that was skipped because it
+    could not be decrypted.
 
-    A point gets its tags when it is made, or later. Only the later ones are not encrypted.
+    Tags set when a backup is taken are encrypted, whereas tags added later are not.
     """
     if not is_tag(wanted):
         return [], None
@@ -217,7 +223,7 @@ def _tagged(repository: Repository, points: Sequence[Manifest], wanted: str) -> 
 
 
 def _is_above_all(repository: Repository, points: Sequence[Manifest], number: int) -> bool:
-    """Whether `number` is higher than the revision of every point."""
+    """Check whether `number` is higher than the revision of every backup."""
     timeline = Timeline(repository, points)
     readable, locked = _by_key(timeline, points)
     if any(number <= timeline.facts(point).revision for point in readable):
@@ -229,7 +235,7 @@ def _is_above_all(repository: Repository, points: Sequence[Manifest], number: in
 
 
 def _by_key(timeline: Timeline, points: Sequence[Manifest]) -> tuple[list[Manifest], list[Manifest]]:
-    """The readable and the locked ones of `points`."""
+    """Split the backups into two lists: decryptable and not decryptable."""
     readable: list[Manifest] = []
     locked: list[Manifest] = []
     for point in points:
@@ -238,7 +244,7 @@ def _by_key(timeline: Timeline, points: Sequence[Manifest]) -> tuple[list[Manife
 
 
 def _with_id(points: Sequence[Manifest], wanted: str) -> list[Manifest]:
-    """The points of one lineage whose id begins with `wanted`."""
+    """Return the backups whose IDs match the abbreviation `wanted`. They must all belong to one lineage."""
     lineage, _, number = wanted.partition("-")
     fitting = [point for point in points if point.lineage.startswith(lineage) and number in ("", str(point.sequence))]
     if len({manifest.lineage for manifest in fitting}) == 1:
@@ -250,7 +256,9 @@ def _with_id(points: Sequence[Manifest], wanted: str) -> list[Manifest]:
 
 
 def _one_with_id(points: Sequence[Manifest], wanted: str) -> Manifest:
-    """The only point whose id begins with `wanted`. The whole id of a lineage means its newest point."""
+    """Return the single backup whose ID matches the abbreviation `wanted`. A full lineage ID selects the lineage's
+    newest backup.
+    """
     *older, newest = fitting = _with_id(points, wanted)
     if older and wanted != newest.lineage:
         step = f"specify the full ID, such as `{newest.id}` for the most recent match"
@@ -259,7 +267,7 @@ def _one_with_id(points: Sequence[Manifest], wanted: str) -> Manifest:
 
 
 def _day(wanted: str) -> Span | None:
-    """The day that `wanted` means if it has eight digits, such as 20261125; None for other numbers."""
+    """Parse an eight-digit number such as 20261125 as a date. Return None for other numbers."""
     try:
         return read_time(f"{wanted[:4]}-{wanted[4:6]}-{wanted[6:]}") if len(wanted) == len("20261125") else None
     except ValueError:
@@ -293,7 +301,9 @@ def _at_time(
             "such as +02:00"
         )
     fitting = [point for point in points if span.admits(point.time)]
-    if span.is_day:  # people go back a day to undo the very accident that has caused an extra backup
+    # Prefer regular backups, because a user who selects a day is probably undoing the incident that triggered the
+    # extra backup.
+    if span.is_day:
         fitting = regular_backups(repository, fitting) or fitting
     if timeline is not None and timeline.has_archive and not (fitting and span.names(fitting[-1].time)):
         return _in_archive(timeline, wanted, span, fitting[-1] if fitting else None, step, now)
@@ -312,7 +322,9 @@ def _at_time(
 def _in_archive(
     timeline: Timeline, wanted: str, span: Span, backup: Manifest | None, step: str, now: datetime
 ) -> State:
-    """The last state in `span`, or the last one before it if it is a moment. `backup` is the last backup before that moment."""
+    """Return the last restore point within `span`, or the last one before it if `span` is an instant. `backup` is the
+    last backup before that time.
+    """
     last = ceil((span.begin + span.length).timestamp()) - 1
     if last in timeline.seconds:
         return timeline.at_second(last)
@@ -349,10 +361,11 @@ def _in_archive(
 
 
 def _last_sample(timeline: Timeline, second: int, noted: int | None) -> State | None:
-    """The last state before `second` that has a time, in the archive of a timer. `noted` is the last noted second before it.
+    """Return the last timestamped restore point before `second` when archiving runs from a timer.
 
-    Such an archive promises no certain second, so the time between two runs is no gap. None for the archive of a service, and
-    if a file after that state is damaged.
+    `noted` is the last recorded second up to `second`. Timer-based archiving does not guarantee per-second coverage, so
+    the interval between two scheduled runs is not a gap. Return None if archiving runs as a service or if a file after
+    the restore point is corrupt.
     """
     backup = next((point for point in reversed(timeline.points) if point.time.timestamp() < second + 1), None)
     nearest = noted if noted is not None else min(timeline.seconds, default=None)
@@ -367,7 +380,7 @@ def _last_sample(timeline: Timeline, second: int, noted: int | None) -> State | 
 
 
 def _problem_text(timeline: Timeline) -> str:
-    """The first damage of the archive, as a part of an error message; empty if there is none."""
+    """Format an error from the change archive as a suffix for an error message, or return an empty string if there is none."""
     return "".join(f"; {problem}" for problem in timeline.problems[-1:])
 
 
@@ -383,7 +396,7 @@ def _in_branch(timeline: Timeline | None, points: Sequence[Manifest], revision: 
 
 
 def _require_unambiguous(found: Sequence[State], revision: int) -> None:
-    """Raise an error if several of the states that were `found` have this revision."""
+    """Raise an error if the revision matches more than one restore point."""
     if len({state.point.id for state in found}) < len(found):
         addresses = (fragment("--at {}", state.address(names_file=True)) for state in found)
         raise errors.Usage(
@@ -401,9 +414,9 @@ def _require_unambiguous(found: Sequence[State], revision: int) -> None:
 
 
 def _at_revision(repository: Repository, points: Sequence[Manifest], revision: int, timeline: Timeline | None) -> State:
-    """The point with this revision, otherwise the first point whose history contains it, otherwise the moment in the archive.
+    """Find `revision` as a backup's own revision, then in the backups' histories, and finally in the change archive.
 
-    Without a `timeline`, only the first of these counts.
+    If `timeline` is None, only the backups' own revisions are considered.
     """
     known = timeline or Timeline(repository, points)
     points, locked = _by_key(known, points)
@@ -427,7 +440,8 @@ def _at_revision(repository: Repository, points: Sequence[Manifest], revision: i
     problem = _problem_text(known)
     step = _BACK_UP if problem else ""
     if revision in _SECONDS:
-        meant = f"before {time_of(revision + 1):%Y-%m-%dT%H:%M:%S}Z"  # needs no backup in this very second
+        # `before` does not require a backup in that exact second.
+        meant = f"before {time_of(revision + 1):%Y-%m-%dT%H:%M:%S}Z"
         step = f"if this number is a Unix timestamp, use `{fragment('--at {}', meant)}`"
     raise errors.PointNotFound(
         f"no backup contains revision {revision}", why=f"nearest: {near}{problem}", next_step=step

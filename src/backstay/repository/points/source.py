@@ -1,8 +1,9 @@
-"""The source of a backup: the elements of bucket `key` in order, the elements of the other buckets, and two revisions.
+"""Define the source of a backup and classify its key-value records.
 
-An opened snapshot is such a source; the repository accepts any object with the methods of `RecordSource`. `classify` reads
-the source once. It finds the newest record of each key and the records that an unfinished compaction would remove. It also
-computes a digest of each record, a digest of the state, and a digest of all kept records.
+A `RecordSource`, such as an opened snapshot, provides the ordered elements of the `key` bucket, the elements of the
+other buckets, the revision and the compact revision. `classify` reads the source once to find the newest record of each
+key and the records that an unfinished compaction would remove. It also computes digests of each record, of the current
+data and of all retained records.
 """
 
 import hashlib
@@ -22,33 +23,35 @@ _EMPTY_KEY = int.from_bytes(hashlib.sha256(b"").digest()[:8], "big")
 
 
 class RecordSource(Protocol):
-    """A complete and undamaged snapshot. `elements` may be called more than once."""
+    """A complete, intact snapshot. `elements` may be called more than once."""
 
     @property
     def revision(self) -> int:
-        """The revision that a server with this data would have."""
+        """The revision that an etcd server would report for this data."""
         ...
 
     @property
     def compact_revision(self) -> int:
-        """The higher of the two compaction markers (scheduled and finished); -1 if there is none."""
+        """The higher of the scheduled and finished compaction revisions, or -1 if neither is set."""
         ...
 
     @property
     def is_cached(self) -> bool:
-        """Whether the source is in memory, so that reading in any order is fast."""
+        """Whether the source is in memory, so that random access is fast."""
         ...
 
     def require_unchanged(self) -> None:
-        """Raise `SourceChanged` if the data that was read so far may be a mixture of old and new bytes."""
+        """Raise `SourceChanged` if the source may have been modified while it was being read."""
         ...
 
     def elements(self, start: int = 0) -> Iterable[Element]:
-        """The elements of bucket `key` from revision `start` on, in order."""
+        """Yield the elements of the `key` bucket in order, starting at revision `start`."""
         ...
 
     def entries(self) -> Iterable[tuple[bytes, bytes, bytes]]:
-        """(bucket, key, value) of all buckets except `key`, in order; each bucket begins with an element with an empty key."""
+        """Yield (bucket, key, value) in order for all buckets except `key`. Each bucket starts with an entry whose key
+        is empty.
+        """
         ...
 
 
@@ -58,10 +61,11 @@ def _numbers() -> array[int]:
 
 @dataclass(slots=True)
 class RecordIndex:
-    """An index of records, in the order of revisions. It uses four arrays, because millions of objects would need more memory.
+    """An index of key-value records in revision order, stored as four arrays because millions of objects would use more
+    memory.
 
-    Each number in `marks` is twice the sub revision, plus 1 for a tombstone. `digests` has the first 64 bits of the SHA-256 of each
-    element, and `keys` has the first 64 bits of the SHA-256 of each key.
+    Each value in `marks` is twice the sub-revision, plus 1 for a tombstone. `digests` contains the first 64 bits of
+    each element's SHA-256, and `keys` contains the first 64 bits of each key's SHA-256.
     """
 
     mains: array[int] = field(default_factory=_numbers)
@@ -72,7 +76,7 @@ class RecordIndex:
 
 @dataclass(frozen=True, slots=True)
 class Classification:
-    """The flags and main revision of each record, in order, and totals. `index` has only the kept records."""
+    """The flags and main revision of each key-value record, in order, plus totals. `index` covers only the retained records."""
 
     flags: bytearray
     mains: array[int]
@@ -84,16 +88,16 @@ class Classification:
 
     @property
     def records(self) -> int:
-        """The number of records that are kept."""
+        """The number of retained records."""
         return len(self.index.mains)
 
     @property
     def normalised(self) -> int:
-        """How many records are left out, because etcd's compaction would have removed them."""
+        """The number of records omitted because etcd's compaction would have removed them."""
         return len(self.flags) - self.records
 
     def kept(self, source: RecordSource, start: int = 0) -> Iterator[tuple[int, Element]]:
-        """(flags, element) of each kept record, from revision `start` on."""
+        """Yield (flags, element) for each retained record from revision `start` onwards."""
         first = bisect_left(self.mains, start) if start else 0
         for flag, element in zip(memoryview(self.flags)[first:], source.elements(start), strict=True):
             if flag < DOOMED:
@@ -101,7 +105,9 @@ class Classification:
 
 
 class Classifier:
-    """Classifies records while another consumer reads them. It needs memory for one entry per key, and 65 bytes per record."""
+    """Classifies key-value records while they are streamed to another consumer. Memory use is one entry per key plus 65
+    bytes per record.
+    """
 
     def __init__(self, compact_revision: int) -> None:
         self._compact = compact_revision
@@ -109,7 +115,7 @@ class Classifier:
         self._keeps_tombstones = False
 
     def watch(self, elements: Iterable[Element]) -> Iterator[Element]:
-        """Classify `elements` and pass them on, so that the caller reads the store only once."""
+        """Classify and yield each element, so that the caller reads the database only once."""
         compact, flags, digests, index = self._compact, self._flags, self._digests, self._index
         add_main, add_mark, add_key = index.mains.append, index.marks.append, index.keys.append
         newest: dict[bytes, int] = {}
@@ -142,7 +148,7 @@ class Classifier:
             yield pair
 
     def result(self) -> Classification:
-        """The classification, after all elements have been read."""
+        """Return the classification. Call this after all elements have been read."""
         flags, digests, index, from_bytes = self._flags, self._digests, self._index, int.from_bytes
         keys = count_keys(flags, index)
         state, everything = DigestSum(), DigestSum()
@@ -160,12 +166,14 @@ class Classifier:
 
 
 def count_keys(flags: bytes | bytearray, index: RecordIndex) -> int:
-    """How many keys exist. The record with which a restore raises the revision has an empty key, which no client can read."""
+    """Count the existing keys, excluding the record that a restore adds to bump the revision. That record has an empty
+    key, which clients cannot read.
+    """
     return flags.count(NEWEST | PUT) - (_EMPTY_KEY in index.keys)
 
 
 def classify(source: RecordSource) -> Classification:
-    """Read the whole source, only to classify it."""
+    """Read the whole source and classify its records."""
     classifier = Classifier(source.compact_revision)
     for _ in classifier.watch(source.elements()):
         pass
@@ -173,7 +181,7 @@ def classify(source: RecordSource) -> Classification:
 
 
 def without_doomed(index: RecordIndex, flags: Iterable[int]) -> RecordIndex:
-    """Remove the records with the flag `DOOMED` from the index."""
+    """Return the index without the records that compaction would remove (flag `DOOMED`)."""
     flags = bytes(flags)
 
     def kept(numbers: array[int]) -> array[int]:

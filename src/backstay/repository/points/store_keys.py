@@ -1,7 +1,7 @@
-"""The keys of an encrypted store, which a restore of its backup needs beside the backup.
+"""Record which of the embedded server's encryption keys are required to restore a backup.
 
-`backstay serve --encryption-config` encrypts the values. The names of its keys are part of the `source` in the sealed part of a
-manifest, so reading them needs an identity (a private key).
+`backstay serve --encryption-config` encrypts values. The key names are stored in the `source` field of the manifest's
+encrypted section, so reading them requires a private key.
 """
 
 import contextlib
@@ -16,23 +16,25 @@ _FIELD = "encrypted_with"
 
 
 def with_store_keys(source: Mapping[str, str], key_names: Iterable[str]) -> Mapping[str, str]:
-    """The `source` of a backup, with the names of the keys that encrypt its values."""
+    """Return a backup's `source` metadata with the names of the keys that encrypt its values added."""
     text = " ".join(key_names)
     return {**source, _FIELD: text} if text else source
 
 
 def has_store_keys(source: Mapping[str, str]) -> bool:
-    """Whether the values of a backup are encrypted by its store. `source` is that of the backup."""
+    """Check whether a backup's `source` metadata indicates that the embedded server encrypted its values."""
     return _FIELD in source
 
 
 def store_keys(source: Mapping[str, str]) -> tuple[str, ...]:
-    """The names of the keys that a restore of a backup needs. `source` is that of the backup."""
+    """Return the names of the encryption keys required to restore a backup, given its `source` metadata."""
     return tuple(source.get(_FIELD, "").split())
 
 
 def newest_store_keys(repository: Repository, points: Sequence[Manifest]) -> tuple[str, ...]:
-    """The names of the keys that a restore of the last of `points` needs. Empty if no identity can open this point."""
+    """Return the names of the encryption keys required to restore the last backup in `points`, or an empty tuple if it
+    cannot be decrypted.
+    """
     with contextlib.suppress(errors.BackstayError):
         return store_keys(facts_of(repository, points[-1]).source) if points else ()
     return ()

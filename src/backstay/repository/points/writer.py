@@ -1,8 +1,8 @@
-"""Makes a point: decides whether it continues the previous point, stores its runs, and commits its manifest.
+"""Create a backup: choose between full and incremental, upload the data files and commit the manifest.
 
-The backup job calls `back_up` after it has checked the source. `back_up` writes only the records since the writer's last point, if
-the writer remembers this point and can continue it (see `incremental`). Otherwise `back_up` writes a base, which has all records.
-`back_up` reads only the public documents of the repository, so the writer needs no identity.
+The backup job calls `back_up` after validating the source. If the writer has a record of its previous backup and can
+continue from it (see `incremental`), only the new records are written. Otherwise a full backup is written. `back_up`
+reads only the repository's unencrypted documents, so the writer does not need a private key.
 """
 
 from dataclasses import replace
@@ -33,7 +33,7 @@ from backstay.repository.repository import Repository
 
 _ATTEMPTS = 5
 _MOST_VANISHED = 1 << 20
-"""The highest number of vanished records in the footer of a run. The size of a footer is limited."""
+"""The maximum number of compacted deletions that a data file's footer can list, because the footer's size is limited."""
 
 
 def back_up(
@@ -44,18 +44,18 @@ def back_up(
     memory: WriterMemory | None,
     writer: Writer,
 ) -> CommittedPoint:
-    """Make a point of `source`.
+    """Create a backup of `source`.
 
-    Raises `Usage` for an invalid name of a cluster, `RepositoryRolledBack`, `CommitLost`, `ObjectMissing`,
-    `ObjectDamaged` if the store lost or changed runs, and the store's own errors. After an error, the point does not exist, with
-    one exception: if the store committed the point but its answer was lost, the point exists and is complete.
+    Raises `Usage` for an invalid cluster name, `ObjectMissing` or `ObjectDamaged` if the storage lost or modified data
+    files, `RepositoryRolledBack`, `CommitLost` or a storage error. After an error the backup does not exist, unless the
+    commit succeeded and only the storage response was lost, in which case the backup is complete.
     """
     require_cluster(draft.cluster)
     if writer.epoch is not None:
         repository.add_key(writer.epoch)
     for number in range(_ATTEMPTS + 1):
         if number == _ATTEMPTS:
-            # The lineage has a permanent gap, so it cannot be continued. Begin a new lineage, so that the backup succeeds.
+            # The lineage has a permanent gap and cannot be continued. Start a new lineage so that the backup succeeds.
             memory, draft = None, replace(draft, lineage=_new_lineage(draft, writer))
         try:
             return _back_up(repository, source, classification, draft, memory, writer)
@@ -117,9 +117,9 @@ def _make(
     writer: Writer,
     reason: str,
 ) -> CommittedPoint:
-    """Store the runs of the point and commit the point. If `reason` is not empty, the point gets a new base.
+    """Upload the backup's data files and commit its manifest. A non-empty `reason` forces a full backup.
 
-    `HistoryDiffersError` is raised before anything is stored.
+    `HistoryDiffersError` is raised before anything is uploaded.
     """
     if memory is not None and draft.differs:
         raise HistoryDiffersError(draft.differs)
@@ -134,8 +134,8 @@ def _make(
     with NewRuns(repository, source, classification, tip.lineage, writer, archived) as new:
         records = new.base(memory) if reason or memory is None else new.delta(memory, vanished)
         entries, entries_digest = new.entries()
-        # The point does not need history runs that end at or below the compact revision. Only the run `complete` always stays,
-        # because the archive reads older revisions from this run.
+        # History files that end at or below the compact revision are not needed. The exception is `new.complete`, from
+        # which the change archive reads older revisions.
         histories = tuple(
             history
             for history in records.histories
@@ -185,7 +185,9 @@ def _make(
 def _vanished(
     memory: WriterMemory, source: RecordSource, classification: Classification
 ) -> tuple[tuple[int, int], ...]:
-    """The records of the remembered point that are gone. Raises `HistoryDiffersError` if the source does not continue the point."""
+    """Return the previous backup's records whose keys were deleted and compacted since. Raises `HistoryDiffersError` if
+    the revision history has diverged.
+    """
     if source.revision < memory.revision:
         raise HistoryDiffersError(f"the cluster revision decreased from {memory.revision} to {source.revision}")
     return vanished_since(memory.index, memory.revision, classification.index, source.compact_revision)
@@ -233,14 +235,15 @@ def _require_runs(repository: Repository, runs: tuple[RunReference, ...], tip: L
     try:
         require_runs(repository.store, runs)
     except errors.ObjectMissing:
-        # If a sweep deleted the runs, a new base solves the problem. Otherwise the store has lost them, and the user must be told.
+        # If pruning deleted the data files, retry with a full backup. Otherwise the storage has lost them, which must
+        # be reported to the user.
         for manifest in read_following(repository, tip.lineage, tip.since):
             _refuse_swept(frozenset(run.name for run in runs), manifest)
         raise
 
 
 def _refuse_swept(runs: frozenset[str], manifest: Manifest) -> None:
-    """Raise `OvertakenError` if `manifest` is a sweep that deleted any of `runs`."""
+    """Raise `OvertakenError` if `manifest` is a prune commit that deleted any of the data files in `runs`."""
     if isinstance(manifest.change, Sweep) and (gone := runs.intersection(manifest.change.deleted)):
         raise OvertakenError(
             f"repository maintenance has deleted {len(gone)} of the files that the new backup depends on"

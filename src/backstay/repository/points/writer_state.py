@@ -1,11 +1,13 @@
-"""The memory of a writer between backups: the last manifest, the runs that the next point continues, and an index of records.
+"""The state that a writer keeps between backups: the last manifest, the data files that the next backup builds on and a
+record index.
 
     line 1   JSON: repository, lineage, sequence, head, cluster, revision, compact_revision, state digest, runs, count
-    then     four arrays of `count` unsigned 64-bit big-endian numbers, in the order of revisions:
-             main; sub * 2 + tombstone; 64 bits of the record's digest; 64 bits of SHA-256 of its key
+    then     four arrays of `count` unsigned 64-bit big-endian numbers, in revision order:
+             main; sub * 2 + tombstone; 64 bits of the record's digest; 64 bits of its key's SHA-256
 
-The line and the arrays are compressed together, as one zstd frame. The memory contains hashes instead of keys and values. So a
-thief of the file cannot read keys or values, but can check guesses. If the memory is lost, the next backup is a base.
+The line and the arrays are compressed together as one zstd frame. The file contains hashes rather than keys and values,
+so an attacker who obtains it cannot read the data, but can confirm guesses. If the file is lost, the next backup is a
+full backup.
 """
 
 import json
@@ -31,13 +33,13 @@ _MOST_RECORDS = (8 << 30) // 32
 _LONGEST_LINE = 16 << 20
 _VERSION = 1
 _BLOCK = 1024
-"""How many records of two indexes are compared at once."""
+"""The number of records per block when comparing two indexes."""
 _PIECE = 1 << 17
 
 
 @dataclass(frozen=True, slots=True)
 class RangedRun:
-    """A run that has the revisions above `start` up to `end`."""
+    """A data file that covers the revision range (`start`, `end`]."""
 
     run: RunReference
     start: int
@@ -46,9 +48,9 @@ class RangedRun:
 
 @dataclass(frozen=True, slots=True)
 class WriterMemory:
-    """The memory after a commit. `head` is the SHA-256 of the manifest.
+    """The writer's state after a commit. `head` is the SHA-256 of the manifest.
 
-    The state of the point is in the runs `base` and `chain`, and its history is in the runs `histories`.
+    The backup's current data is in the files `base` and `chain`, and its revision history is in `histories`.
     """
 
     repository: str
@@ -67,14 +69,14 @@ class WriterMemory:
 
 
 class RememberedPoint(NamedTuple):
-    """The revision and the time of a point that this host has made."""
+    """The revision and time of a backup taken by this host."""
 
     revision: int
     time: datetime
 
 
 def encode_memory(memory: WriterMemory) -> Iterator[bytes]:
-    """Encode `memory` for a file in the state directory, piece by piece."""
+    """Encode the writer state as a stream of chunks for a file in the state directory."""
     index = memory.index
     fields = {
         "version": _VERSION,
@@ -105,7 +107,7 @@ def encode_memory(memory: WriterMemory) -> Iterator[bytes]:
 
 
 def decode_memory(data: bytes | BinaryIO, where: str) -> WriterMemory:
-    """Decode the bytes that `encode_memory` wrote. Raises `StateUnusable`."""
+    """Decode the writer state written by `encode_memory`. Raises `StateUnusable`."""
     try:
         with open_packed(data) as content:
             fields = Fields(parse_object(content.readline(_LONGEST_LINE).removesuffix(b"\n"), where), where)
@@ -137,7 +139,7 @@ def decode_memory(data: bytes | BinaryIO, where: str) -> WriterMemory:
 
 
 def decode_revision(data: BinaryIO, where: str) -> int:
-    """The revision in the file of a `WriterMemory`. Reads only the first line of the file. Raises `StateUnusable`."""
+    """Read the revision from the first line of a writer state file. Raises `StateUnusable`."""
     try:
         with open_packed(data) as content:
             line = content.readline(_LONGEST_LINE).removesuffix(b"\n")
@@ -147,7 +149,7 @@ def decode_revision(data: BinaryIO, where: str) -> int:
 
 
 def decode_based_at(data: BinaryIO, where: str) -> datetime:
-    """The time of the last full backup, from the first line of the file of a `WriterMemory`. Raises `StateUnusable`."""
+    """Read the time of the last full backup from the first line of a writer state file. Raises `StateUnusable`."""
     try:
         with open_packed(data) as content:
             line = content.readline(_LONGEST_LINE).removesuffix(b"\n")
@@ -157,18 +159,21 @@ def decode_based_at(data: BinaryIO, where: str) -> datetime:
 
 
 class HistoryDiffersError(Exception):
-    """The source does not continue the remembered point."""
+    """Raised when the source's revision history has diverged from the previous backup."""
 
 
 def vanished_since(
     before: RecordIndex, revision: int, now: RecordIndex, compact_revision: int
 ) -> tuple[tuple[int, int], ...]:
-    """Find the puts of a remembered point that the source lacks, because a compaction removed them after their keys were deleted.
+    """Find the previous backup's puts that are missing from the source because their keys were deleted and then
+    compacted.
 
-    Returns (main, sub) of each put. If a put is missing and its key has no newer record up to the compact revision, the key must
-    have been deleted. `before` and `revision` belong to the point, `now` and `compact_revision` belong to the source.
-    Raises `HistoryDiffersError` if the source does not continue the point. Then the source has an old record that the point lacks,
-    or a record with different data, or the source lacks a record although its revision was not compacted.
+    Return (main, sub) for each put. If a put is missing and its key has no newer record up to the compact revision, the
+    key must have been deleted. `before` and `revision` describe the previous backup, and `now` and `compact_revision`
+    describe the source.
+
+    Raises `HistoryDiffersError` if the source contains an old record that is not in the backup, contains a record with
+    different data, or is missing a record whose revision was not compacted.
     """
     dropped, count, position = _numbers(), len(before.mains), 0
     mains, marks, digests = before.mains, before.marks, before.digests
@@ -223,7 +228,7 @@ def _unreadable(where: str, problem: Exception) -> errors.BackstayError:
 
 
 def _is_same(before: RecordIndex, position: int, now: RecordIndex, at: int, size: int) -> bool:
-    """Whether `size` records of `before`, beginning at `position`, equal those of `now`, beginning at `at`."""
+    """Check whether the `size` records at `position` in `before` equal the `size` records at `at` in `now`."""
     pairs = ((before.mains, now.mains), (before.marks, now.marks), (before.digests, now.digests))
     return all(old[position : position + size] == new[at : at + size] for old, new in pairs)
 
@@ -240,7 +245,7 @@ def _read_numbers(file: BinaryIO, count: int) -> array[int]:
 
 
 def _swapped(numbers: array[int]) -> array[int]:
-    """Convert the array between the byte order of this machine and big-endian, in place."""
+    """Convert the array in place between native and big-endian byte order."""
     if sys.byteorder == "little":
         numbers.byteswap()
     return numbers

@@ -1,8 +1,9 @@
-"""The record: what has happened to the backups of a cluster. It outlives the backups (docs/formats/record.md).
+"""The audit log, which records what happened to a cluster's backups and is kept after they expire
+(docs/formats/record.md).
 
-    entries     the values, and their fields in a document
+    entries     defines the entry types and their document fields
     segments    stores, merges and reads the signed files
-    events      makes the entries for backups, breaks, recoveries and deletions
+    events      creates entries for backups, history breaks, recoveries and deletions
 
-No backup depends on the record, and an error in it never fails a command that writes to it.
+Backups do not depend on the audit log, and a failure to write it never fails a command.
 """

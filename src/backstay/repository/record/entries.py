@@ -1,4 +1,4 @@
-"""The entries of the record. They have times, names of hosts and repositories, ids and codes, but no key or value of etcd."""
+"""Audit log entries. They contain timestamps, host and repository names, IDs and codes, but no etcd keys or values."""
 
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -10,19 +10,21 @@ from backstay.repository.document_fields import LONGEST_DURATION, Fields
 from backstay.repository.typed_fields import decode_fields, encode_fields
 
 OK = "ok"
-"""The result of anything that has succeeded."""
+"""The result code for a successful operation."""
 JOINED, ROLLED_BACK = "joined", "rolled-back"
-"""The results of a recovery that has added a member to a running cluster, and of one that was undone."""
+"""The result codes for a recovery that added a member to a running cluster, and for a recovery that was rolled back."""
 WRITTEN_OFF = "written-off"
-"""The result of the deletion of a backup that was damaged beyond repair."""
+"""The result code for the deletion of a backup that was corrupt and could not be repaired."""
 STALE = "snapshot-stale"
-"""The result of a backup that exists, but counts for no RPO."""
+"""The result code for a backup that exists but is stale, and therefore does not count towards the RPO."""
 RETIRED = "retired"
-"""The result of the verdict with which the promise to a cluster ends. For a renamed cluster, `subject` is its new name."""
+"""The result code of the health assessment that retires a cluster and ends its recovery objectives. For a renamed
+cluster, `subject` is the new name.
+"""
 
 
 class Kind(Enum):
-    """What an entry is about."""
+    """The type of event that an audit log entry records."""
 
     BACKUP = "backup"
     DRILL = "drill"
@@ -38,7 +40,7 @@ class Kind(Enum):
 
 
 class RepositoryRpo(NamedTuple):
-    """The RPO of the repository with this name in backstay.toml."""
+    """The RPO configured in backstay.toml for the named repository."""
 
     name: str
     rpo: timedelta
@@ -46,7 +48,7 @@ class RepositoryRpo(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Promise:
-    """What backstay.toml has promised. `retention` is for people."""
+    """The recovery objectives configured in backstay.toml. `retention` is a human-readable description."""
 
     rpo: timedelta
     rto: timedelta
@@ -56,7 +58,9 @@ class Promise:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RecordedProblem:
-    """A trouble in a verdict. `cause` is the code of the error or finding behind it, if only the host could see that."""
+    """A problem recorded in a health assessment. `cause` is the code of the underlying error or finding, if only the
+    host could observe it.
+    """
 
     code: str
     repository: str = ""
@@ -65,10 +69,11 @@ class RecordedProblem:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Entry:
-    """One event. `result` is `OK`, or says what went wrong. `subject` is the id of a backup or of a recovery.
+    """One audit log event. `result` is `OK` or a code that describes the outcome. `subject` is the ID of a backup or
+    recovery.
 
-    `repository` is a name from backstay.toml; it is empty if the entry is about the repository that holds it.
-    The attributes are the stored fields. For a new one, add an attribute with a default; format 1 will not store it.
+    `repository` is a name from backstay.toml, or empty if the entry refers to the repository in which it is stored.
+    Each attribute is a stored field. To add a field, add an attribute with a default; format 1 will not store it.
     """
 
     kind: Kind
@@ -79,55 +84,63 @@ class Entry:
     subject: str = ""
     milliseconds: int | None = None
     level: str = ""
-    """Of a drill: the level of verification that it has reached."""
+    """For a drill (restore test), the verification level that it reached."""
     previous: datetime | None = None
-    """Of a backup: the time of the backup before it in its lineage. It shows whether the record lacks that one."""
+    """For a backup, the time of the previous backup in its lineage. This reveals whether that backup is missing from
+    the audit log.
+    """
     keys: int | None = None
-    """Of a backup: how many of its keys count for `max_key_loss`."""
+    """For a backup, the number of keys that count towards `max_key_loss`."""
     revision: int | None = None
-    """Of a backup: etcd's revision. It shows a host without a key or a memory that etcd has gone back."""
+    """For a backup, the etcd revision. It lets a host without a private key or local state detect that the revision has
+    decreased.
+    """
     extra: bool = False
-    """Of a backup: whether it is an extra one."""
+    """For a backup, whether it is an extra (unscheduled) backup."""
     made: datetime | None = None
-    """Of a deletion: the time of the deleted backup."""
+    """For a deletion, the time at which the deleted backup was taken."""
     restored: datetime | None = None
-    """Of a recovery: the time of the restored data, if later writes were discarded or may have been."""
+    """For a recovery, the timestamp of the restored data if later writes were or may have been discarded."""
     last_discarded: datetime | None = None
-    """Of a recovery: the time of the last discarded write, if it is known."""
+    """For a recovery, the time of the last discarded write, if known."""
     promise: Promise | None = None
     troubles: tuple[RecordedProblem, ...] = ()
     outage: bool = False
-    """Of a verdict: whether its host has found no member of etcd serving, in several runs."""
+    """For a health assessment, whether the host found no healthy etcd member in several scheduled runs."""
     auth_changed: datetime | None = None
-    """Of a verdict: when a change to etcd's users or roles was noticed, if no backup contains it yet."""
+    """For a health assessment, the time at which a change to etcd's users or roles was detected, if it has not been
+    backed up yet.
+    """
     auth_saved: datetime | None = None
-    """Of such a verdict: the last time at which etcd still had the saved users and roles, if it is known."""
+    """For a health assessment with `auth_changed`, the last time at which etcd's users and roles still matched the
+    backup, if known.
+    """
     user: str = ""
-    """Of an operator's action: the login name of the operator. It is empty for a scheduled action."""
+    """The login name of the operator who performed the action, or an empty string for a scheduled action."""
     count: int | None = None
-    """Of a restore: the number of objects or etcd keys that were written. Of a defragmentation: the number of members."""
+    """For a restore, the number of objects or etcd keys written. For a defragmentation, the number of members."""
     until: datetime | None = None
-    """Of a silence: its end. An entry without it ends a silence early."""
+    """For an alert silence, its end time. An entry without an end time cancels a silence."""
     reason: str = ""
-    """Of a silence: the reason that the operator gave."""
+    """For an alert silence, the reason given by the operator."""
     origin: str = ""
-    """Of a move: the old location."""
+    """For a repository move, the old location."""
     destination: str = ""
-    """Of a move: the new location."""
+    """For a repository move, the new location."""
 
 
 def retirement(time: datetime, new_name: str = "") -> Entry:
-    """The entry that ends the promise to a cluster."""
+    """Return the audit log entry that retires a cluster, after which its recovery objectives no longer apply."""
     return Entry(kind=Kind.VERDICT, time=time, result=RETIRED, subject=new_name)
 
 
 def encode_entry(entry: Entry) -> dict[str, Any]:
-    """The fields of an entry. Empty ones are left out."""
+    """Encode an audit log entry, omitting empty fields."""
     return encode_fields(entry)
 
 
 def decode_entry(fields: Fields) -> Entry:
-    """The reverse of `encode_entry`. Raises `ObjectDamaged`, `RepositoryNewer`."""
+    """Decode an entry written by `encode_entry`. Raises `ObjectDamaged` or `RepositoryNewer`."""
     entry = decode_fields(Entry, fields)
     if (entry.milliseconds or 0) > LONGEST_DURATION:
         raise damaged(fields.where, "the `milliseconds` field has an invalid value")

@@ -1,4 +1,8 @@
-"""Records what the commands do. No function raises an error: the work is done, and `report` calls unrecorded time unknown."""
+"""Write audit log entries for the operations that commands perform.
+
+These functions do not raise errors, because the operation has already completed and `report` shows periods without
+entries as unknown.
+"""
 
 import logging
 from collections.abc import Callable, Iterable, Sequence
@@ -16,11 +20,11 @@ from backstay.telemetry.log import describe_failure
 
 _log = logging.getLogger(__name__)
 _MOST_COMMITS = 50
-"""How many maintenance commits are read to find the backup before a new one."""
+"""The maximum number of manifests to read when searching past maintenance commits for the previous backup."""
 
 
 def record(repository: Repository, cluster: str, entries: Sequence[Entry], key: SigningKey) -> bool:
-    """Append `entries` to the record of `cluster`. Returns whether they are stored."""
+    """Append `entries` to the cluster's audit log and return whether they were stored."""
     return not entries or _attempt(lambda: append(repository, cluster, entries, key))
 
 
@@ -34,7 +38,7 @@ def record_backup(
     revision: int | None = None,
     others: Iterable[Entry] = (),
 ) -> None:
-    """Record a new backup with its number of counted `keys`, and the `others` that it has brought to light."""
+    """Add a new backup and its key count to the audit log, together with entries for any events that it revealed (`others`)."""
     previous = outcome(lambda: _time_of_previous(repository, backup))
     entry = Entry(
         kind=Kind.BACKUP,
@@ -51,14 +55,16 @@ def record_backup(
 
 
 def record_break(repository: Repository, last: Manifest, why: str, key: SigningKey, *, now: datetime) -> None:
-    """Record a break after the backup `last`. `why` is the public reason of its hold."""
+    """Add a history break after the backup `last` to the audit log. `why` is the unencrypted reason stored in its
+    retention hold.
+    """
     record(repository, last.cluster, [Entry(kind=Kind.BREAK, time=now, result=why, subject=last.id)], key)
 
 
 def record_deletions(
     repository: Repository, backups: Sequence[Manifest], key: SigningKey, *, now: datetime, result: str = OK
 ) -> None:
-    """Record that `backups` are deleted, or written off."""
+    """Record in the audit log that `backups` were deleted or written off as lost."""
     entries: dict[str, list[Entry]] = {}
     for backup in backups:
         entry = Entry(kind=Kind.DELETION, time=now, result=result, subject=backup.id, made=backup.time)
@@ -68,7 +74,7 @@ def record_deletions(
 
 
 def compact_record(repository: Repository, key: SigningKey | None) -> None:
-    """Delete the files of the record that merged ones have replaced. Every entry stays."""
+    """Delete the audit log segments that have been merged into larger ones. All entries are preserved."""
     _attempt(lambda: delete_covered(repository, key))
 
 

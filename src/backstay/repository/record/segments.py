@@ -1,12 +1,15 @@
-"""The files of the record: signed segments, each with some entries of one cluster.
+"""Store the audit log as signed segments, each containing entries for one cluster.
 
-    record/5d1c9f3a77e2b014/0000000017-0-3f9a0c5be1f2d4a6      the 17th segment that a host has appended
+    record/5d1c9f3a77e2b014/0000000017-0-3f9a0c5be1f2d4a6      the 17th appended segment
     record/5d1c9f3a77e2b014/0000000016-2-77aa01ce5f3a9c21      level 2: the entries of 16 segments, up to number 16
 
-Hosts only add files, so they need no lock and no right to delete. Whoever appends also merges four segments of one level into one
-of the next level, as a log-structured merge tree does. So a year of hourly backups is read with about twenty requests. A merged
-segment names the segments that it covers: readers skip those, and a sweep deletes them. So a merge copies each entry as it is
-stored, with the fields that only a later release understands. A segment with an unknown feature raises `RepositoryNewer`.
+Hosts only add files, so they need neither a lock nor delete permission. A host that appends also merges four segments
+of one level into a segment of the next level, as in a log-structured merge tree. A year of hourly backups can therefore
+be read with about twenty requests.
+
+A merged segment lists the segments that it covers, which readers skip and pruning deletes. A merge therefore copies
+each entry verbatim, including fields that only a later release understands. A segment that uses an unknown feature
+raises `RepositoryNewer`.
 """
 
 import hashlib
@@ -41,16 +44,18 @@ _NAME = re.compile(rf"({object_names.RECORD}[0-9a-f]{{16}}/)({_FILE})")
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """The entries of one cluster in one repository, oldest first. `lost` appended segments are missing or damaged."""
+    """A cluster's audit log entries in one repository, oldest first. `lost` is the number of appended segments that are
+    missing or corrupt.
+    """
 
     entries: tuple[Entry, ...] = ()
     lost: int = 0
     trust_history: tuple[Trust, ...] = field(default=(), compare=False)
-    """The trust documents of the repository, oldest first, which only the audit report adds."""
+    """The repository's trust documents, oldest first. Only the audit report populates this field."""
 
 
 class _File(NamedTuple):
-    """A segment in a listing. Files are sorted so that each comes after those that it may cover."""
+    """A segment file in a storage listing. Each file sorts after the files that it may cover."""
 
     number: int
     level: int
@@ -60,7 +65,9 @@ class _File(NamedTuple):
 
 
 class _StoredEntry(NamedTuple):
-    """An entry with all its `fields`, as format 2 names them. `entry` is None for a kind that only a later release has."""
+    """A stored entry with all of its `fields`, using format 2 names. `entry` is None if only a later release knows the
+    entry's kind.
+    """
 
     time: datetime
     fields: Mapping[str, Any]
@@ -79,9 +86,9 @@ class _Segment(NamedTuple):
 
 
 def append(repository: Repository, cluster: str, entries: Iterable[Entry], key: SigningKey) -> None:
-    """Store `entries` as one segment. Those without a host get the label of `key`.
+    """Store `entries` as one audit log segment. Entries without a host are attributed to the owner of `key`.
 
-    Raises `SigningKeyInvalid`, and the errors of the storage.
+    Raises `SigningKeyInvalid` or a storage error.
     """
     _append(repository, cluster, map(encode_entry, entries), key)
 
@@ -99,24 +106,27 @@ def _append(repository: Repository, cluster: str, entries: Iterable[Mapping[str,
             if (merged := _merge(repository, files, level, key)) is None:
                 break
             files.append(merged)
-    except errors.BackstayError as problem:  # the entries are stored, and the next host merges them
+    except errors.BackstayError as problem:
+        # The entries are already stored, and the next host to append will merge them.
         _log.info("failed to merge the audit log: %s", problem)
 
 
 def read_record(repository: Repository, cluster: str) -> Record:
-    """The record of `cluster`. Raises the errors of the storage."""
+    """Return the audit log of `cluster`. Storage errors are propagated."""
     files = _list(repository, _directory(cluster))
     return _record_of(files, list(_uncovered(repository, files)))
 
 
 def read_records(repository: Repository) -> dict[str, Record]:
-    """The record of each cluster that has one. Raises the errors of the storage."""
+    """Return the audit log of each cluster that has one. Storage errors are propagated."""
     read = ((files, list(_uncovered(repository, files))) for files in _files_by_cluster(repository))
     return {segments[0].cluster: _record_of(files, segments) for files, segments in read if segments}
 
 
 def read_recent(repository: Repository, cluster: str, since: datetime) -> tuple[Entry, ...]:
-    """The entries from `since` on, and the last verdict before that. Raises the errors of the storage."""
+    """Return the audit log entries from `since` onwards, plus the last health assessment before that time. Storage
+    errors are propagated.
+    """
     segments = []
     for segment in _uncovered(repository, _list(repository, _directory(cluster))):
         segments.append(segment)
@@ -129,13 +139,14 @@ def read_recent(repository: Repository, cluster: str, since: datetime) -> tuple[
 
 
 def delete_covered(repository: Repository, key: SigningKey | None) -> None:
-    """Delete the segments whose entries are in a merged one. Raises the errors of the storage.
+    """Delete the segments that are covered by a merged segment. Storage errors are propagated.
 
-    Any writer can sign a merged segment, so its word is not enough: entries that it lacks are appended again first.
+    Any writer can sign a merged segment, so it is not assumed to be complete: entries that are missing from it are
+    appended again before the deletion.
     """
     for files in _files_by_cluster(repository):
         if all(earlier.level >= later.level for earlier, later in itertools.pairwise(files)):
-            continue  # no file comes after one that it could cover
+            continue  # No file follows a file that it could cover, so there is nothing to delete.
         segments = list(_uncovered(repository, files))
         covered = {name for segment in segments for name in segment.covers}
         kept = _stored_fields(segments)
@@ -176,7 +187,7 @@ def _record_of(files: Sequence[_File], segments: Sequence[_Segment]) -> Record:
 
 
 def _uncovered(repository: Repository, files: Sequence[_File]) -> Iterator[_Segment]:
-    """The valid segments that no other one covers, the newest first."""
+    """Yield the valid segments that are not covered by a merged segment, newest first."""
     covered = set[str]()
     for file in reversed(files):
         if file.name not in covered and (segment := _read(repository, file)) is not None:
@@ -185,22 +196,22 @@ def _uncovered(repository: Repository, files: Sequence[_File]) -> Iterator[_Segm
 
 
 def _sorted_entries(segments: Iterable[_Segment]) -> tuple[Entry, ...]:
-    """Two hosts may have merged the same segments, so an entry can occur twice."""
+    """Return the entries sorted by time, removing the duplicates that occur if two hosts merged the same segments."""
     ordered = sorted(segments, key=lambda segment: segment.file)
     unique = dict.fromkeys(entry for segment in ordered for entry in segment.entries)
     return tuple(sorted(unique, key=lambda entry: entry.time))
 
 
 def _stored_fields(segments: Iterable[_Segment]) -> dict[str, Mapping[str, Any]]:
-    """The fields of each distinct entry, by their JSON, in the order of the segments."""
+    """Return the fields of each distinct entry in segment order, indexed by their JSON encoding."""
     ordered = sorted(segments, key=lambda segment: segment.file)
     return {json.dumps(entry.fields, sort_keys=True): entry.fields for segment in ordered for entry in segment.stored}
 
 
 def _merge(repository: Repository, files: Sequence[_File], level: int, key: SigningKey) -> _File | None:
-    """Merge the segments of `level` that came after the last merge, if there are enough."""
+    """Merge the segments of `level` that were added since the last merge, if there are enough of them."""
     merged_up_to = max((file.number for file in files if file.level > level), default=0)
-    # Of a backlog, which hosts leave if their merges fail, only as much is read as does not delay this host.
+    # Failed merges can leave a backlog. Limit how much of it is read so that this host is not delayed.
     waiting = [file for file in files if file.level == level and file.number > merged_up_to][: MERGED_AT_ONCE**2]
     if len(waiting) < MERGED_AT_ONCE:
         return None
@@ -236,7 +247,7 @@ def _put(
 
 
 def _read(repository: Repository, file: _File) -> _Segment | None:
-    """None if the segment is gone, damaged, or not signed by a writer."""
+    """Read a segment, or return None if it is missing, corrupt or not signed by a known writer."""
     name = file.directory + file.name
     writer = None
     try:
@@ -274,7 +285,7 @@ def _decode_stored(fields: Fields) -> _StoredEntry:
 
 
 def _time_of_revocation(repository: Repository, key: str) -> datetime:
-    """The time of the first trust document in which `key` is revoked. What the host has recorded until then stays valid."""
+    """Return the time of the first trust document that revokes `key`. The host's entries up to that time remain valid."""
     for number in range(1, repository.trust.number):
         name = object_names.trust(number)
         if name in repository.root_documents:

@@ -1,1 +1,1 @@
-"""Objects that protect points from deletion (holds and pins), the maintenance lease, and merging of runs."""
+"""Retention holds and pins, which protect backups from deletion, plus the maintenance lease and the merging of data files."""

@@ -1,6 +1,6 @@
-"""The holds that keep the last backups before a break (`history.breaks`).
+"""Retention holds that preserve the last backups before a history break (see `history.breaks`).
 
-They are ordinary holds with a `break_kind`.
+They are ordinary holds with `break_kind` set.
 """
 
 from collections.abc import Iterable, Sequence
@@ -21,7 +21,9 @@ lazy from backstay.repository.record.events import record_break
 
 
 def recovery_that_released(hold: Hold) -> str:
-    """The `member` of the recovery that has released `hold`; empty if none has. A rollback revokes that decision."""
+    """Return the `member` of the recovery that released `hold`, or an empty string if no recovery did. Rolling back the
+    recovery revokes the release.
+    """
     return "" if hold.release is None else hold.release.recovery
 
 
@@ -34,7 +36,9 @@ def put_break_hold(
     now: datetime,
     entropy: Entropy,
 ) -> Hold:
-    """Hold `points`, of which the first is the last backup before the break. Raises as `put_hold` does."""
+    """Place a retention hold on `points`, the first of which is the last backup before the history break. Raises the
+    same errors as `put_hold`.
+    """
     reason = encode_hold_reason(kind)
     hold = put_hold(repository, points, reason, None, key, now=now, entropy=entropy, break_kind=kind)
     record_break(repository, points[0], kind.value, key, now=now)
@@ -42,7 +46,9 @@ def put_break_hold(
 
 
 def carry_hold(repository: Repository, hold: Hold, point: Manifest, key: SigningKey, *, entropy: Entropy) -> Hold:
-    """Repeat `hold`, of any kind, for the `point` that replaces one of its backups. Raises as `put_hold` does."""
+    """Copy a retention hold of any kind to the backup `point`, which replaces one of the held backups. Raises the same
+    errors as `put_hold`.
+    """
     return put_hold(
         repository,
         [point],
@@ -57,16 +63,20 @@ def carry_hold(repository: Repository, hold: Hold, point: Manifest, key: Signing
 
 
 def same_holds(hold: Hold, holds: Iterable[Hold]) -> list[Hold]:
-    """The other ones of `holds` that `carry_hold` has made of `hold`, or of which it has made `hold`. They end together."""
+    """Return the unreleased holds that `carry_hold` copied from `hold`, or from which it copied `hold`. These holds are
+    released together.
+    """
     unreleased = (other for other in holds if other.release is None)
     return [other for other in unreleased if other.is_repetition_of(hold) or hold.is_repetition_of(other)]
 
 
 def read_break_holds(repository: Repository, damage: list[errors.BackstayError] | None = None) -> list[Hold]:
-    """All holds for breaks, oldest first, also those that were released. Raises as `read_holds` does.
+    """Return all retention holds for history breaks, including released holds, oldest first. Raises the same errors as
+    `read_holds`.
 
-    A damaged hold of an unknown purpose must not hide the others from a recovery, so it is only added to `damage`. No backup is
-    lost by that: retention refuses to work while any hold is damaged.
+    A corrupt hold of unknown purpose is added to `damage` instead of raising an error, so that it does not hide the
+    other holds from a recovery. This cannot cause backups to be deleted, because retention does not run while any hold
+    is corrupt.
     """
     return list(read_holds(repository, only_breaks=True, damage=[] if damage is None else damage))
 
@@ -74,15 +84,17 @@ def read_break_holds(repository: Repository, damage: list[errors.BackstayError] 
 def open_breaks(
     repository: Repository, cluster: str = "", damage: list[errors.BackstayError] | None = None
 ) -> list[Hold]:
-    """The holds for the breaks of `cluster`, or of all clusters, about which nobody has decided. See `read_break_holds`."""
+    """Return the unreleased history break holds of `cluster`, or of all clusters if it is empty. See `read_break_holds`."""
     holds = (hold for hold in read_break_holds(repository, damage) if hold.release is None)
     return [hold for hold in holds if not cluster or _cluster_of(repository, hold) in ("", cluster)]
 
 
 def with_extra_backups(repository: Repository, holds: Iterable[Hold], points: Sequence[Manifest]) -> list[Hold]:
-    """`holds`, where one for a deletion also has the extra backups among `points` from its first backup up to its own time.
+    """Return `holds`, extending each hold for a deletion with the extra backups taken between its first backup and its
+    creation.
 
-    They have the state just before the deletion, in their history or in the archive after them.
+    Those backups contain the data from just before the deletion, either in their revision history or in the change
+    archive after them.
     """
     by_id = {point.id: point for point in points}
 
@@ -97,18 +109,20 @@ def with_extra_backups(repository: Repository, holds: Iterable[Hold], points: Se
 
 
 def has_most_keys_back(repository: Repository, hold: Hold) -> bool:
-    """Whether a host has ended the warning of a deletion. Raises the errors of the storage."""
+    """Check whether a host has resolved the deletion warning for `hold` because most keys were restored. Storage errors
+    are propagated.
+    """
     return hold.is_for_deletion and any(release.most_keys_back == hold.id for release in read_releases(repository))
 
 
 def _cluster_of(repository: Repository, hold: Hold) -> str:
-    """The name of the cluster whose backup is held; empty if that is unknown."""
+    """Return the name of the cluster whose backup is held, or an empty string if it is unknown."""
     point = first_held_point(repository, hold)
     return "" if point is None else point.cluster
 
 
 def first_held_point(repository: Repository, hold: Hold) -> Manifest | None:
-    """The first backup of `hold` whose manifest can be read."""
+    """Return the first backup in `hold` whose manifest can be read."""
     for point in hold.points:
         lineage, _, sequence = point.partition("-")
         with suppress(*DAMAGE, errors.RepositoryRolledBack):

@@ -1,11 +1,12 @@
-"""Holds: signed documents that forbid the deletion of points, until a date or until somebody releases them.
+"""Retention holds: signed documents that prevent the deletion of backups until a given date or until the hold is
+released.
 
-    holds/5d1c9f3a77e2b014                      the hold: points, reason, until when
-    holds/5d1c9f3a77e2b014-released-0c5be1f2    a release of it: when, and why
+    holds/5d1c9f3a77e2b014                      the hold: backups, reason and expiry time
+    holds/5d1c9f3a77e2b014-released-0c5be1f2    its release: time and reason
 
-Holds and releases are never changed or deleted, so the repository keeps a record of who held and released which points. In doubt,
-points are kept: a hold that cannot be read is an error, and a release that cannot be verified is ignored. The name of a release
-is random, so nobody can block a release by taking its name.
+Holds and releases are never modified or deleted, so the repository records who held and released each backup. Failures
+favour keeping backups: an unreadable hold is an error, and a release that cannot be verified is ignored. Release names
+are random so that an attacker cannot block a release by taking its name.
 """
 
 import re
@@ -35,19 +36,24 @@ _RELEASE = re.compile(r"([0-9a-f]{16})-released-[0-9a-f]{8}")
 
 @dataclass(frozen=True, slots=True)
 class HoldRelease:
-    """The release of a hold: who ended it, when and why. `stored` is the time at which the storage received it."""
+    """The release of a retention hold, with its author, time and reason. `stored` is the time at which the storage received it."""
 
     time: datetime
     reason: str
     by: str
     stored: datetime
     recovery: str = ""
-    """The `RecoveryRecord.member` of the recovery that has ended the hold; empty if none has."""
+    """The `RecoveryRecord.member` of the recovery that released the hold, or an empty string if it was not released by
+    a recovery.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class Hold:
-    """`points` has the ids of the held points. If `until` is None, the hold lasts until its release. `by` is the writer's label."""
+    """A retention hold on the backups whose IDs are in `points`.
+
+    If `until` is None, the hold lasts until it is released. `by` is the label of the writer that signed it.
+    """
 
     id: str
     time: datetime
@@ -57,39 +63,44 @@ class Hold:
     by: str = ""
     release: HoldRelease | None = None
     break_kind: BreakKind | None = None
-    """What has happened after the first of `points`; None if the hold is not for a break."""
+    """The kind of history break that followed the first held backup, or None if the hold is not for a history break."""
     repeats: str = ""
-    """The id of the hold that a repair has repeated with this one. Format 1 does not store it, so ask `is_repetition_of`."""
+    """The ID of the original hold if a repair created this hold as a copy. Format 1 does not store it, so use
+    `is_repetition_of` instead.
+    """
 
     @property
     def is_for_deletion(self) -> bool:
-        """Whether it is for a break that is over when the keys are back."""
+        """Whether the hold is for a deletion of keys, which is resolved when the keys are restored."""
         return self.break_kind is not None and self.break_kind.is_deletion
 
     @property
     def is_suspicion(self) -> bool:
-        """Whether it is for a break that may also be ordinary life."""
+        """Whether the hold is for a suspected history break that could also be normal cluster activity."""
         return self.break_kind is not None and self.break_kind.is_suspicion
 
     def is_repetition_of(self, original: Hold) -> bool:
-        """Whether a repair has made this hold, for a backup that replaces one of those in `original`."""
+        """Check whether a repair copied this hold from `original` to protect a replacement backup."""
         if self.repeats:
             return self.repeats == original.id
         return any(self.id == format_1.repeated_hold_id(original.id, point) for point in self.points[:1])
 
     def is_active(self, now: datetime) -> bool:
-        """Whether the hold is in force at `now`: nobody has released it, and it has not expired."""
+        """Check whether the hold is in effect at `now`, meaning that it has neither been released nor expired."""
         return self.release is None and (self.until is None or now < self.until)
 
     def forbids_deletion(self, now: datetime, grace: timedelta) -> bool:
-        """Whether its points must stay. They also stay for `grace` after a release, because an intruder can write a release."""
+        """Check whether the hold prevents its backups from being deleted.
+
+        Protection continues for the `grace` period after a release, because an attacker may have written the release.
+        """
         if self.release is not None and now - max(self.release.time, self.release.stored) >= grace:
             return False
         return self.until is None or now < self.until
 
 
 def held_backups(holds: Iterable[Hold], now: datetime) -> set[str]:
-    """The ids of the backups with an active hold."""
+    """Return the IDs of the backups that have an active retention hold."""
     return {backup for hold in holds if hold.is_active(now) for backup in hold.points}
 
 
@@ -105,9 +116,9 @@ def put_hold(
     break_kind: BreakKind | None = None,
     repeats: str = "",
 ) -> Hold:
-    """Store a hold on `points`.
+    """Store a retention hold on the given backups.
 
-    Raises `SigningKeyInvalid` for a key that the repository does not trust.
+    Raises `SigningKeyInvalid` if the repository does not trust the signing key.
     """
     by = _require_trusted(repository, key)
     document = repository.head_of("hold")
@@ -142,7 +153,7 @@ def release_hold(
     entropy: Entropy,
     recovery: str = "",
 ) -> Hold:
-    """End a hold. If it was released before, the first release counts. Raises `SigningKeyInvalid`."""
+    """Release a retention hold. If it was already released, the first release remains in effect. Raises `SigningKeyInvalid`."""
     by = _require_trusted(repository, key, maintains=True)
     document = repository.head_of("hold-release") | {"id": hold.id, "time": time_text(now), "reason": reason}
     if recovery:
@@ -154,10 +165,10 @@ def release_hold(
 def read_holds(
     repository: Repository, *, only_breaks: bool = False, damage: list[errors.BackstayError] | None = None
 ) -> tuple[Hold, ...]:
-    """All holds, or only those for breaks, oldest first.
+    """Return all retention holds, or only the holds for history breaks, oldest first.
 
-    Raises `ObjectDamaged`, `SignatureWrong` or `RepositoryNewer` for an invalid hold. If `damage` is given, it gets the errors
-    of the damaged holds instead, except of those whose id shows that they are for a break.
+    Raises `ObjectDamaged`, `SignatureWrong` or `RepositoryNewer` for an invalid hold. If `damage` is given, errors for
+    corrupt holds are appended to it instead, unless the hold's ID shows that it is for a history break.
     """
     listed = {blob.name.removeprefix(PREFIX): blob.modified for blob in repository.store.list(PREFIX)}
     named: dict[str, list[str]] = {}
@@ -187,7 +198,7 @@ def read_holds(
 
 
 def unreadable_holds(repository: Repository) -> list[str]:
-    """The names of the objects that should be holds, and are damaged."""
+    """Return the object names of the retention holds that are corrupt."""
     names = []
     for blob in repository.store.list(PREFIX):
         try:
@@ -199,7 +210,8 @@ def unreadable_holds(repository: Repository) -> list[str]:
 
 
 def _decode_hold(repository: Repository, where: str, data: bytes) -> Hold:
-    # The hold of a revoked writer stays in force. Even if a thief of the key wrote the hold, it only prevents deletions.
+    # A revoked writer's holds remain in effect. Even if an attacker with a stolen key wrote a hold, it can only prevent
+    # deletions.
     fields, by = _open(repository, where, data, "hold", is_hold=True)
     hold = Hold(
         _own_id(fields, where.removeprefix(PREFIX)),
@@ -228,13 +240,13 @@ def _break_kind(fields: Fields) -> BreakKind | None:
 
 
 def _released(name: str) -> str:
-    """The id of the hold that the release `name` ends; empty if `name` is not the name of a release."""
+    """Return the ID of the hold that the object `name` releases, or an empty string if `name` is not a release."""
     found = _RELEASE.fullmatch(name)
     return found[1] if found else ""
 
 
 def _release(repository: Repository, name: str, release_name: str, stored: datetime) -> HoldRelease | None:
-    """A release of the hold `name`; None if it cannot be verified."""
+    """Read a release of the hold `name`, or return None if it cannot be verified."""
     where = PREFIX + release_name
     try:
         fields, by = _open(repository, where, repository.fetch(where), "hold-release", is_hold=False)
@@ -264,7 +276,9 @@ def _open(repository: Repository, where: str, data: bytes, kind: str, *, is_hold
 
 
 def _own_id(fields: Fields, name: str) -> str:
-    """The id, which must match the name of the object. Otherwise a release could be copied to another hold."""
+    """Return the signed hold ID after checking that it matches the object name. This prevents a release from being
+    copied to another hold.
+    """
     if fields.text("id") != name:
         raise errors.SignatureWrong(
             f"the signed contents of `{fields.where}` specify a different file name, which means that the file was "

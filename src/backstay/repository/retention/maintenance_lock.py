@@ -1,13 +1,16 @@
-"""The maintenance lease: only its holder merges and sweeps. A lease consists of numbered objects, which are never overwritten.
+"""The maintenance lease, which a host must hold to merge data files or prune backups.
 
-    gc/0000000000000007/00000000       lease 7 is taken by the host that created this object
-    gc/0000000000000007/00000003       renewed for the third time; the earlier objects are removed
+A lease consists of numbered objects that are never overwritten:
+
+    gc/0000000000000007/00000000       lease 7, acquired by the host that created this object
+    gc/0000000000000007/00000003       third renewal; the earlier objects are deleted
     gc/0000000000000007/released       released by its holder
-    gc/0000000000000007/broken         ended by `retention break-lease`
+    gc/0000000000000007/broken         revoked by `retention break-lease`
 
-A lease ends `TTL` after its newest object was stored, by the clock of the storage. Then another host may take the next number, even
-if the holder is dead. Before each batch of deletions the holder checks that its number is still the highest. The lease only
-avoids double work. Safety comes from the order of commits, and does not depend on clocks.
+A lease expires `TTL` after its newest object was stored, according to the storage backend's clock. Another host may
+then acquire the next number, so a crashed holder does not block maintenance. Before each batch of deletions, the holder
+checks that its number is still the highest. The lease only avoids duplicate work: safety is ensured by the order of
+commits and does not depend on clocks.
 """
 
 import contextlib
@@ -34,9 +37,10 @@ _KEPT_FOR = timedelta(days=30)
 
 @dataclass(frozen=True, slots=True)
 class LeaseState:
-    """The newest lease. `number` is 0 if the repository never had a lease.
+    """The state of the newest maintenance lease. `number` is 0 if the repository has never had a lease.
 
-    `ended` is `released`, `broken`, or empty if nobody has ended the lease. `seen` is the time of its last renewal.
+    `ended` is `released`, `broken`, or empty if the lease was not ended explicitly. `seen` is the time of the last
+    renewal.
     """
 
     number: int
@@ -44,31 +48,32 @@ class LeaseState:
     seen: datetime | None
 
     def is_held(self, now: datetime) -> bool:
-        """Whether a host holds the lease at `now`."""
+        """Check whether a host holds the lease at `now`."""
         return bool(self.number) and not self.ended and self.seen is not None and now < self.seen + TTL
 
 
 class MaintenanceLease:
-    """A lease that this process holds. `maintaining` creates it."""
+    """A maintenance lease held by this process. Use `maintaining` to acquire one."""
 
     def __init__(self, store: BlobStore, number: int, clock: Clock) -> None:
         self.number = number
         ahead = clock.now() - store.stat(_name(number, "00000000")).modified
-        # A small difference does not show a wrong clock: storages round times to seconds, and a request takes time.
+        # Ignore small differences, because storage backends round timestamps to seconds and requests take time.
         self._ahead = ahead if ahead > TTL else timedelta(0)
         self._store, self._clock = store, clock
         self._beat = 0
         self._renewed = clock.now()
 
     def now(self) -> datetime:
-        """The time of this host or of the storage, whichever is earlier.
+        """Return the current time according to this host or the storage backend, whichever is earlier.
 
-        The storage dates the objects. If this host's clock is ahead, its time would make the objects look older than they are.
+        Object timestamps come from the storage backend, so a host clock that is ahead would make objects appear older
+        than they are.
         """
         return self._clock.now() - self._ahead
 
     def check(self) -> None:
-        """Renew the lease if that is due. Raises `LeaseLost` if this process no longer holds it."""
+        """Renew the lease if a renewal is due. Raises `LeaseLost` if this process no longer holds it."""
         state = lease_state(self._store)
         if state.number != self.number or state.ended:
             raise errors.LeaseLost(
@@ -88,17 +93,16 @@ class MaintenanceLease:
             self._renewed = now
 
     def release(self) -> None:
-        """End the lease."""
         put_once(self._store, _name(self.number, "released"), _content(self._clock.now()))
 
     def _delete(self, name: str) -> None:
-        with contextlib.suppress(errors.BackstayError):  # an old object does no harm
+        with contextlib.suppress(errors.BackstayError):  # A leftover lease object is harmless.
             self._store.delete(name)
 
 
 @contextlib.contextmanager
 def maintaining(store: BlobStore, clock: Clock) -> Iterator[MaintenanceLease]:
-    """Hold the lease. Raises `LeaseHeld` if another host holds it."""
+    """Hold the maintenance lease while the context is active. Raises `LeaseHeld` if another host holds it."""
     state = lease_state(store)
     if state.is_held(clock.now()):
         raise _held(store, state.number)
@@ -112,13 +116,14 @@ def maintaining(store: BlobStore, clock: Clock) -> Iterator[MaintenanceLease]:
     try:
         yield lease
     finally:
-        # The lease also ends after a failure, so that the next host need not wait. If the release fails too, the lease expires.
+        # Release the lease even after a failure so that the next host does not have to wait. If releasing fails, the
+        # lease eventually expires.
         with contextlib.suppress(errors.BackstayError):
             lease.release()
 
 
 def lease_state(store: BlobStore) -> LeaseState:
-    """The newest lease."""
+    """Return the state of the newest maintenance lease."""
     found = _objects(store)
     number = max((lease_number for lease_number, _, _ in found), default=0)
     own = [(word, blob) for lease_number, word, blob in found if lease_number == number]
@@ -127,7 +132,9 @@ def lease_state(store: BlobStore) -> LeaseState:
 
 
 def break_lease(store: BlobStore, number: int, *, now: datetime) -> None:
-    """End the lease `number` of another host. Raises `LeaseLost` if this lease has ended or is not the newest."""
+    """Forcibly end another host's maintenance lease. Raises `LeaseLost` if lease `number` has already ended or is not
+    the newest.
+    """
     state = lease_state(store)
     if state.number != number or state.ended:
         why = (
@@ -164,7 +171,7 @@ def _objects(store: BlobStore) -> list[tuple[int, str, Blob]]:
 
 
 def _forget(store: BlobStore, number: int, now: datetime) -> None:
-    """Remove the objects of leases that ended long ago. The newest leases always stay."""
+    """Delete the objects of old leases, always keeping the most recent leases."""
     for lease_number, _, blob in _objects(store):
         if lease_number < number - _KEPT and blob.modified < now - _KEPT_FOR:
             with contextlib.suppress(errors.BackstayError):

@@ -1,11 +1,12 @@
-"""Pins: a command that reads a point marks it as in use, so that no sweep deletes it meanwhile.
+"""Pins, which mark a backup as in use so that it is not pruned while a command is reading it.
 
-    pins/5d1c9f3a77e2b014-42-0c5be1f2a9d34e71        point 5d1c9f3a77e2b014-42 is in use
+    pins/5d1c9f3a77e2b014-42-0c5be1f2a9d34e71        backup 5d1c9f3a77e2b014-42 is in use
 
-A pin is valid for `TTL` after the storage has received it. A long restore replaces its pin before the pin expires. Pins are not
-signed, because a restore has no signing key, and a forged pin can only keep a point for a quarter of an hour. A sweep commits, then
-checks for pins, then deletes. A restore creates its pin, then checks for sweeps. So either the sweep finds the pin, or the restore
-finds the sweep.
+A pin is valid for `TTL` after the storage receives it, and a long restore renews its pin before it expires. Pins are
+unsigned because a restore has no signing key and a forged pin can delay a deletion by only 15 minutes.
+
+Pruning commits first, then checks for pins, and then deletes. A restore creates its pin first and then checks for prune
+commits. At least one of the two therefore detects the other.
 """
 
 import contextlib
@@ -32,7 +33,10 @@ _NAME = re.compile(rf"pins/({object_names.LINEAGE}-[0-9]{{1,16}})-[0-9a-f]{{16}}
 
 
 class Pin:
-    """A pin on one point. If the storage refuses the pin, the restore continues, because a failing disk can often still be read."""
+    """A marker that protects one backup from pruning while it is being read.
+
+    If the pin cannot be written, the restore continues, because a failing disk is often still readable.
+    """
 
     def __init__(self, store: BlobStore, point: str, clock: Clock, entropy: Entropy) -> None:
         self._store, self._point, self._clock, self._entropy = store, point, clock, entropy
@@ -42,13 +46,13 @@ class Pin:
 
     @property
     def is_put(self) -> bool:
-        """Whether the storage has the pin."""
+        """Whether the pin was written to storage."""
         return bool(self._name)
 
     def renew(self) -> None:
-        """Replace the pin if it is some minutes old. Call this regularly during long work.
+        """Replace the pin if it is due for renewal. Call this regularly during long operations.
 
-        If the storage refuses the new pin, the old pin stays valid until it expires, and a later call tries again.
+        If the new pin cannot be written, the old pin remains valid until it expires, and a later call retries.
         """
         now = self._clock.now()
         if now - self._put_at >= RENEWED_AFTER or now < self._put_at:
@@ -58,19 +62,19 @@ class Pin:
                 self._delete(before)
 
     def remove(self) -> None:
-        """Delete the pin, because the point is no longer in use."""
+        """Delete the pin when the backup is no longer in use."""
         if self._name:
             self._delete(self._name)
 
     def _put(self) -> None:
         name = f"{PREFIX}{self._point}-{self._entropy(8).hex()}"
         self._put_at = self._clock.now()
-        with contextlib.suppress(errors.BackstayError):  # a restore must work from read-only storage too
+        with contextlib.suppress(errors.BackstayError):  # A restore must also work from read-only storage.
             self._store.put(name, f"{self._put_at.isoformat()}\n".encode())
             self._name = name
 
     def _delete(self, name: str) -> None:
-        with contextlib.suppress(errors.BackstayError):  # the pin expires by itself
+        with contextlib.suppress(errors.BackstayError):  # The pin expires automatically if it cannot be deleted.
             self._store.delete(name)
 
 
@@ -78,9 +82,11 @@ class Pin:
 def pinned(
     repository: Repository, manifest: Manifest, *, clock: Clock, entropy: Entropy, since: int = 0
 ) -> Iterator[Pin]:
-    """Pin a point while the block reads it. Raises `PointNotFound` if a sweep has deleted the point since it was chosen.
+    """Protect a backup from pruning while the context is active. Raises `PointNotFound` if it was pruned after it was
+    selected.
 
-    `since` is the sequence of the newest manifest that the caller had read when it chose the point. Only later manifests are read.
+    `since` is the sequence number of the newest manifest that the caller had read when it selected the backup. Only
+    later manifests are read.
     """
     pin = Pin(repository.pin_store, manifest.id, clock, entropy)
     try:
@@ -93,7 +99,9 @@ def pinned(
 
 @contextlib.contextmanager
 def reserved(repository: Repository, manifest: Manifest, since: int = 0) -> Iterator[None]:
-    """Like `pinned`, with a thread that renews the pin. For a reader that reports no progress, or waits for a person."""
+    """Pin a backup like `pinned`, and renew the pin in a background thread. Use this if the reader does not report
+    progress or waits for user input.
+    """
     is_over = threading.Event()
     with pinned(repository, manifest, clock=SystemClock(), entropy=os.urandom, since=since) as pin:
 
@@ -112,9 +120,10 @@ def reserved(repository: Repository, manifest: Manifest, since: int = 0) -> Iter
 
 @contextlib.contextmanager
 def explaining_sweeps(repository: Repository) -> Iterator[None]:
-    """Raise `SweptMeanwhile` instead of `ObjectMissing` if a sweep deletes what the block reads.
+    """Convert `ObjectMissing` to `SweptMeanwhile` if the missing file was pruned while it was being read.
 
-    `ObjectMissing` would suggest damage. A dry run has no pin, and neither has a reader who may not write.
+    `ObjectMissing` would wrongly suggest corruption. This can happen during a dry run or with read-only access, because
+    the backup is then not pinned.
     """
     try:
         yield
@@ -129,13 +138,13 @@ def explaining_sweeps(repository: Repository) -> Iterator[None]:
 
 
 def pinned_points(store: BlobStore, now: datetime) -> frozenset[str]:
-    """The ids of the points that are in use. A pin with a time in the future counts too."""
+    """Return the IDs of the backups that are pinned as in use. Pins dated in the future are included."""
     matches = ((_NAME.fullmatch(blob.name), blob) for blob in store.list(PREFIX))
     return frozenset(match[1] for match, blob in matches if match is not None and now < blob.modified + TTL)
 
 
 def remove_stale_pins(store: BlobStore, now: datetime) -> int:
-    """Delete pins that expired long ago, left by killed processes. Returns how many."""
+    """Delete long-expired pins left behind by killed processes, and return the number deleted."""
     count = 0
     for blob in store.list(PREFIX):
         if _NAME.fullmatch(blob.name) and blob.modified + 4 * TTL < now:
@@ -146,18 +155,20 @@ def remove_stale_pins(store: BlobStore, now: datetime) -> int:
 
 
 def _require_there(repository: Repository, manifest: Manifest, since: int) -> None:
-    """Raise `PointNotFound` if a sweep after number `since` names the point and no recall followed."""
+    """Raise `PointNotFound` if a commit after number `since` pruned the backup and no later commit unmarked it."""
     is_swept = False
     try:
         for later in read_following(repository, manifest.lineage, since):
             if isinstance(later.change, Sweep | Recall) and manifest.sequence in later.change.points:
                 is_swept = isinstance(later.change, Sweep)
     except OvertakenError:
-        # The manifests after the point are incomplete. Only the whole catalogue shows whether the point still exists.
+        # Some later manifests are unavailable, so the whole catalogue is needed to determine whether the backup still
+        # exists.
         is_swept = all(point.id != manifest.id for point in read_catalogue(repository).points)
     except DAMAGE:
         pass
-        # A damaged chain does not prove a sweep. The damage was reported when the user chose the point.
+        # A broken manifest chain does not mean that the backup was pruned. The corruption was already reported when the
+        # user selected the backup.
     if is_swept:
         raise errors.PointNotFound(
             f"backup {manifest.id} had expired and was pruned while this command was running",
@@ -166,6 +177,6 @@ def _require_there(repository: Repository, manifest: Manifest, since: int) -> No
 
 
 def _is_swept(repository: Repository, what: str) -> bool:
-    """Whether `what` names a run that some sweep has removed."""
+    """Check whether the error message `what` refers to a data file that was pruned."""
     changes = (manifest.change for lineage in read_catalogue(repository).lineages for manifest in lineage.manifests)
     return any(f"`{name}`" in what for change in changes if isinstance(change, Sweep) for name in change.deleted)

@@ -1,10 +1,10 @@
-"""Keeps room for maintenance, so that a repository on a full storage can still be cleaned.
+"""Reserve space for maintenance so that a repository can still be pruned when its storage is full.
 
-    gc/room-0 ... gc/room-3        random bytes that nobody reads
+    gc/room-0 ... gc/room-3        placeholder files with random content
 
-A lease, marks and the commit of a sweep must be written before anything may be deleted. If the storage is too full for them,
-backstay deletes the `gc/room-N` objects one by one until the write succeeds. If that is not enough, it deletes old leases, old pins
-and the oldest results of verifications.
+A lease, the deletion marks and a prune commit must be written before anything can be deleted. If the storage is too
+full for them, backstay deletes the `gc/room-N` objects one at a time until the write succeeds. If that is not enough,
+it deletes old leases, old pins and the oldest verification results.
 """
 
 import contextlib
@@ -19,11 +19,11 @@ PIECES = 4
 PIECE_BYTES = 64 << 10
 _EXPENDABLE = ("gc/", "pins/", "facts/")
 _KEPT = 10
-"""How many of the newest objects below each of these prefixes always stay."""
+"""The number of newest objects that are always kept under each prefix in `_EXPENDABLE`."""
 
 
 def keep_room(store: BlobStore) -> None:
-    """Create the missing `gc/room-N` objects. Errors of the storage are ignored, because the room is only a precaution."""
+    """Create any missing `gc/room-N` placeholder objects. Storage errors are ignored because the reserve is only a precaution."""
     with contextlib.suppress(errors.BackstayError):
         there = {blob.name for blob in store.list(PREFIX)}
         for number in range(PIECES):
@@ -32,7 +32,7 @@ def keep_room(store: BlobStore) -> None:
 
 
 def with_room[Result](store: BlobStore, write: Callable[[], Result]) -> Result:
-    """The result of `write`, which is called again after each deletion if the storage is full."""
+    """Call `write` and return its result. While the storage is full, delete an expendable object and retry."""
     expendable = None
     while True:
         try:
@@ -45,14 +45,14 @@ def with_room[Result](store: BlobStore, write: Callable[[], Result]) -> Result:
 
 def _delete_next(store: BlobStore, names: Iterator[str]) -> bool:
     for name in names:
-        with contextlib.suppress(errors.BackstayError):  # the object may be locked
+        with contextlib.suppress(errors.BackstayError):  # The object may be locked.
             store.delete(name)
             return True
     return False
 
 
 def _expendable(store: BlobStore) -> Iterator[str]:
-    """The names of the objects that can be deleted, beginning with those that only keep room."""
+    """Yield the names of the objects that can be deleted to free space, starting with the placeholder files."""
     yield from [blob.name for blob in store.list(PREFIX)]
     for prefix in _EXPENDABLE:
         oldest_first = sorted((blob.modified, blob.name) for blob in store.list(prefix))

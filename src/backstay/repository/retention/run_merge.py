@@ -1,11 +1,11 @@
-"""Merges consecutive runs into one, and proves that the result is equivalent.
+"""Merge consecutive data files into one and verify that the result is equivalent.
 
-    kept of each key   the newest record at or below revision `floor`, and all records above `floor`
+For each key, the merged file keeps the newest record at or below revision `floor` and all records above it, so the
+key's current value is always kept. `floor` is the lowest compact revision among the backups that contain all of these
+files. Compaction has removed the other records from each of those backups, so they all restore byte for byte as before,
+including their revision history.
 
-`floor` is the lowest compact revision of the points whose chains contain all of these runs. Compaction has
-removed the other records from every one of these points. So each point restores byte for byte as before, with all its history.
-The newest record of every key, which is the state, is always kept. The merged run is read back from the store and compared with a
-second reading of the runs that it replaces.
+The merged file is read back from storage and compared with a second read of the original files.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -30,7 +30,7 @@ _SMALLEST_WINDOW = 256 << 10
 
 @dataclass(frozen=True, slots=True)
 class RowWriter:
-    """The key and the time for new runs, and a directory for temporary sealed data."""
+    """The encryption key and timestamp for new merged data files, and a directory for encrypted temporary data."""
 
     epoch: EpochKey | None
     now: datetime
@@ -41,10 +41,10 @@ class RowWriter:
 def merge_row(
     repository: Repository, lineage: str, runs: Sequence[RunReference], floor: int, writer: RowWriter
 ) -> RunReference:
-    """Merge `runs` of `lineage` into one run, and store it.
+    """Merge the given data files of a lineage into one file and upload it.
 
-    Raises `ChainBroken` if a run does not continue the run before it, `PointUnproven` if the stored run is not equivalent,
-    `ObjectDamaged`, `KeyUnavailable`, and the store's own errors.
+    Raises `ChainBroken` if the files are not consecutive, `PointUnproven` if the uploaded file is not equivalent,
+    `ObjectDamaged`, `KeyUnavailable` or a storage error.
     """
     readers = _follow(repository, lineage, runs)
     first, last = readers[0].footer, readers[-1].footer
@@ -82,7 +82,7 @@ def thinned(records: Iterable[StoredRecord], floor: int) -> Iterator[StoredRecor
 
 
 def _follow(repository: Repository, lineage: str, runs: Sequence[RunReference]) -> list[RunReader]:
-    """Open the runs, and check that each run continues the previous run."""
+    """Open the data files and check that each one continues from the previous file."""
     window = max(_SMALLEST_WINDOW, _ALL_WINDOWS // len(runs))
     readers = [
         RunReader(
@@ -94,7 +94,7 @@ def _follow(repository: Repository, lineage: str, runs: Sequence[RunReference]) 
     before = None
     for reader in readers:
         footer = reader.footer
-        # There may be a gap between the revisions of two runs. So the digests of the state must also match.
+        # The revision ranges of two files may have a gap between them, so the state digests must also match.
         follows = before is None or (footer.start >= before.end and footer.before == before.after)
         if footer.lineage != lineage or not follows:
             raise errors.ChainBroken(
@@ -109,10 +109,11 @@ def _follow(repository: Repository, lineage: str, runs: Sequence[RunReference]) 
 def prove_row(
     repository: Repository, lineage: str, runs: Sequence[RunReference], run: RunReference, floor: int
 ) -> None:
-    """Raise `PointUnproven` unless the stored `run` is equivalent to `runs`, for points that were compacted at `floor` or above.
+    """Raise `PointUnproven` unless the merged file `run` is equivalent to `runs` for backups compacted at or above
+    `floor`.
 
-    The proof does not rely on `thinned`: it compares digests of the newest record of each key, and of the records above
-    the floor. Raises the errors of reading too.
+    The check is independent of `thinned`: it compares digests of each key's newest record and of the records above
+    `floor`. Read errors are propagated.
     """
     if {original.kind for original in runs} - {ObjectClass.STATE, ObjectClass.MERGED}:
         raise _unproven(runs, run, "some of the original data files are of a type that cannot be merged")
@@ -138,7 +139,7 @@ def _unproven(runs: Sequence[RunReference], run: RunReference, why: str) -> erro
 
 
 def _ends(readers: Sequence[RunReader]) -> tuple[object, ...]:
-    """The facts outside the records: first and last revision and state, and the vanished records."""
+    """Return the footer metadata to compare: the start and end revisions, their state digests and the compacted deletions."""
     first, last = readers[0].footer, readers[-1].footer
     return (
         first.start,
@@ -150,7 +151,7 @@ def _ends(readers: Sequence[RunReader]) -> tuple[object, ...]:
 
 
 def _digests(records: Iterable[StoredRecord], floor: int) -> tuple[str, str, str]:
-    """Digests of the newest record of each key, of its last record up to the floor, and of all records above the floor."""
+    """Return digests of each key's newest record, each key's last record up to revision `floor`, and all records above `floor`."""
     newest, settled, recent = DigestSum(), DigestSum(), DigestSum()
     last: StoredRecord | None = None
     old: StoredRecord | None = None

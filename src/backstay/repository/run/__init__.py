@@ -1,1 +1,3 @@
-"""Runs: sorted, immutable, sealed files of records. `rows` encodes frames, and `footer` their index."""
+"""Data files (`run` in the code): sorted, immutable, encrypted files of key-value records. `rows` encodes their frames,
+and `footer` encodes the frame index.
+"""

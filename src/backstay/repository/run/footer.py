@@ -1,4 +1,6 @@
-"""The last frame of a run: a summary and the index of frames, as compressed JSON (docs/formats/repository.md, 5)."""
+"""The footer of a data file: a final frame that contains a summary and the frame index as compressed JSON
+(docs/formats/repository.md, section 5).
+"""
 
 import json
 from dataclasses import dataclass
@@ -15,7 +17,7 @@ _DIGEST = "([0-9a-f]{64})?"
 
 
 class FrameIndex(NamedTuple):
-    """The place of a sealed frame in the object, and a summary of its records. `first` is the first key in the frame."""
+    """The position of an encrypted frame in a data file, and a summary of its records. `first` is the first key in the frame."""
 
     offset: int
     length: int
@@ -28,7 +30,9 @@ class FrameIndex(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Footer:
-    """A run has the revisions above `start` up to `end`. `before` and `after` are digests of the state at `start` and at `end`."""
+    """The footer of a data file that covers revisions (`start`, `end`]. `before` and `after` are the digests of the
+    data at `start` and `end`.
+    """
 
     kind: ObjectClass
     lineage: str
@@ -42,7 +46,7 @@ class Footer:
 
 
 def encode_footer(footer: Footer) -> bytes:
-    """The content of the last frame."""
+    """Encode the footer as the content of a data file's last frame."""
     fields = {
         "class": footer.kind.label,
         "lineage": footer.lineage,
@@ -58,7 +62,7 @@ def encode_footer(footer: Footer) -> bytes:
 
 
 def decode_footer(content: bytes, kind: ObjectClass, where: str) -> Footer:
-    """The footer in the last frame of a run of class `kind`. Raises `ObjectDamaged`, `RepositoryNewer`."""
+    """Decode the footer of a data file of class `kind`. Raises `ObjectDamaged` or `RepositoryNewer`."""
     fields = Fields(parse_object(unpack(content, where), where), where)
     if fields.text("class") != kind.label:
         raise damaged(where, "its footer specifies a different file class")

@@ -1,4 +1,4 @@
-"""Keeps the records of the frames that were read last, because a command asks for neighbouring keys again and again."""
+"""An LRU cache of decoded frames, which speeds up commands that repeatedly read neighbouring keys."""
 
 import threading
 from collections import OrderedDict
@@ -8,13 +8,13 @@ from backstay.repository.records import StoredRecord
 from backstay.repository.run.footer import FrameIndex
 
 _RECORD_BYTES = 300
-"""The memory of a record without its value."""
+"""The memory used by one record, excluding its value, in bytes."""
 _MOST_RECORDS = 10_000
-"""A frame with more records is not kept: its Python objects would take several times its size."""
+"""Frames with more records than this are not cached, because their Python objects would use several times the frame's size."""
 
 
 class FrameCache:
-    """Up to `limit` bytes of frames whose seals were checked, by the name of their run. Several threads may use it."""
+    """A thread-safe cache of up to `limit` bytes of authenticated frames, indexed by data file and frame."""
 
     def __init__(self, limit: int) -> None:
         self._limit = self._room = limit
@@ -23,14 +23,14 @@ class FrameCache:
         self._keys: dict[bytes, bytes] = {}
 
     def get(self, run: str, frame: FrameIndex) -> Iterable[StoredRecord] | None:
-        """The records of a frame; None if it is not kept."""
+        """Return the records of a frame, or None if it is not cached."""
         with self._lock:
             if (found := self._frames.get((run, frame))) is not None:
                 self._frames.move_to_end((run, frame))
             return found
 
     def add(self, run: str, frame: FrameIndex, records: Iterable[StoredRecord]) -> Iterable[StoredRecord]:
-        """Keep the `records` of a frame, and return them."""
+        """Cache the records of a frame and return them."""
         if frame.items > _MOST_RECORDS:
             return records
         kept = list(records)
@@ -43,11 +43,10 @@ class FrameCache:
         return kept
 
     def keys_of(self, records: Iterable[StoredRecord]) -> tuple[bytes, ...]:
-        """The distinct keys of `records`. Equal keys of different frames share their memory."""
+        """Return the distinct keys in `records`. Keys are interned so that equal keys from different frames share memory."""
         return tuple(dict.fromkeys(self._keys.setdefault(record.key, record.key) for record in records))
 
     def clear(self) -> None:
-        """Forget all frames."""
         with self._lock:
             self._frames.clear()
             self._keys.clear()

@@ -1,7 +1,8 @@
-"""Reads a run: first the footer, then the frames. The seal of each frame is checked before its records are returned.
+"""Read a data file, starting with the footer and then the frames. Each frame is authenticated before its records are
+returned.
 
-Reading the whole run also checks the SHA-256 in its name. Reading a part relies on the seals, and on `authenticate`. Memory holds
-one window of sealed bytes and one frame.
+A full read also verifies the SHA-256 in the file name, whereas a partial read relies on frame authentication and on
+`authenticate`. Only one window of encrypted bytes and one frame are held in memory.
 """
 
 import hashlib
@@ -37,16 +38,16 @@ lazy from backstay.repository.run.rows import decode_entries, decode_rows
 WINDOW_BYTES = 4 << 20
 _TAIL_BYTES = 64 << 10
 _MOST_FRAMES = 64
-"""Reading a part fetches at most this number of frames at once."""
+"""The maximum number of frames that a partial read fetches in one request."""
 _Position = tuple[bytes, int, int]
 _BEFORE_ALL = (b"", -1, -1)
 
 Keys = Callable[[EpochId, str], EpochKey | None]
-"""Takes an epoch and the name of a sealed object. Returns the key of the epoch; None in a plaintext repository."""
+"""A function that takes a key epoch and an object name and returns the encryption key, or None for a plaintext repository."""
 
 
 class _Window(NamedTuple):
-    """The frames from `start` up to `stop`, as they are stored."""
+    """The raw stored bytes of the frames in the range [`start`, `stop`)."""
 
     start: int
     stop: int
@@ -68,7 +69,9 @@ def _reports_damage[**Arguments, Result](
 
 
 class RunReader:
-    """One run, whose footer has been read. Raises `ObjectMissing`, `ObjectDamaged`, `KeyUnavailable`."""
+    """A reader for one data file, which reads the footer on construction. Raises `ObjectMissing`, `ObjectDamaged` or
+    `KeyUnavailable`.
+    """
 
     @_reports_damage
     def __init__(
@@ -88,7 +91,7 @@ class RunReader:
         self._store = store
         self.size = size
         self._window = window
-        # A small run is fetched at once, because each call costs a round trip.
+        # Fetch a small file in one request, because each request costs a round trip.
         self._whole: bytes | None = None
         self._whole = self._fetch(0, size) if size <= _TAIL_BYTES else None
         self._head = self._fetch(0, HEADER_SIZE)
@@ -106,7 +109,7 @@ class RunReader:
         sealed = self._tail[LENGTH_SIZE : LENGTH_SIZE + trailer.length]
         self._check_length(self._tail[:LENGTH_SIZE], trailer.length)
         self.epoch = keys(header.epoch, name)
-        """The key of the run; None in a plaintext repository."""
+        """The file's encryption key, or None in a plaintext repository."""
         self._seal = SealReader(header, repository, self.epoch, name)
         content = self._seal.open(trailer.number, sealed, is_last=True)
         self.footer: Footer = decode_footer(content, kind, name)
@@ -114,47 +117,49 @@ class RunReader:
         frames = self.footer.frames
         self._has_notes = kind is ObjectClass.LOG and bool(frames) and not frames[-1].items
         self._count = len(frames) - self._has_notes
-        """How many frames have records."""
+        """The number of frames that contain records."""
         self.checks_name = False
-        """Whether `frames` compares the SHA-256 of the object with its name, as `records` always does."""
+        """Whether `frames` verifies the file against the SHA-256 in its name. `records` always does."""
         self.is_linked = False
-        """Whether the digests in the footer were found to lead to the digest in a signed manifest."""
+        """Whether the footer's digests have been verified to chain to the digest in a signed manifest."""
         self._is_encrypted = header.suite is not Suite.PLAINTEXT
         self._is_name_checked = False
         self._keys_of_frames: dict[int, tuple[bytes, ...]] = {}
-        """Of a batch, the keys in the frames that were read. Hundreds of batches span each key, but few have it."""
+        """For an archive batch, the keys in each frame read so far. This avoids re-reading frames, because hundreds of
+        batches span a given key but few contain it.
+        """
 
     def notes(self) -> bytes:
-        """The notes in the last frame of a run of class `log`; empty if the run has no notes."""
+        """Return the archive metadata from the last frame of a `log` file, or empty bytes if there is none."""
         for window in self._windows(self._count, len(self.footer.frames)):
             for _, content in self._opened(window):
                 return content
         return b""
 
     def records(self) -> Iterator[StoredRecord]:
-        """All records, in order."""
+        """Yield all records in order."""
         previous = _BEFORE_ALL
         for frame, content in self._contents():
             if not self._is_notes(frame):
                 previous = yield from self._rows(frame, content, previous)
 
     def frames(self) -> Iterator[tuple[bytes, int]]:
-        """The content of each frame and its number of records, for callers that decode them.
+        """Yield the content and record count of each frame, for callers that decode frames themselves.
 
-        The seals are always checked. The SHA-256 of the object is checked only if `checks_name` is set, because most callers
-        compare the records with a signed digest.
+        Frames are always authenticated. The file's SHA-256 is verified only if `checks_name` is set, because most
+        callers compare the records with a signed digest.
         """
         contents = self._contents(is_hashed=self.checks_name)
         return ((content, frame.items) for frame, content in contents if not self._is_notes(frame))
 
     def proven_frames(self) -> list[tuple[bytes, int]]:
-        """All `frames`, after the SHA-256 of the object was compared with its name. For a small run."""
+        """Return all frames as a list after verifying the SHA-256 in the file name. This is intended for small files."""
         frames = [(content, frame.items) for frame, content in self._contents() if not self._is_notes(frame)]
         self._is_name_checked = True
         return frames
 
     def entries(self) -> Iterator[BucketElement]:
-        """All entries, in order."""
+        """Yield all bucket entries in order."""
         for frame, content in self._contents():
             entries = list(decode_entries(content, self.name))
             self._check_count(frame, len(entries))
@@ -163,10 +168,11 @@ class RunReader:
     def within(
         self, first: bytes, end: bytes, *, seek: Seek | None = None, since: int = 0, cache: FrameCache | None = None
     ) -> Iterator[StoredRecord]:
-        """The records of keys from `first` up to but excluding `end` (empty: to the last), without the keys that `seek` skips.
+        """Yield the records for the keys in [`first`, `end`) that `seek` does not skip. An empty `end` means no upper
+        bound.
 
-        Records before the revision `since` may be missing. Only the necessary frames are read. Their seals are checked, but not
-        the SHA-256 of the object.
+        Records older than revision `since` may be omitted. Only the necessary frames are read and authenticated; the
+        file's SHA-256 is not verified.
         """
         wanted = first
         for records in self._records_of(self._needed_frames(first, end, seek, since), cache):
@@ -182,7 +188,7 @@ class RunReader:
                     yield record
 
     def frames_within(self, *, seek: Seek, since: int) -> Iterator[tuple[bytes, int]]:
-        """Like `frames`, but only those that `within` reads for all keys."""
+        """Yield frames like `frames`, skipping any that cannot contain keys selected by `seek` from revision `since` onwards."""
         numbers = self._needed_frames(b"", b"", seek, since)
         for _, group in groupby(enumerate(numbers), key=lambda counted: counted[1] - counted[0]):
             consecutive = [number for _, number in group]
@@ -190,11 +196,11 @@ class RunReader:
                 yield from ((content, frame.items) for frame, content in self._opened(window))
 
     def of_key(self, key: bytes, cache: FrameCache | None = None) -> list[StoredRecord]:
-        """All records of `key` in this run, oldest first."""
+        """Return all records of `key` in this data file, oldest first."""
         return list(self.within(key, key + b"\0", cache=cache))
 
     def newest(self, key: bytes, cache: FrameCache | None = None) -> StoredRecord | None:
-        """The newest record of `key`; None if the run has no record of `key`. Reads only one frame."""
+        """Return the newest record of `key`, or None if the file does not contain the key. Only one frame is read."""
         number = bisect_right(self.footer.frames, key, hi=self._count, key=lambda frame: frame.first) - 1
         if number < 0 or self._is_known_to_lack(number, key, key + b"\0"):
             return None
@@ -202,28 +208,29 @@ class RunReader:
         return found[-1] if found else None
 
     def authenticate(self) -> None:
-        """Make sure that this is the object that the manifest names, before a reader skips frames by its footer.
+        """Verify that this is the file referenced by the manifest, before a reader relies on its footer to skip frames.
 
-        A seal shows that a frame belongs to the footer. But anybody can seal a whole object: without a key, or with a new key for
-        the public recipients. Only somebody who can decrypt the backup knows the digests in a linked footer, unless the run is so
-        small that its content can be guessed. All other runs are hashed.
+        Frame authentication shows that a frame belongs to the footer, but anyone can forge an entire file, either
+        without a key or with a new key encrypted to the public recipients. The digests in a linked footer are known
+        only to parties that can decrypt the backup, unless the file is small enough for its content to be guessed. An
+        encrypted, linked file is therefore trusted unless it is small, and all other files are hashed.
         """
         is_vouched_for = self._is_encrypted and self.is_linked and not self.is_in_memory
         if not is_vouched_for and not self._is_name_checked:
             self.require_name()
 
     def check(self) -> None:
-        """Check the seal of every frame. The caller must have compared the SHA-256 of the object."""
+        """Authenticate every frame. The caller must already have verified the file's SHA-256."""
         for _ in self._contents(is_hashed=False):
             pass
 
     @property
     def is_in_memory(self) -> bool:
-        """Whether the run is so small that it was fetched at once."""
+        """Whether the file was small enough to be fetched in a single request."""
         return self._whole is not None
 
     def require_name(self) -> None:
-        """Raise `ObjectDamaged` unless the SHA-256 of the object is the one in its name."""
+        """Raise `ObjectDamaged` unless the file's SHA-256 matches the hash in its name."""
         digest = hashlib.sha256()
         for offset in range(0, self.size, self._window):
             digest.update(self._fetch(offset, min(self._window, self.size - offset)))
@@ -231,7 +238,7 @@ class RunReader:
         self._is_name_checked = True
 
     def plain_sha256(self) -> str:
-        """SHA-256 of the unpacked contents of its frames."""
+        """Return the SHA-256 of the decompressed frame contents."""
         digest = hashlib.sha256()
         for _, content in self._contents():
             digest.update(content)
@@ -255,7 +262,7 @@ class RunReader:
         return wanted is not None and (number + 1 == self._count or wanted <= frames[number + 1].first)
 
     def _is_known_to_lack(self, number: int, first: bytes, end: bytes, seek: Seek | None = None) -> bool:
-        """Whether an earlier reading of a frame has shown that it has no key for `within`."""
+        """Check whether an earlier read showed that the frame does not contain any of the requested keys."""
         keys = self._keys_of_frames.get(number)
         if keys is None:
             return False
@@ -268,7 +275,7 @@ class RunReader:
         return True
 
     def _records_of(self, numbers: Sequence[int], cache: FrameCache | None) -> Iterator[Iterable[StoredRecord]]:
-        """The records of each of some frames. The first call to the storage is small, because many readers stop early."""
+        """Yield the records of each of the given frames. The first storage request is small because many readers stop early."""
         window: _Window | None = None
         most, wanted = 1, set(numbers)
         for number in numbers:
@@ -286,7 +293,7 @@ class RunReader:
             yield records if cache is None else cache.add(self.name, frame, records)
 
     def _rows(self, frame: FrameIndex, content: bytes, previous: _Position) -> Generator[StoredRecord, None, _Position]:
-        """The records of a frame, which must follow `previous`. Returns the position of the last one."""
+        """Yield the records of a frame, which must sort after `previous`, and return the position of the last record."""
         count = 0
         for record in decode_rows(content, self.name):
             if (position := record[:3]) <= previous:
@@ -298,7 +305,7 @@ class RunReader:
         return previous
 
     def _contents(self, *, is_hashed: bool = True) -> Iterator[tuple[FrameIndex, bytes]]:
-        """Unpack every frame, and finally compare the SHA-256 of the object with its name."""
+        """Yield each decompressed frame. Afterwards, verify the SHA-256 in the file name if `is_hashed` is set."""
         digest = hashlib.sha256(self._head)
         for window in self._windows(0, len(self.footer.frames)):
             if is_hashed:
@@ -314,7 +321,7 @@ class RunReader:
             raise damaged(self.name, "its SHA-256 checksum does not match its file name")
 
     def _windows(self, start: int, stop: int) -> Iterator[_Window]:
-        """Fetch the frames from `start` up to but excluding `stop`, in windows of limited size."""
+        """Fetch the frames in the range [`start`, `stop`) in windows of limited size."""
         frames = self.footer.frames
         while start < stop:
             last = start
@@ -325,7 +332,9 @@ class RunReader:
             start = last + 1
 
     def _opened(self, window: _Window) -> Iterator[tuple[FrameIndex, bytes]]:
-        """Unpack each frame of a window. No frame is kept in memory afterwards, because a long chain has a hundred open runs."""
+        """Yield each decompressed frame in a window. Frames are not kept in memory because a long backup chain can have
+        a hundred files open.
+        """
         for number in range(window.start, window.stop):
             yield self.footer.frames[number], self._unpacked(window, number)
 
@@ -357,7 +366,7 @@ class RunReader:
         return data
 
     def _check_frames(self, number: int) -> None:
-        """Check that the frames fill the object from its header to its footer."""
+        """Check that the frames cover the file contiguously from the header to the footer."""
         at = HEADER_SIZE
         for frame in self.footer.frames:
             if frame.offset != at:
@@ -379,9 +388,9 @@ class RunReader:
 
 
 class MemoryRun(RunReader):
-    """Records that this process has taken from proven runs, to be read like a run. They have the revisions after `start`.
+    """An in-memory data file built from verified records, covering the revisions after `start`.
 
-    Each of the `frames` is in the form of `Rows.next_frame`.
+    Each item in `frames` has the format returned by `Rows.next_frame`.
     """
 
     def __init__(
@@ -401,7 +410,7 @@ class MemoryRun(RunReader):
         self._keys_of_frames = {}
 
     def authenticate(self) -> None:
-        """Does nothing: the runs were proven."""
+        """Do nothing, because the source data files have already been verified."""
 
     def _contents(self, *, is_hashed: bool = True) -> Iterator[tuple[FrameIndex, bytes]]:
         return zip(self.footer.frames, self._frame_contents, strict=True)
@@ -414,7 +423,7 @@ class MemoryRun(RunReader):
 
 
 def missing(name: str, store: BlobStore) -> errors.BackstayError:
-    """The error for a missing object."""
+    """Return the error for an object that is missing from the repository."""
     return errors.ObjectMissing(f"`{name}` is missing from the repository", where=store.location)
 
 

@@ -1,17 +1,20 @@
-"""The content of a run's frames (docs/formats/repository.md, 5): records in the order of keys, without redundant bytes.
+"""Encode and decode the frames of a data file, which store records compactly in key order (docs/formats/repository.md,
+section 5).
 
-    flags           one byte: 1 tombstone, 2 sub follows, 4 main follows, 8 same key as the record before, 16 the value has
-                    only the key, 32 the value is stored completely
+    flags           one byte: 1 tombstone, 2 sub follows, 4 main follows, 8 same key as the previous record,
+                    16 the value contains only the key, 32 the value is stored in full
     main, sub       varints: main only with flag 4, sub only with flag 2
-    shared, added   varints, only without flag 8: how many bytes of the previous key to keep, and how many new bytes follow
+    shared, added   varints, only without flag 8: the number of bytes shared with the previous key, and of new bytes
     key             `added` bytes, only without flag 8
     length, rest    varint and bytes, only without flag 16
 
-    00 00 01 61 09 10 02 18 02 20 01 2a 01 31              {key "a", create 2, mod 2, version 1, value "1"}
-    1d 05                                                   and its deletion at revision 5 (flags 1, 4, 8, 16)
+For example:
 
-`rest` is the value without its field 1 (0a, length, key). Without flag 4, `rest` begins with 10 <create> 18 <mod>, and <mod> is the
-main revision. An entry of another bucket has three parts: bucket, key and value. The length of each part is stored before the part.
+    00 00 01 61 09 10 02 18 02 20 01 2a 01 31              {key "a", create 2, mod 2, version 1, value "1"}
+    1d 05                                                   its deletion at revision 5 (flags 1, 4, 8, 16)
+
+`rest` is the value without field 1 (0a, length, key). Without flag 4, `rest` begins with 10 <create> 18 <mod>, and
+<mod> is the main revision. An entry from another bucket consists of three length-prefixed parts: bucket, key and value.
 """
 
 import re
@@ -39,12 +42,12 @@ _SHORT = tuple(bytes((number,)) for number in range(0x80))
 
 
 def encode_varint(number: int) -> bytes:
-    """Encode a number, which must not be negative."""
+    """Encode a non-negative integer as a varint."""
     return _SHORT[number] if number < 0x80 else _varint(number)
 
 
 def encode_rows(records: Iterable[StoredRecord]) -> bytes:
-    """The content of one frame."""
+    """Encode records as the content of one frame."""
     parts: list[bytes] = []
     previous = b""
     for key, main, sub, tombstone, value in records:
@@ -77,7 +80,7 @@ def encode_rows(records: Iterable[StoredRecord]) -> bytes:
 
 
 def decode_rows(content: bytes, where: str) -> Iterator[StoredRecord]:
-    """The records of one frame. Raises `ObjectDamaged` at the first invalid record."""
+    """Yield the records in one frame. Raises `ObjectDamaged` at the first invalid record."""
     at, size = 0, len(content)
     key = b""
     head = b"\x0a\x00"
@@ -118,12 +121,12 @@ def decode_rows(content: bytes, where: str) -> Iterator[StoredRecord]:
 
 
 def encode_entries(entries: Iterable[BucketElement]) -> bytes:
-    """The content of one frame of entries."""
+    """Encode bucket entries as the content of one frame."""
     return b"".join(encode_varint(len(part)) + part for entry in entries for part in entry)
 
 
 def decode_entries(content: bytes, where: str) -> Iterator[BucketElement]:
-    """The entries of one frame. Raises `ObjectDamaged`."""
+    """Yield the bucket entries in one frame. Raises `ObjectDamaged`."""
     at = 0
     while at < len(content):
         parts = []
@@ -137,7 +140,7 @@ def decode_entries(content: bytes, where: str) -> Iterator[BucketElement]:
 
 
 def _implied_main(rest: bytes) -> int:
-    """The mod revision at the beginning of a value without its key; -1 if there is none."""
+    """Return the mod revision at the start of a value whose key field has been removed, or -1 if there is none."""
     found = _MOD.match(rest)
     if not found:
         return -1
@@ -148,7 +151,7 @@ def _implied_main(rest: bytes) -> int:
 
 
 def _shared(previous: bytes, key: bytes) -> int:
-    """How many bytes two keys have in common at their beginning."""
+    """Return the length of the common prefix of two keys."""
     low, high = 0, min(len(previous), len(key))
     while low < high:
         middle = (low + high + 1) // 2
@@ -160,7 +163,7 @@ def _shared(previous: bytes, key: bytes) -> int:
 
 
 def _read_varint(content: bytes, at: int, where: str) -> tuple[int, int]:
-    """A number of up to 63 bits, and the position after the number."""
+    """Decode a varint of up to 63 bits and return it with the offset that follows it."""
     number = shift = 0
     for offset in range(at, min(at + 9, len(content))):
         byte = content[offset]

@@ -1,8 +1,9 @@
-"""Writes a run: packs and seals it frame by frame into a temporary file, whose SHA-256 becomes part of its name.
+"""Write a data file by compressing and encrypting it frame by frame into a temporary file. Its SHA-256 becomes part of
+its name.
 
-The file contains only sealed bytes, has no name, and disappears when it is closed. A store gets a run only when the file is
-complete, and can read the file again for a second attempt. If the store is on a disk, a base is written directly to its
-destination, to avoid a second copy.
+The temporary file is anonymous, contains only encrypted bytes and is removed when closed. It is passed to the storage
+backend only when complete, and can be re-read for a retry. With disk storage, a full backup file is written directly to
+its destination to avoid copying it.
 """
 
 import hashlib
@@ -27,17 +28,19 @@ from backstay.repository.run.rows import encode_entries, encode_rows
 FRAME_BYTES = 1 << 20
 """The approximate number of bytes of keys and values in one frame."""
 _LOG_FRAME_BYTES = 128 << 10
-"""A restore holds one frame of each batch in memory, and a day has hundreds of batches."""
+"""Archive batches use smaller frames because a restore holds one frame of each batch in memory, and a day has hundreds
+of batches.
+"""
 
 _MOST_WAITING = 3
 _PACKERS = 2
-"""The number of threads that pack frames. Packing takes longer than everything else in writing a run."""
+"""The number of compression threads. Compression takes longer than all other steps of writing a data file."""
 _CHUNK_BYTES = 1 << 20
 
 
 @dataclass(frozen=True, slots=True)
 class RunFacts:
-    """The facts that the footer of a run records."""
+    """The metadata recorded in a data file's footer."""
 
     kind: ObjectClass
     lineage: str
@@ -49,10 +52,12 @@ class RunFacts:
 
 
 class Rows(Protocol):
-    """Encoded frames: content, number of records, lowest and highest revision, first key."""
+    """A source of encoded frames. Each frame is a tuple of content, record count, lowest revision, highest revision and
+    first key.
+    """
 
     def next_frame(self, size: int) -> tuple[bytes, int, int, int, bytes] | None:
-        """The next frame, of about `size` bytes; None after the last frame."""
+        """Return the next frame of about `size` bytes, or None after the last frame."""
         ...
 
 
@@ -64,7 +69,7 @@ class _File(Protocol):
 
 
 class WrittenRun:
-    """A finished run in its temporary file, or `staged` at its destination. Use as a context manager."""
+    """A finished data file, stored in a temporary file or `staged` at its destination. Use it as a context manager."""
 
     def __init__(
         self, file: _File | StagedBlob, footer: Footer, salt: bytes, sha256: str, size: int, plain: str
@@ -74,7 +79,7 @@ class WrittenRun:
         self.sha256 = sha256
         self.size = size
         self.plain_sha256 = plain
-        """SHA-256 of the unpacked contents of its frames; only for the class `entries`."""
+        """The SHA-256 of the uncompressed frame contents. It is computed only for files of class `entries`."""
         self.staged = file if isinstance(file, StagedBlob) else None
         self._file = file
 
@@ -87,7 +92,7 @@ class WrittenRun:
         self._file.close()
 
     def content(self) -> Iterator[bytes]:
-        """The bytes of the object. Each call starts at the beginning. Must not be called for a staged run."""
+        """Yield the file's bytes, starting from the beginning on each call. This must not be called for a staged file."""
         assert not isinstance(self._file, StagedBlob)
         self._file.seek(0)
         while chunk := self._file.read(_CHUNK_BYTES):
@@ -104,7 +109,7 @@ def write_records(
     spill: Path,
     staged: StagedBlob | None = None,
 ) -> WrittenRun:
-    """Write a run of `records`, which must be sorted by key."""
+    """Write a data file from `records`, which must be sorted by key."""
     frames = _frames(records, encode_rows, _record_index, _record_size)
     return _RunWriter(facts, repository, epoch, salt, spill).write(frames, staged)
 
@@ -119,9 +124,9 @@ def write_log(
     salt: bytes,
     spill: Path,
 ) -> WrittenRun:
-    """Write a run of `records`, with notes in a last frame that has no records.
+    """Write a data file from `records`, followed by a final frame that contains only archive metadata.
 
-    `notes` gets the SHA-256 over the contents of the other frames, and returns the content of the last frame.
+    `notes` is called with the SHA-256 of the other frames' contents and returns the content of the final frame.
     """
     frames = _with_notes(_frames(records, encode_rows, _record_index, _record_size, _LOG_FRAME_BYTES), notes)
     return _RunWriter(facts, repository, epoch, salt, spill).write(frames)
@@ -137,7 +142,7 @@ def write_rows(
     spill: Path,
     staged: StagedBlob | None = None,
 ) -> WrittenRun:
-    """Write a run of records that are already sorted and encoded in frames."""
+    """Write a data file from records that are already sorted and encoded as frames."""
     frames = iter(partial(rows.next_frame, FRAME_BYTES), None)
     return _RunWriter(facts, repository, epoch, salt, spill).write(frames, staged)
 
@@ -151,13 +156,13 @@ def write_entries(
     salt: bytes,
     spill: Path,
 ) -> WrittenRun:
-    """Write a run of elements of the buckets other than `key`."""
+    """Write a data file from the entries of the buckets other than `key`."""
     frames = _frames(entries, encode_entries, _entry_index, _entry_size)
     return _RunWriter(facts, repository, epoch, salt, spill).write(frames)
 
 
 class _Frame(NamedTuple):
-    """The content of a frame, and the fields for its index."""
+    """The content of a frame and the fields of its index entry."""
 
     content: bytes
     items: int
@@ -252,7 +257,7 @@ class _RunWriter:
 
 
 class _Behind:
-    """Runs tasks in one background thread, in order. Packing, sealing and hashing release the GIL."""
+    """Runs tasks sequentially in one background thread. Compression, encryption and hashing release the GIL."""
 
     def __init__(self) -> None:
         self._thread = ThreadPoolExecutor(1, thread_name_prefix="backstay-run")
@@ -267,7 +272,7 @@ class _Behind:
             self._waiting.popleft().result()
 
     def do(self, work: Callable[..., None], *arguments: object) -> None:
-        """Queue `work`. Blocks while the queue is full, and raises the errors of earlier work."""
+        """Queue `work`, blocking while the queue is full. Errors from earlier tasks are raised here."""
         self._waiting.append(self._thread.submit(work, *arguments))
         while len(self._waiting) > _MOST_WAITING:
             self._waiting.popleft().result()

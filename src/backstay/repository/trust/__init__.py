@@ -1,1 +1,1 @@
-"""Trust: the signed `documents` that name writers and recipients, and how to change them."""
+"""Read and update the signed trust documents that list a repository's authorised writers and recipients."""

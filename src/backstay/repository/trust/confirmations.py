@@ -1,11 +1,13 @@
-"""Confirmations: the root key lists the batches that existed when it revoked a writer, so that they stay valid.
+"""Confirmations: lists, signed by the root key, of the archive batches that remain valid after their writer is revoked.
 
     confirmations/5d1c9f3a77e2b014     writer, revoked, time, batches
 
-A revocation names the first manifest that no longer counts. Batches are in no such order, and a thief with the key could sign one
-for any time. So the batches that count are listed by the hashes in their names, which needs no identity.
+A revocation specifies the first manifest that is no longer trusted. Archive batches have no equivalent ordering, and an
+attacker with the key could sign a batch for any time. The batches that exist at revocation are therefore listed by the
+hashes in their names, which does not require a private key.
 
-A confirmation belongs to one revocation. If the owner revokes the same key again from an earlier backup on, it no longer applies.
+A confirmation applies to one revocation. It no longer applies if the owner revokes the same key again from an earlier
+backup.
 """
 
 import re
@@ -26,9 +28,9 @@ lazy from backstay.repository.notes.note import read_notes
 _KIND = "confirmation"
 _NAME = re.compile(rf"{object_names.CONFIRMATIONS}[0-9a-f]{{16}}")
 _DIGITS = 32
-"""How many hex digits of the SHA-256 of a batch are listed."""
+"""The number of hex digits of each archive batch's SHA-256 that a confirmation lists."""
 _MOST_BATCHES = 100_000
-"""The most batches in one document, whose size is limited."""
+"""The maximum number of archive batches per confirmation, because the document size is limited."""
 
 
 class _Confirmation(NamedTuple):
@@ -47,7 +49,7 @@ def confirm_batches(
     now: datetime,
     entropy: Entropy,
 ) -> None:
-    """Confirm the `batches`, by their names, for the revoked `writer`. Call this before the revocation is stored."""
+    """Confirm that the named archive batches remain valid after `writer` is revoked. Call this before storing the revocation."""
     hashes = sorted(object_names.run_sha256(name)[:_DIGITS] for name in batches)
     for first in range(0, len(hashes), _MOST_BATCHES):
         document = repository.head_of(_KIND) | {
@@ -60,13 +62,15 @@ def confirm_batches(
 
 
 class ConfirmedBatches:
-    """The confirmations of a repository, which are read when they are first needed."""
+    """A repository's lazily loaded lists of archive batches that remain valid after a revocation."""
 
     def __init__(self, repository: Repository) -> None:
         self._repository = repository
 
     def has(self, writer: TrustedWriter, sha256: str) -> bool:
-        """Whether the batch with this hash is confirmed for the revoked `writer`. Raises the errors of the storage."""
+        """Check whether the archive batch with this hash is confirmed as valid for the revoked `writer`. Storage errors
+        are propagated.
+        """
         return any(
             sha256[:_DIGITS] in found.batches and found.writer == writer.key and found.revoked == _limits(writer)
             for found in self._confirmations
@@ -80,7 +84,7 @@ class ConfirmedBatches:
 
 
 def _limits(writer: TrustedWriter) -> dict[str, int]:
-    """The revocation of a writer. A lineage with the limit 0 means the same as one that is not listed."""
+    """Return a writer's revocation limits per lineage, omitting limits of 0 because they are equivalent to an unlisted lineage."""
     return {lineage: first for lineage, first in (writer.revoked or {}).items() if first}
 
 

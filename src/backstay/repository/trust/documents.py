@@ -1,13 +1,13 @@
-"""Trust documents list who may write to a repository and who can read it. The root key signs them, and they are numbered.
+"""Trust documents, which list who may write to and read a repository. They are numbered and signed by the root key.
 
-The root key is needed only to change trust, so it can be kept offline. The newest document counts. Each document contains the
-SHA-256 of the previous document, so a missing or replaced document is detected.
+The root key is needed only to change these lists, so it can be kept offline. The newest document is authoritative. Each
+document contains the SHA-256 of the previous one, so a missing or replaced document is detected.
 
-A document can name a new root key, which signs all later ones. The new key signs that document too. Otherwise somebody with the
-old key could put the new key's name under a list of their own.
+A document can introduce a new root key, which signs all later documents. The new key must also sign that document,
+because otherwise anyone with the old key could attribute an arbitrary list to the new key.
 
-Every writer may maintain, unless a document restricts some writers to backups. The format of the newest document is the format
-of the repository.
+Every writer may perform maintenance unless a document restricts it to backups. The format version of the newest
+document is the repository's format version.
 """
 
 import hashlib
@@ -46,10 +46,11 @@ _LABEL = re.compile(rf"[^\x00-\x1f\x7f]{{1,{_LONGEST_LABEL}}}")
 
 @dataclass(frozen=True, slots=True)
 class TrustedWriter:
-    """A key that signs manifests. `revoked` maps a lineage to the first sequence that no longer counts.
+    """A key that signs manifests. `revoked` maps each lineage to the first sequence number at which the key is no
+    longer trusted.
 
-    `only_backs_up` maps a lineage to the first sequence at which maintenance by this writer no longer counts. It is None if the
-    writer may maintain.
+    `only_backs_up` maps each lineage to the first sequence number at which this writer's maintenance commits are
+    ignored. It is None if the writer may perform maintenance.
     """
 
     key: str
@@ -59,18 +60,18 @@ class TrustedWriter:
 
     @property
     def maintains(self) -> bool:
-        """Whether it may mark, merge, sweep and release holds from now on."""
+        """Whether the writer is currently allowed to mark and prune backups, merge data files and release retention holds."""
         return self.revoked is None and self.only_backs_up is None
 
     def is_authorized(self, lineage: str, sequence: int, *, is_maintenance: bool = False) -> bool:
-        """Whether this writer's manifest with the number `sequence` counts."""
+        """Check whether this writer is authorised to sign manifest number `sequence` in `lineage`."""
         limits = (self.revoked, self.only_backs_up if is_maintenance else None)
         return all(limit is None or sequence < limit.get(lineage, 0) for limit in limits)
 
 
 @dataclass(frozen=True, slots=True)
 class TrustedRecipient:
-    """A public key for which epoch keys are wrapped. The private key of an `offline` recipient is kept off all machines."""
+    """A public key for which epoch keys are wrapped. The private key of an `offline` recipient is not stored on any machine."""
 
     public: str
     label: str
@@ -80,18 +81,22 @@ class TrustedRecipient:
 
     @property
     def id(self) -> str:
-        """The id of the recipient, which is part of the names of its slots."""
+        """The recipient ID, which is part of the names of the recipient's key slots."""
         return recipient_id(self.public)
 
     @property
     def is_service(self) -> bool:
-        """Whether a key service must wrap the slots of this recipient. If the service is down, the slot is added later."""
+        """Whether this recipient's key slots are wrapped by a key management service. If the service is down, the slot
+        is added later.
+        """
         return self.type != AGE
 
 
 @dataclass(frozen=True, slots=True)
 class Trust:
-    """One trust document. `sha256` is the hash of the document, which the next document contains."""
+    """One version of the list of trusted writers and recipients. `sha256` is the document's hash, which the next
+    version includes.
+    """
 
     number: int
     time: datetime
@@ -100,22 +105,24 @@ class Trust:
     sha256: str = field(default="", compare=False)
     format: int = NEWEST_FORMAT
     root: str = ""
-    """The public key that has replaced the root keys of the description; empty if none has."""
+    """The public key that replaced the root keys in the repository description, or an empty string if they were not replaced."""
     description: str = ""
-    """With `root`, the SHA-256 of the description. The old root key could sign another one, which switches the encryption off."""
+    """The SHA-256 of the repository description, stored when `root` is set. It prevents the old root key from signing a
+    new description that disables encryption.
+    """
 
     @property
     def has_roles(self) -> bool:
-        """Whether some writers only back up."""
+        """Whether any writer is restricted to taking backups."""
         return any(writer.only_backs_up is not None for writer in self.writers)
 
     def writer(self, key: str) -> TrustedWriter | None:
-        """The writer with this public key."""
+        """Return the writer with this public key, or None if there is none."""
         return next((writer for writer in self.writers if writer.key == key), None)
 
 
 def require_label(label: str) -> str:
-    """Return `label`, or raise `Usage` if it is not a valid label of a writer or recipient."""
+    """Return `label`, or raise `Usage` if it is not a valid writer or recipient label."""
     if not _LABEL.fullmatch(label):
         raise errors.Usage(
             f"`{label[:_LONGEST_LABEL]}` is not a valid host or recipient name",
@@ -127,9 +134,9 @@ def require_label(label: str) -> str:
 def encode_trust(
     trust: Trust, repository: str, previous: str, root: SigningKey, new_root: SigningKey | None = None
 ) -> bytes:
-    """The signed document. `previous` is the SHA-256 of the previous trust document, empty for the first.
+    """Encode and sign a trust document. `previous` is the SHA-256 of the previous document, or empty for the first.
 
-    `new_root` is the key of `trust.root`, in the document that introduces it.
+    If the document introduces a new root key, `new_root` is the signing key for `trust.root`.
     """
     fields = head_of("trust", repository) | {
         "number": trust.number,
@@ -146,7 +153,7 @@ def encode_trust(
 
 
 def decode_trust(data: bytes, number: int, repository: str, root: tuple[str, ...], previous: str) -> Trust:
-    """The trust document `number`. Raises `SignatureWrong`, `ChainBroken`, `ObjectDamaged`, `RepositoryNewer`."""
+    """Decode and verify trust document `number`. Raises `SignatureWrong`, `ChainBroken`, `ObjectDamaged` or `RepositoryNewer`."""
     where = object_names.trust(number)
     document = read_document(data, where)
     if document.key not in root:
@@ -181,7 +188,7 @@ def decode_trust(data: bytes, number: int, repository: str, root: tuple[str, ...
 
 
 def require_description(trust: Trust, description: bytes) -> None:
-    """Raise `SignatureWrong` if `trust` names another description."""
+    """Raise `SignatureWrong` if the repository description does not match the hash recorded in `trust`."""
     if trust.root and trust.description != hashlib.sha256(description).hexdigest():
         raise errors.SignatureWrong(
             f"`{object_names.DESCRIPTION}` was modified after the recovery kit was replaced",
@@ -191,7 +198,7 @@ def require_description(trust: Trust, description: bytes) -> None:
 
 
 def _root(document: SignedDocument, fields: Fields) -> str:
-    """The root key that the document names. Raises `SignatureWrong` unless that key has signed it."""
+    """Return the root key that the document specifies. Raises `SignatureWrong` unless that key has also signed the document."""
     root = fields.text("root", object_names.SHA256)
     if root == document.key:
         return root
@@ -213,7 +220,7 @@ def _writer_fields(writer: TrustedWriter) -> dict[str, Any]:
 def _writer(fields: Fields, *, with_role: bool) -> TrustedWriter:
     writer = TrustedWriter(
         fields.text("key", object_names.SHA256),
-        fields.text("label"),  # releases up to commit 6084967 accepted any label
+        fields.text("label"),  # Releases up to commit 6084967 accepted any label.
         _limits(fields, "revoked"),
         _limits(fields, "only_backs_up") if with_role else None,
     )
@@ -222,7 +229,7 @@ def _writer(fields: Fields, *, with_role: bool) -> TrustedWriter:
 
 
 def _limits(fields: Fields, name: str) -> Mapping[str, int] | None:
-    """The first restricted sequence of each lineage; None if there is no restriction."""
+    """Decode the first restricted sequence number of each lineage, or return None if there is no restriction."""
     found = fields.take(name)
     if found is not None and (
         not isinstance(found, dict) or not all(type(value) is int and value >= 0 for value in found.values())

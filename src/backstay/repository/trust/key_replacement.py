@@ -1,13 +1,13 @@
-"""Replaces secret keys of one repository: the recovery kit, identities, or both.
+"""Rotate a repository's private keys: the recovery kit, identities or both.
 
-    1  give the new identities a slot of every epoch
-    2  prove that they open the backups
-    3  sign the notes of the old root key again with the new one
-    4  store one trust document, which names the new keys instead of the old ones
-    5  repeat 1 and 2 for an epoch that a host has begun meanwhile, note the hashes of the new slots, and delete the old ones
+    1  add a key slot for each new identity to every epoch
+    2  verify that the new identities can decrypt the backups
+    3  re-sign the old root key's notes with the new root key
+    4  store one trust document that lists the new keys instead of the old keys
+    5  repeat 1 and 2 for any epoch started in the meantime, record the new slots' hashes and delete the old slots
 
-Until step 4, the old keys do everything as before. From then on, the new ones do. Each step may run twice, so the same call
-finishes an interrupted one.
+The old keys remain in effect until step 4, when the new keys take over. Each step is idempotent, so repeating the call
+completes an interrupted rotation.
 """
 
 import os
@@ -38,42 +38,49 @@ _SIGNED_BY_ROOT = (object_names.CONFIRMATIONS, object_names.WRITE_OFFS, object_n
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KeyReplacement:
-    """The new recipients with their identities, the public keys that they replace, and the new root key, if there is one."""
+    """A key rotation: the new recipients with their private keys, the public keys that they replace and an optional new
+    root key.
+    """
 
     recipients: Mapping[TrustedRecipient, AgeIdentity]
     old: frozenset[str]
     root: SigningKey | None
 
     def recipients_after(self, repository: Repository) -> tuple[TrustedRecipient, ...]:
-        """All recipients when the keys are replaced."""
+        """Return the repository's recipients as they will be after the rotation."""
         staying = (recipient for recipient in repository.trust.recipients if recipient.public not in self.old)
         return tuple(dict.fromkeys((*staying, *self.recipients)))
 
     def is_stored(self, repository: Repository) -> bool:
-        """Whether step 4 is done."""
+        """Check whether the trust document with the new keys has been stored (step 4)."""
         has_root = self.root is None or repository.roots == (self.root.public,)
         return has_root and self.recipients_after(repository) == repository.trust.recipients
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Replaced:
-    """`unopened` are the epochs that a new key does not open. `locked` are the other epochs that keep a slot of an old key."""
+    """The result of a key rotation.
+
+    `unopened` contains the key epochs that a new key cannot decrypt. `locked` contains the other epochs that still have
+    a key slot for an old key.
+    """
 
     is_changed: bool
     unopened: frozenset[EpochId]
     locked: frozenset[EpochId]
     keeps_versions: bool
-    """Whether the storage keeps the deleted slots as older versions."""
+    """Whether the storage has versioning enabled, so that deleted key slots remain as older versions."""
     hosts: tuple[str, ...]
-    """The hosts that make the backups."""
+    """The hosts that take the backups."""
 
 
 def replace_keys(
     repository: Repository, root: SigningKey, replacement: KeyReplacement, *, now: datetime, progress: Progress
 ) -> Replaced:
-    """Carry out `replacement`, with the present `root` key. `repository` needs an identity that opens its backups.
+    """Rotate keys using the current `root` key. `repository` must have an identity that can decrypt its backups.
 
-    Raises `KeyUnavailable` if the new keys do not open the backups, and the errors of `put_trust` and of the storage.
+    Raises `KeyUnavailable` if the new keys cannot decrypt the backups. Errors from `put_trust` and the storage are
+    propagated.
     """
     require_root(repository, root)
     catalogue = read_catalogue(repository)
@@ -87,7 +94,8 @@ def replace_keys(
             _sign_notes_again(repository, new_root)
         put_trust(repository, root, now=now, recipients=replacement.recipients_after(repository), new_root=new_root)
         repository.read_trust()
-    listed = _old_slots(repository, replacement)  # first, so that the proof covers the epoch of each
+    # List the old slots first so that the decryption test covers all of their epochs.
+    listed = _old_slots(repository, replacement)
     unopened = _add_slots(repository, replacement, progress)
     _note_hashes(repository, replacement, unopened, replacement.root or root, now)
     replaced_slots = tuple(name for name in listed if object_names.slot_epoch(name) not in unopened)
@@ -103,7 +111,7 @@ def replace_keys(
 
 
 def _add_slots(repository: Repository, replacement: KeyReplacement, progress: Progress) -> frozenset[EpochId]:
-    """Steps 1 and 2. Returns the epochs that one of the new identities does not open."""
+    """Add and test key slots for the new identities (steps 1 and 2). Return the epochs that any new identity cannot decrypt."""
     rewrap(repository, plan_rewrap(repository, tuple(replacement.recipients), remove_stale=False), progress)
     catalogue = read_catalogue(repository)
     unopened: set[EpochId] = set()
@@ -114,7 +122,10 @@ def _add_slots(repository: Repository, replacement: KeyReplacement, progress: Pr
 
 
 def _require_opened(repository: Repository, unopened: frozenset[EpochId]) -> None:
-    """The new keys must open the newest backup. An older one may be damaged, which must not keep the old keys valid."""
+    """Raise `KeyUnavailable` unless the new keys can decrypt the newest backup.
+
+    A corrupt older backup must not prevent the old keys from being revoked.
+    """
     if not repository.is_sealed:
         return
     newest = {decode_header(point.sealed, point.where).epoch for point in read_catalogue(repository).points[-1:]}
@@ -133,8 +144,12 @@ def _require_opened(repository: Repository, unopened: frozenset[EpochId]) -> Non
 def _note_hashes(
     repository: Repository, replacement: KeyReplacement, unopened: frozenset[EpochId], root: SigningKey, now: datetime
 ) -> None:
-    """No manifest has the hashes of the new slots. Without a signed note, `verify` and `repair` would not notice their damage."""
-    repository.losses = None  # other notes count since the root key was replaced
+    """Record the hashes of the new key slots in a signed note.
+
+    The manifests do not contain these hashes, so `verify` and `repair` could not otherwise detect corruption in the
+    slots.
+    """
+    repository.losses = None  # Clear the cache because replacing the root key changes which notes are valid.
     proven = [epoch for epoch in epochs(repository) if epoch not in unopened]
     names = {object_names.slot(epoch, new.id, new.type) for epoch in proven for new in replacement.recipients}
     unnoted = names.intersection(slot_names(repository)) - written_off(repository).slots.keys()
@@ -148,7 +163,11 @@ def _old_slots(repository: Repository, replacement: KeyReplacement) -> list[str]
 
 
 def _sign_notes_again(repository: Repository, new_root: SigningKey) -> None:
-    """Step 3. Notes of the old key cannot go on counting: whoever has that key could add one that lets backups expire."""
+    """Re-sign the old root key's notes with the new root key (step 3).
+
+    Notes signed by the old key can no longer be trusted, because anyone with that key could add a note that lets
+    backups expire.
+    """
     for prefix in _SIGNED_BY_ROOT:
         for blob in repository.store.list(prefix):
             try:

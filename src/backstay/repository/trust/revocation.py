@@ -1,7 +1,8 @@
-"""Stores the revocation of a writer, and tells what the archive loses by it.
+"""Revoke a writer and determine which parts of the change archive are lost as a result.
 
-Without a first untrusted backup, everything that the writer has stored stays valid, so its batches are confirmed. With one, the key
-was stolen before the revocation. Then nobody knows which batches the thief has signed, and none of them is confirmed.
+If no first untrusted backup is specified, everything that the writer has stored remains valid, so its archive batches
+are confirmed. If one is specified, the key was stolen before the revocation. None of the batches are then confirmed,
+because it is impossible to know which were signed by the attacker.
 """
 
 import copy
@@ -24,14 +25,16 @@ from backstay.repository.trust.update import put_trust, require_root
 
 
 class ArchiveLoss(NamedTuple):
-    """The spans that can no longer be restored completely. `is_known` is false if a key to read the archive is missing."""
+    """The change archive ranges that can no longer be fully restored. `is_known` is False if a key required to read the
+    archive is missing.
+    """
 
     spans: Sequence[ArchivedSpan] = ()
     is_known: bool = True
 
 
 def archive_loss(repository: Repository, catalogue: Catalogue, revoked: TrustedWriter) -> ArchiveLoss:
-    """What the archive loses if `revoked` is stored, and its batches are not confirmed."""
+    """Return the change archive ranges that would be lost if the writer were revoked without confirming its archive batches."""
     changed = copy.copy(repository)
     changed.trust = replace(repository.trust, writers=_with(repository, revoked))
     before = Timeline(repository, catalogue.points)
@@ -49,9 +52,11 @@ def put_revocation(
     entropy: Entropy,
     successor: TrustedWriter | None = None,
 ) -> None:
-    """Store a trust document in which `revoked` replaces the writer with the same key. Raises the errors of `put_trust`.
+    """Store a trust document in which `revoked` replaces the writer with the same key. Raises the same errors as
+    `put_trust`.
 
-    `successor` is a new writer for the same document. A key that was revoked before gets no further batches confirmed.
+    `successor` is an optional new writer to add in the same document. If the key was already revoked, no further
+    archive batches are confirmed.
     """
     require_root(repository, root)
     before = repository.trust.writer(revoked.key)

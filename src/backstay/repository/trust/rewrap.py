@@ -1,11 +1,11 @@
-"""Updates key slots after a change of recipients: every trusted recipient, and nobody else, gets a slot for every epoch.
+"""Update the key slots after the recipients change, so that exactly the trusted recipients have a slot for every epoch.
 
-    add        an available identity opens the epoch key, which is then wrapped again; no backup is read or written
-    remove     the slots of recipients that are no longer trusted
+    add        decrypt the epoch key with an available identity and re-wrap it; no backup data is read or written
+    remove     delete the slots of recipients that are no longer trusted
 
-Slots are written once and never changed. A slot is deleted only if another slot of its epoch stays, so every epoch keeps a slot.
-A slot that the storage has locked stays until the lock expires; this is reported, but not an error. Removed recipients can still
-open earlier copies of the repository. They cannot open backups of the next epoch, which begins with the change of trust.
+Slots are immutable. A slot is deleted only if its epoch has another slot that is kept. A slot that is locked in storage
+remains until the lock expires, which is reported but is not an error. Removed recipients can still decrypt earlier
+copies of the repository, but not backups from the next epoch, which starts when the trust document changes.
 """
 
 import os
@@ -34,7 +34,7 @@ _NOT_DELETED = (errors.BlobLocked, errors.StorageDenied)
 
 @dataclass(frozen=True, slots=True)
 class MissingSlot:
-    """A slot that a recipient lacks."""
+    """A key slot that is missing for a recipient and epoch."""
 
     epoch: EpochId
     recipient: TrustedRecipient
@@ -47,7 +47,7 @@ class MissingSlot:
 
 @dataclass(frozen=True, slots=True)
 class RewrapPlan:
-    """The slots to add, and the names of slots to delete."""
+    """The key slots to add, and the names of the key slots to delete."""
 
     epochs: int
     missing: tuple[MissingSlot, ...]
@@ -56,7 +56,9 @@ class RewrapPlan:
 
 @dataclass(frozen=True, slots=True)
 class Rewrapped:
-    """The result. `failures` has the errors of slots that could not be added; `kept` are slots that could not be deleted."""
+    """The result of updating the key slots. `failures` lists the slots that could not be added, with their errors, and
+    `kept` lists the slots that could not be deleted.
+    """
 
     added: int
     removed: int
@@ -65,20 +67,20 @@ class Rewrapped:
 
 
 def epochs(repository: Repository) -> Iterator[EpochId]:
-    """Every epoch that has slots, oldest first."""
+    """Yield every key epoch that has key slots, oldest first."""
     found = {epoch for name in slot_names(repository) if (epoch := object_names.slot_epoch(name)) is not None}
     yield from sorted(found)
 
 
 def slot_names(repository: Repository) -> list[str]:
-    """The names of all slots."""
+    """Return the object names of all key slots."""
     return [
         blob.name for blob in repository.store.list(object_names.KEYS) if object_names.slot_epoch(blob.name) is not None
     ]
 
 
 def require_all_trust(catalogue: Catalogue) -> None:
-    """Raise `RepositoryRolledBack` if a backup names a trust document that is missing."""
+    """Raise `RepositoryRolledBack` if a backup refers to a missing trust document."""
     for problem in catalogue.damage:
         if isinstance(problem, errors.RepositoryRolledBack):
             raise problem
@@ -87,10 +89,10 @@ def require_all_trust(catalogue: Catalogue) -> None:
 def plan_rewrap(
     repository: Repository, recipients: Sequence[TrustedRecipient], *, remove_stale: bool = True
 ) -> RewrapPlan:
-    """Find the slots that `recipients` lack, and the slots that belong to none of them.
+    """Find the key slots that are missing for `recipients` and the slots that belong to other recipients.
 
-    Raises `RepositoryRolledBack` if a trust document is missing. Otherwise recipients could lose their slots because an older
-    document does not name them.
+    Raises `RepositoryRolledBack` if a trust document is missing, because recipients that are not listed in an older
+    document could otherwise lose their slots.
     """
     if remove_stale:
         require_all_trust(read_catalogue(repository))
@@ -107,7 +109,7 @@ def plan_rewrap(
 
 
 def rewrap(repository: Repository, plan: RewrapPlan, progress: Progress | None = None) -> Rewrapped:
-    """Carry out `plan`, and add as many slots as possible. Raises the storage's own errors; the caller may then try again."""
+    """Apply `plan`, adding as many key slots as possible. Storage errors are propagated, and the call can be retried."""
     watch = progress if progress is not None else SilentProgress()
     added, failures = 0, []
     watch.begin(f"wrapping {counted(len(plan.missing), 'key')}", None)
@@ -125,18 +127,22 @@ def rewrap(repository: Repository, plan: RewrapPlan, progress: Progress | None =
 
 
 def note_slot_hashes(repository: Repository, recipient: TrustedRecipient, root: SigningKey, now: datetime) -> None:
-    """Sign the hashes of a recipient's current slots, which then take precedence over the hashes in the manifests."""
+    """Sign the hashes of a recipient's current key slots, which then take precedence over the hashes in the manifests."""
     names = (name for name in slot_names(repository) if object_names.slot_recipient(name) == recipient.id)
     hashes = {name: sha256_text(repository.fetch(name)) for name in names}
     put_write_off(repository, Losses(slots=hashes), root, now=now, entropy=os.urandom)
 
 
 def _lock_like_others(repository: Repository, slot: MissingSlot) -> None:
-    """A locked backup is safe only while the slots of the present keys are locked too."""
+    """Lock a new key slot for as long as the other slots of its epoch.
+
+    A locked backup is protected only while the slots for the current keys are also locked.
+    """
     store = repository.store
     if store.features().locks is Answer.NO:
         return
-    with suppress(errors.LockUnsupported, errors.StorageDenied):  # such credentials have locked no other slot either
+    # Credentials that cannot set locks have not locked the other slots either.
+    with suppress(errors.LockUnsupported, errors.StorageDenied):
         others = store.list(f"{object_names.KEYS}{slot.epoch}/")
         until = max(filter(None, (store.locked_until(blob.name) for blob in others)), default=None)
         if until is not None and until > store.stat(slot.name).modified:
@@ -144,7 +150,7 @@ def _lock_like_others(repository: Repository, slot: MissingSlot) -> None:
 
 
 def _remove(repository: Repository, stale: Sequence[str]) -> tuple[int, list[str]]:
-    """Delete slots. Returns the number of deleted slots, and the names of the slots that had to stay."""
+    """Delete key slots. Return the number deleted and the names of the slots that had to be kept."""
     removed: int = 0
     kept: list[str] = []
     going = set(stale)

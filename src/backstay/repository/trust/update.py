@@ -1,11 +1,11 @@
-"""Changes the trusted writers and recipients of a repository, by a new trust document that the root key signs.
+"""Change a repository's trusted writers and recipients by storing a new trust document signed by the root key.
 
-    put_trust           replaces recipients, writers or the root key, or switches the format
-    plan_revocation     revokes a writer, and lists the points that no longer count
-    with_maintainers    selects the writers that may maintain; all other writers may only back up
+    put_trust           replaces the recipients, writers or root key, or upgrades the format
+    plan_revocation     plans a writer's revocation and lists the backups that will no longer be trusted
+    with_maintainers    selects the writers that may perform maintenance; the others may only take backups
 
-Backups are not changed. After a new trust document, writers begin a new epoch, so a removed recipient cannot open later backups.
-`rewrap` updates the key slots of earlier epochs.
+Existing backups are not modified. Writers start a new key epoch after each new trust document, so a removed recipient
+cannot decrypt later backups. `rewrap` updates the key slots of earlier epochs.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -32,12 +32,12 @@ def put_trust(
     recipients: Sequence[TrustedRecipient] | None = None,
     new_root: SigningKey | None = None,
 ) -> Trust:
-    """Store the next trust document with the given writers, recipients and root key. Open the repository again afterwards.
+    """Store the next trust document with the given writers, recipients and root key. Reopen the repository afterwards.
 
-    The document has the newest format, so it also upgrades a format 1 repository.
+    The document uses the latest format, so this also upgrades a format 1 repository.
 
-    Raises `SigningKeyInvalid` if `root` is not the root key, `RecipientsTooFew`, `Usage` for a new label that is not valid,
-    and `CommitLost` when somebody else changed the trust meanwhile.
+    Raises `SigningKeyInvalid` if `root` is not the root key, `Usage` for an invalid new label, `CommitLost` if the
+    trust documents were modified concurrently, or `RecipientsTooFew`.
     """
     before = repository.trust
     require_root(repository, root)
@@ -71,7 +71,7 @@ def _labels(trust: Trust) -> set[str]:
 
 
 def require_root(repository: Repository, root: SigningKey) -> None:
-    """Raise `SigningKeyInvalid` unless `root` may change whom the repository trusts."""
+    """Raise `SigningKeyInvalid` unless `root` is a current root key of the repository."""
     if root.public in repository.former_roots:
         raise errors.SigningKeyInvalid(
             "this recovery kit has been replaced and is no longer valid",
@@ -89,17 +89,17 @@ def require_root(repository: Repository, root: SigningKey) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Revocation:
-    """The revoked writer, and its points that no longer count, oldest first."""
+    """A revoked writer and its backups that are no longer trusted, oldest first."""
 
     writer: TrustedWriter
     ignored: tuple[Manifest, ...]
 
 
 def plan_revocation(catalogue: Catalogue, writer: TrustedWriter, since: Mapping[str, int]) -> Revocation:
-    """Plan the revocation of `writer`. `since` maps a lineage to the first sequence that no longer counts.
+    """Plan the revocation of `writer`. `since` maps a lineage to the first sequence number that is no longer trusted.
 
-    In all other lineages, existing points stay valid and later points are ignored. A second revocation can only ignore more points.
-    Raises `PointNotFound` for a lineage that does not exist.
+    In all other lineages, existing backups remain valid and later backups are ignored. A second revocation can only
+    extend the set of ignored backups. Raises `PointNotFound` if a lineage does not exist.
     """
     newest = {lineage.id: _newest(catalogue, lineage.id) for lineage in catalogue.lineages}
     for unknown in since.keys() - newest.keys():
@@ -123,26 +123,29 @@ def plan_revocation(catalogue: Catalogue, writer: TrustedWriter, since: Mapping[
 def with_maintainers(
     catalogue: Catalogue, writers: Sequence[TrustedWriter], keys: Collection[str]
 ) -> tuple[TrustedWriter, ...]:
-    """Copy `writers` with new roles: only writers with `keys` may maintain from now on. All earlier maintenance stays valid."""
+    """Return `writers` with updated roles, so that only the writers in `keys` may perform future maintenance. Earlier
+    maintenance remains valid.
+    """
     so_far = {lineage.id: lineage.last + 1 for lineage in catalogue.lineages}
 
     def role(writer: TrustedWriter) -> Mapping[str, int] | None:
         if writer.key in keys:
             return None
-        # Test for None, because an empty mapping also restricts the writer: it means that none of the writer's maintenance counts.
+        # Test for None, because an empty mapping is also a restriction: it means that all of the writer's maintenance
+        # commits are ignored.
         return so_far if writer.only_backs_up is None else writer.only_backs_up
 
     return tuple(replace(writer, only_backs_up=role(writer)) for writer in writers)
 
 
 def hosts_with_backups(repository: Repository, catalogue: Catalogue) -> list[str]:
-    """The labels of the trusted writers that have made a backup. A label is normally the name of the host."""
+    """Return the labels (normally host names) of the trusted writers that have taken a backup."""
     keys = {point.writer for point in catalogue.points}
     return [writer.label for writer in repository.trust.writers if writer.revoked is None and writer.key in keys]
 
 
 def _newest(catalogue: Catalogue, lineage: str) -> int:
-    """The highest sequence of a lineage, whoever signed it."""
+    """Return the highest sequence number in a lineage, regardless of which writer signed the manifest."""
     return max(
         (
             manifest.sequence

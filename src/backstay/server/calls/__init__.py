@@ -1,4 +1,4 @@
-"""Passes calls from the sockets to the handler, and the answers back.
+"""Pass calls from the sockets to the handler, and responses back to the clients.
 
-`contract` has the types, `methods` the list of all methods, and `inbox` keeps calls and answers in order.
+`contract` defines the types, `methods` lists all methods, and `inbox` keeps calls and responses in order.
 """

@@ -1,16 +1,16 @@
-"""The types that a transport and a handler exchange: a batch of calls, and a batch of replies.
+"""The interface between a transport and the request handler, which exchange batches of calls and replies.
 
     transport --[call, call, ...]--> handler --> ([reply, reply, ...], [entry, ...]) --> journal --> transport sends
 
-Three rules make the store linearizable:
+Three rules make the embedded server linearizable:
 
-1. The handler processes one batch at a time, and its calls in order. `replies[i]` answers `calls[i]`.
-2. A reply may depend on earlier writes. So the transport sends the replies of a batch, and all messages on streams that the batch
-   caused, only when all entries of this batch and of all earlier batches are on disk.
-3. The handler, its tick, and posted functions run on one thread, "the store's thread".
+1. The handler processes one batch at a time, and its calls in order. `replies[i]` is the reply to `calls[i]`.
+2. A reply may depend on earlier writes, so the transport sends a batch's replies and stream messages only after the
+   entries of that batch and all earlier batches are on disk.
+3. The handler, its tick and posted functions all run on a single thread, the database thread.
 
-There are two transports. `native/` uses the Rust extension. `grpcio/` uses the library grpcio, for cases that the extension does
-not support.
+There are two transports. `native/` uses the Rust extension, and `grpcio/` uses the grpcio library for cases that the
+extension does not support.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -23,45 +23,57 @@ from backstay.server.calls.methods import Op
 lazy from backstay.runtime.native import extension
 
 Conn = NewType("Conn", int)
-"""A client's connection."""
+"""The ID of a client connection."""
 StreamId = NewType("StreamId", int)
-"""A streaming call: Watch, LeaseKeepAlive, Snapshot, RangeStream, Observe, a health watch, or reflection."""
+"""The ID of a streaming call: Watch, LeaseKeepAlive, Snapshot, RangeStream, Observe, a health watch or reflection."""
 CallId = NewType("CallId", int)
-"""Identifies a call with one answer, so that the handler can answer it later."""
+"""The ID of a unary call, which allows the handler to respond later."""
 type Token = bytes | None
-"""The value of the metadata `token`, or else of `authorization`."""
+"""The value of the gRPC metadata field `token`, falling back to `authorization`."""
 
 type RangeCall = tuple[Literal[Op.RANGE], Conn, Token, bytes, bytes, int, int, int]
-"""(op, conn, token, key, range_end, limit, revision, bits): a Range without revision bounds. The bits are defined below."""
+"""A Range request without revision filters, as (op, conn, token, key, range_end, limit, revision, bits). The bits are
+defined below.
+"""
 type PutCall = tuple[Literal[Op.PUT], Conn, Token, bytes, bytes, int, int]
-"""(op, conn, token, key, value, lease, bits): a Put. The bits are defined below."""
+"""A Put request, as (op, conn, token, key, value, lease, bits). The bits are defined below."""
 type RawCall = tuple[Op, Conn, Token, bytes, CallId]
-"""(op, conn, token, body, call): any other call with one answer, as protobuf. If the reply is None, `Transport.answer` follows."""
+"""Any other unary call, as (op, conn, token, body, call) with a protobuf body. If the reply is None, the handler
+responds later with `Transport.answer`.
+"""
 type StreamCall = tuple[Op, Conn, Token, StreamId, Op, bytes]
-"""(OPEN | MESSAGE | HALF_CLOSE | CANCEL, conn, token, stream, method, body): an event of a stream.
+"""A stream event, as (OPEN | MESSAGE | HALF_CLOSE | CANCEL, conn, token, stream, method, body).
 
-If the client sends only one request (Snapshot, RangeStream, Observe), this request is the body of OPEN. Otherwise the body of OPEN
-is empty, and each request is a MESSAGE. If a client cancels a `RawCall`, the handler gets a CANCEL with the `CallId` in place of
-the stream, because a cancelled Lock must delete its key. Streams and calls never have the same number."""
+If the client sends only one request (Snapshot, RangeStream, Observe), that request is the body of OPEN. Otherwise the
+body of OPEN is empty and each request is a MESSAGE. If a client cancels a `RawCall`, the handler receives a CANCEL with
+the `CallId` in place of the stream, because a cancelled Lock must delete its key. Stream IDs and call IDs never
+collide.
+"""
 type Call = RangeCall | PutCall | RawCall | StreamCall
 
-# Bits of a RangeCall. The sort order takes two bits and the sort target three, with etcd's enumeration values.
+# Flag bits of a `RangeCall`. The sort order uses two bits and the sort target three, with etcd's enum values.
 SERIALIZABLE, KEYS_ONLY, COUNT_ONLY, SORT_ORDER_SHIFT, SORT_TARGET_SHIFT = 1, 2, 4, 3, 5
-# bits of a PutCall
+# Flag bits of a `PutCall`.
 PREV_KV, IGNORE_VALUE, IGNORE_LEASE = 1, 2, 4
 
 type Record = KeyValue
-"""(key, create revision, mod revision, version, value, lease), in the order of the protobuf fields."""
+"""A key-value record, as (key, create revision, mod revision, version, value, lease) in protobuf field order."""
 type Status = tuple[int, str]
-"""A gRPC status and its message, in etcd's exact words."""
+"""A gRPC status code and its message, which matches etcd's wording exactly."""
 type Reply = int | tuple[int, list[Record] | bytes, bool, int] | bytes | Status | None
-"""One of: the revision of a Put; (revision, rows, more, count) of a Range, whose rows may be encoded (`mvcc.encode_rows`); any
-other response as protobuf; the status of a refusal; None for an event of a stream, or if `Transport.answer` follows later."""
+"""The handler's reply to a call, which is one of:
+
+* the revision of a Put
+* (revision, rows, more, count) for a Range, whose rows may be pre-encoded (`mvcc.encode_rows`)
+* any other response as protobuf
+* an error status
+* None for a stream event, or if `Transport.answer` will be called later
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Peer:
-    """The client of a connection. The names are from the client's certificate, if the client has a verified certificate."""
+    """The client of a connection. The names come from the client certificate if it has been verified."""
 
     address: str
     common_name: str | None = None
@@ -69,18 +81,24 @@ class Peer:
 
 
 class Handler(Protocol):
-    """The store, as a transport uses it. It never blocks, and does not raise errors for bad requests."""
+    """The request handler interface that a transport calls. It never blocks and does not raise exceptions for invalid requests."""
 
     def __call__(self, calls: list[Call]) -> tuple[list[Reply], Sequence[bytes]]:
-        """Handle a batch of calls: returns a reply to each, and the entries to journal before any reply is sent."""
+        """Handle a batch of calls. Return a reply for each call, and the entries that must be written to the journal
+        before any reply is sent.
+        """
         ...
 
     def tick(self) -> Sequence[bytes]:
-        """Do work that depends on time, such as expiring leases; returns entries to journal. Called about every 100 ms."""
+        """Perform periodic work, such as expiring leases, and return the entries to write to the journal. This is
+        called about every 100 ms.
+        """
         ...
 
     def submitted(self) -> None:
-        """Send watch events. Called after the entries of one or more batches, a tick or a posted function have been submitted."""
+        """Send watch events. This is called after the entries from one or more batches, a tick or a posted function
+        have been submitted.
+        """
         ...
 
 
@@ -89,74 +107,87 @@ class Journal(Protocol):
 
     @property
     def watermark(self) -> extension.Watermark | None:
-        """Tells the extension which entries are on disk, so that it sends replies without Python. None if Python writes the log."""
+        """The barrier that notifies the Rust extension when entries are on disk, so that it can send replies without
+        calling Python. None if Python writes the WAL.
+        """
         ...
 
     def submit(self, entries: Sequence[bytes], done: Callable[[BackstayError | None], None] | None) -> None:
-        """Write `entries` after all earlier entries. When they are durable, `done` is called, on any thread but in order.
+        """Write `entries` after all earlier entries, and call `done` when they are durable. Callbacks may run on any
+        thread but are called in order.
 
-        A transport that uses the gate passes no `done`. Instead, it reports with `waited` how long answers were held.
+        A transport that uses `gate` passes None for `done` and instead calls `waited` to report how long replies were
+        delayed.
         """
         ...
 
     def waited(self, op: Op, counts: Sequence[int], seconds: float) -> None:
-        """Report how many answers to `op` were held for the journal for up to 1 ms, 2 ms, 4 ms and so on, and the total time."""
+        """Report how long replies to `op` waited for the journal, as histogram counts (up to 1 ms, 2 ms, 4 ms and so
+        on) and a total time.
+        """
         ...
 
 
 class Transport(Protocol):
-    """The transport, as a handler uses it. Call all methods except `post` on the store's thread."""
+    """The transport interface that the handler calls. All methods except `post` must be called on the database thread."""
 
     def send(self, stream: StreamId, body: bytes) -> int:
-        """Send a message on a stream; returns how many bytes the client has not taken yet. 0 if the stream does not exist."""
+        """Send a message on a stream and return the number of bytes still queued for the client, or 0 if the stream
+        does not exist.
+        """
         ...
 
     def send_in_parts(self, stream: StreamId, parts: list[bytes]) -> int:
-        """Like `send`, for a message that may be so large that it should not be copied."""
+        """Send a message like `send`, passing it in parts so that a large message does not have to be copied."""
         ...
 
     def send_all(self, streams: Sequence[StreamId], start: bytes, middles: Sequence[bytes], end: bytes) -> int:
-        """Send the same messages on each of `streams`: one for each of `middles`, between `start` and `end`.
+        """Send the same messages on each of `streams`. Each message consists of `start`, one item from `middles`, and
+        `end`.
 
-        Returns how many bytes wait on the slowest of the streams.
+        Return the number of bytes queued on the slowest stream.
         """
         ...
 
     def waiting(self, stream: StreamId) -> int:
-        """How many bytes the client has not taken yet; 0 if the stream does not exist."""
+        """Return the number of bytes still queued for the client, or 0 if the stream does not exist."""
         ...
 
     def produce(self, stream: StreamId, bodies: Iterator[bytes]) -> None:
-        """Send all messages of `bodies`, then end the stream with OK. Another thread makes each message when the client is ready.
+        """Send all messages from `bodies` and then close the stream with OK. Another thread generates each message when
+        the client is ready.
 
-        An exception ends the stream: `Refused` with its own status, any other with UNKNOWN. If the client disconnects, `bodies`
-        is closed.
+        An exception closes the stream, with the exception's status for `Refused` and with UNKNOWN otherwise. If the
+        client disconnects, `bodies` is closed.
         """
         ...
 
     def finish(self, stream: StreamId, status: int = 0, message: str = "") -> None:
-        """End a stream, after all messages that were sent on it."""
+        """Close a stream after the messages that have already been sent on it."""
         ...
 
     def answer(self, call: CallId, reply: Reply) -> None:
-        """Answer a call whose reply was None. Nothing happens if the client has cancelled it."""
+        """Send the deferred response to a call whose reply was None. This has no effect if the client has cancelled the call."""
         ...
 
     def answer_in_parts(self, call: CallId, parts: list[bytes]) -> None:
-        """Like `answer`, for a response that may be so large that joining its `parts` would hold up other calls."""
+        """Send a deferred response like `answer`, passing it in parts because joining a large response would delay other calls."""
         ...
 
     def delay(self) -> float:
-        """For how many seconds a call may have waited because the store's thread was held up; normally a few milliseconds."""
+        """Return the number of seconds for which a call may have been delayed by a stall of the database thread. This
+        is normally a few milliseconds.
+        """
         ...
 
     def peer(self, conn: Conn) -> Peer:
-        """The client of a connection."""
+        """Return the client of a connection."""
         ...
 
     def post(self, wake: Callable[[], Sequence[bytes] | None]) -> None:
-        """Run `wake` on the store's thread, between two batches. This is the only method that other threads may call.
+        """Run `wake` on the database thread between two batches. This is the only method that other threads may call.
 
-        `wake` returns entries for the journal. Its answers and messages are sent when these entries are on disk, as for a batch.
+        `wake` returns entries for the journal. As with a batch, its responses and messages are sent once those entries
+        are on disk.
         """
         ...

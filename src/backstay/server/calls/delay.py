@@ -1,6 +1,6 @@
-"""Measures how long the store's thread was held up, so that no lease expires while its renewal is waiting to be read.
+"""Measure stalls of the database thread so that a lease does not expire while its renewal is waiting to be read.
 
-The cause does not matter: a large request, a page fault, or a paused machine. Each of them makes a tick late.
+Any stall delays a tick, whether it is caused by a large request, a page fault or a paused machine.
 """
 
 import math
@@ -8,11 +8,11 @@ from collections import deque
 
 TICK_SECONDS = 0.1
 CATCH_UP_TICKS = 20
-"""A delay counts for this many more ticks. Meanwhile, the store handles the calls that had to wait."""
+"""The number of ticks for which a stall is still counted, which gives the server time to handle the delayed calls."""
 
 
 class DelayMeter:
-    """How late the last ticks were, by a monotonic clock."""
+    """Measures how late recent ticks were, using a monotonic clock."""
 
     def __init__(self) -> None:
         self._last_tick = math.inf
@@ -24,7 +24,7 @@ class DelayMeter:
         self._last_tick = now
 
     def seconds(self, now: float) -> float:
-        """By how much the last ticks and the next one are late, in total."""
+        """Return the total delay of the recent ticks and the next tick, in seconds."""
         return sum(self._lateness) + self._late_by(now)
 
     def _late_by(self, now: float) -> float:

@@ -1,17 +1,18 @@
-"""Collects calls into batches for the handler, and holds each answer until the journal is on disk.
+"""Batch incoming calls for the handler, and hold each response until the journal has been synced to disk.
 
-    frontend --call/open/message--> [one batch for each turn of the event loop] --> handler --> entries --> journal
-    frontend <--reply/message/end-- [held until every entry that was submitted before is on disk] <-----------'
+    frontend --call/open/message--> [one batch per event loop iteration] --> handler --> entries --> journal
+    frontend <--reply/message/end-- [held until all previously submitted entries are on disk] <--------'
 
-Each turn of the event loop handles all calls that have arrived. While the journal syncs, the next calls are handled, and the
-journal writes their entries together afterwards. So batches grow with the load, and the handler never waits for a sync. If all
-entries are on disk, an answer is sent in the same turn.
+Each event loop iteration handles the calls that have arrived. While the journal is syncing, further calls are handled,
+and the journal then writes their entries together. Batches therefore grow with the load, and the handler never waits
+for an fsync. If all entries are already on disk, the response is sent in the same iteration.
 
-If the journal fails, the state in memory contains writes that are lost. From then on no call is answered: the held answers are
-dropped, and `failed` is called so that the process ends. The same happens if the handler raises an error, because then nobody can
-tell how much of its batch was applied.
+If the journal fails, the in-memory state contains writes that were not persisted. The inbox then stops responding to
+calls, drops the held responses and calls `failed` so that the process exits. The same happens if the handler raises an
+exception, because it is then unknown how much of the batch was applied.
 
-Call all methods except `post` on the event loop's thread. `native/inbox.py` extends this class for the native transport.
+All methods except `post` must be called on the event loop thread. `native/inbox.py` extends this class for the native
+transport.
 """
 
 import asyncio
@@ -36,27 +37,29 @@ from backstay.server.calls.send_queue import Outgoing
 from backstay.server.calls.status_codes import SERVER_STOPPED, TOO_MANY_REQUESTS
 
 LIST_LIMIT = 1024
-"""The most calls in one batch, so that the event loop soon returns to its sockets."""
+"""The maximum number of calls in one batch. The limit keeps a large batch from delaying socket I/O on the event loop."""
 WORKERS = 4
-"""The number of threads that make the messages of long streams. No thread waits for a slow client, so a few are enough."""
+"""The number of worker threads that generate messages for long streams. A few are enough because workers never block on
+a slow client.
+"""
 
 JOINED_AT_ONCE_BYTES = 4 << 20
-"""The parts of a larger response are joined by a worker."""
+"""The size above which the parts of a response are concatenated on a worker thread."""
 
 RAW_CALL_LENGTH = 5
-"""Only a `RawCall` has five elements; the last is its `CallId`."""
+"""The length of a `RawCall` tuple, which distinguishes it from other calls. The last element is the `CallId`."""
 
 Wake = Callable[[], Sequence[bytes] | None]
-"""A function that another thread passes to the store's thread; returns entries to journal."""
+"""A callback that another thread schedules on the event loop thread. It returns the entries to append to the journal."""
 Deliver = Callable[[Reply], None]
-"""Passes an answer to the client. It must not raise, even if the client has disconnected."""
+"""A callback that sends a response to the client. It must not raise, even if the client has disconnected."""
 
 _log = logging.getLogger(__name__)
 
 
 @dataclass(slots=True)
 class _Open:
-    """An open stream, or a call that is not answered yet. A later CANCEL needs its `conn`, `token` and `method`."""
+    """An open stream or a pending call. `conn`, `token` and `method` are kept so that a CANCEL event can be built later."""
 
     conn: Conn
     token: Token
@@ -66,7 +69,7 @@ class _Open:
 
 
 class Inbox:
-    """The `Transport` of a handler. gRPC and HTTP share it."""
+    """The `Transport` implementation that queues gRPC and HTTP calls for the request handler."""
 
     def __init__(
         self,
@@ -77,7 +80,7 @@ class Inbox:
         limits: InboxLimits | None = None,
     ) -> None:
         self.failure: BackstayError | None = None
-        """Why calls are no longer answered; None while the store works."""
+        """The fatal error that stopped request processing, or None while the server is healthy."""
         self._handler = handler
         self._journal = journal
         self._failed = failed
@@ -111,16 +114,16 @@ class Inbox:
     # --- start and end ---
 
     def start(self) -> None:
-        """Begin to handle calls, on the running event loop."""
+        """Start handling calls on the running event loop."""
         self._loop = asyncio.get_running_loop()
         self._tick()
 
     def refuse_new(self) -> None:
-        """Answer new calls with "server stopped". The calls that were accepted before still get their answers."""
+        """Reject new calls with "server stopped". Calls that were already accepted still receive their responses."""
         self._is_stopping = True
 
     def end_streams(self) -> None:
-        """End every open stream with "server stopped", so that its client can connect to another member."""
+        """Close all open streams with "server stopped" so that clients can reconnect to another member."""
         for number, open_call in list(self._open.items()):
             if open_call.outgoing is not None:
                 self._cancelled(open_call, number)
@@ -128,16 +131,16 @@ class Inbox:
         self._schedule()
 
     async def idle(self) -> None:
-        """Wait until all accepted calls have been handled and are on disk, or until the store has failed."""
+        """Wait until all accepted calls have been handled and persisted, or until the server has failed."""
         while self.failure is None and self._is_busy:
             await self._change()
 
     def stop_for_defect(self, what: str, why: str) -> None:
-        """Answer no more calls, because of a defect in backstay."""
+        """Stop responding to calls because of an internal error in backstay."""
         self._fail(errors.StoreDefect(what, why=why))
 
     def close(self) -> None:
-        """Stop for good."""
+        """Reject new calls, cancel the periodic tick and shut down the worker threads."""
         self._is_stopping = True
         if self._ticking is not None:
             self._ticking.cancel()
@@ -153,17 +156,19 @@ class Inbox:
         return conn
 
     def disconnect(self, conn: Conn) -> None:
-        """Forget a closed connection. Its streams must have been cancelled before."""
+        """Unregister a closed connection. The caller must cancel the connection's streams first."""
         self._peers.pop(conn, None)
 
     def put(self, call: Call, size: int, deliver: Deliver) -> None:
-        """Accept a call without `CallId` (`RangeCall`, `PutCall`)."""
+        """Queue a `RangeCall` or `PutCall`. These pre-decoded calls do not have a `CallId`."""
         if self._refuses(deliver):
             return
         self._take(call, size, deliver)
 
     def put_raw(self, method: Op, conn: Conn, token: Token, body: bytes, deliver: Deliver) -> CallId:
-        """Accept any other call with one answer; returns its `CallId`, for `abandon`."""
+        """Queue a unary call that is still protobuf-encoded, and return the `CallId` to pass to `abandon` if the client
+        cancels.
+        """
         call = CallId(next(self._numbers))
         if not self._refuses(deliver):
             self._open[call] = _Open(conn, token, method, deliver=deliver)
@@ -171,13 +176,13 @@ class Inbox:
         return call
 
     def abandon(self, call: CallId) -> None:
-        """Note that the client has cancelled a call. The store may still execute it. The handler gets a CANCEL."""
+        """Send a CANCEL event to the handler because the client has cancelled a call. The call may still be executed."""
         open_call = self._open.pop(call, None)
         if open_call is not None:
             self._cancelled(open_call, call)
 
     def open(self, method: Op, conn: Conn, token: Token, body: bytes) -> tuple[StreamId, Outgoing]:
-        """Open a stream; returns its number, and the queue of messages for the client."""
+        """Open a stream, and return its ID and its queue of outgoing messages."""
         stream = StreamId(next(self._numbers))
         outgoing = Outgoing(self._workers)
         if self._is_stopping or self.failure is not None:
@@ -188,7 +193,7 @@ class Inbox:
         return stream, outgoing
 
     def event(self, kind: Op, stream: StreamId, body: bytes = b"") -> None:
-        """Accept a MESSAGE, HALF_CLOSE or CANCEL. Nothing happens if the stream has ended."""
+        """Queue a MESSAGE, HALF_CLOSE or CANCEL event. The event is ignored if the stream is already closed."""
         open_call = self._open.get(stream)
         if open_call is None:
             return
@@ -197,7 +202,9 @@ class Inbox:
         self._take((kind, open_call.conn, open_call.token, stream, open_call.method, body), len(body), None)
 
     async def room(self) -> None:
-        """Wait until there is room for more calls. A frontend calls this before it reads the next message of a stream."""
+        """Wait until the inbox has capacity for more calls. Frontends call this for backpressure before reading the
+        next stream message.
+        """
         while self._is_full and self.failure is None:
             await self._change()
 
@@ -248,15 +255,15 @@ class Inbox:
                 self.answer(call, answer.result())
 
         self._joining.add(call)
-        with contextlib.suppress(RuntimeError):  # the workers have stopped, because the server is shutting down
+        with contextlib.suppress(RuntimeError):  # Raised if the worker pool has already been shut down.
             joining = self._workers.submit(self._join_and_free, parts)
             joining.add_done_callback(lambda answer: self.post(partial(joined, answer)))
 
     @staticmethod
     def _join_and_free(parts: list[bytes]) -> bytes:
-        whole = b"".join(parts)  # without Python's lock
+        whole = b"".join(parts)  # Releases the GIL.
         while parts:
-            parts.pop()  # one at a time, so that the store's thread can run in between
+            parts.pop()  # Free the parts one at a time so that the event loop thread can run in between.
         return whole
 
     def delay(self) -> float:
@@ -267,7 +274,7 @@ class Inbox:
 
     def post(self, wake: Wake) -> None:
         assert self._loop is not None, "nothing is posted before the start"
-        with contextlib.suppress(RuntimeError):  # the event loop has ended
+        with contextlib.suppress(RuntimeError):  # Raised if the event loop is already closed.
             self._loop.call_soon_threadsafe(self._posted, wake)
 
     # --- turns ---
@@ -382,17 +389,21 @@ class Inbox:
         given, self._given = self._given, []
         self._held.append((self._submitted, given))
         self._held_count += len(given)
-        self._release()  # check here too: the journal's thread does nothing if no answer was held when its write ended
+        # The journal thread does not wake the event loop if no responses were held when its write finished, so check
+        # here as well.
+        self._release()
 
     def _journalled(self, submission: int, size_bytes: int, failure: BackstayError | None) -> None:
-        """Runs on the journal's thread: all writes up to number `submission` are durable, `size_bytes` in total."""
+        """Record that all writes up to number `submission`, totalling `size_bytes`, are durable. This runs on the
+        journal thread.
+        """
         if failure is None:
             self._durable_bytes = size_bytes
             self._durable = submission
             if not self._held and not self._sleepers:
                 return
         assert self._loop is not None
-        with contextlib.suppress(RuntimeError):  # the event loop has ended
+        with contextlib.suppress(RuntimeError):  # Raised if the event loop is already closed.
             self._loop.call_soon_threadsafe(self._journal_moved, failure)
 
     def _journal_moved(self, failure: BackstayError | None) -> None:
@@ -402,7 +413,7 @@ class Inbox:
         self._wake_sleepers()
 
     def _release(self) -> None:
-        """Send the answers that were held for writes which are now on disk."""
+        """Send the held responses whose writes are now on disk."""
         while self._held and self._held[0][0] <= self._durable:
             _, given = self._held.popleft()
             self._held_count -= len(given)

@@ -1,12 +1,12 @@
-"""All methods with their gRPC paths, and which of them stream. The numbers are used only inside backstay."""
+"""The gRPC methods, their paths and their streaming modes. The method numbers are internal to backstay."""
 
 from enum import IntEnum
 
 
 class Op(IntEnum):
-    """The first element of every call.
+    """The operation code, which is the first element of every call tuple.
 
-    The numbers 1 to 99 are methods with one answer, 101 to 199 are events of a stream, and 201 to 299 are streaming methods.
+    Values 1 to 99 are unary methods, 101 to 199 are stream events, and 201 to 299 are streaming methods.
     """
 
     RANGE = 1

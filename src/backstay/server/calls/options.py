@@ -1,4 +1,4 @@
-"""The settings for gRPC calls, which are the same for every transport."""
+"""Transport-independent settings for gRPC calls."""
 
 from dataclasses import dataclass
 
@@ -7,12 +7,14 @@ from backstay.store.limits import MAX_REQUEST_BYTES
 UNLIMITED_STREAMS = 2**32 - 1
 METADATA_LIMIT = 64 << 10
 _MESSAGE_OVERHEAD = 512 << 10
-"""A message may be this much larger than the largest request, as in etcd."""
+"""The number of bytes by which a gRPC message may exceed the maximum request size, as in etcd."""
 
 
 @dataclass(frozen=True, slots=True)
 class InboxLimits:
-    """If more calls or bytes than this wait for the handler or the journal, new calls are refused, and streams are not read."""
+    """Limits on the calls and bytes queued for the handler or the journal. Once a limit is reached, the server rejects
+    new calls and stops reading from streams.
+    """
 
     calls: int = 20_000
     size_bytes: int = 256 << 20
@@ -20,21 +22,24 @@ class InboxLimits:
 
 @dataclass(frozen=True, slots=True)
 class CallOptions:
-    """The settings. With `keepalive_interval_seconds` 0, the server never pings clients. With `keepalive_timeout_seconds` 0, the
-    server waits for the answer to a ping without a time limit."""
+    """Settings for gRPC calls.
+
+    If `keepalive_interval_seconds` is 0, the server does not ping clients. If `keepalive_timeout_seconds` is 0, the
+    server waits indefinitely for a ping to be acknowledged.
+    """
 
     max_request_bytes: int = MAX_REQUEST_BYTES
-    """The largest request, measured as a log entry."""
+    """The maximum request size, measured on the encoded WAL entry."""
     max_concurrent_streams: int = UNLIMITED_STREAMS
     keepalive_min_seconds: float = 5
     keepalive_interval_seconds: float = 2 * 60 * 60
     keepalive_timeout_seconds: float = 20
     extensive_metrics: bool = False
-    """Whether the duration of calls is measured for each method (--metrics=extensive)."""
+    """Whether to record call latency per method (`--metrics=extensive`)."""
     slow_call_seconds: float = 0.3
-    """Unary calls that take longer are logged; with 0, all unary calls are logged."""
+    """The duration above which a unary call is logged as slow. A value of 0 logs all unary calls."""
 
     @property
     def message_limit(self) -> int:
-        """The largest message that a client may send."""
+        """The maximum size of a client message, in bytes."""
         return self.max_request_bytes + _MESSAGE_OVERHEAD

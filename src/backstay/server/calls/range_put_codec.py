@@ -1,8 +1,9 @@
-"""Converts Range and Put between protobuf and the tuples of `contract`.
+"""Convert Range and Put messages between protobuf and the tuples defined in `contract`.
 
-Most calls of a store are Range and Put, so a transport decodes these calls before the handler gets them. All other calls stay
-protobuf. A Range also stays protobuf if it may read many keys, as any range at an older revision may for its count, or if the
-tuple has no place for one of its fields (bounds of revisions, an unknown sort order).
+Range and Put make up most of the traffic, so the transport decodes them before they reach the handler. All other calls
+are passed on as protobuf. A Range also remains protobuf if it may read many keys (which any range at an older revision
+may do to compute its count), or if it uses a field that the tuple cannot represent (revision filters or an unknown sort
+order).
 """
 
 from typing import cast
@@ -34,15 +35,17 @@ type RangeReply = tuple[int, list[KeyValue] | bytes, bool, int]
 RANGE_REPLY_LENGTH = 4
 UNANSWERABLE: Status = (INTERNAL, "backstay: the server produced a response of the wrong type")
 SORT_ORDERS, SORT_TARGETS = 3, 5
-"""The number of values in etcd's enumerations."""
+"""The number of values in etcd's `SortOrder` and `SortTarget` enums."""
 LONGEST_HOT_RANGE = 1_000
-"""The most keys in the answer to a `RangeCall`. Longer answers are made in pieces, which needs a `CallId`."""
+"""The maximum number of keys in the response to a `RangeCall`. Larger responses are built incrementally, which requires
+a `CallId`.
+"""
 
 
 def decode_range(body: bytes, conn: Conn, token: Token) -> RangeCall | None:
-    """A RangeRequest as a tuple; None if it must stay protobuf.
+    """Decode a RangeRequest into a tuple, or return None if the request must be passed on as protobuf.
 
-    Raises `google.protobuf.message.DecodeError`.
+    Raises `google.protobuf.message.DecodeError` if the request is malformed.
     """
     request = rpc_pb2.RangeRequest.FromString(body)
     order, target = request.sort_order, request.sort_target
@@ -68,7 +71,7 @@ def decode_range(body: bytes, conn: Conn, token: Token) -> RangeCall | None:
 
 
 def decode_put(body: bytes, conn: Conn, token: Token) -> PutCall:
-    """A PutRequest as a tuple. Raises `google.protobuf.message.DecodeError`."""
+    """Decode a PutRequest into a tuple. Raises `google.protobuf.message.DecodeError` if the request is malformed."""
     request = rpc_pb2.PutRequest.FromString(body)
     bits = 0
     if request.prev_kv:
@@ -81,19 +84,19 @@ def decode_put(body: bytes, conn: Conn, token: Token) -> PutCall:
 
 
 def header(identity: MemberIdentity, revision: int) -> rpc_pb2.ResponseHeader:
-    """The header of an answer at `revision`."""
+    """Build the response header for `revision`."""
     return rpc_pb2.ResponseHeader(
         cluster_id=identity.cluster, member_id=identity.member, revision=revision, raft_term=identity.term
     )
 
 
 def encode_put(identity: MemberIdentity, revision: int) -> bytes:
-    """The response to a Put that did not ask for the previous value."""
+    """Encode the response to a Put that did not request the previous value."""
     return rpc_pb2.PutResponse(header=header(identity, revision)).SerializeToString()
 
 
 def encode_range(identity: MemberIdentity, reply: RangeReply) -> bytes:
-    """The response to a Range."""
+    """Encode the response to a Range request."""
     revision, rows, more, count = reply
     start = rpc_pb2.RangeResponse(header=header(identity, revision)).SerializeToString()
     end = rpc_pb2.RangeResponse(more=more, count=count).SerializeToString()
@@ -101,7 +104,10 @@ def encode_range(identity: MemberIdentity, reply: RangeReply) -> bytes:
 
 
 def decode(op: Op, body: bytes, conn: Conn, token: Token) -> RangeCall | PutCall | None:
-    """A Range or Put as a tuple; None for every other call. Raises `google.protobuf.message.DecodeError`."""
+    """Decode a Range or Put request into a tuple, or return None if the call must be passed on as protobuf.
+
+    Raises `google.protobuf.message.DecodeError` if the request is malformed.
+    """
     if op is Op.RANGE:
         return decode_range(body, conn, token)
     if op is Op.PUT:
@@ -110,7 +116,7 @@ def decode(op: Op, body: bytes, conn: Conn, token: Token) -> RangeCall | PutCall
 
 
 def encode_reply(identity: MemberIdentity, reply: Reply) -> bytes | Status:
-    """A reply as the client gets it: a response as protobuf, or the status of a refusal."""
+    """Convert a handler reply to an encoded protobuf response, or to a gRPC status if the request was rejected."""
     if isinstance(reply, bytes):
         return reply
     if isinstance(reply, int):

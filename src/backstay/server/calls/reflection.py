@@ -1,10 +1,11 @@
-"""gRPC reflection: lists the services and the descriptors of their messages, for grpcurl and similar clients.
+"""gRPC server reflection, which lists services and message descriptors for clients such as grpcurl.
 
     ServerReflectionRequest   1 host  3 file_by_filename  4 file_containing_symbol  7 list_services
     ServerReflectionResponse  1 valid_host  2 original_request  4 {1 descriptors}  6 {1 {1 name}}  7 {1 code  2 message}
 
-A real etcd does not support reflection. backstay's own protobuf packages have a prefix, so that a program can also load packages of
-another etcd client. Reflection reports the names without the prefix. The versions v1 and v1alpha have the same messages.
+etcd itself does not support reflection. backstay's protobuf package names are prefixed so that they can be loaded in
+the same process as another etcd client library, and reflection reports the names without that prefix. Protocol versions
+v1 and v1alpha use the same messages.
 """
 
 from functools import lru_cache
@@ -29,7 +30,7 @@ _HEALTH_FILE, _HEALTH_PACKAGE = "grpc/health/v1/health.proto", "grpc.health.v1"
 
 
 def answer(request: bytes) -> bytes:
-    """The response to one request of a stream. Raises `DecodeError`."""
+    """Return the encoded response to one reflection request. Raises `DecodeError` if the request is malformed."""
     try:
         fields = list(protowire.read_fields(request))
     except FormatError as problem:
@@ -66,7 +67,7 @@ def _failure(code: int, message: str) -> bytes:
 
 @lru_cache(maxsize=1)
 def _files() -> dict[str, FileDescriptorProto]:
-    """Every file by its name, with the services of its package."""
+    """Return the proto file descriptors, including their service definitions, keyed by file name."""
     files = [_health()]
     for module in (kv_pb2, auth_pb2, rpc_pb2, lock_pb2, election_pb2):
         file = FileDescriptorProto()
@@ -90,7 +91,7 @@ def _files() -> dict[str, FileDescriptorProto]:
 
 
 def _rename(file: FileDescriptorProto) -> None:
-    """Remove backstay's prefix from all names in a file, so that it has etcd's names."""
+    """Strip backstay's prefix from the names in a file descriptor so that they match etcd's names."""
     file.name = file.name.removeprefix(OWN_DIRECTORY)
     file.package = file.package.removeprefix(OWN_PACKAGE)
     for index, dependency in enumerate(file.dependency):
@@ -138,7 +139,7 @@ def _health() -> FileDescriptorProto:
 
 @lru_cache(maxsize=1)
 def _symbols() -> dict[str, str]:
-    """The name of the file that defines each service, method, message or enumeration, by its full name."""
+    """Map the fully qualified name of each service, method, message and enum to the proto file that defines it."""
     symbols: dict[str, str] = {}
     for file in _files().values():
         waiting = [(file.package, message) for message in file.message_type]

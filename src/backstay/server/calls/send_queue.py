@@ -1,8 +1,8 @@
-"""The queue of messages to one client on one stream.
+"""The per-stream queue of outgoing messages.
 
-The inbox adds messages when the journal allows it, and the frontend sends them as fast as the client reads. `waiting_bytes` also
-includes messages that are still held for the journal. If a client sends requests without reading the answers, the frontend stops
-reading from this client.
+The inbox adds a message once the preceding journal writes are durable, and the frontend sends messages as fast as the
+client reads them. `waiting_bytes` includes messages that are still waiting for the journal. If a client keeps sending
+requests without reading the responses, the frontend stops reading from that client.
 """
 
 import asyncio
@@ -15,16 +15,16 @@ from backstay.server.calls.status_codes import OK, UNKNOWN, status_of
 from backstay.store.request_errors import Refused
 
 Write = Callable[[bytes], Awaitable[object]]
-"""Sends one message to the client, and waits until there is room for the next."""
+"""A coroutine function that sends one message to the client and waits until the next message can be written."""
 
 UNREAD_BYTES = 4 << 20
-"""If more bytes than this are waiting for a client, the server reads no further requests on the stream, like etcd."""
+"""The number of unsent bytes above which the server stops reading requests from a stream, as etcd does."""
 
 _FINISHED: Status = (OK, "")
 
 
 class Outgoing:
-    """The messages from the server on one stream. Call all methods on the event loop's thread."""
+    """The queue of outgoing messages for one stream. All methods must be called on the event loop thread."""
 
     def __init__(self, workers: Executor) -> None:
         self.waiting_bytes = 0
@@ -36,28 +36,32 @@ class Outgoing:
         self._has_room = asyncio.Event()
 
     def release(self, body: bytes) -> None:
-        """Queue a message. The caller has added its size to `waiting_bytes`."""
+        """Queue a message. The caller must already have added its size to `waiting_bytes`."""
         self._released.append(body)
         self._wake()
 
     def release_all(self, bodies: Iterator[bytes]) -> None:
-        """Send all `bodies`, then end the stream. Worker threads make the messages as fast as the client takes them."""
+        """Send all `bodies` and then close the stream. Worker threads generate the messages at the rate at which the
+        client reads them.
+        """
         self._produced = bodies
         self._wake()
 
     def release_end(self, status: Status) -> None:
-        """End the stream after the queued messages."""
+        """Close the stream with `status` once the queued messages have been sent."""
         self._end = status
         self._wake()
 
     async def room(self) -> None:
-        """Wait until no more than `UNREAD_BYTES` are waiting. A frontend calls this before it reads the client's next request."""
+        """Wait until at most `UNREAD_BYTES` are queued. Frontends call this for backpressure before reading the
+        client's next request.
+        """
         while self.waiting_bytes > UNREAD_BYTES:
             self._has_room.clear()
             await self._has_room.wait()
 
     async def drain(self, write: Write) -> Status:
-        """Send all messages; returns the status with which the stream ends."""
+        """Send messages until the stream is closed, and return its final status."""
         while True:
             while self._released:
                 body = self._released.popleft()
@@ -78,7 +82,7 @@ class Outgoing:
                 await write(body)
         except Refused as refused:
             return status_of(refused.refusal)
-        except Exception as problem:  # any error ends only this stream, and its client gets the message
+        except Exception as problem:  # An error closes only this stream and is reported to the client.
             return UNKNOWN, str(problem)
         return _FINISHED
 
@@ -88,7 +92,9 @@ class Outgoing:
 
 
 async def _made_by_worker(bodies: Iterator[bytes], workers: Executor) -> AsyncIterator[bytes]:
-    """Yield `bodies`. A worker makes each message while the previous message is being sent, and finally closes the iterator."""
+    """Yield the messages from `bodies`, generating each on a worker thread while the previous one is being sent. The
+    iterator is closed at the end.
+    """
     making: Future[bytes | None] = workers.submit(next, bodies, None)
     try:
         while (body := await asyncio.wrap_future(making)) is not None:

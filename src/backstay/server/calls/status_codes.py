@@ -1,4 +1,4 @@
-"""gRPC status codes by number and name, and the statuses that a server sends without asking the store."""
+"""gRPC status codes, and the error statuses that the transport layer returns without involving the request handler."""
 
 from typing import Final
 
@@ -24,7 +24,7 @@ NAMES: Final = (
     "DataLoss",
     "Unauthenticated",
 )
-"""The names of the codes, as in `Refusal.code`. The position of a name is the number of its code."""
+"""The gRPC status code names used in `Refusal.code`, indexed by numeric code."""
 
 CODES: Final = {name: number for number, name in enumerate(NAMES)}
 
@@ -38,15 +38,17 @@ INTERNAL: Final = 13
 UNAVAILABLE: Final = 14
 
 TOO_MANY_REQUESTS: Final[Status] = (UNKNOWN, "etcdserver: too many requests")
-"""etcd's source declares ResourceExhausted, but etcd sends Unknown. Clients of etcd compare the text."""
+"""The status returned when the server is overloaded. etcd's source declares ResourceExhausted but actually sends
+Unknown, and etcd clients match on the message text.
+"""
 UNDECODABLE: Final[Status] = (
     INTERNAL,
     "grpc: error unmarshalling request: proto:\u00a0cannot parse invalid wire-format data",
 )
-"""The message of etcd's protobuf library, which contains a no-break space."""
+"""The status for a malformed request. The text matches etcd's protobuf library, including its no-break space."""
 SERVER_STOPPED: Final[Status] = (UNAVAILABLE, "etcdserver: server stopped")
 
 
 def status_of(refusal: Refusal) -> Status:
-    """A refusal of the store as a status."""
+    """Convert a `Refusal` to a gRPC status."""
     return CODES[refusal.code], refusal.text

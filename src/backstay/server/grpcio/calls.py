@@ -1,4 +1,4 @@
-"""Handlers for grpcio: each puts its call into the inbox, and waits for the answer."""
+"""grpcio method handlers that put each call into the inbox and wait for the response."""
 
 import asyncio
 import logging
@@ -38,14 +38,16 @@ CODES = {code.value[0]: code for code in grpc.StatusCode}
 STRANGER: Status = (STATUS_CODES["PermissionDenied"], "backstay: this socket is for internal use by the server only")
 
 CANCELLATION_SECONDS = 0.001
-"""How long to wait after a client's last message. If the client has disconnected, grpcio cancels the call within this time."""
+"""How long to wait after a client's last message before treating the stream as half-closed. If the client has
+disconnected, grpcio cancels the call within this time.
+"""
 
 Context = Any
-"""grpcio's context of a call. The type of its fast implementation is not public."""
+"""The grpcio call context. It is typed as `Any` because the type of the fast implementation is not public."""
 
 
 class Calls(grpc.GenericRpcHandler):
-    """Finds the handler of a call by its path. Unknown paths get the same answer as from etcd."""
+    """A router that selects the handler for a call by its gRPC path. Unknown paths return the same error as in etcd."""
 
     def __init__(
         self, inbox: Inbox, clients: ProxiedClients, traffic: Traffic, identity: MemberIdentity, options: CallOptions
@@ -84,12 +86,12 @@ class Calls(grpc.GenericRpcHandler):
         return grpc.unary_unary_rpc_method_handler(handle, self._open)
 
     async def idle(self) -> None:
-        """Wait until all calls are answered."""
+        """Wait until all pending unary calls have completed."""
         while self._waiting:
             await asyncio.wait(self._waiting)
 
     def answer_stopped(self) -> None:
-        """Answer the remaining calls with "server stopped". Client libraries then try another member."""
+        """Fail the remaining calls with "server stopped", which makes client libraries try another member."""
         for waiting in list(self._waiting):
             if not waiting.done():
                 waiting.set_result(SERVER_STOPPED)
@@ -129,7 +131,7 @@ class Calls(grpc.GenericRpcHandler):
         if took > self._slow:
             spent, answered = f"{took * 1000:.3f}ms", len(reply) if isinstance(reply, bytes) else 0
             about = fields(method=PATHS[op], time_spent=spent, request_size=size, response_size=answered)
-            _log.warning("request stats", extra=about)  # etcd's words
+            _log.warning("request stats", extra=about)  # Same message as etcd.
         if isinstance(reply, bytes):
             traffic.answered(op, size, len(reply))
             return reply
@@ -184,7 +186,7 @@ class Calls(grpc.GenericRpcHandler):
             traffic.ended[op, status[0]] += 1
             if self._is_timed:
                 traffic.took(op, time.monotonic() - begun)
-            self._inbox.event(Op.CANCEL, stream)  # does nothing if the handler has ended the stream
+            self._inbox.event(Op.CANCEL, stream)  # This is a no-op if the handler has already closed the stream.
             if reading is not None:
                 reading.cancel()
         if status[0]:
@@ -215,7 +217,7 @@ class Calls(grpc.GenericRpcHandler):
 
 
 async def _reflect(_: object, context: Context) -> None:
-    """Answer reflection requests, without the store."""
+    """Serve a gRPC reflection stream directly, bypassing the request handler."""
     while (request := await context.read()) is not grpc.aio.EOF:
         if isinstance(request, tuple):
             await _abort(context, request)
@@ -229,7 +231,9 @@ async def _reflect(_: object, context: Context) -> None:
 
 
 def token_and_version(metadata: Any) -> tuple[Token, str]:
-    """The auth token and the client's version in the metadata of a call. A `token` is preferred to an `authorization`."""
+    """Return the auth token and client API version from the call metadata. The `token` key takes precedence over
+    `authorization`.
+    """
     token: Token = None
     is_final = False
     version = "unknown"
@@ -242,7 +246,7 @@ def token_and_version(metadata: Any) -> tuple[Token, str]:
 
 
 def unknown(path: str, services: set[str]) -> Status:
-    """The status for a call of an unknown method, with the text of Go's gRPC."""
+    """Return the status for a call to an unknown method, using the same message as grpc-go."""
     service, separator, method = path.removeprefix("/").rpartition("/")
     if not separator:
         return UNIMPLEMENTED, f'malformed method name: "{path}"'
@@ -259,7 +263,7 @@ async def _abort(context: Context, status: Status) -> bytes:
 
 def _deliver_to(waiting: asyncio.Future[Reply]) -> Callable[[Reply], None]:
     def deliver(reply: Reply) -> None:
-        if not waiting.done():  # it is done if the client has disconnected
+        if not waiting.done():  # The future is already done if the client has disconnected.
             waiting.set_result(reply)
 
     return deliver
@@ -267,11 +271,11 @@ def _deliver_to(waiting: asyncio.Future[Reply]) -> Callable[[Reply], None]:
 
 # --- decompression ---
 #
-# Decompresses the messages of clients, and refuses messages that are too large.
+# Decompress client messages and reject those that are too large.
 #
-# grpcio can decompress gzip itself, but without a limit, and a megabyte can expand to a gigabyte. So grpcio passes the messages on
-# unchanged. grpcio does not report which messages are compressed. backstay recognises gzip by its first two bytes, with which no
-# protobuf message begins.
+# grpcio can decompress gzip itself, but it does not limit the output size, and one megabyte can expand to a gigabyte.
+# It is therefore configured to pass messages through unchanged. Because grpcio does not report which messages are
+# compressed, backstay detects gzip by its two magic bytes, which cannot start a protobuf message.
 
 
 GZIP = b"\x1f\x8b"
@@ -279,7 +283,7 @@ DAMAGED: Status = (INTERNAL, "grpc: failed to decompress the message: the gzip d
 
 
 def decompressed(message: bytes, limit: int) -> bytes | Status:
-    """The decompressed message, or the status of Go's gRPC if it is damaged or larger than `limit` bytes."""
+    """Return the decompressed message, or the error status used by grpc-go if the message is corrupt or exceeds `limit` bytes."""
     if len(message) > limit:
         return RESOURCE_EXHAUSTED, f"grpc: received message larger than max ({len(message)} vs. {limit})"
     return _gunzip(message, limit) if message.startswith(GZIP) else message

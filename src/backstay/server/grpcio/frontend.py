@@ -1,4 +1,4 @@
-"""The frontend over grpcio: a grpcio server on an inner socket, and a multiplexer for each address."""
+"""The grpcio frontend, which consists of a grpcio server on an internal socket and one multiplexer per listen address."""
 
 import asyncio
 import socket
@@ -18,11 +18,11 @@ from backstay.server.listeners.listener import Listener
 from backstay.server.shutdown import Shutdown, WaitFor
 
 LAST_REQUESTS_SECONDS = 0.05
-"""How long a stopping server waits for requests that are on their way to grpcio, which answers them with "server stopped"."""
+"""How long to wait during shutdown for in-flight requests to reach grpcio, which rejects them with "server stopped"."""
 
 
 class GrpcioFrontend:
-    """`Frontend` over grpcio. `bound` has the listeners' sockets, if the caller has already opened them."""
+    """The grpcio implementation of `Frontend`. `bound` contains the listening sockets if the caller has already opened them."""
 
     def __init__(
         self,
@@ -76,7 +76,8 @@ class GrpcioFrontend:
             for multiplexer in self.multiplexers:
                 multiplexer.stop_reading()
             await asyncio.sleep(LAST_REQUESTS_SECONDS)
-        # Close the clients' connections before grpcio's server, which would answer later calls with CANCELLED.
+        # Close client connections before stopping the grpcio server, which would otherwise fail late calls with
+        # CANCELLED.
         await asyncio.gather(*(multiplexer.close() for multiplexer in self.multiplexers))
         if self.transport.is_serving:
             await self.transport.close()

@@ -1,16 +1,16 @@
-"""Refuses clients that send a `:path` which is not UTF-8, because such a path crashes grpcio's server for all clients.
+"""Reject clients that send a `:path` header that is not valid UTF-8, because such a path crashes the grpcio server.
 
-A frame                 A field of a header block (RFC 7541, section 6)
-00 00 04  length        1xxxxxxx        indexed: the number of a name and its value in the static or dynamic table
-01        HEADERS       01xxxxxx ...    literal: the number of a name, or 0 and the name; then the value. Added to the dynamic table
-04        END_HEADERS   001xxxxx        the new size of the dynamic table
-00 00 00 01  stream     000?xxxx ...    literal, as above, but not added to the dynamic table
+    Frame header            Header block field (RFC 7541, section 6)
+    00 00 04  length        1xxxxxxx        indexed: name and value are in the static or dynamic table
+    01        HEADERS       01xxxxxx ...    literal: name index (or 0 and the name), value; added to dynamic table
+    04        END_HEADERS   001xxxxx        dynamic table size update
+    00 00 00 01  stream     000?xxxx ...    literal, as above, but not added to the dynamic table
 
-83 86 44 8c 60 ...      :method POST, :scheme http, :path in twelve Huffman-coded bytes, ...
+    83 86 44 8c 60 ...      :method POST, :scheme http, :path in twelve Huffman-coded bytes, ...
 
-Only literals are checked, because every value in the dynamic table was first sent as a literal. If the name of a literal is in the
-dynamic table, the name might be `:path`, so the value is checked too. grpcio handles all other errors itself. For debugging, the
-guard can also report `:authority`, the server name that a client uses.
+Only literals are checked, because every value in the dynamic table was first sent as a literal. A literal whose name
+refers to the dynamic table might be `:path`, so its value is checked too. All other protocol errors are left to grpcio.
+For debugging, the guard can also report `:authority`, the server name that the client uses.
 """
 
 from collections.abc import Callable
@@ -19,7 +19,7 @@ from functools import lru_cache
 PREFACE_BYTES = 24
 FRAME_HEAD_BYTES = 9
 BLOCK_LIMIT_BYTES = 256 << 10
-"""The largest header block that the guard accepts, which is twice the limit of grpcio."""
+"""The maximum size of a header block, set to twice grpcio's own limit."""
 
 _HEADERS, _CONTINUATION = 1, 9
 _END_HEADERS, _PADDED, _PRIORITY = 0x4, 0x8, 0x20
@@ -32,7 +32,8 @@ _PATH = b":path"
 _CODED_PATH = b"\xb9\x58\xd3\x3f"
 _LONGEST_INTEGER = 5
 
-# RFC 7541, appendix B: the length of the Huffman code of each byte, and of EOS. The codes themselves follow from the lengths.
+# The Huffman code length of each byte value and of EOS (RFC 7541, appendix B). The codes are derived from these
+# lengths.
 _CODE_LENGTHS = bytes.fromhex(
     "0d171c1c1c1c1c1c1c181e1c1c1e1c1c1c1c1c1c1c1c1e1c1c1c1c1c1c1c1c1c060a0a0c0d06080b0a0a080b08060606"
     "0505050606060606060607080f060c0a0d06070707070707070707070707070707070707070707070807080d130d0e06"
@@ -44,7 +45,7 @@ _CODE_LENGTHS = bytes.fromhex(
 
 
 class Http2Guard:
-    """Checks the bytes of one client. `heard` is called with every literal `:authority`."""
+    """A validator for the HTTP/2 data sent by one client. `heard` is called with each literal `:authority` value."""
 
     def __init__(self, heard: Callable[[str], None] | None = None) -> None:
         self._heard = heard
@@ -54,7 +55,9 @@ class Http2Guard:
         self._block_bytes = 0
 
     def allows(self, data: bytes) -> bool:
-        """Whether the next bytes of the connection may be passed on to grpcio. After False, close the connection."""
+        """Check whether the next bytes from the client can be forwarded to grpcio. The caller must close the connection
+        if the result is False.
+        """
         if self._skip >= len(data):
             self._skip -= len(data)
             return True
@@ -75,7 +78,8 @@ class Http2Guard:
             if fragment is None:
                 return False
             self._block.append(fragment)
-            self._block_bytes += FRAME_HEAD_BYTES + length  # count the frame header too, because frames may be empty
+            # Include the frame header so that empty frames count towards the limit.
+            self._block_bytes += FRAME_HEAD_BYTES + length
             if flags & _END_HEADERS:
                 block, self._block, self._block_bytes = b"".join(self._block), [], 0
                 if not is_clean(block, self._heard):
@@ -86,7 +90,7 @@ class Http2Guard:
 
 
 def is_clean(block: bytes, heard: Callable[[str], None] | None = None) -> bool:
-    """Whether a header block can be decoded, and every value that may be a path is UTF-8."""
+    """Check that a header block can be decoded and that every value that might be a `:path` is valid UTF-8."""
     at, end = 0, len(block)
     try:
         while at < end:
@@ -149,7 +153,8 @@ def _string(block: bytes, at: int) -> tuple[bool, bytes, int]:
 def _is_text(value: bytes, is_coded: bool) -> bool:
     if is_coded:
         if b"\xff" not in value:
-            # The text is ASCII. The code of a byte outside ASCII begins with 15 ones, so the coded text would contain a byte ff.
+            # The Huffman code of every non-ASCII byte starts with 15 one bits, so data without a 0xff byte must be
+            # ASCII.
             return True
         decoded = _decoded(value)
         if decoded is None:
@@ -165,7 +170,7 @@ def _is_text(value: bytes, is_coded: bool) -> bool:
 
 
 def _decoded(value: bytes) -> bytes | None:
-    """Decode Huffman-coded bytes; None if they are invalid."""
+    """Decode Huffman-coded bytes, or return None if the encoding is invalid."""
     codes = _codes()
     found = bytearray()
     code, length = 0, 0
@@ -187,7 +192,9 @@ def _decoded(value: bytes) -> bytes | None:
 
 @lru_cache(maxsize=1)
 def _codes() -> dict[tuple[int, int], int]:
-    """The symbol for each code, by the code's length and bits. Codes of one length are consecutive, in the order of the symbols."""
+    """Build the Huffman table that maps (length, code) to a symbol. Codes of the same length are assigned consecutively
+    in symbol order.
+    """
     codes: dict[tuple[int, int], int] = {}
     code, before = 0, 0
     for symbol in sorted(range(len(_CODE_LENGTHS)), key=lambda number: (_CODE_LENGTHS[number], number)):

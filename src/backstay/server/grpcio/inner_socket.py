@@ -1,7 +1,9 @@
-"""The unix socket between the multiplexer and grpcio. It has no path, so that no other process can find it.
+"""The internal Unix socket between the multiplexer and grpcio. The socket is unlinked so that other processes cannot
+find it.
 
-grpcio can only listen on a path. So the path exists for a moment, in a private directory, and is then deleted. The multiplexer
-connects through an open descriptor of the socket's inode, by `/proc/self/fd`. If the process is killed, no file remains.
+grpcio can only listen on a path, so the socket is created in a private directory and then immediately unlinked. The
+multiplexer connects through `/proc/self/fd`, using an open file descriptor for the socket's inode. No file is left
+behind if the process is killed.
 """
 
 import os
@@ -16,25 +18,25 @@ _NAME = "inner"
 
 
 class InnerSocket:
-    """The inner socket of one server. It works only on Linux."""
+    """The internal Unix socket on which grpcio listens. Linux only."""
 
     def __init__(self) -> None:
         self._descriptor = -1
 
     @property
     def path(self) -> str:
-        """The path to connect to. It is valid only in this process."""
+        """The `/proc/self/fd` path of the socket, which is valid only in this process."""
         assert self._descriptor >= 0, "call `listen` first"
         return f"{OWN_DESCRIPTORS}/{self._descriptor}"
 
     def listen(self, bind: Callable[[str], object]) -> None:
-        """Call `bind` with a path on which it must listen, then delete the path. Raises `ListeningFailed`."""
+        """Call `bind` with a temporary path to listen on, and then unlink the path. Raises `ListeningFailed` on error."""
         folder = ""
         try:
             folder = tempfile.mkdtemp(prefix="backstay-")
             directory = os.open(folder, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
             try:
-                # The path of a socket must be short, and `place` may be too long.
+                # Unix socket paths are limited in length, so refer to the temporary directory by its file descriptor.
                 bind(f"{OWN_DESCRIPTORS}/{directory}/{_NAME}")
                 self._descriptor = os.open(_NAME, os.O_PATH | os.O_CLOEXEC, dir_fd=directory)
                 os.unlink(_NAME, dir_fd=directory)
@@ -54,7 +56,7 @@ class InnerSocket:
                 Path(folder).rmdir()
 
     def close(self) -> None:
-        """Close the socket's descriptor. It may be called twice."""
+        """Close the socket's file descriptor. This method is idempotent."""
         if self._descriptor >= 0:
             os.close(self._descriptor)
             self._descriptor = -1

@@ -1,19 +1,19 @@
-"""Serves gRPC and HTTP/1.1 on one port, in plain text or TLS.
+r"""Serve gRPC and HTTP/1.1 on the same port, with or without TLS.
 
-The first bytes of a connection show its protocol. HTTP/2 begins with `PRI * HTTP/2.0`: the multiplexer then copies all bytes to
-grpcio on an inner unix socket and back, while `Http2Guard` checks the client's bytes. Every other connection uses HTTP/1.1, and
-backstay's own HTTP server answers it. With TLS, the server selects the protocol by ALPN: HTTP/1.1 if the client offers it,
-otherwise `h2`. gRPC clients offer only `h2`.
+The protocol is detected from the first bytes of a connection. If they are the HTTP/2 preface (`PRI * HTTP/2.0`), the
+multiplexer proxies the connection to grpcio over an internal Unix socket, and `Http2Guard` validates the data from the
+client. Any other connection is treated as HTTP/1.1 and handled by backstay's own HTTP server. With TLS, ALPN selects
+HTTP/1.1 if the client offers it and `h2` otherwise. gRPC clients offer only `h2`.
 
     client --TCP[, TLS]--> multiplexer --unix socket--> grpcio
-                             \\--> HTTP/1.1: gateway, health, metrics
+                             \--> HTTP/1.1: gateway, health, metrics
 
-grpcio must know the client's address and certificate. So the multiplexer binds its end of the inner socket to a random name, which
-grpcio reports as the peer, and `ProxiedClients` maps that name to the client. Other processes cannot find the inner socket
-(`InnerSocket`), and calls from an unknown name are refused.
+The gRPC handlers need the client's address and certificate. The multiplexer therefore binds its end of the internal
+socket to a random name, which grpcio reports as the peer and `ProxiedClients` maps back to the client. Other processes
+cannot find the internal socket (see `InnerSocket`), and calls from unknown names are rejected.
 
-The multiplexer decrypts TLS itself, because grpcio cannot select TLS versions and ciphers, cannot check names and revocation lists
-before the first call, and cannot share the port.
+The multiplexer terminates TLS itself because grpcio cannot restrict TLS versions and cipher suites, check certificate
+names and revocation lists before the first call, or share the port.
 """
 
 import asyncio
@@ -32,17 +32,17 @@ from backstay.server.listeners.sockets import SocketFile, bind
 lazy from backstay.server.listeners.tls import ServerTls
 
 PREFACE_BEGIN = b"PRI"
-"""No method of HTTP/1.1 begins with these letters."""
+"""The start of the HTTP/2 connection preface. No HTTP/1.1 method begins with these letters."""
 CLOSE_SECONDS = 1.0
-"""How long a client may take to read the remaining bytes when its connection is closed."""
+"""How long a client has to read any remaining data when the server closes its connection."""
 INNER_ATTEMPTS, INNER_PAUSE_SECONDS = 300, 0.01
-"""If the backlog of the inner socket is full, connecting fails at once, so the multiplexer tries again."""
+"""Retry settings for connecting to the internal socket, which fails immediately while the listen backlog is full."""
 
 _http2_log = logging.getLogger(HTTP2_LOG)
 
 
 class Multiplexer:
-    """Listens on one address. `inner` is the socket on which grpcio listens."""
+    """A listener that serves gRPC and HTTP/1.1 on one address. `inner` is the socket on which grpcio listens."""
 
     def __init__(
         self,
@@ -55,10 +55,10 @@ class Multiplexer:
         self.clients = clients
         self.inner = inner
         self.http: HttpProtocol | None = None
-        """Makes the protocol for HTTP/1.1 connections; set by `start`."""
+        """The protocol factory for HTTP/1.1 connections, set by `start`."""
         self.tls = _server_tls(listener.tls) if listener.tls is not None else None
         self.port = 0
-        """The port in use, also if the system has chosen it; 0 for a unix socket."""
+        """The bound port, which may have been chosen by the operating system, or 0 for a Unix socket."""
         self.connections: set[asyncio.Transport] = set()
         self.is_hushed = False
         self._changed = asyncio.Event()
@@ -68,7 +68,7 @@ class Multiplexer:
         self._name: SocketFile | None = None
 
     async def start(self, http: HttpProtocol) -> None:
-        """Listen. `http` serves the HTTP/1.1 connections. Raises `ListeningFailed`."""
+        """Start listening, and pass HTTP/1.1 connections to `http`. Raises `ListeningFailed` on error."""
         self.http = http
         listening = self._bound or bind(self.listener)
         options: dict[str, Any] = {}
@@ -99,11 +99,11 @@ class Multiplexer:
             self._server = None
 
     def stop_reading(self) -> None:
-        """Ignore further requests. Answers are still sent."""
+        """Discard further gRPC data from clients, but continue to send responses."""
         self.is_hushed = True
 
     async def close(self) -> None:
-        """Stop listening, and close every connection when the client has read its answers, or after `CLOSE_SECONDS`."""
+        """Stop listening and close all connections, giving clients up to `CLOSE_SECONDS` to read their remaining responses."""
         self.refuse_new()
         for transport in list(self.connections):
             transport.close()
@@ -114,11 +114,11 @@ class Multiplexer:
         late.cancel()
 
     def opened(self, transport: asyncio.Transport) -> None:
-        """Note an open connection, from a client or to grpcio."""
+        """Start tracking a connection from a client or to grpcio."""
         self.connections.add(transport)
 
     def ended(self, transport: asyncio.Transport) -> None:
-        """Note that a connection was closed."""
+        """Stop tracking a connection that has been closed."""
         self.connections.discard(transport)
         self._changed.set()
 
@@ -128,7 +128,7 @@ class Multiplexer:
 
 
 class ClientConnection(asyncio.Protocol):
-    """A client's connection. It detects the protocol, then passes the bytes on to grpcio or to the HTTP/1.1 protocol."""
+    """A client connection that detects the protocol and then forwards data to grpcio or to the HTTP/1.1 server."""
 
     def __init__(self, multiplexer: Multiplexer) -> None:
         self._multiplexer = multiplexer
@@ -173,11 +173,11 @@ class ClientConnection(asyncio.Protocol):
         if self._http is not None:
             return (
                 self._http.eof_received() and self._multiplexer.tls is None
-            )  # asyncio cannot half-close a TLS connection
+            )  # asyncio cannot half-close a TLS connection.
         if self._inner is None:
             return None
         if self._multiplexer.tls is not None:
-            return None  # close the inner connection too
+            return None  # Returning None closes the client connection, and with it the connection to grpcio.
         self._inner.write_eof()
         return True
 
@@ -223,9 +223,9 @@ class ClientConnection(asyncio.Protocol):
             first, self._first = self._first, b""
             nameless = Peer(
                 self._peer.address
-            )  # as in etcd, the gateway does not use the name in a client's certificate
+            )  # As in etcd, the HTTP gateway ignores the common name in the client certificate.
             self._name, conn = self._multiplexer.clients.add(nameless)
-            assert self._multiplexer.http is not None  # it has started
+            assert self._multiplexer.http is not None  # Set by `start`.
             self._http = self._multiplexer.http(conn, serves, self._peer, self._multiplexer.tls is not None)
             self._http.connection_made(self._transport)
             self._http.data_received(first)
@@ -242,7 +242,7 @@ class ClientConnection(asyncio.Protocol):
             return
         loop = asyncio.get_running_loop()
         transport, _ = await loop.create_unix_connection(lambda: _Inner(self._multiplexer, outer), sock=inner)
-        if outer.is_closing():  # the client has disconnected in the meantime
+        if outer.is_closing():  # The client disconnected while we were connecting to grpcio.
             transport.close()
             return
         self._inner = transport
@@ -266,7 +266,7 @@ class ClientConnection(asyncio.Protocol):
 
 
 class _Inner(asyncio.Protocol):
-    """The connection to grpcio, whose bytes are passed on to the client."""
+    """The connection to grpcio, which forwards received data to the client."""
 
     def __init__(self, multiplexer: Multiplexer, outer: asyncio.Transport) -> None:
         self._multiplexer = multiplexer
@@ -295,7 +295,9 @@ class _Inner(asyncio.Protocol):
 
 
 async def _connected(name: str, to: str) -> socket.socket:
-    """Connect a socket called `name` to grpcio. Raises `OSError` if too many files are open, or the backlog stays full."""
+    """Connect to grpcio from a socket bound to the abstract address `name`. Raises `OSError` if too many files are open
+    or the listen backlog stays full.
+    """
     inner = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     try:
         inner.setblocking(False)
@@ -325,6 +327,6 @@ def _log_authority(name: str) -> None:
 def _address(transport: asyncio.Transport) -> str:
     name = transport.get_extra_info("peername")
     if not isinstance(name, tuple):
-        return "@"  # the client of a unix socket, as in etcd's log
+        return "@"  # etcd logs this address for Unix socket clients.
     host, port = name[:2]
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

@@ -1,4 +1,4 @@
-"""Finds the real client of a connection that a multiplexer has opened to grpcio."""
+"""Map the connections that a multiplexer proxies to grpcio back to the original clients."""
 
 import os
 from collections.abc import Callable
@@ -9,7 +9,7 @@ _ABSTRACT = "unix-abstract:"
 
 
 class ProxiedClients:
-    """The clients of the inner connections, by the names of their sockets."""
+    """A registry of proxied clients, keyed by the name of the socket used to connect to grpcio."""
 
     PREFIX = "backstay-"
 
@@ -19,17 +19,19 @@ class ProxiedClients:
         self._known: dict[str, Conn] = {}
 
     def add(self, peer: Peer) -> tuple[str, Conn]:
-        """Register a client; returns a name for its inner socket, and the connection's number."""
+        """Register a client, and return a random name for its internal socket and the connection ID."""
         name = f"{self.PREFIX}{os.urandom(16).hex()}"
         conn = self._known[name] = self._connect(peer)
         return name, conn
 
     def remove(self, name: str) -> None:
-        """Forget a client whose connection has ended."""
+        """Unregister a client whose connection has closed."""
         conn = self._known.pop(name, None)
         if conn is not None:
             self._disconnect(conn)
 
     def find(self, peer: str) -> Conn | None:
-        """The connection that grpcio reports as `unix-abstract:NAME`; None if no multiplexer has opened it, or it has ended."""
+        """Look up the connection for a grpcio peer string (`unix-abstract:NAME`). Return None if the connection is
+        closed or was not opened by a multiplexer.
+        """
         return self._known.get(peer.removeprefix(_ABSTRACT))

@@ -1,7 +1,8 @@
 """The grpcio server behind the multiplexers.
 
-The server runs on the event loop that calls `start`, which is the store's thread. Its handlers pass calls to the inbox and wait.
-The inbox keeps the calls in order, and holds each answer until the journal is on disk. HTTP requests use the same inbox.
+The server runs on the event loop from which `start` is called, which also runs the request handler. The grpcio handlers
+submit calls to the inbox and wait for the result. The inbox preserves call order and holds each response until the
+journal has been synced to disk. HTTP requests use the same inbox.
 """
 
 import asyncio
@@ -20,11 +21,11 @@ from backstay.server.identity import MemberIdentity
 from backstay.server.shutdown import WaitFor
 
 CLOSE_SECONDS = 0.2
-"""How long grpcio may take to write the last answers."""
+"""The grace period for grpcio to send its final responses during shutdown."""
 
 
 class GrpcTransport:
-    """Serves a store on the `inner` socket, to which the multiplexers connect."""
+    """The grpcio server that listens on the internal socket `inner`, to which the multiplexers connect."""
 
     def __init__(
         self,
@@ -38,9 +39,9 @@ class GrpcTransport:
         self._options = options
         self._inner = inner
         self.clients = ProxiedClients(self.inbox.connect, self.inbox.disconnect)
-        """The clients whose connections the multiplexers pass on."""
+        """The clients whose connections are proxied by the multiplexers."""
         self.traffic = Traffic()
-        """The counts for metrics."""
+        """The call and byte counters exported as metrics."""
         self._calls = Calls(self.inbox, self.clients, self.traffic, identity, options)
         self._server: grpc.aio.Server | None = None
         self._watching: asyncio.Task[None] | None = None
@@ -48,7 +49,7 @@ class GrpcTransport:
         self._over: asyncio.Future[None] | None = None
 
     async def start(self) -> None:
-        """Listen, and begin to serve. Raises `ListeningFailed`."""
+        """Start listening and serving requests. Raises `ListeningFailed` on error."""
         server = grpc.aio.server(handlers=[self._calls], options=channel_arguments(self._options))
         self._inner.listen(lambda path: server.add_insecure_port(f"unix:{path}"))
         self._over = asyncio.get_running_loop().create_future()
@@ -58,7 +59,7 @@ class GrpcTransport:
         self._watching = asyncio.get_running_loop().create_task(self._watch(server))
 
     async def _watch(self, server: grpc.aio.Server) -> None:
-        """Stop the store if grpcio's server ends by itself. grpcio only writes that to the log."""
+        """Stop the embedded server if the grpcio server terminates unexpectedly, which grpcio itself would only log."""
         try:
             await server.wait_for_termination()
             why = ""
@@ -70,30 +71,30 @@ class GrpcTransport:
             )
 
     async def wait(self) -> None:
-        """Wait until the transport is stopped. Raises `JournalStopped` or `StoreDefect` if the store has failed."""
+        """Wait until the transport has stopped. Raises `JournalStopped` or `StoreDefect` if the server has failed."""
         assert self._over is not None, "wait comes after start"
         await asyncio.shield(self._over)
 
     @property
     def is_serving(self) -> bool:
-        """Whether it was started."""
+        """Whether the grpcio server has been started."""
         return self._server is not None
 
     def refuse_new(self) -> None:
-        """Refuse new calls, over HTTP too, and end the streams. Running calls continue."""
+        """Reject new gRPC and HTTP calls and close all streams. Calls that are in progress continue."""
         if self._server is not None:
             self._is_stopping = True
             self.inbox.refuse_new()
             self.inbox.end_streams()
 
     async def settle(self, wait_for: WaitFor) -> None:
-        """Refuse new calls, and wait for running calls. When the time is up, answer the remaining calls with "server stopped"."""
+        """Reject new calls and wait for in-flight calls. Calls still pending after the grace period fail with "server stopped"."""
         self.refuse_new()
         await wait_for(self._calls.idle())
         self._calls.answer_stopped()
 
     async def close(self) -> None:
-        """End grpcio's server. Disconnect the clients first, because a server that is ending cancels every new call."""
+        """Stop the grpcio server. Disconnect clients first, because grpcio cancels new calls while it is shutting down."""
         assert self._server is not None
         await self._server.stop(CLOSE_SECONDS)
         if self._watching is not None:
@@ -109,23 +110,25 @@ class GrpcTransport:
 
 # --- channel arguments ---
 #
-# Converts the settings for calls to grpcio's channel arguments.
+# Convert `CallOptions` to grpcio channel arguments.
 
 
 MESSAGE_SLACK = 16 << 20
-"""grpcio refuses a message that exceeds the limit by more than this. If it exceeds the limit by less, backstay refuses it."""
+"""The margin added to grpcio's message size limit. Oversized messages within this margin are rejected by backstay, and
+larger ones by grpcio.
+"""
 LONGEST_MILLISECONDS = 2**31 - 1
 HANDSHAKE_SECONDS = 10
 GZIP_OR_NOTHING = 1 << 0 | 1 << 2
-"""The compression that clients may use, as with etcd from 3.5 on."""
+"""The compression algorithms that clients may use (gzip or none), as in etcd 3.5 and later."""
 
 Arguments = list[tuple[str, int]]
 
 
 def channel_arguments(options: CallOptions) -> Arguments:
-    """The arguments for grpcio's server."""
+    """Return the channel arguments for the grpcio server."""
     return [
-        ("grpc.so_reuseport", 0),  # otherwise two servers could share a port without an error
+        ("grpc.so_reuseport", 0),  # Prevent two servers from silently sharing a port.
         ("grpc.max_receive_message_length", min(options.message_limit + MESSAGE_SLACK, 2**31 - 1)),
         ("grpc.max_send_message_length", -1),
         ("grpc.max_concurrent_streams", min(options.max_concurrent_streams, 2**31 - 1)),
@@ -136,10 +139,10 @@ def channel_arguments(options: CallOptions) -> Arguments:
         ("grpc.http2.min_ping_interval_without_data_ms", _milliseconds(options.keepalive_min_seconds, zero=0)),
         ("grpc.server_handshake_timeout_ms", _milliseconds(HANDSHAKE_SECONDS)),
         ("grpc.compression_enabled_algorithms_bitset", GZIP_OR_NOTHING),
-        ("grpc.per_message_decompression", 0),  # the module `calls` decompresses messages
+        ("grpc.per_message_decompression", 0),  # Messages are decompressed in the `calls` module instead.
     ]
 
 
 def _milliseconds(seconds: float, zero: int = LONGEST_MILLISECONDS) -> int:
-    """Milliseconds for grpcio; `zero` is the value for 0 seconds."""
+    """Convert `seconds` to milliseconds for grpcio, returning `zero` if the duration is 0."""
     return min(int(seconds * 1000), LONGEST_MILLISECONDS) if seconds > 0 else zero

@@ -1,7 +1,8 @@
-"""etcd's gRPC services over one engine, with a file for each service.
+"""etcd's gRPC services, implemented on top of the storage engine with one module per service.
 
-Start with `handler.StoreHandler`, which passes each call to its service. A service decodes the request, calls the engine, and
-encodes the answer. It must not block: long work runs on other threads, which pass the result back with `Transport.post`.
+The entry point is `handler.StoreHandler`, which dispatches each call to its service. A service decodes the request,
+calls the engine and encodes the response. Services must not block, so long-running work is done on other threads, which
+return their results through `Transport.post`.
 """
 
 from backstay.server.handler.handler import StoreHandler

@@ -1,8 +1,8 @@
-"""The service Auth: users, roles, permissions, and logging in.
+"""The Auth service, which manages users, roles, permissions and authentication.
 
-bcrypt is slow on purpose, so hashes are computed on other threads. Log entries contain only the hash, and a second field for etcd
-3.4 (`server/runner/etcd34_passwords.py`). Permissions are checked before the hash is computed, and again when the request is
-applied.
+bcrypt is deliberately slow, so password hashes are computed on background threads. WAL entries contain only the hash
+and an additional field for etcd 3.4 (see `server/runner/etcd34_passwords.py`). Permissions are checked before the hash
+is computed and again when the request is applied.
 """
 
 import base64
@@ -29,7 +29,7 @@ from backstay.store.responses import AuthStatusAnswer, NamesAnswer, PermissionsA
 
 
 class AuthService:
-    """Answers the methods of Auth."""
+    """The handlers for the Auth service's RPCs."""
 
     def __init__(self, context: HandlerContext) -> None:
         self._context = context
@@ -71,7 +71,7 @@ class AuthService:
     def _change(
         self, message: type[Message], response: Callable[..., Message], request: type[requests.Message]
     ) -> Answer:
-        """Make the method for a request that changes something. Its response has only a header."""
+        """Build the handler for a mutating request whose response contains only a header."""
 
         def answer(conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
             asked = request_of(request, message.FromString(body))
@@ -81,7 +81,7 @@ class AuthService:
         return answer
 
     def status(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
-        """AuthStatus. It needs no login, but an invalid token is refused."""
+        """Handle AuthStatus. Authentication is not required, but an invalid token is rejected."""
         rpc.AuthStatusRequest.FromString(body)
         self._context.identify(conn, token)
         answer = self._context.execute(requests.AuthStatus()).answer
@@ -91,25 +91,21 @@ class AuthService:
         ).SerializeToString()
 
     def get_user(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
-        """UserGet."""
         asked = rpc.AuthUserGetRequest.FromString(body)
         names = self._names(requests.UserGet(asked.name), self._context.identify(conn, token))
         return rpc.AuthUserGetResponse(header=self._context.header(), roles=names).SerializeToString()
 
     def list_users(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
-        """UserList."""
         rpc.AuthUserListRequest.FromString(body)
         names = self._names(requests.UserList(), self._context.identify(conn, token))
         return rpc.AuthUserListResponse(header=self._context.header(), users=names).SerializeToString()
 
     def list_roles(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
-        """RoleList."""
         rpc.AuthRoleListRequest.FromString(body)
         names = self._names(requests.RoleList(), self._context.identify(conn, token))
         return rpc.AuthRoleListResponse(header=self._context.header(), roles=names).SerializeToString()
 
     def get_role(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
-        """RoleGet."""
         asked = rpc.AuthRoleGetRequest.FromString(body)
         answer = self._context.execute(requests.RoleGet(asked.role), self._context.identify(conn, token)).answer
         assert isinstance(answer, PermissionsAnswer)
@@ -127,7 +123,6 @@ class AuthService:
     # --- passwords ---
 
     def add_user(self, conn: Conn, token: Token, body: bytes, call: CallId) -> Reply:
-        """UserAdd."""
         asked = rpc.AuthUserAddRequest.FromString(body)
         options = requests.UserOptions(asked.options.no_password) if asked.HasField("options") else None
         user, respond = requests.UserAdd(asked.name, options=options), rpc.AuthUserAddResponse
@@ -140,7 +135,7 @@ class AuthService:
         return self._with_hash(conn, token, call, asked.password, user, respond)
 
     def change_password(self, conn: Conn, token: Token, body: bytes, call: CallId) -> Reply:
-        """UserChangePassword. As in etcd, UserChangePassword and UserAdd ignore a hash in the request."""
+        """Handle UserChangePassword. As in etcd, this RPC and UserAdd ignore a password hash supplied by the client."""
         asked = rpc.AuthUserChangePasswordRequest.FromString(body)
         user = requests.UserChangePassword(asked.name)
         return self._with_hash(conn, token, call, asked.password, user, rpc.AuthUserChangePasswordResponse)
@@ -182,7 +177,7 @@ class AuthService:
         context.transport.answer(call, reply)
 
     def authenticate(self, conn: Conn, token: Token, body: bytes, call: CallId) -> Reply:
-        """Authenticate: returns a token if the name and the password are right."""
+        """Handle Authenticate, which returns a token if the user name and password are correct."""
         asked = rpc.AuthenticateRequest.FromString(body)
         context, passwords = self._context, self._context.engine.passwords
         hashed = context.engine.password_hash(asked.name)

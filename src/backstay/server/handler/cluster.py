@@ -1,9 +1,9 @@
-"""The service Cluster: this member, and members that were added but have not started.
+"""The Cluster service, which manages this member and any members that have been added but not started.
 
-Clients can add, change and remove members, but backstay never replicates to the added members. The added members can join when a
-real etcd has taken over the data directory, because etcd reads the list of members from this directory. Until then, this member
-commits writes alone, although a real etcd would need the votes of the added members. This is safe, because the added members have
-no data that could conflict with these writes.
+Clients can add, update and remove members, but backstay never replicates to them. Added members can join once a real
+etcd has taken over the data directory, from which it reads the member list. Until then, this member commits writes on
+its own, even though etcd would require votes from the added members. This is safe because the added members have no
+data that could conflict with these writes.
 """
 
 from collections.abc import Iterable, Mapping
@@ -25,17 +25,19 @@ from backstay.text.values import MemberId
 
 INVALID_URLS = Refusal("InvalidArgument", "etcdserver: given member URLs are invalid")
 NOT_ENOUGH_STARTED = Refusal("Unknown", "etcdserver: re-configuration failed due to not enough started members")
-"""etcd's source declares FailedPrecondition, but etcd sends Unknown."""
+"""etcd's source declares this error as FailedPrecondition, but etcd actually returns Unknown."""
 VERSION_BEFORE_A_VOTE = "3.5.0"
-"""The cluster version that is stored before a second member gets a vote. A joining member asks for the version, and etcd cannot set
-a version without a leader. Release 3.4 cannot read this entry. Later releases can read it, and set a newer version when they have a
-leader."""
+"""The cluster version to store before a second voting member is added.
+
+A joining member requests the cluster version, and etcd cannot set one without a leader. etcd 3.4 cannot read this
+entry. Later releases can, and they set a newer version once they have elected a leader.
+"""
 MOST_LEARNERS = 1
-"""etcd's --max-learners by default."""
+"""The default value of etcd's `--max-learners`."""
 
 
 class ClusterService:
-    """Answers the methods of Cluster."""
+    """The handlers for the Cluster service's RPCs."""
 
     def __init__(self, context: HandlerContext) -> None:
         self._context = context
@@ -49,13 +51,11 @@ class ClusterService:
         self.streams: Mapping[Op, StreamMethod] = {}
 
     def list_members(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
-        """MemberList."""
         rpc.MemberListRequest.FromString(body)
         require_identity(self._context.engine.state, self._context.identify(conn, token))
         return rpc.MemberListResponse(header=self._context.header(0), members=self._listed()).SerializeToString()
 
     def add(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
-        """MemberAdd."""
         asked = rpc.MemberAddRequest.FromString(body)
         _check_urls(asked.peerURLs)
         self._require_administrator(conn, token)
@@ -77,7 +77,6 @@ class ClusterService:
         ).SerializeToString()
 
     def remove(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
-        """MemberRemove."""
         asked = rpc.MemberRemoveRequest.FromString(body)
         self._require_administrator(conn, token)
         member = self._known(asked.ID)
@@ -87,7 +86,6 @@ class ClusterService:
         return rpc.MemberRemoveResponse(header=self._context.header(0), members=self._listed()).SerializeToString()
 
     def update(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
-        """MemberUpdate."""
         asked = rpc.MemberUpdateRequest.FromString(body)
         self._require_administrator(conn, token)
         member = Member(self._known(asked.ID).id, peer_urls=tuple(asked.peerURLs))
@@ -95,7 +93,7 @@ class ClusterService:
         return rpc.MemberUpdateResponse(header=self._context.header(0), members=self._listed()).SerializeToString()
 
     def promote(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
-        """MemberPromote. It is always refused, because backstay never sends data to a learner."""
+        """Handle MemberPromote, which always fails because backstay does not replicate data to learners."""
         asked = rpc.MemberPromoteRequest.FromString(body)
         self._require_administrator(conn, token)
         raise Refused(
@@ -112,7 +110,7 @@ class ClusterService:
         return member
 
     def _listed(self) -> list[rpc.Member]:
-        """All members. The present name and client URLs of this member replace those in the database."""
+        """Return all members, using the local member's current name and client URLs instead of the stored values."""
         own = self._context.member
         listed = []
         for member in self._members.values():
@@ -146,7 +144,7 @@ def _message(member: Member) -> rpc.Member:
 
 
 def _check_urls(urls: Iterable[str]) -> None:
-    """Raise `Refused` unless every URL has only a scheme, a host and a port, or is the path of a unix socket."""
+    """Raise `Refused` unless every URL is either of the form `scheme://host:port` or the address of a Unix socket."""
     given = list(urls)
     if not given or not all(map(_is_peer_url, given)):
         raise Refused(INVALID_URLS)

@@ -1,8 +1,8 @@
-"""Computes HashKV at the revision of each compaction, before the compaction removes records that belong to the hash.
+"""Compute HashKV at each compaction revision, before the compaction removes the records that the hash covers.
 
-Like etcd, the store computes these hashes in the background, and keeps the newest hashes until the process ends. If a second
-compaction begins while the hash for the first compaction is being computed, the hash for the second is computed only if a client
-waits for the second compaction.
+Like etcd, the server computes these hashes in the background and keeps the most recent ones in memory. If a compaction
+starts while the previous hash is still being computed, its hash is computed only if the client waits for the compaction
+to finish.
 """
 
 from collections.abc import Callable
@@ -15,29 +15,31 @@ from backstay.store.request_errors import Refused
 from backstay.text.values import Revision
 
 KEPT = 10
-"""The number of hashes to keep, the same as in etcd."""
+"""The number of compaction hashes to keep, as in etcd."""
 
 Done = Callable[[], None]
-"""Called on the store's thread."""
+"""A completion callback that is invoked on the event loop thread."""
 
 
 class CompactionHashes:
-    """The hashes of one store."""
+    """A cache of the HashKV values computed at recent compactions."""
 
     def __init__(self) -> None:
         self._by_revision: dict[int, HashKV] = {}
         self._under_way: dict[int, list[Done]] = {}
 
     def at(self, revision: int) -> HashKV | None:
-        """The hash at exactly this revision; None unless it was computed for a compaction."""
+        """Return the hash computed for a compaction at exactly `revision`, or None if there is none."""
         return self._by_revision.get(revision)
 
     def forget(self) -> None:
-        """Forget all hashes, because the stored values were sealed with another key."""
+        """Discard all cached hashes. This is needed after the stored values have been re-encrypted with a different key."""
         self._by_revision.clear()
 
     def wait(self, revision: int, done: Done) -> bool:
-        """Call `done` after the hash at this revision is computed; False if no computation is running."""
+        """Register `done` to be called once the hash at `revision` has been computed. Return False if that hash is not
+        being computed.
+        """
         waiting = self._under_way.get(revision)
         if waiting is None:
             return False
@@ -45,7 +47,7 @@ class CompactionHashes:
         return True
 
     def compute_if_idle(self, context: HandlerContext, revision: int, compacted: Revision) -> None:
-        """Like `compute`, but does nothing if another hash is being computed, or if too much other work waits."""
+        """Call `compute`, unless another hash is being computed or too much background work is queued."""
         if not self._under_way:
             try:
                 self.compute(context, revision, compacted)
@@ -53,9 +55,10 @@ class CompactionHashes:
                 del self._under_way[revision]
 
     def compute(self, context: HandlerContext, revision: int, compacted: Revision, *done: Done) -> None:
-        """Compute the hash of the present store on another thread. `compacted` is the revision of the previous compaction.
+        """Compute the hash of the current data on a background thread. `compacted` is the previous compact revision.
 
-        `done` is also called if the store is damaged. The next request for a hash then gets the error. Raises `Refused`.
+        `done` is called even if the database is corrupt, in which case the next hash request reports the error. May
+        raise `Refused`.
         """
         plan = plan_hash_kv(context.engine.state, Revision(revision), compacted, is_compacting=True)
 

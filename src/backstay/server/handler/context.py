@@ -1,4 +1,6 @@
-"""What all services share: the engine, the transport, logins, response headers, and the log entries of the current batch."""
+"""State and helpers shared by all services: the engine, the transport, authentication, response headers and the WAL
+entries of the current batch.
+"""
 
 from collections.abc import Callable
 from typing import Final
@@ -21,15 +23,17 @@ from backstay.store.read_view import ReadBudget
 from backstay.store.request_errors import Refused
 
 VERSION: Final = "3.7.3"
-"""The version that clients see: backstay behaves like this release of etcd."""
+"""The etcd version that backstay emulates and reports to clients."""
 MESSAGE_ALLOWANCE: Final = 512 << 10
-"""A message may be larger than the largest request by this many bytes."""
+"""The number of bytes by which a gRPC message may exceed the maximum request size."""
 
 _BEARER = b"Bearer "
 
 
 class HandlerContext:
-    """The context of one store. `entries` has the log entries of the current batch, tick or posted function."""
+    """The state shared by a server's gRPC services. `entries` collects the WAL entries produced by the current batch,
+    tick or posted callback.
+    """
 
     def __init__(self, engine: Engine, hosting: Hosting, member: ServedMember, term: int) -> None:
         self.engine = engine
@@ -41,20 +45,21 @@ class HandlerContext:
         self._transport: Transport | None = None
         fixed = (protowire.int_field(1, options.cluster_id), protowire.int_field(2, options.member_id))
         self.header_frame = b"".join(fixed) + b"\x18", protowire.int_field(4, term)
-        """The encoded header, in two parts: the revision belongs between them."""
+        """The encoded response header, split into the bytes before and after the revision."""
 
     @property
     def transport(self) -> Transport:
-        """The attached transport."""
         assert self._transport is not None, "the handler has no transport yet"
         return self._transport
 
     def attach(self, transport: Transport) -> None:
-        """Set the transport. Call this before the first batch."""
+        """Set the transport. This must be called before the first batch is handled."""
         self._transport = transport
 
     def identify(self, conn: Conn, token: Token, body: Message | None = None) -> Login:
-        """The user of a call. Raises `Refused` for an invalid token. As in etcd, the error of an invalid `body` has priority."""
+        """Return the user who made a call, or raise `Refused` if the token is invalid. As in etcd, a validation error
+        in `body` takes precedence over a token error.
+        """
         if not self.engine.state.access.enabled:
             return NOBODY
         if token is None:
@@ -69,7 +74,9 @@ class HandlerContext:
     def execute(
         self, body: Message, identity: Login = NOBODY, encoded: bytes | None = None, budget: ReadBudget | None = None
     ) -> RequestResult:
-        """Execute a request, and add its log entry to `entries`. See `Engine.execute`. Raises `Refused`."""
+        """Execute a request with `Engine.execute` and append its WAL entry to `entries`. Raises `Refused` if the
+        request is rejected.
+        """
         try:
             outcome = self.engine.execute(body, identity, encoded, budget)
         except Refused:
@@ -80,39 +87,45 @@ class HandlerContext:
         return outcome
 
     def note_raised(self) -> None:
-        """Add the log entries that the engine made itself (`Engine.take_raised`). Call this after a refusal or a keep-alive."""
+        """Collect the WAL entries that the engine generated internally (see `Engine.take_raised`). Call this after a
+        rejected request or a lease keep-alive.
+        """
         self.entries += self.engine.take_raised()
 
     @property
     def downgrade_target(self) -> str:
-        """The target of a running downgrade, such as `3.6.0`, or empty. It does not affect how backstay writes its files."""
+        """The target version of the downgrade in progress, such as `3.6.0`, or an empty string. It does not affect the
+        file formats that backstay writes.
+        """
         try:
             found = parse_object(self.engine.state.cluster.downgrade or b"{}", "downgrade")
             return read_text(found.get("target-version"), "target-version") if found.get("enabled") is True else ""
         except FormatError:
-            return ""  # an unreadable value counts as no downgrade
+            return ""  # Treat an unreadable value as no downgrade.
 
     def take_entries(self) -> list[bytes]:
-        """Return and clear `entries`. Raises `SourceChanged` if a served backup file has changed, so that no answer is sent."""
+        """Return and clear the pending WAL entries. Raises `SourceChanged` if the backup file being served has been
+        modified, so that no response is sent.
+        """
         self.hosting.require_unchanged()
         entries, self.entries = self.entries, []
         return entries
 
     def header(self, revision: int | None = None) -> rpc.ResponseHeader:
-        """The header of a response at `revision`, by default the newest revision."""
+        """Build a response header for `revision`, which defaults to the current revision."""
         cluster, member, term = self.answerer
         at = self.engine.state.revision if revision is None else revision
         return rpc.ResponseHeader(cluster_id=cluster, member_id=member, revision=at, raft_term=term)
 
     def header_bytes(self, revision: int) -> bytes:
-        """The header of a response at `revision`, encoded."""
+        """Return the encoded response header for `revision`."""
         start, end = self.header_frame
-        if not revision:  # protobuf omits zeros
+        if not revision:  # Protobuf omits fields whose value is zero.
             return start[:-1] + end
         return b"".join((start, protowire.varint(revision), end))
 
     def post(self, wake: Callable[[], None]) -> None:
-        """Run `wake` on the store's thread, and journal the entries that it adds."""
+        """Run `wake` on the event loop thread, and write the entries that it produces to the journal."""
 
         def journalled() -> list[bytes]:
             wake()
@@ -122,28 +135,32 @@ class HandlerContext:
 
 
 class Caller:
-    """The client of a call that waits, while users and roles may change. Creating it and `login` raise `Refused`."""
+    """The client of a long-running call, during which users and roles may change. The constructor and `login` raise
+    `Refused` if authentication fails.
+    """
 
     def __init__(self, context: HandlerContext, conn: Conn, token: Token) -> None:
         self._context, self._conn, self._token = context, conn, token
         self._login = context.identify(conn, token)
 
     def login(self) -> Login:
-        """The user for the call's next step. After a change of users or roles, the token is checked again."""
+        """Return the authenticated user, revalidating the token if users or roles have changed since the last check."""
         if self._login.auth_revision != self._context.engine.state.access.revision:
             self._login = self._context.identify(self._conn, self._token)
         return self._login
 
 
 def status_of(problem: Refused | FormatError) -> Status:
-    """The gRPC status for an error."""
+    """Convert an exception to a gRPC status."""
     if isinstance(problem, Refused):
         return status_codes.status_of(problem.refusal)
     return status_codes.CODES["DataLoss"], f"backstay: the database is corrupt: {problem}"
 
 
 def unknown(answer: Answer) -> Answer:
-    """Replace the code of every refusal by Unknown. Lock and Election do this in etcd, because they call etcd's own client."""
+    """Wrap a handler so that rejected requests return the status code Unknown. etcd's Lock and Election services behave
+    this way because they are built on etcd's own client.
+    """
 
     def answered(conn: Conn, token: Token, body: bytes, call: CallId) -> Reply:
         try:

@@ -1,6 +1,7 @@
-"""The service Election (v3election). Each candidate has a key in a queue. The first key has the leader's proclamation as its value.
+"""The Election service (v3election). Each candidate has a key in a queue, and the oldest key holds the value proclaimed
+by the leader.
 
-Every refusal has the code Unknown, as in etcd.
+As in etcd, rejected requests return the status code Unknown.
 """
 
 from collections.abc import Mapping
@@ -31,7 +32,7 @@ NO_LEADER_GIVEN: Status = (status_codes.UNKNOWN, '"leader" field must be provide
 
 
 class ElectionService:
-    """Answers the methods of Election."""
+    """The handlers for the Election service's RPCs."""
 
     def __init__(self, context: HandlerContext, queue: LockQueue, watching: Watching) -> None:
         self._context = context
@@ -45,7 +46,7 @@ class ElectionService:
         self.streams: Mapping[Op, StreamMethod] = {Op.OBSERVE: Observe(context, queue, watching)}
 
     def campaign(self, conn: Conn, token: Token, body: bytes, call: CallId) -> Reply:
-        """Campaign: the answer comes when the caller's key is the oldest."""
+        """Handle Campaign, responding once the caller's key is the oldest in the election."""
         asked = election_pb2.CampaignRequest.FromString(body)
         caller = Caller(self._context, conn, token)
         identity = caller.login()
@@ -74,7 +75,7 @@ class ElectionService:
         return election_pb2.CampaignResponse(header=header, leader=leader).SerializeToString()
 
     def proclaim(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
-        """Proclaim: the leader changes its value."""
+        """Handle Proclaim, which updates the leader's value."""
         asked = election_pb2.ProclaimRequest.FromString(body)
         if not asked.HasField("leader"):
             return NO_LEADER_GIVEN
@@ -86,7 +87,7 @@ class ElectionService:
         return election_pb2.ProclaimResponse(header=self._context.header(revision)).SerializeToString()
 
     def resign(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
-        """Resign: deletes the leader's key, unless it was created again in the meantime."""
+        """Handle Resign, which deletes the leader's key unless the key has since been recreated."""
         asked = election_pb2.ResignRequest.FromString(body)
         if not asked.HasField("leader"):
             return NO_LEADER_GIVEN
@@ -96,14 +97,16 @@ class ElectionService:
         return election_pb2.ResignResponse(header=self._context.header()).SerializeToString()
 
     def _if_created(self, key: bytes, revision: int, operation: Operation, identity: Login) -> int | None:
-        """Run `operation` if the key was created at `revision`. Returns the new revision; None if nothing was done."""
+        """Execute `operation` if the key's create revision is `revision`. Return the resulting revision, or None if the
+        comparison failed.
+        """
         condition = Compare(target=CompareTarget.CREATE, key=key, create_revision=revision)
         outcome = self._context.execute(requests.Txn((condition,), (operation,)), identity)
         assert isinstance(outcome.answer, TxnAnswer)
         return outcome.revision if outcome.answer.succeeded else None
 
     def leader(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
-        """Leader: returns the oldest key."""
+        """Handle Leader, which returns the oldest key in the election."""
         asked = election_pb2.LeaderRequest.FromString(body)
         found = self._queue.first(asked.name + b"/", self._context.identify(conn, token))
         if found is None:
@@ -113,18 +116,18 @@ class ElectionService:
 
 @dataclass(slots=True)
 class _Observer:
-    """The client of one Observe stream. `leader` is the key of the last leader that was sent to the client."""
+    """The state of one Observe stream. `leader` is the leader key most recently sent to the client."""
 
     prefix: bytes
     caller: Caller
     watched: WatchStream
     leader: bytes = b""
     read_at: int = 0
-    """The revision at which the leader was last read from the store. Events up to it are out of date."""
+    """The revision at which the leader was last read from the database. Events up to this revision are stale."""
 
 
 class Observe(OneRequestStream):
-    """Observe: sends the leader, its proclamations, and every later leader."""
+    """The Observe RPC, which streams the current leader, its proclamations and each subsequent leader."""
 
     def __init__(self, context: HandlerContext, queue: LockQueue, watching: Watching) -> None:
         self._context = context
@@ -155,7 +158,7 @@ class Observe(OneRequestStream):
                 observer.leader, observer.read_at = b"", self._context.engine.state.revision
                 try:
                     found = self._queue.first(observer.prefix, observer.caller.login())
-                except Refused as refused:  # the caller may have lost its permission in the meantime
+                except Refused as refused:  # The caller's permission may have been revoked in the meantime.
                     self.cancelled(stream)
                     self._context.transport.finish(stream, status_codes.UNKNOWN, refused.refusal.text)
                     return
@@ -166,7 +169,8 @@ class Observe(OneRequestStream):
         self._observers[stream].leader = item.key
         response = election_pb2.LeaderResponse(header=self._context.header(revision), kv=encode_pair(item))
         if self._context.transport.send(stream, response.SerializeToString()) > SLOW_BYTES:
-            # No proclamation may be skipped, so the stream ends. The client can then ask for the present leader.
+            # Proclamations must not be skipped, so close the stream of a slow client. The client can then query the
+            # current leader.
             self.cancelled(stream)
             self._context.transport.finish(stream, *TOO_SLOW)
 

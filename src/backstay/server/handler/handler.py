@@ -1,4 +1,6 @@
-"""The handler passes each call of a batch to its service, and returns the replies. `calls/contract.py` defines its interface."""
+"""The request handler, which dispatches each call in a batch to its service and returns the replies. Its interface is
+defined in `calls/contract.py`.
+"""
 
 from time import perf_counter
 
@@ -31,12 +33,12 @@ from backstay.store.request_errors import Refused
 _RANGE, _PUT = int(Op.RANGE), int(Op.PUT)
 _LAST_WITH_ONE_ANSWER = 99
 _PREFETCHED_FROM = 4
-"""From this many calls on, a batch is faster if the records of its keys are prefetched, and if gets are read together."""
+"""The minimum batch size at which it is faster to prefetch the keys' records and to perform single-key reads together."""
 _OPEN, _MESSAGE, _HALF_CLOSE = int(Op.OPEN), int(Op.MESSAGE), int(Op.HALF_CLOSE)
 
 
 class StoreHandler:
-    """All services of one store. `attach` the transport before the first call."""
+    """The dispatcher for all of a server's gRPC services. Call `attach` before handling the first call."""
 
     def __init__(self, engine: Engine, hosting: Hosting, member: ServedMember, term: int) -> None:
         self.context = HandlerContext(engine, hosting, member, term)
@@ -69,7 +71,7 @@ class StoreHandler:
         self._streams |= {Op.WATCH: self.watching, Op.RANGE_STREAM: self._range_stream}
 
     def attach(self, transport: Transport) -> None:
-        """Set the transport, which is used for messages on streams and later answers."""
+        """Set the transport used to send stream messages and deferred responses."""
         self.context.attach(transport)
 
     def __call__(self, calls: list[Call]) -> tuple[list[Reply], list[bytes]]:
@@ -118,7 +120,7 @@ class StoreHandler:
         self.watching.hand_out()
 
     def _finish_reads(self, revision: int) -> None:
-        self.watching.hand_out()  # the hub may hold unread events
+        self.watching.hand_out()  # The watch hub may still hold events that have not been read.
         self._long_reads.finish_below(revision)
 
     def _stream_event(self, call: Call) -> None:

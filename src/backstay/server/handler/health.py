@@ -1,7 +1,8 @@
-"""The service grpc.health.v1. The only service name is "", which means the whole store. Its status is always SERVING.
+"""The grpc.health.v1 service. The only known service name is "", which refers to the whole server and is always
+SERVING.
 
-Check     request {1 service}      response {1 status}                     other service names: NotFound
-Watch     request {1 service}      the same response once, then no more    other service names: SERVICE_UNKNOWN
+    Check   request {1 service}   response {1 status}            other service names: NotFound
+    Watch   request {1 service}   the same response, sent once   other service names: SERVICE_UNKNOWN
 """
 
 from collections.abc import Mapping
@@ -20,7 +21,7 @@ _SERVING, _SERVICE_UNKNOWN = b"\x08\x01", b"\x08\x03"
 
 
 class HealthService(OneRequestStream):
-    """Answers health checks."""
+    """The handlers for gRPC health checks."""
 
     def __init__(self, context: HandlerContext) -> None:
         self._context = context
@@ -28,7 +29,6 @@ class HealthService(OneRequestStream):
         self.streams: Mapping[Op, StreamMethod] = {Op.HEALTH_WATCH: self}
 
     def check(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
-        """Check."""
         if _service(body):
             raise Refused(UNKNOWN_SERVICE)
         return _SERVING
@@ -38,7 +38,7 @@ class HealthService(OneRequestStream):
 
 
 def _service(body: bytes) -> bytes:
-    """The service name in a request. Raises `Refused`."""
+    """Return the service name from a health check request. Raises `Refused` if the request is malformed."""
     try:
         names = [content for number, _, content in protowire.read_fields(body) if number == 1]
     except FormatError as problem:

@@ -1,4 +1,6 @@
-"""The handler's interface to the process that runs it: sizes, checkpoints, snapshots, threads. `StoreRunner` implements it."""
+"""The interface through which the handler accesses database sizes, checkpoints, snapshots and background threads. It is
+implemented by `StoreRunner`.
+"""
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -8,7 +10,7 @@ from backstay.errors import BackstayError
 
 
 class Sizes(NamedTuple):
-    """The size of the store on disk and the part of it that is in use, in bytes."""
+    """The total and in-use size of the database on disk, in bytes."""
 
     total: int
     in_use: int
@@ -16,7 +18,7 @@ class Sizes(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ServedMember:
-    """This member, as clients see it."""
+    """The name and URLs that this member advertises to clients."""
 
     name: str
     client_urls: tuple[str, ...]
@@ -24,36 +26,40 @@ class ServedMember:
 
 
 class Snapshot(NamedTuple):
-    """A database file to send: its size in bytes, and its content in pieces of any size."""
+    """A database snapshot to send to a client: its size in bytes, and its content as chunks of arbitrary size."""
 
     size: int
     pieces: Iterator[bytes]
 
 
 class Hosting(Protocol):
-    """The process that runs the store. Call all methods on the store's thread; they do not block."""
+    """The services that the server process provides to the handler. All methods are non-blocking and must be called on
+    the event loop thread.
+    """
 
     def require_unchanged(self) -> None:
-        """Raise `SourceChanged` if the server serves a backup file, and another process has changed this file."""
+        """Raise `SourceChanged` if the server is serving a backup file that another process has modified."""
         ...
 
     @property
     def sizes(self) -> Sizes:
-        """The size of the store."""
+        """The total and in-use size of the database."""
         ...
 
     def tick(self) -> None:
-        """Start a compaction or a checkpoint if one is due. The handler's `tick` calls this."""
+        """Start a compaction or checkpoint if one is due. This is called from the handler's `tick`."""
         ...
 
     def in_background(self, work: Callable[[], None]) -> None:
-        """Run `work` on another thread. It passes its result back with `Transport.post`."""
+        """Run `work` on a background thread. `work` must return its result through `Transport.post`."""
         ...
 
     def defragment(self, done: Callable[[BackstayError | None], None]) -> None:
-        """Rewrite the database file. `done` is called on the store's thread: with None, or with the error."""
+        """Rewrite the database file, and then call `done` on the event loop thread with the error, or with None on success."""
         ...
 
     def snapshot(self) -> Callable[[], Snapshot]:
-        """Return a function that makes a database file with the present content. That function may take long. Raises `Refused`."""
+        """Return a function that builds a snapshot of the current data. The returned function can be slow. Raises
+        `Refused` if the request is rejected.
+        """
         ...

@@ -1,7 +1,7 @@
-"""The service KV. Range and Put arrive as tuples; DeleteRange, Txn and Compact as protobuf.
+"""The KV service. Range and Put arrive as pre-decoded tuples, whereas DeleteRange, Txn and Compact arrive as protobuf.
 
-Simple puts, reads of one key, and Kubernetes' update transaction use faster methods of the engine, with the same results as
-`Engine.execute`.
+Simple puts, single-key reads and Kubernetes update transactions use fast paths in the engine, which produce the same
+results as `Engine.execute`.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -54,18 +54,20 @@ from backstay.text.values import Revision
 
 
 class UpdateReplies:
-    """The responses to successful updates by Kubernetes. They differ only in the revision, so the rest is encoded once."""
+    """An encoder for responses to successful Kubernetes update transactions. These responses differ only in their
+    revision, so the remaining bytes are cached.
+    """
 
     def __init__(self, context: HandlerContext) -> None:
         self._header = context.header_frame
         self._frames: dict[int, tuple[bytes, bytes]] = {}
-        """The fixed parts of a response, by the length of the revision as a varint.
+        """The constant parts of a response, keyed by the length of the varint-encoded revision.
 
-        A response has the revision twice: after the first part, and after the second.
+        The revision appears twice in a response, once after each part.
         """
 
     def at(self, revision: int) -> bytes:
-        """The response to the update that created `revision`."""
+        """Return the encoded response for the update that created `revision`."""
         number = varint(revision)
         frame = self._frames.get(len(number)) or self._frame(len(number))
         return b"".join((frame[0], number, frame[1], number))
@@ -79,7 +81,7 @@ class UpdateReplies:
 
 
 class KvService:
-    """Answers the methods of KV."""
+    """The handlers for the KV service's RPCs."""
 
     def __init__(self, context: HandlerContext, hashes: CompactionHashes, reads: long_reads.LongReads) -> None:
         self._context = context
@@ -100,7 +102,7 @@ class KvService:
         self.streams: Mapping[Op, StreamMethod] = {}
 
     def put(self, call: PutCall) -> Reply:
-        """Put, for a call that arrives as a tuple. Raises `Refused`."""
+        """Handle a Put that has been decoded into a tuple. Raises `Refused` if the request is rejected."""
         _, conn, token, key, value, lease, bits = call
         if not lease and not bits and not self._access_of.access.enabled:
             revision, entry = self._engine.put(key, value)
@@ -116,7 +118,7 @@ class KvService:
         return outcome.revision
 
     def range(self, call: RangeCall) -> Reply:
-        """Range, for a call that arrives as a tuple. Raises `Refused`."""
+        """Handle a Range that has been decoded into a tuple. Raises `Refused` if the request is rejected."""
         _, conn, token, key, range_end, limit, revision, bits = call
         if not range_end and revision <= 0 and bits <= SERIALIZABLE and not self._access_of.access.enabled:
             if (sealing := self._access_of.sealing) is not None:
@@ -142,7 +144,9 @@ class KvService:
         return answer.revision, list(answer.items), answer.more, answer.total
 
     def get_all(self, calls: Sequence[Call]) -> list[Reply] | None:
-        """The replies to a batch in which each call reads the newest value of one existing key; None for any other batch."""
+        """Return the replies for a batch in which every call reads the latest value of a single existing key, or None
+        for any other batch.
+        """
         state = self._access_of
         if state.access.enabled or state.sealing is not None:
             return None
@@ -152,12 +156,14 @@ class KvService:
         try:
             items = state.read_all(keys)
         except FormatError:
-            return None  # `range` gives the error only to the calls for the damaged record
+            return None  # Fall back to `range` so that only the calls that read the corrupt record fail.
         revision = state.revision
         return [(revision, [item], False, 1) for item in items] if len(items) == len(keys) else None
 
     def range_raw(self, conn: Conn, token: Token, body: bytes, call: CallId) -> Reply:
-        """Range, for a call that arrives as protobuf: over many keys, at an older revision, sorted, or with rare options."""
+        """Handle a Range that arrives as protobuf because it covers many keys, reads an older revision, is sorted or
+        uses uncommon options.
+        """
         asked = request_of(requests.Range, rpc.RangeRequest.FromString(body))
         identity = self._context.identify(conn, token, asked)
         budget = ReadBudget(long_reads.MANY_KEYS)
@@ -165,7 +171,7 @@ class KvService:
         if is_list and range_request.most_keys(self._engine.state, asked) <= budget.keys:
             limit = (
                 asked.limit if 0 < asked.limit <= budget.keys else budget.keys
-            )  # else the whole range fits on a page
+            )  # Without a smaller limit, the whole range fits in one page.
             return self._engine.page(replace(asked, limit=limit), identity)
         outcome = self._engine.execute(asked, identity, budget=budget)
         if budget.oldest_unread is not None:
@@ -175,7 +181,6 @@ class KvService:
         return answer.revision, list(answer.items), answer.more, answer.total
 
     def delete_range(self, conn: Conn, token: Token, body: bytes, call: CallId) -> Reply:
-        """DeleteRange."""
         asked = request_of(requests.DeleteRange, rpc.DeleteRangeRequest.FromString(body))
         budget = ReadBudget(long_reads.MANY_KEYS)
         outcome = self._context.execute(asked, self._context.identify(conn, token, asked), budget=budget)
@@ -185,7 +190,6 @@ class KvService:
         return delete_response(self._context.header(outcome.revision), outcome.answer).SerializeToString()
 
     def txn(self, conn: Conn, token: Token, body: bytes, call: CallId) -> Reply:
-        """Txn."""
         if not self._access_of.access.enabled:
             update = self._recognise_update(body)
             if update is not None:
@@ -196,13 +200,15 @@ class KvService:
             return self._deep_txn(conn, token, body, call)
         message.DiscardUnknownFields()
         txn = request_of(requests.Txn, message)
-        # The protobuf library writes the same bytes as the log's own encoder, several times faster.
+        # The protobuf library produces the same bytes as the WAL encoder and is several times faster.
         return self._execute(conn, token, txn, call, message.SerializeToString())
 
     def _deep_txn(self, conn: Conn, token: Token, body: bytes, call: CallId) -> Reply:
-        """Decode a transaction that the protobuf library has refused. It may be valid, but nested too deep for that library."""
+        """Decode and execute a transaction that the protobuf library rejected. The transaction may be valid but too
+        deeply nested for that library.
+        """
         try:
-            check_nesting(body)  # first, because `decode` copies the content of each level
+            check_nesting(body)  # Check the nesting first, because `decode` copies the data at each level.
             txn = decode(requests.Txn, body)
         except FormatError:
             raise DecodeError("not a transaction") from None
@@ -244,7 +250,7 @@ class KvService:
         return encode_txn_response(self._context.header(revision), TxnAnswer(False, (read,) if reads else ()))
 
     def compact(self, conn: Conn, token: Token, body: bytes, call: CallId) -> Reply:
-        """Compact. With `physical`, the answer comes when the compacted records have been removed from memory."""
+        """Handle Compact. If `physical` is set, respond only after the compacted records have been removed from memory."""
         asked = rpc.CompactionRequest.FromString(body)
         identity = self._context.identify(conn, token)
 
@@ -276,7 +282,7 @@ class KvService:
         return rpc.CompactionResponse(header=self._context.header(outcome.revision)).SerializeToString()
 
     def auto_compact(self, revision: Revision, identity: Login) -> None:
-        """Compact without a client's request. Raises `Refused`."""
+        """Run an automatic compaction at `revision`. Raises `Refused` if the compaction is rejected."""
         before = self._engine.state.compact_revision
         self._context.execute(requests.Compaction(revision), identity)
         self._hashes.compute_if_idle(self._context, revision, before)
@@ -287,7 +293,7 @@ class KvService:
             self._context.post(self._drop_history)
 
     def _drop_history(self) -> None:
-        """Remove some compacted records. Other calls are handled before the next step."""
+        """Remove one batch of compacted records, and schedule the next batch so that other calls can be handled in between."""
         self._engine.drop_history()
         if self._engine.is_dropping_history:
             self._context.post(self._drop_history)

@@ -1,4 +1,4 @@
-"""The service Lease: grant, revoke, time to live, list, and the stream of keep-alives."""
+"""The Lease service: grant, revoke, time-to-live and list requests, and the keep-alive stream."""
 
 from collections.abc import Mapping
 
@@ -13,7 +13,7 @@ from backstay.text.values import LeaseId
 
 
 class LeaseService:
-    """Answers the methods of Lease."""
+    """The handlers for the Lease service's RPCs."""
 
     def __init__(self, context: HandlerContext) -> None:
         self._context = context
@@ -26,7 +26,6 @@ class LeaseService:
         self.streams: Mapping[Op, StreamMethod] = {Op.LEASE_KEEP_ALIVE: KeepAlive(context)}
 
     def grant(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
-        """LeaseGrant."""
         asked = rpc.LeaseGrantRequest.FromString(body)
         outcome = self._context.execute(requests.LeaseGrant(asked.TTL, asked.ID), self._context.identify(conn, token))
         assert isinstance(outcome.answer, LeaseAnswer)
@@ -35,13 +34,11 @@ class LeaseService:
         return rpc.LeaseGrantResponse(header=header, ID=lease.id, TTL=lease.ttl).SerializeToString()
 
     def revoke(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
-        """LeaseRevoke."""
         asked = rpc.LeaseRevokeRequest.FromString(body)
         outcome = self._context.execute(requests.LeaseRevoke(asked.ID), self._context.identify(conn, token))
         return rpc.LeaseRevokeResponse(header=self._context.header(outcome.revision)).SerializeToString()
 
     def time_to_live(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
-        """LeaseTimeToLive."""
         asked = rpc.LeaseTimeToLiveRequest.FromString(body)
         identity = self._context.identify(conn, token)
         left = self._context.engine.time_to_live(LeaseId(asked.ID), identity, keys=asked.keys)
@@ -50,7 +47,6 @@ class LeaseService:
         ).SerializeToString()
 
     def leases(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
-        """LeaseLeases."""
         rpc.LeaseLeasesRequest.FromString(body)
         leases = self._context.engine.leases(self._context.identify(conn, token))
         listed = (rpc.LeaseStatus(ID=lease) for lease in leases)
@@ -58,7 +54,7 @@ class LeaseService:
 
 
 class KeepAlive:
-    """LeaseKeepAlive: one response for each request, in order. The TTL is 0 if the lease has expired."""
+    """The LeaseKeepAlive stream, which sends one response per request, in order. The TTL is 0 if the lease has expired."""
 
     def __init__(self, context: HandlerContext) -> None:
         self._context = context

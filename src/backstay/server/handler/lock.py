@@ -1,4 +1,6 @@
-"""The service Lock (v3lock): a call is answered when it has the lock. Every refusal has the code Unknown, as in etcd."""
+"""The Lock service (v3lock). A Lock call returns once the lock has been acquired. As in etcd, rejected requests return
+the status code Unknown.
+"""
 
 from collections.abc import Mapping
 
@@ -17,7 +19,7 @@ SESSION_EXPIRED: Status = (status_codes.UNKNOWN, "mutex: session is expired")
 
 
 class LockService:
-    """Answers the methods of Lock."""
+    """The handlers for the Lock service's RPCs."""
 
     def __init__(self, context: HandlerContext, queue: LockQueue) -> None:
         self._context = context
@@ -26,7 +28,7 @@ class LockService:
         self.streams: Mapping[Op, StreamMethod] = {}
 
     def lock(self, conn: Conn, token: Token, body: bytes, call: CallId) -> Reply:
-        """Lock: the answer comes when the caller's key is the oldest."""
+        """Handle Lock, responding once the caller's key is the oldest in the lock's queue."""
         asked = lock_pb2.LockRequest.FromString(body)
         caller = Caller(self._context, conn, token)
         identity = caller.login()
@@ -52,7 +54,7 @@ class LockService:
         return lock_pb2.LockResponse(header=header, key=position.key).SerializeToString()
 
     def unlock(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
-        """Unlock: deletes the key."""
+        """Handle Unlock by deleting the lock key."""
         asked = lock_pb2.UnlockRequest.FromString(body)
         outcome = self._context.execute(requests.DeleteRange(asked.key), self._context.identify(conn, token))
         return lock_pb2.UnlockResponse(header=self._context.header(outcome.revision)).SerializeToString()

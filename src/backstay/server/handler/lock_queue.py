@@ -1,7 +1,8 @@
-"""The queue behind locks and elections: keys NAME/LEASE, ordered by their create revisions, like etcd's `concurrency` package.
+"""The wait queue used by locks and elections. As in etcd's `concurrency` package, it consists of NAME/LEASE keys
+ordered by create revision.
 
-A caller creates its key, unless the key exists, and waits until all older keys are deleted. The queue consists only of ordinary
-keys, so clients that implement locks themselves can wait in the same queue.
+A caller creates its key if necessary and then waits until all older keys have been deleted. Because these are ordinary
+keys, clients that implement locking themselves can share the same queue.
 """
 
 from collections.abc import Callable
@@ -21,14 +22,15 @@ from backstay.store.watch import WatchBatch, WatchSpec, WatchStream
 from backstay.text.values import after_prefix
 
 DEFAULT_TTL = 60
-"""A caller that gives no lease gets a new lease with this TTL in seconds. That lease is never renewed."""
+"""The TTL, in seconds, of the lease granted to a caller that does not supply one. This lease is not renewed."""
 
 
 @dataclass(frozen=True, slots=True)
 class QueuePosition:
-    """A caller's position: its key, and the revision that created the key.
+    """A caller's position in a lock queue, defined by its key and the key's create revision.
 
-    `value` is the key's value if the key existed before the call, else None. `answered_at` is the store's revision after the call.
+    `value` is the key's value if the key already existed, and None otherwise. `answered_at` is the database revision
+    after the call.
     """
 
     prefix: bytes
@@ -40,7 +42,7 @@ class QueuePosition:
 
 
 class LockQueue:
-    """The queues of all names. All methods may raise `Refused`."""
+    """The wait queues for all locks and elections. Any method may raise `Refused`."""
 
     def __init__(self, context: HandlerContext, watching: Watching) -> None:
         self._context = context
@@ -48,7 +50,7 @@ class LockQueue:
         self._waiting: dict[CallId, tuple[WatchStream, bytes, Caller]] = {}
 
     def join(self, name: bytes, lease: int, value: bytes, identity: Login) -> QueuePosition:
-        """Create the caller's key at the end of the queue, unless the key exists."""
+        """Add the caller's key to the end of the queue if the key does not already exist."""
         context = self._context
         if not lease:
             granted = context.execute(requests.LeaseGrant(DEFAULT_TTL), identity).answer
@@ -68,11 +70,11 @@ class LockQueue:
         return QueuePosition(prefix, key, lease, item.create_revision, outcome.revision, item.value)
 
     def first(self, prefix: bytes, identity: Login) -> KeyValue | None:
-        """The oldest key of the queue."""
+        """Return the oldest key in the queue, or None if the queue is empty."""
         return self._edge(prefix, identity, SortOrder.ASCEND)
 
     def wait(self, call: CallId, position: QueuePosition, caller: Caller, in_front: Callable[[], None]) -> None:
-        """Call `in_front` when no older key exists: at once, or later."""
+        """Call `in_front` as soon as the queue contains no older key, which may be immediately."""
         older = self._edge(position.prefix, caller.login(), SortOrder.DESCEND, before=position.revision)
         if older is None:
             in_front()
@@ -82,14 +84,14 @@ class LockQueue:
             self._watching.stop(self._waiting.pop(call)[0])
             try:
                 self.wait(call, position, caller, in_front)
-            except Refused as refused:  # the caller may have lost its permission in the meantime
+            except Refused as refused:  # The caller's permission may have been revoked in the meantime.
                 self._context.transport.answer(call, (status_codes.UNKNOWN, refused.refusal.text))
 
         watched = self._watching.watch(WatchSpec(older.key, wants_puts=False), gone)
         self._waiting[call] = watched, position.key, caller
 
     def give_up(self, call: CallId) -> None:
-        """Delete the key of a caller that has cancelled its call."""
+        """Delete the queue key of a waiting caller that has cancelled its call."""
         if call in self._waiting:
             watched, key, caller = self._waiting.pop(call)
             self._watching.stop(watched)

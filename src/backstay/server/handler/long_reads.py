@@ -1,6 +1,7 @@
-"""Reads large answers and large batches of events in slices. Other calls are handled between the slices.
+"""Read large responses and large event batches in slices so that other calls can be handled in between.
 
-The engine has executed the request before, so every slice is read from history. A compaction that would remove this history waits.
+The engine has already executed the request, so each slice is read from the revision history. A compaction that would
+remove this history is delayed.
 """
 
 from collections.abc import Callable, Hashable, Iterator
@@ -9,7 +10,7 @@ from typing import NamedTuple
 from backstay.server.handler.context import HandlerContext
 
 MANY_KEYS = 1_000
-"""A request that reads more keys than this is answered in slices."""
+"""The number of keys above which a request is read incrementally, in slices."""
 
 
 class _Read(NamedTuple):
@@ -18,7 +19,9 @@ class _Read(NamedTuple):
 
 
 class LongReads:
-    """The long reads of one store. They take turns, so other calls wait for one slice, however many reads there are."""
+    """A round-robin scheduler for long reads. Other calls wait for at most one slice, regardless of how many reads are
+    in progress.
+    """
 
     def __init__(self, context: HandlerContext) -> None:
         self._context = context
@@ -27,25 +30,28 @@ class LongReads:
         self._is_scheduled = False
 
     def begin(self, owner: Hashable, slices: Iterator[None], oldest: int) -> None:
-        """Advance `slices` to its end, one step at a time. It reads no revision below `oldest`."""
+        """Schedule `slices` to be advanced one step at a time until it is exhausted. `oldest` is the lowest revision
+        that it may read.
+        """
         self._reads[owner] = _Read(slices=slices, oldest=oldest)
         self._schedule()
 
     def give_up(self, owner: Hashable) -> None:
-        """Stop reading for a client that has left."""
+        """Cancel the read of a client that has disconnected or cancelled its request."""
         self._reads.pop(owner, None)
 
     def postpone(self, revision: int, compact: Callable[[], None]) -> bool:
-        """Call `compact` when the present reads below `revision` have ended. Returns False instead if there are none.
+        """Defer `compact` until the current reads below `revision` have finished. If there are no such reads, return
+        False without calling it.
 
-        Later reads are not waited for, or a compaction might never run.
+        Reads that start later are ignored, because they could otherwise starve the compaction.
         """
         if owners := self._below(revision):
             self._waiting.append((owners, compact))
         return bool(owners)
 
     def finish_below(self, revision: int) -> None:
-        """Finish the reads below `revision` without a pause, because a compaction follows."""
+        """Synchronously finish all reads below `revision` in preparation for a compaction."""
         for owner in self._below(revision):
             for _ in self._reads.pop(owner).slices:
                 pass
@@ -67,5 +73,5 @@ class LongReads:
             owner = next(iter(self._reads))
             read = self._reads.pop(owner)
             if next(read.slices, True) is None:
-                self._reads[owner] = read  # at the end of the queue
+                self._reads[owner] = read  # Move the read to the back of the queue.
         self._schedule()

@@ -1,6 +1,8 @@
-"""The service Maintenance: status, alarms, defragmentation, hashes and snapshots. MoveLeader and Downgrade have almost no effect.
+"""The Maintenance service: status, alarms, defragmentation, hashes and snapshots. MoveLeader and Downgrade have almost
+no effect.
 
-Hashes and snapshots read the whole store, so other threads make them. They show the store as it was at the moment of the request.
+Hashes and snapshots read the entire database, so they are produced on background threads. They reflect the data at the
+time of the request.
 """
 
 import hashlib
@@ -29,7 +31,7 @@ from backstay.store.responses import AlarmAnswer
 
 SNAPSHOT_CHUNK = 32 << 10
 MOST_HASHES = 16
-"""How many hashes may be computed or wait at once. Each computation keeps old records in memory until it ends."""
+"""The maximum number of running or queued hash computations. Each one keeps old records in memory until it finishes."""
 
 BAD_TRANSFEREE = Refusal("FailedPrecondition", "etcdserver: bad leader transferee")
 BAD_DOWNGRADE_FORMAT = Refusal("InvalidArgument", "etcdserver: wrong downgrade target version format")
@@ -41,7 +43,7 @@ _ALARM_NAMES = {kind.value: kind.name for kind in schema.AlarmType}
 
 
 class MaintenanceService:
-    """Answers the methods of Maintenance."""
+    """The handlers for the Maintenance service's RPCs."""
 
     def __init__(self, context: HandlerContext, hashes: CompactionHashes) -> None:
         self._context = context
@@ -59,7 +61,6 @@ class MaintenanceService:
         self.streams: Mapping[Op, StreamMethod] = {Op.SNAPSHOT: SnapshotStream(context)}
 
     def alarm(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
-        """Alarm."""
         alarm = request_of(requests.Alarm, rpc.AlarmRequest.FromString(body))
         outcome = self._context.execute(alarm, self._context.identify(conn, token))
         assert isinstance(outcome.answer, AlarmAnswer)
@@ -70,7 +71,6 @@ class MaintenanceService:
         return rpc.AlarmResponse(header=self._context.header(), alarms=raised).SerializeToString()
 
     def status(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
-        """Status."""
         rpc.StatusRequest.FromString(body)
         context, state = self._context, self._context.engine.state
         require_identity(state, context.identify(conn, token))
@@ -97,7 +97,9 @@ class MaintenanceService:
         ).SerializeToString()
 
     def defragment(self, conn: Conn, token: Token, body: bytes, call: CallId) -> Reply:
-        """Defragment: rewrites the database file. Unlike in etcd, other calls are answered in the meantime."""
+        """Handle Defragment by rewriting the database file. Unlike etcd, the server continues to serve other calls in
+        the meantime.
+        """
         rpc.DefragmentRequest.FromString(body)
         context = self._context
         require_administrator(context.engine.state, context.identify(conn, token))
@@ -110,7 +112,7 @@ class MaintenanceService:
         return None
 
     def hash(self, conn: Conn, token: Token, body: bytes, call: CallId) -> Reply:
-        """Hash: covers every bucket. It cannot be compared with the hash of another member."""
+        """Handle Hash, which covers every bucket. The result is not comparable between members."""
         rpc.HashRequest.FromString(body)
         context, state = self._context, self._context.engine.state
         require_administrator(state, context.identify(conn, token))
@@ -133,7 +135,6 @@ class MaintenanceService:
         return None
 
     def hash_kv(self, conn: Conn, token: Token, body: bytes, call: CallId) -> Reply:
-        """HashKV."""
         asked, context = rpc.HashKVRequest.FromString(body), self._context
         identity = context.identify(conn, token)
         require_administrator(context.engine.state, identity)
@@ -172,7 +173,7 @@ class MaintenanceService:
                 reply: Reply = response.SerializeToString()
             except FormatError as problem:
                 reply = status_of(problem)
-            except Exception as problem:  # any error ends only this call, and its client gets the message
+            except Exception as problem:  # An error fails only this call and is reported to the client.
                 reply = status_codes.UNKNOWN, f"backstay: {type(problem).__name__}: {problem}"
             context.post(lambda: answer(reply))
 
@@ -188,7 +189,7 @@ class MaintenanceService:
             raise Refused(request_errors.TOO_MANY_REQUESTS)
 
     def move_leader(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
-        """MoveLeader: succeeds without effect if the target is this member, otherwise it is refused."""
+        """Handle MoveLeader, which is a no-op if the target is this member and fails otherwise."""
         asked = rpc.MoveLeaderRequest.FromString(body)
         require_administrator(self._context.engine.state, self._context.identify(conn, token))
         if asked.targetID != self._context.answerer.member:
@@ -196,7 +197,9 @@ class MaintenanceService:
         return rpc.MoveLeaderResponse().SerializeToString()
 
     def downgrade(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
-        """Downgrade: only stores the request. Older releases can read the directory as it is, and then end the downgrade."""
+        """Handle Downgrade by recording the request. Older etcd releases can read the data directory as it is, and they
+        then complete the downgrade.
+        """
         asked = rpc.DowngradeRequest.FromString(body)
         identity = self._context.identify(conn, token)
         require_administrator(self._context.engine.state, identity)
@@ -229,7 +232,7 @@ def _hash_kv_response(hashed: HashKV) -> rpc.HashKVResponse:
 
 
 class SnapshotStream(OneRequestStream):
-    """Snapshot: the file in chunks of 32 KiB, then its SHA-256."""
+    """The Snapshot RPC, which streams the database file in 32 KiB chunks followed by its SHA-256 digest."""
 
     def __init__(self, context: HandlerContext) -> None:
         self._context = context
@@ -238,7 +241,8 @@ class SnapshotStream(OneRequestStream):
         rpc.SnapshotRequest.FromString(body)
         context = self._context
         require_administrator(context.engine.state, context.identify(conn, token))
-        # Make the snapshot between two batches: then all applied entries are submitted, and records and log index agree.
+        # Take the snapshot between batches, when all applied entries have been submitted and the records match the WAL
+        # index.
         context.post(lambda: context.transport.produce(stream, _chunks(context.hosting.snapshot())))
 
 

@@ -1,7 +1,8 @@
-"""The method RangeStream of etcd 3.7: the answer to a Range in chunks, all at the same revision.
+"""The RangeStream RPC from etcd 3.7, which returns the result of a Range in chunks that are all read at the same
+revision.
 
-The first chunk has 10 keys. After a small chunk, the next chunk has twice as many keys; after a very large chunk, it has half as
-many. The last chunk also has the header, `more` and `count`.
+The first chunk contains 10 keys. The number of keys is doubled after a small chunk and halved after a very large one.
+The last chunk also contains the header, `more` and `count`.
 """
 
 from collections.abc import Iterator
@@ -23,14 +24,14 @@ from backstay.store.responses import RangeAnswer
 FIRST_KEYS = 10
 NO_LIMIT = (1 << 63) - 1
 SLOW_BYTES = 16 << 20
-"""If more bytes than this are waiting for a client, the server sends no further chunks until the client has read some."""
+"""The number of unsent bytes above which the server stops sending chunks until the client catches up."""
 
 _NO_ORDER = Refusal("Unimplemented", "RangeStream does not support custom sort orders")
 _NO_FILTERS = Refusal("Unimplemented", "RangeStream does not support revision filters")
 
 
 class RangeStream(OneRequestStream):
-    """Serves the method. Other calls are handled between two chunks."""
+    """The handler for RangeStream. Other calls are served between chunks."""
 
     def __init__(self, context: HandlerContext) -> None:
         self._context = context
@@ -57,7 +58,7 @@ class RangeStream(OneRequestStream):
         self._running.pop(stream, None)
 
     def resume(self) -> None:
-        """Try again to send to clients that were too slow. Called at every tick."""
+        """Retry the streams that were paused because their clients were too slow. This is called on every tick."""
         slow, self._slow = self._slow, []
         for stream in slow:
             self._step(stream)
@@ -93,12 +94,13 @@ class RangeStream(OneRequestStream):
         half = self._context.engine.options.max_request_bytes // 2
         sent, keys, key, is_last = 0, FIRST_KEYS, asked.key, False
         while not is_last:
-            # With a sort target but no sort order, etcd sorts each chunk separately. So the request for each chunk has the target.
+            # If a sort target is given without a sort order, etcd sorts each chunk separately, so pass the target for
+            # every chunk.
             limit = min(keys, wanted - sent)
             page = requests.Range(
                 key, asked.range_end, limit, at, sort_target=asked.sort_target, keys_only=asked.keys_only
             )
-            # If a compaction has removed the revision, this raises `Refused`, which ends the stream.
+            # If the revision has been compacted, this raises `Refused` and the stream is closed.
             answer = range_request.read_range(self._context.engine.state, page)
             sent += len(answer.items)
             key = answer.items[-1].key + b"\0" if answer.items else key

@@ -1,4 +1,6 @@
-"""Converts clients' requests from protobuf to the engine's types, and checks transactions that the protobuf library refuses."""
+"""Convert client requests from protobuf to the engine's types, and validate transactions that the protobuf library
+cannot parse.
+"""
 
 from collections.abc import Callable
 from operator import attrgetter
@@ -12,15 +14,15 @@ from backstay.formats.requests.codec import MAX_DEPTH
 from backstay.formats.requests.codec import Message as Request
 
 MOST_DEEP_FIELDS = 20_000
-"""The most fields in a transaction that is nested too deep for the protobuf library."""
+"""The maximum number of fields in a transaction that is too deeply nested for the protobuf library."""
 
 
 _readers: dict[type[Request], Callable[[Any], Any]] = {}
-"""For each class of request, the function that converts its protobuf message."""
+"""A cache of protobuf conversion functions, keyed by request class."""
 
 
 def request_of[AnyMessage: Request](kind: type[AnyMessage], message: Message) -> AnyMessage:
-    """Convert a protobuf message, and all requests inside it, to a request of class `kind`."""
+    """Convert a protobuf message, including any nested requests, to an instance of `kind`."""
     reader = _readers.get(kind)
     if reader is None:
         reader = _readers[kind] = _reader(kind, type(message))
@@ -37,7 +39,7 @@ def _reader[AnyMessage: Request](kind: type[AnyMessage], message_class: type[Mes
 
     def read(message: Message) -> AnyMessage:
         values: dict[str, Any] = {}
-        for given, value in message.ListFields():  # all other fields have their default value
+        for given, value in message.ListFields():  # Fields that are not listed keep their default values.
             _, name, _, inner, is_repeated, _ = fields[given.number]
             if is_repeated:
                 values[name] = tuple(value if inner is None else [request_of(inner, element) for element in value])
@@ -49,9 +51,10 @@ def _reader[AnyMessage: Request](kind: type[AnyMessage], message_class: type[Mes
 
 
 def check_nesting(body: bytes) -> None:
-    """Raise `FormatError` for a transaction with too many levels or fields, which would block the store's thread.
+    """Raise `FormatError` if a transaction is so deeply nested or has so many fields that decoding it would block the
+    event loop.
 
-    This reads each field once, and copies nothing.
+    The check reads each field once and does not copy any data.
     """
     waiting = [(0, len(body), 0)]
     fields = 0
@@ -69,7 +72,8 @@ def check_nesting(body: bytes) -> None:
             length, position = read_varint(body, position, end)
             if tag & 7 != BYTES or length > end - position:
                 raise FormatError("not a transaction", offset=position)
-            # A transaction has its operations in the fields 2 and 3; an operation has a nested transaction in field 4.
+            # Fields 2 and 3 of a transaction hold its operations, and field 4 of an operation holds a nested
+            # transaction.
             if tag >> 3 in ((4,) if depth % 2 else (2, 3)):
                 waiting.append((position, position + length, depth + 1))
             position += length

@@ -1,4 +1,4 @@
-"""Encodes the engine's answers as protobuf. As in etcd, the headers inside a transaction contain only the revision."""
+"""Encode the engine's results as protobuf. As in etcd, headers nested in a transaction response contain only the revision."""
 
 from collections.abc import Generator
 
@@ -11,36 +11,40 @@ from backstay.store.responses import DeleteAnswer, OperationAnswer, PutAnswer, R
 
 
 def encode_pair(item: KeyValue) -> kv_pb2.KeyValue:
-    """A key with its value and metadata."""
+    """Convert a key-value record to a protobuf `KeyValue` message."""
     key, create, mod, version, value, lease = item
     return kv_pb2.KeyValue(key=key, create_revision=create, mod_revision=mod, version=version, value=value, lease=lease)
 
 
 def range_response(header: rpc.ResponseHeader, answer: RangeAnswer) -> rpc.RangeResponse:
-    """The response to a Range."""
+    """Build the protobuf response to a Range request."""
     return rpc.RangeResponse(header=header, kvs=map(encode_pair, answer.items), more=answer.more, count=answer.total)
 
 
 def put_response(header: rpc.ResponseHeader, answer: PutAnswer) -> rpc.PutResponse:
-    """The response to a Put."""
+    """Build the protobuf response to a Put request."""
     previous = encode_pair(answer.previous) if answer.previous is not None else None
     return rpc.PutResponse(header=header, prev_kv=previous)
 
 
 def delete_response(header: rpc.ResponseHeader, answer: DeleteAnswer) -> rpc.DeleteRangeResponse:
-    """The response to a DeleteRange."""
+    """Build the protobuf response to a DeleteRange request."""
     return rpc.DeleteRangeResponse(header=header, deleted=answer.deleted, prev_kvs=map(encode_pair, answer.previous))
 
 
 def encode_txn_response(header: rpc.ResponseHeader, answer: TxnAnswer) -> bytes:
-    """The encoded response to a transaction. The protobuf library is not used, because it fails if a message is nested too deep."""
+    """Encode the response to a transaction. The nesting is encoded manually because the protobuf library fails on
+    deeply nested messages.
+    """
     return _encode_txn(header.SerializeToString(), answer)
 
 
 def response_in_slices(
     header: bytes, answer: RangeAnswer | DeleteAnswer | TxnAnswer
 ) -> Generator[None, None, list[bytes]]:
-    """The parts of a response with unread rows. Yields after each slice. Raises `FormatError` and `Refused`."""
+    """Read the remaining rows of a response in slices, yielding after each slice, and return the encoded parts. May
+    raise `FormatError` or `Refused`.
+    """
     parts = [bytes_field(1, header)]
     if isinstance(answer, TxnAnswer):
         parts.append(optional_int(2, answer.succeeded))
@@ -66,7 +70,7 @@ def _operation_in_slices(answer: OperationAnswer | None) -> Generator[None, None
 
 
 def _message_field(number: int, parts: list[bytes]) -> list[bytes]:
-    """Like `bytes_field`, without a copy of the content."""
+    """Encode a length-delimited field like `bytes_field`, but as a list of parts to avoid copying the content."""
     return [varint(number << 3 | 2), varint(sum(map(len, parts))), *parts]
 
 

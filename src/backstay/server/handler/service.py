@@ -1,4 +1,4 @@
-"""The interface of a gRPC service: unary methods, and streaming methods."""
+"""The interfaces for a gRPC service and its unary and streaming methods."""
 
 from collections.abc import Callable, Mapping
 from typing import Protocol
@@ -7,52 +7,55 @@ from backstay.server.calls.contract import CallId, Conn, Reply, StreamId, Token
 from backstay.server.calls.methods import Op
 
 type Answer = Callable[[Conn, Token, bytes, CallId], Reply]
-"""A unary method: (connection, token, request as protobuf, `CallId` for a later answer). It may raise `Refused`, `DecodeError`, and
-`FormatError` if the store is damaged."""
+"""A unary method handler, called with the connection, the token, the protobuf request and a `CallId` for deferred
+responses. It may raise `Refused`, `DecodeError` or, if the database is corrupt, `FormatError`.
+"""
 
 
 class StreamMethod(Protocol):
-    """A streaming method. An error ends the stream, with the same status as for a unary method."""
+    """A streaming method handler. An exception closes the stream with the same status that a unary method would return."""
 
     def opened(self, stream: StreamId, conn: Conn, token: Token, body: bytes) -> None:
-        """The client has opened a stream. `body` is the request if the client sends only one."""
+        """Handle a newly opened stream. For methods that take a single request, `body` is that request."""
         ...
 
     def message(self, stream: StreamId, body: bytes) -> None:
-        """The client has sent a message."""
+        """Handle a message from the client."""
         ...
 
     def half_closed(self, stream: StreamId) -> None:
-        """The client will send no more messages (END_STREAM)."""
+        """Handle END_STREAM, which indicates that the client has finished sending messages."""
         ...
 
     def cancelled(self, stream: StreamId) -> None:
-        """The client has disconnected or cancelled, or a method of this object has raised an error."""
+        """Clean up a stream after the client has disconnected or cancelled, or after another method of this handler has
+        raised an exception.
+        """
         ...
 
 
 class OneRequestStream:
-    """A base for streaming methods with one request, which must define `opened`."""
+    """A base class for streaming methods that take a single request. Subclasses must implement `opened`."""
 
     def message(self, stream: StreamId, body: bytes) -> None:
-        """Do nothing: there are no further messages."""
+        """Do nothing, because the client sends only the initial request."""
 
     def half_closed(self, stream: StreamId) -> None:
-        """Do nothing: the server can still send."""
+        """Do nothing, because the server can continue to send after the client half-closes the stream."""
 
     def cancelled(self, stream: StreamId) -> None:
-        """Do nothing: there is nothing to clean up."""
+        """Do nothing. Subclasses that keep per-stream state override this method to clean it up."""
 
 
 class Service(Protocol):
-    """One gRPC service."""
+    """A gRPC service and its method handlers."""
 
     @property
     def answers(self) -> Mapping[Op, Answer]:
-        """Its unary methods."""
+        """The handlers for the service's unary methods."""
         ...
 
     @property
     def streams(self) -> Mapping[Op, StreamMethod]:
-        """Its streaming methods."""
+        """The handlers for the service's streaming methods."""
         ...

@@ -1,10 +1,11 @@
-"""The method Watch, with many watchers on one stream. The server also watches keys itself: a Lock waits until keys are deleted.
+"""The Watch RPC, which multiplexes many watchers on one stream. The server also uses watchers internally, for example
+when a Lock call waits for keys to be deleted.
 
-After every batch of calls, the events from the hub are encoded and sent. If more than `SLOW_BYTES` are waiting on a stream, its
-client is too slow, and gets no further events. When less than half of `SLOW_BYTES` is waiting, the client gets the missing events
-from history. So memory is bounded, and no event is lost.
+After each batch of calls, events from the watch hub are encoded and sent. If more than `SLOW_BYTES` are queued on a
+stream, the client is considered slow and delivery is paused. Once the backlog falls below half of `SLOW_BYTES`, the
+missed events are replayed from the revision history. This bounds memory use without losing events.
 
-A batch of many events is encoded in slices. Meanwhile, the later batches of the same stream wait in a queue.
+Large event batches are encoded in slices, and later batches for the same stream are queued in the meantime.
 """
 
 from collections import deque
@@ -29,15 +30,19 @@ SLOW_BYTES = 16 << 20
 _NOPUT, _NODELETE = rpc.WatchCreateRequest.NOPUT, rpc.WatchCreateRequest.NODELETE
 
 _Routes = Sequence[tuple[Sequence[bytes], Sequence[StreamId]]]
-"""The streams of a `WatcherGroup`: (encoded watch ids, the streams on which the watchers have exactly these ids)."""
+"""The routing table of a `WatcherGroup`. Each entry pairs a set of encoded watch IDs with the streams whose watchers
+have exactly those IDs.
+"""
 
 Sink = Callable[[WatchBatch], None]
-"""Called with each batch of events for one of the server's own watchers. It must not change the store."""
+"""A callback that receives each event batch for an internal watcher. It must not modify the database."""
 
 
 @dataclass(slots=True)
 class _Queued:
-    """A batch that waits for its turn. If it has unread events, it also waits for its `messages`."""
+    """An event batch that is queued for sending. If its events have not been read yet, it cannot be sent until
+    `messages` is set.
+    """
 
     watcher: Watcher
     batch: WatchBatch
@@ -46,7 +51,9 @@ class _Queued:
 
 @dataclass(slots=True)
 class _Client:
-    """A client's stream. Its id in the transport is `stream`, and its object in the hub is `watched`."""
+    """The state of one client's watch stream. `stream` is the transport's stream ID, and `watched` is the corresponding
+    watch hub object.
+    """
 
     stream: StreamId
     conn: Conn
@@ -54,11 +61,11 @@ class _Client:
     watched: WatchStream
     queue: deque[_Queued] = field(default_factory=deque)
     wants_progress: bool = False
-    """Whether a progress request waits until the queue is empty."""
+    """Whether a progress request has been deferred until the queue is empty."""
 
 
 class Watching:
-    """Serves the method Watch, and sends all events."""
+    """The handler for the Watch RPC, which also delivers events to internal watchers."""
 
     def __init__(self, context: HandlerContext, long_reads: LongReads) -> None:
         self._long_reads = long_reads
@@ -92,7 +99,7 @@ class Watching:
             self._progress(client)
 
     def half_closed(self, stream: StreamId) -> None:
-        """Do nothing: the client sends no more requests, but still gets events."""
+        """Do nothing, because the client continues to receive events after it has stopped sending requests."""
 
     def cancelled(self, stream: StreamId) -> None:
         client = self._clients.pop(stream, None)
@@ -117,7 +124,7 @@ class Watching:
             sealed=SEALED in filters,
         )
         try:
-            # A negative revision is refused before the token is checked.
+            # A negative revision is rejected before the token is checked.
             identity = NOBODY if spec.start_revision < 0 else self._context.identify(client.conn, client.token)
         except Refused as refused:
             code, text = refused.refusal
@@ -134,7 +141,8 @@ class Watching:
         self._context.transport.send(client.stream, response.SerializeToString())
 
     def _cancel(self, client: _Client, watch_id: int) -> None:
-        self.hand_out()  # no event may follow the answer; those in the queue are dropped
+        # Flush events first, because none may follow the cancel response. Events that remain queued are dropped.
+        self.hand_out()
         if self._hub.cancel(client.watched, watch_id):
             response = rpc.WatchResponse(header=self._context.header(), watch_id=watch_id, canceled=True)
             self._context.transport.send(client.stream, response.SerializeToString())
@@ -152,21 +160,23 @@ class Watching:
     # --- watchers of the server itself ---
 
     def watch(self, spec: WatchSpec, sink: Sink) -> WatchStream:
-        """Call `sink` with every event for `spec`, until `stop`. The caller must check permissions."""
+        """Create an internal watcher that passes events matching `spec` to `sink` until `stop` is called. The caller
+        must check permissions.
+        """
         watched = self._hub.open_stream()
         self._sinks[watched] = sink
         self._hub.create(watched, spec)
         return watched
 
     def stop(self, watched: WatchStream) -> None:
-        """End a watcher that `watch` has created."""
+        """Stop an internal watcher created by `watch`."""
         self._sinks.pop(watched, None)
         self._hub.close_stream(watched)
 
     # --- sending events ---
 
     def hand_out(self) -> None:
-        """Send all events that are ready."""
+        """Send all pending watch events."""
         self._send_all(self._hub.collect())
         self._report_refused()
         if self._hub.has_more and not self._is_going_on:
@@ -174,7 +184,7 @@ class Watching:
             self._context.post(self._go_on)
 
     def tick(self) -> None:
-        """Send progress notifications that are due, and resume clients that were too slow and have caught up."""
+        """Send any progress notifications that are due, and resume delivery to slow clients that have caught up."""
         self.hand_out()
         self._send_all(self._context.engine.progress_notes())
         for stream in list(self._stalled):
@@ -209,9 +219,9 @@ class Watching:
                 self._send_one_by_one(watchers, batch, messages, late)
 
     def _routes(self, group: WatcherGroup) -> _Routes:
-        """The streams of a group; empty if a watcher of the group needs its own messages.
+        """Return the routing table for a watcher group, or an empty table if any watcher needs individual messages.
 
-        Two kinds of watchers need their own messages: watchers that accept fragments, and watchers of the server itself.
+        Watchers that accept fragments and internal watchers need individual messages.
         """
         if group.routes is None:
             ids: dict[StreamId, list[bytes]] = {}
@@ -242,7 +252,7 @@ class Watching:
         transport = self._context.transport
         same: dict[
             int, bytes
-        ] = {}  # the encoded message by watch id, because watchers on many streams have the same id
+        ] = {}  # Cache the encoded message by watch ID, because watchers on different streams often have the same ID.
         for watcher in watchers:
             client = self._of_watched.get(watcher.stream)
             if client is None:
@@ -297,7 +307,9 @@ class Watching:
                 self._send_queued(client)
 
     def _send_queued(self, client: _Client) -> None:
-        """Send the queue up to the first batch that is still unread. A client that turns out to be slow loses its queue."""
+        """Send queued batches up to the first one that has not been read yet. If the client turns out to be slow, its
+        queue is dropped and it catches up from the revision history later.
+        """
         messages, queue, watched = WatchMessages(self._context), client.queue, client.watched
         late: set[Watcher] = set()
         watched.is_busy = False
@@ -317,7 +329,7 @@ class Watching:
                 self._context.post(lambda: self._progress(client))
 
     def _stall_if_slow(self, client: _Client, waiting: int) -> None:
-        """Send no further events to a client if more than `SLOW_BYTES` are waiting on its stream."""
+        """Pause event delivery to a client if more than `SLOW_BYTES` are queued on its stream."""
         if waiting > SLOW_BYTES:
             client.watched.is_stalled = True
             self._stalled.add(client.stream)

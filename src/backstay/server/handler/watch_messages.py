@@ -1,4 +1,4 @@
-"""Encodes batches of events as WatchResponse messages. Events that go to many watchers are encoded only once.
+"""Encode event batches as WatchResponse messages. Events that are sent to many watchers are encoded only once.
 
 0a HEADER  10 watch_id  [20 01 28 compact_revision: cancelled]  [38 01: fragment]  5a EVENT  5a EVENT ...
 EVENT      [08 01: deletion]  12 KEYVALUE  [1a KEYVALUE: previous]
@@ -19,18 +19,18 @@ _FRAGMENT = b"\x38\x01"
 
 
 class WatchMessages:
-    """The messages for the events of one `Watching.hand_out`."""
+    """A WatchResponse encoder that caches encoded headers and events for the duration of one `Watching.hand_out` call."""
 
     def __init__(self, context: HandlerContext) -> None:
         self._context = context
         self._headers: dict[int, bytes] = {}
         self._events: dict[int, bytes] = {}
-        """Encoded events, by the `id` of their tuple."""
+        """A cache of encoded events, keyed by the `id()` of the event tuple."""
         self._kept: list[tuple[WatchEvent, ...]] = []
-        """Keeps the tuples of `_events` alive, so that no other tuple gets the same `id`."""
+        """References that keep the tuples cached in `_events` alive so that their `id()` values are not reused."""
 
     def whole(self, watch_id: int, batch: WatchBatch) -> bytes:
-        """The message with `batch` for the watcher with the id `watch_id`."""
+        """Encode `batch` as a single WatchResponse for the watcher `watch_id`."""
         revision, events, compact_revision, _ = batch
         start = self._start(watch_id, revision)
         if compact_revision is not None:
@@ -38,11 +38,13 @@ class WatchMessages:
         return start + self._encoded(events)
 
     def parts(self, batch: WatchBatch) -> tuple[bytes, bytes]:
-        """The bytes before and after the `watch_id_field` in the messages with the events of `batch`."""
+        """Return the encoded bytes that precede and follow the watch ID field in a WatchResponse for `batch`."""
         return self._header(batch.revision), self._encoded(batch.events)
 
     def fragments(self, watcher: Watcher, batch: WatchBatch) -> Iterator[bytes]:
-        """The messages for a watcher with fragments: as few as the size limit allows. All but the last have the fragment flag."""
+        """Yield `batch` in as few fragments as the message size limit allows. All messages except the last have the
+        fragment flag set.
+        """
         revision, events, compact_revision, _ = batch
         if compact_revision is not None:
             yield self.whole(watcher.watch_id, batch)
@@ -54,7 +56,7 @@ class WatchMessages:
     def read_in_slices(
         self, watchers: Sequence[Watcher], revision: int, unread: UnreadEvents
     ) -> Generator[None, None, dict[Watcher, list[list[bytes]]]]:
-        """The messages of each watcher, in parts. Yields after each slice."""
+        """Read and encode events in slices, yielding after each slice. Return each watcher's messages as lists of byte strings."""
         messages: dict[Watcher, list[list[bytes]]] = {}
         events: list[bytes] = []
         for watcher in watchers:
@@ -92,7 +94,9 @@ class WatchMessages:
 
 
 class _Fragments:
-    """Packs events into messages below `limit` bytes. Each of the `messages` is a list of parts, and begins with `start`."""
+    """A builder that packs events into messages smaller than `limit` bytes. Each item of `messages` is a list of byte
+    strings that begins with `start`.
+    """
 
     def __init__(self, start: bytes, limit: int) -> None:
         self._start, self._limit = start, limit
@@ -100,7 +104,7 @@ class _Fragments:
         self.messages = [[start]]
 
     def add(self, events: Iterable[WatchEvent]) -> bytes:
-        """Add the next events; returns their encoding."""
+        """Append events to the messages and return their encoded bytes."""
         encoded = [encode_events((event,)) for event in events]
         whole = b"".join(encoded)
         begin = end = 0
@@ -123,12 +127,14 @@ def _encode_unread(
 
 
 def watch_id_field(watch_id: int) -> bytes:
-    """The encoded field `watch_id`. Protobuf omits it if it is 0."""
+    """Encode the `watch_id` field, which protobuf omits if the value is 0."""
     return b"\x10" + varint(watch_id) if watch_id else b""
 
 
 def encode_events(events: tuple[WatchEvent, ...]) -> bytes:
-    """Encode events. The extension does this (`native/src/python/events.rs`), or Python if there is no extension."""
+    """Encode watch events with the Rust extension (`native/src/python/events.rs`), or in Python if the extension is
+    unavailable.
+    """
     return native.extension.encode_events(events) if native.absent is None else b"".join(map(_encode, events))
 
 

@@ -1,1 +1,1 @@
-"""Serves the JSON gateway, health, version and metrics of a store over HTTP/1.1."""
+"""The embedded server's HTTP/1.1 endpoints: the JSON gateway, health checks, version and metrics."""

@@ -1,8 +1,8 @@
-"""A connection of HTTP/1.1: reads requests and writes the answers, one after the other.
+"""An HTTP/1.1 server connection that handles requests one at a time.
 
-The library h11 handles the protocol. This module handles the socket, the size limits and the timeouts, and passes each request to
-`Serve`. When a request has begun, its head must be complete within `HEAD_SECONDS`. While a request is answered, later requests
-stay in the socket.
+The h11 library implements the protocol. This module manages the socket, size limits and timeouts, and passes each
+request to a `Serve` callback. Once a request has started, its headers must arrive within `HEAD_SECONDS`. Pipelined
+requests stay in the socket buffer until the current request has been handled.
 """
 
 import asyncio
@@ -23,12 +23,16 @@ HEAD_LIMIT_BYTES = 64 << 10
 HEAD_SECONDS = 10.0
 IDLE_SECONDS = 300.0
 AHEAD_BYTES = 64 << 10
-"""While this many bytes of a body are waiting for the service, the connection does not read from the socket."""
+"""The amount of buffered request body, in bytes, at which the connection stops reading from the socket."""
 UNWANTED_BYTES = 256 << 10
-"""How much of a body is read and ignored after an early answer, before the connection is closed. Go's server has the same limit."""
+"""The maximum number of body bytes to discard after an early response before closing the connection. Go's HTTP server
+uses the same limit.
+"""
 PARAMETERS = 64
 LARGEST_CHUNK = 2**64 - 1
-"""The largest size of a chunk. h11 alone would accept a size with 20 hexadecimal digits, and wait for that many bytes."""
+"""The maximum size of an HTTP chunk. Without this limit, h11 would accept a size of 20 hexadecimal digits and wait for
+that many bytes.
+"""
 
 Serve = Callable[[Exchange], Awaitable[None]]
 
@@ -36,7 +40,7 @@ _log = logging.getLogger(__name__)
 
 
 class HttpConnection(asyncio.Protocol):
-    """One connection, whose requests `serve` answers."""
+    """An HTTP/1.1 connection that passes each request to `serve`."""
 
     def __init__(self, serve: Serve, conn: Conn) -> None:
         self._serve = serve
@@ -47,9 +51,11 @@ class HttpConnection(asyncio.Protocol):
         self._task: asyncio.Task[None] | None = None
         self._deadline: asyncio.TimerHandle | None = None
         self._head_has_begun = True
-        """Whether the timeout for the present head is running. Further pieces of the head do not extend it."""
+        """Whether the header timeout for the current request has started. Receiving more header data does not extend
+        the timeout.
+        """
         self._unwanted = 0
-        """How many bytes of a request's body arrived after the request was answered."""
+        """The number of request body bytes received after the response was sent."""
         self._is_paused = False
         self._drained: asyncio.Event = asyncio.Event()
         self._drained.set()
@@ -64,7 +70,7 @@ class HttpConnection(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         try:
             self._h11.receive_data(data)
-        except h11.RemoteProtocolError as problem:  # data after EOF
+        except h11.RemoteProtocolError as problem:  # Data was received after EOF.
             self._refuse(problem)
             return
         self._advance()
@@ -78,10 +84,11 @@ class HttpConnection(asyncio.Protocol):
         except h11.RemoteProtocolError:
             return False
         self._advance()
-        exchange.disconnected()  # this ends a streamed answer. A short answer is still sent, because the client may wait for it
+        # This stops a streaming response. A short response is still sent because the client may be waiting for it.
+        exchange.disconnected()
         return (
             self._current is exchange and self._transport is not None and self._transport.can_write_eof()
-        )  # TLS cannot
+        )  # TLS connections cannot be half-closed.
 
     def connection_lost(self, problem: Exception | None) -> None:
         self._expect(None)
@@ -101,17 +108,17 @@ class HttpConnection(asyncio.Protocol):
 
     @property
     def _awaits_rest(self) -> bool:
-        """Whether the answer was sent, but the client is still sending the body of its request."""
+        """Whether the response has been sent while the client is still sending the request body."""
         return self._current is None and self._h11.our_state is h11.DONE and self._h11.their_state is h11.SEND_BODY
 
     @property
     def _announced_chunk(self) -> int:
-        """The size of the chunk that the client is sending. h11 has no public name for it."""
+        """The declared size of the chunk being received. h11 does not expose this value publicly."""
         reader = getattr(self._h11, "_reader", None)
         return int(getattr(reader, "_bytes_in_chunk", 0))
 
     def _advance(self) -> None:
-        """Process the events of h11, until it needs more data or the service has enough to read."""
+        """Process h11 events until more data is needed or the request body buffer is full."""
         if self._awaits_rest:
             self._discard_rest()
             return
@@ -173,7 +180,7 @@ class HttpConnection(asyncio.Protocol):
         self._next()
 
     def _next(self) -> None:
-        """After an answer, start the next request, or close the connection."""
+        """Start the next request after a response has been sent, or close the connection if it cannot be reused."""
         if self._transport is None or self._transport.is_closing():
             return
         if self._awaits_rest:
@@ -192,9 +199,9 @@ class HttpConnection(asyncio.Protocol):
         self._close()
 
     def _discard_rest(self) -> None:
-        """Ignore the rest of a body after an early answer, so that the connection can be used for the next request.
+        """Discard the rest of the request body after an early response so that the connection can be reused.
 
-        If the rest of the body is too long or arrives too slowly, the connection is closed.
+        The connection is closed if the remaining body is too large or arrives too slowly.
         """
         while self._h11.their_state is h11.SEND_BODY:
             try:
@@ -213,7 +220,7 @@ class HttpConnection(asyncio.Protocol):
         self._next()
 
     def _refuse(self, problem: h11.RemoteProtocolError) -> None:
-        """Close the connection of a client that breaks the protocol, after an error response if that is still possible."""
+        """Close the connection after a protocol violation, sending an error response first if that is still possible."""
         if self._h11.our_state in (h11.IDLE, h11.SEND_RESPONSE) and self._current is None:
             status = HTTPStatus(problem.error_status_hint)
             body = f"{status.value} {status.phrase}".encode()
@@ -225,7 +232,7 @@ class HttpConnection(asyncio.Protocol):
         self._close()
 
     def send(self, *events: h11.Event) -> None:
-        """Write events of h11 to the socket at once."""
+        """Serialise h11 events and send them in a single write."""
         if self._transport is None or self._transport.is_closing():
             return
         data = b"".join(self._h11.send(event) or b"" for event in events)
@@ -233,16 +240,16 @@ class HttpConnection(asyncio.Protocol):
             self._transport.write(data)
 
     async def drained(self) -> None:
-        """Wait until the client has read most of what was sent."""
+        """Wait until the socket's write buffer has drained."""
         await self._drained.wait()
 
     @property
     def awaits_continue(self) -> bool:
-        """Whether the client has sent `Expect: 100-continue`, and waits for that answer before it sends the body."""
+        """Whether the client has sent `Expect: 100-continue` and is waiting for the interim response before sending the body."""
         return self._h11.they_are_waiting_for_100_continue
 
     def read_more(self) -> None:
-        """Read from the socket again, because the service has read some of the body."""
+        """Resume reading from the socket after the handler has consumed part of the request body."""
         if self._is_paused:
             self._advance()
 
@@ -264,7 +271,7 @@ class HttpConnection(asyncio.Protocol):
 
 
 class _Exchange:
-    """See `Exchange`."""
+    """The implementation of `Exchange` for one request on an `HttpConnection`."""
 
     def __init__(self, connection: HttpConnection, request: Request) -> None:
         self.request = request
@@ -277,22 +284,22 @@ class _Exchange:
 
     @property
     def is_full(self) -> bool:
-        """Whether `AHEAD_BYTES` of the body are waiting."""
+        """Whether at least `AHEAD_BYTES` of the request body are buffered."""
         return self._size >= AHEAD_BYTES
 
     def feed(self, data: bytes) -> None:
-        """Add a piece of the body."""
+        """Append data to the request body buffer."""
         self._pieces.append(data)
         self._size += len(data)
         self._arrived.set()
 
     def complete(self) -> None:
-        """Note that the body is complete."""
+        """Mark the request body as complete."""
         self._is_complete = True
         self._arrived.set()
 
     def disconnected(self) -> None:
-        """Note that the client has disconnected."""
+        """Mark the client as disconnected."""
         self.gone.set()
         self._arrived.set()
 
@@ -319,12 +326,12 @@ class _Exchange:
                 raise TooLarge
             found.append(piece)
         if not self._is_complete:
-            raise asyncio.CancelledError  # the client has disconnected before the end of the body
+            raise asyncio.CancelledError  # The client disconnected before sending the whole body.
         return b"".join(found)
 
     def respond(self, response: Response) -> None:
-        # A client that still waits for `100 Continue` may send its body or omit it. So the server cannot find the beginning of the
-        # next request, and closes the connection.
+        # A client that is still waiting for `100 Continue` may or may not send the body. The start of the next request
+        # is therefore ambiguous, so close the connection.
         headers = _headers(response.headers, len(response.body), close=self._connection.awaits_continue)
         status = response.status
         head = h11.Response(status_code=status, headers=headers, reason=_phrase(status))
@@ -344,7 +351,9 @@ class _Exchange:
 
 
 def _request(event: h11.Request, conn: Conn) -> Request:
-    """The head of a request. Raises `ValueError` for an ambiguous head, which could be an attack (request smuggling)."""
+    """Build a `Request` from an h11 event. Raises `ValueError` for ambiguous headers, which could be a request
+    smuggling attack.
+    """
     if {b"content-length", b"transfer-encoding"} <= {name for name, _ in event.headers}:
         raise ValueError("Content-Length and Transfer-Encoding cannot be used together")  # RFC 9112, section 6.1
     target = event.target.decode("ascii")

@@ -1,10 +1,10 @@
-"""Answers `/health`, `/livez` and `/readyz` with the same texts as etcd.
+"""The `/health`, `/livez` and `/readyz` endpoints, which return the same responses as etcd.
 
-/health    {"health":"true","reason":""}                    503 with the reason if there is an alarm, or a read fails
-/livez     "ok", or with ?verbose a line for each check     ?exclude=NAME skips a check, /livez/NAME runs only the check NAME
-/readyz    the same with more checks                        passes with a NOSPACE alarm, because clients can still read
+    /health   {"health":"true","reason":""}               503 and a reason if an alarm is active or a read fails
+    /livez    "ok", or one line per check with ?verbose   ?exclude=NAME skips a check; /livez/NAME runs only one
+    /readyz   like /livez, with more checks               passes under a NOSPACE alarm because reads still work
 
-The checks really read a key, through the inbox like every client. So a store that does not answer is not healthy.
+The checks read a key through the same inbox as client requests, so an unresponsive server is reported as unhealthy.
 """
 
 import asyncio
@@ -20,22 +20,24 @@ from backstay.server.http.statistics import Statistics
 from backstay.store.request_errors import PERMISSION_DENIED, USER_EMPTY
 
 READ_SECONDS = 7.0
-"""etcd's timeout for a request: five seconds and two election timeouts."""
+"""The timeout for a health check read. It matches etcd's request timeout of five seconds plus two election timeouts."""
 PROBED_KEY = b"health"
 HARMLESS = {PERMISSION_DENIED.text, USER_EMPTY.text}
-"""A check also passes with these errors. It reads without a user, so access control may refuse the read, but the store works."""
+"""Errors that do not fail a health check. The check is unauthenticated, so a healthy server may deny the read."""
 
 Checked = Callable[[str, str, bool], None]
-"""Is called after every check: (`livez` or `readyz`, name, whether it passed)."""
+"""A callback invoked after each health check with the endpoint (`livez` or `readyz`), the check name and whether the
+check passed.
+"""
 NOBODY = Conn(0)
-"""The connection number for the checks, which do not come from a client."""
+"""The connection ID used by health checks, which have no client connection."""
 
 Check = Callable[[], Awaitable[str]]
-"""A check. It returns the reason for a failure; "" if it has passed."""
+"""A health check that returns the reason for its failure, or an empty string if it passes."""
 
 
 class Health:
-    """The health of one store."""
+    """The handlers for the health, liveness and readiness endpoints."""
 
     def __init__(self, inbox: Inbox, statistics: Statistics, checked: Checked) -> None:
         self._inbox = inbox
@@ -50,7 +52,7 @@ class Health:
         }
 
     async def health(self, request: Request) -> Response:
-        """`/health`."""
+        """Handle `/health`."""
         if request.method != "GET":
             return only("GET")
         reason = await self._reason(request)
@@ -60,11 +62,11 @@ class Health:
         return Response(HTTPStatus.OK, TEXT, reported.encode())
 
     async def live(self, request: Request) -> Response:
-        """`/livez` and `/livez/NAME`."""
+        """Handle `/livez` and `/livez/NAME`."""
         return await self._checks(request, "livez", self._live)
 
     async def ready(self, request: Request) -> Response:
-        """`/readyz` and `/readyz/NAME`."""
+        """Handle `/readyz` and `/readyz/NAME`."""
         return await self._checks(request, "readyz", self._ready)
 
     async def _reason(self, request: Request) -> str:
@@ -110,7 +112,7 @@ class Health:
         return await self._range(0)
 
     async def _pass(self) -> str:
-        return ""  # a single member is never a learner
+        return ""  # The only member of a cluster cannot be a learner.
 
     async def _range(self, bits: int) -> str:
         waiting: asyncio.Future[Reply] = asyncio.get_running_loop().create_future()

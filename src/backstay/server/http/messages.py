@@ -1,4 +1,4 @@
-"""A request of HTTP/1.1 and its response, as types for the services behind `HttpConnection`."""
+"""HTTP/1.1 request and response types for the handlers behind `HttpConnection`."""
 
 import asyncio
 import html
@@ -18,7 +18,7 @@ JSON: Headers = (("Content-Type", "application/json"),)
 
 @dataclass(frozen=True, slots=True)
 class Response:
-    """A complete response. The connection adds the headers Date and Content-Length."""
+    """A complete HTTP response. The connection adds the `Date` and `Content-Length` headers."""
 
     status: int
     headers: Headers
@@ -27,40 +27,44 @@ class Response:
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """A request's head. Header names are in lower case. `path` is decoded, and does not include the query."""
+    """An HTTP request line and headers. Header names are lower case, and `path` is percent-decoded and excludes the
+    query string.
+    """
 
     method: str
     target: str
-    """The path with the query, as the client has sent them."""
+    """The raw path and query string, as sent by the client."""
     path: str
     query: Mapping[str, Sequence[str]]
     headers: Mapping[str, str]
     conn: Conn
 
     def moved(self, old: str, new: str) -> Request:
-        """A copy of this request whose path begins with `new` instead of `old`."""
+        """Return a copy of this request with the path prefix `old` replaced by `new`."""
         return replace(self, path=new + self.path.removeprefix(old), target=new + self.target.removeprefix(old))
 
 
 class Exchange(Protocol):
-    """A request, its body as it arrives, and the answer."""
+    """One HTTP request-response exchange, with streaming access to the request body and the response."""
 
     @property
     def request(self) -> Request:
-        """The head of the request."""
+        """The request line and headers."""
         ...
 
     @property
     def gone(self) -> asyncio.Event:
-        """Set when the client has disconnected."""
+        """An event that is set when the client disconnects."""
         ...
 
     async def body(self, limit_bytes: int) -> bytes:
-        """The whole body. Raises `TooLarge`, or `asyncio.CancelledError` if the client has disconnected."""
+        """Read the entire body. Raises `TooLarge` if it exceeds `limit_bytes`, or `asyncio.CancelledError` if the
+        client disconnects.
+        """
         ...
 
     def pieces(self) -> AsyncIterator[bytes]:
-        """The pieces of the body, as they arrive."""
+        """Yield chunks of the request body as they arrive."""
         ...
 
     def respond(self, response: Response) -> None:
@@ -68,39 +72,39 @@ class Exchange(Protocol):
         ...
 
     def begin(self, status: int, headers: Headers) -> None:
-        """Begin a response of unknown length."""
+        """Start a streaming response of unknown length."""
         ...
 
     async def write(self, data: bytes) -> None:
-        """Wait until the client has read most of the earlier data, then send `data`."""
+        """Wait for the write buffer to drain, and then send `data`."""
         ...
 
     def end(self) -> None:
-        """End the response."""
+        """Finish the streaming response."""
         ...
 
 
 class TooLarge(Exception):
-    """The body is larger than the limit."""
+    """Raised if the request body exceeds the size limit."""
 
 
 def text(status: HTTPStatus, body: str, headers: Headers = TEXT_AS_IS) -> Response:
-    """A response with plain text."""
+    """Build a plain-text response."""
     return Response(status, headers, body.encode())
 
 
 def not_found() -> Response:
-    """The response for an unknown path, with the text of Go's server."""
+    """Build a 404 response with the same body as Go's HTTP server."""
     return text(HTTPStatus.NOT_FOUND, "404 page not found\n")
 
 
 def only(method: str) -> Response:
-    """The response for a path that supports only `method`."""
+    """Build a 405 response for a path that supports only `method`."""
     return text(HTTPStatus.METHOD_NOT_ALLOWED, "Method Not Allowed\n", (("Allow", method), *TEXT_AS_IS))
 
 
 def moved(request: Request, target: str) -> Response:
-    """A redirect to another path, with the text of Go's server."""
+    """Build a temporary redirect to `target`, with the same body as Go's HTTP server."""
     headers: Headers = (("Location", target),)
     if request.method not in ("GET", "HEAD"):
         return text(HTTPStatus.TEMPORARY_REDIRECT, "", headers)

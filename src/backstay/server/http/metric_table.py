@@ -1,4 +1,6 @@
-"""The metrics without labels that dashboards and alerts for etcd use: name, type and meaning, in the order of the page."""
+"""The names, types and help texts of the unlabelled metrics used by etcd dashboards and alerts, in the order in which
+`/metrics` lists them.
+"""
 
 from typing import NamedTuple
 
@@ -6,7 +8,7 @@ from backstay.telemetry.histograms import doubling
 
 
 class Metric(NamedTuple):
-    """One metric. `bounds` are the buckets of a histogram."""
+    """The definition of a metric. For histograms, `bounds` contains the bucket boundaries."""
 
     name: str
     kind: str
@@ -152,4 +154,4 @@ ALWAYS = {
     "etcd_server_leader_changes_seen_total": 1.0,
     "etcd_debugging_mvcc_compact_revision": -1.0,
 }
-"""The values of a single member for metrics that the store does not report."""
+"""Default values for metrics that the server does not report, chosen to match a single-member cluster."""

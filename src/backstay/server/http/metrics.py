@@ -1,10 +1,11 @@
-"""Answers `/metrics` in the text format of Prometheus, with etcd's metric names, so that dashboards for etcd work.
+"""Serve `/metrics` in the Prometheus text format, using etcd's metric names so that existing etcd dashboards work.
 
     # HELP etcd_mvcc_put_total Puts.
     # TYPE etcd_mvcc_put_total counter
     etcd_mvcc_put_total 17.0
 
-prometheus-client only formats the page. Its own counters are not used, because the store already has most numbers.
+prometheus-client is used only for formatting. Its counters are not needed because the server already tracks most of the
+values.
 """
 
 import itertools
@@ -38,7 +39,9 @@ CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores"
 Labels = Mapping[str, str]
 
 _COUNTERS_WITHOUT_SUFFIX = [name for name, kind, *_ in METRICS if kind == "counter" and not name.endswith("_total")]
-"""prometheus-client adds `_total` to these names of etcd in the HELP and TYPE lines, where `page` removes it again."""
+"""etcd counters whose names do not end in `_total`. prometheus-client adds that suffix in the HELP and TYPE lines, and
+`page` removes it again.
+"""
 _REQUEST_TIMES = {
     APPLY: "Time taken to apply changes.",
     RANGE: "Duration of range requests.",
@@ -47,7 +50,7 @@ _REQUEST_TIMES = {
 
 
 class Metrics:
-    """The metrics of one server."""
+    """The Prometheus metrics collector for the embedded server."""
 
     def __init__(
         self, statistics: Statistics, traffic: Traffic, identity: MemberIdentity, transport: ChosenTransport
@@ -61,16 +64,16 @@ class Metrics:
         self._health = {"etcd_server_health_failures": 0, "etcd_server_health_success": 0}
 
     def count_health(self, good: bool) -> None:
-        """Count an answer of `/health`."""
+        """Record the result of a `/health` request."""
         self._health["etcd_server_health_success" if good else "etcd_server_health_failures"] += 1
 
     def count_check(self, kind: str, name: str, good: bool) -> None:
-        """Count a check of `/livez` or `/readyz`."""
+        """Record the result of a `/livez` or `/readyz` check."""
         self._checks[kind, name, good] += 1
         self._states[kind, name] = good
 
     def page(self, _: Request) -> Response:
-        """The whole page."""
+        """Render the `/metrics` response."""
         body = generate_latest(self)
         for name in _COUNTERS_WITHOUT_SUFFIX:
             body = body.replace(f" {name}_total ".encode(), f" {name} ".encode())
@@ -126,7 +129,7 @@ class Metrics:
             yield _histogram(name, meaning, self._statistics.labelled_durations(name))
 
     def _asked_for(self) -> Mapping[str, float]:
-        """Counts of answered calls. The operations inside transactions are not included."""
+        """Return metrics that count completed calls, excluding operations inside transactions."""
         sent = self._traffic.sent
         return {
             "etcd_mvcc_delete_total": sent[Op.DELETE_RANGE],
@@ -190,7 +193,7 @@ def _histogram(name: str, meaning: str, series: Iterable[tuple[Labels, Durations
     family = Metric(name, meaning, "histogram")
     for labels, durations in series:
         for bound, count in zip((*durations.bounds, math.inf), itertools.accumulate(durations.counts), strict=True):
-            # etcd writes le="1", which Prometheus 2 distinguishes from le="1.0".
+            # etcd writes le="1", which Prometheus 2 treats as a different label value from le="1.0".
             le = floatToGoString(bound).removesuffix(".0")  # type: ignore[no-untyped-call]
             family.add_sample(f"{name}_bucket", {**labels, "le": le}, count)
         family.add_sample(f"{name}_sum", dict(labels), durations.total)
@@ -199,7 +202,7 @@ def _histogram(name: str, meaning: str, series: Iterable[tuple[Labels, Durations
 
 
 def _process() -> Iterator[Metric]:
-    """The standard metrics of a process; only on Linux."""
+    """Yield the standard Prometheus process metrics (Linux only)."""
     usage = resource.getrusage(resource.RUSAGE_SELF)
     limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     try:

@@ -1,4 +1,4 @@
-"""Selects the service for each HTTP path: gateway, health, version or metrics. The answers have the same texts as etcd's."""
+"""Route HTTP requests to the gateway, health, version or metrics handler. The response bodies match etcd's."""
 
 import asyncio
 import json
@@ -34,9 +34,10 @@ Answer = Callable[[Request], Awaitable[Response]]
 
 @dataclass(frozen=True, slots=True)
 class HttpOptions:
-    """The options of HTTP. `*` stands for any value.
+    """Settings for the HTTP endpoints.
 
-    `origins` are the origins of the web pages that may send requests (CORS). `hosts` are the Host headers that plain HTTP accepts.
+    `origins` lists the allowed CORS origins, and `hosts` lists the Host header values accepted over plain HTTP. In
+    both, `*` matches any value.
     """
 
     origins: frozenset[str] = frozenset()
@@ -46,7 +47,7 @@ class HttpOptions:
 
 @dataclass(frozen=True, slots=True)
 class _Connection:
-    """The properties of a connection that decide how its requests are answered."""
+    """The properties of a connection that affect how its requests are handled."""
 
     serves: Serves
     is_secure: bool
@@ -54,7 +55,7 @@ class _Connection:
 
 
 class HttpService:
-    """Serves the HTTP requests of one store. `limit_bytes` limits the messages of the gateway."""
+    """The HTTP request router of the embedded server. `limit_bytes` is the maximum message size for the JSON gateway."""
 
     def __init__(
         self,
@@ -74,7 +75,7 @@ class HttpService:
         self._running: set[asyncio.Future[None]] = set()
 
     def connection(self, conn: Conn, serves: Serves, peer: Peer, is_secure: bool) -> asyncio.Protocol:
-        """The protocol that serves one connection."""
+        """Create the asyncio protocol for a new connection."""
         connection = _Connection(serves, is_secure, peer)
 
         async def serve(exchange: Exchange) -> None:
@@ -89,7 +90,7 @@ class HttpService:
         return HttpConnection(serve, conn)
 
     async def finish(self, grace_seconds: float) -> None:
-        """Wait until the present requests are answered, but no longer than `grace_seconds`."""
+        """Wait up to `grace_seconds` for in-flight requests to complete."""
         running = tuple(self._running)
         if running and grace_seconds > 0:
             await asyncio.wait(running, timeout=grace_seconds)
@@ -140,7 +141,8 @@ class HttpService:
         return Response(HTTPStatus.OK, JSON, body.encode())
 
     def _refusal(self, request: Request, connection: _Connection) -> Response | None:
-        # Omitting the CORS headers, as etcd does, would still let a web page write to the store.
+        # Reject disallowed origins outright. Merely omitting the CORS headers, as etcd does, would still let a web page
+        # write to the database.
         origin = request.headers.get("origin")
         if origin is not None and self._options.origins.isdisjoint(("*", origin)):
             return text(HTTPStatus.FORBIDDEN, _FOREIGN_ORIGIN)
@@ -165,7 +167,7 @@ class HttpService:
 
 
 class _WithCors:
-    """Adds the CORS headers to the answers of an exchange, and replaces the old prefix of its path."""
+    """An `Exchange` wrapper that adds CORS headers to responses and rewrites the legacy `/v3beta/` path prefix."""
 
     def __init__(self, exchange: Exchange, headers: Headers) -> None:
         self._exchange = exchange
@@ -187,7 +189,9 @@ class _WithCors:
 
 
 def _tidy(target: str) -> str:
-    """Remove empty parts, `.` and `..` from a path. A client with the server URL `http://HOST:PORT/` may request `//version`."""
+    """Normalise a path by removing empty, `.` and `..` segments. For example, a client configured with
+    `http://HOST:PORT/` may request `//version`.
+    """
     path, question, query = target.partition("?")
     tidy = posixpath.normpath("/" + path.lstrip("/"))
     if path.endswith("/") and tidy != "/":

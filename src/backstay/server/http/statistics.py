@@ -1,4 +1,6 @@
-"""What HTTP needs from the store: numbers for `/metrics`, and alarms for `/health`. Call it on the store's thread."""
+"""The interface through which the HTTP endpoints read metrics and alarms from the embedded server. It must be used on
+the event loop thread.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Protocol
@@ -7,28 +9,28 @@ from backstay.telemetry.histograms import Durations
 
 
 class Statistics(Protocol):
-    """The numbers of one store. If a metric of `metric_table` is not among these numbers, `/metrics` shows 0."""
+    """A source of server metrics and status. Metrics that are listed in `metric_table` but not provided here are reported as 0."""
 
     def numbers(self) -> Mapping[str, float]:
-        """Counters and gauges without labels, by the metric's name (`etcd_mvcc_put_total`)."""
+        """Return the unlabelled counters and gauges, keyed by metric name, such as `etcd_mvcc_put_total`."""
         ...
 
     def durations(self) -> Mapping[str, Durations]:
-        """Histograms without labels, by the metric's name (`etcd_disk_wal_fsync_duration_seconds`)."""
+        """Return the unlabelled histograms, keyed by metric name, such as `etcd_disk_wal_fsync_duration_seconds`."""
         ...
 
     def labelled_durations(self, name: str) -> Iterable[tuple[Mapping[str, str], Durations]]:
-        """The labels and histograms of one metric (`etcd_server_request_duration_seconds`)."""
+        """Return the (labels, histogram) pairs of a labelled metric, such as `etcd_server_request_duration_seconds`."""
         ...
 
     def alarms(self) -> Sequence[str]:
-        """The names of the alarms that are raised: NOSPACE, CORRUPT."""
+        """Return the names of the active alarms, such as NOSPACE or CORRUPT."""
         ...
 
     def auth_is_enabled(self) -> bool:
-        """Whether access control is on, so that users must log in."""
+        """Return whether authentication is enabled."""
         ...
 
     def cluster_version(self) -> str:
-        """The cluster version; during a downgrade, its target version."""
+        """Return the cluster version, or the target version during a downgrade."""
         ...

@@ -1,1 +1,1 @@
-"""Addresses, sockets, certificates and TLS, for both transports."""
+"""Listen addresses, sockets, certificates and TLS handling, shared by the native and grpcio transports."""

@@ -1,4 +1,4 @@
-"""Opens the sockets of a server, and checks its certificates, before anything else is done."""
+"""Open the server's listening sockets and validate its certificates as the first step of startup."""
 
 import socket
 from dataclasses import replace
@@ -10,9 +10,10 @@ lazy from backstay.server.listeners.tls import ServerTls
 
 
 class Addresses:
-    """The open sockets of a server. If a port is 0 in the settings, `listeners` has the port that the system has chosen.
+    """The server's listening sockets. For any port configured as 0, `listeners` contains the port chosen by the
+    operating system.
 
-    Raises `ListeningFailed` and `ServerCertificateUnusable`.
+    The constructor raises `ListeningFailed` or `ServerCertificateUnusable` on error.
     """
 
     def __init__(self, settings: ServerSettings) -> None:
@@ -34,13 +35,13 @@ class Addresses:
             raise
 
     def close(self) -> None:
-        """Close the sockets that the server has not closed yet."""
+        """Close any sockets that are still open."""
         for listener in self.sockets:
             listener.close()
 
 
 def _listeners_of(settings: ServerSettings) -> tuple[Listener, ...]:
-    """The addresses in `settings`, with the services for each."""
+    """Return a listener for each URL in `settings`, with the protocols that it serves."""
     with_http = not settings.listen_client_http_urls
     client = Serves.GRPC | Serves.HTTP if with_http else Serves.GRPC
     return (
@@ -60,7 +61,7 @@ def _listener(url: Url, serves: Serves, tls: TlsSettings) -> Listener:
 def _tls_files(tls: TlsSettings) -> TlsFiles:
     assert (
         tls.certificate is not None and tls.key is not None
-    )  # `settings.resolve` requires them; --auto-tls makes them
+    )  # `settings.resolve` requires both files, and `--auto-tls` generates them.
     return TlsFiles(
         certificate=tls.certificate,
         key=tls.key,

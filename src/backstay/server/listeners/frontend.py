@@ -1,6 +1,7 @@
-"""The interface `Frontend`: the part of a server that accepts connections and handles TLS, gRPC and HTTP/2.
+"""The `Frontend` interface: the part of the server that accepts connections and handles TLS, gRPC and HTTP/2.
 
-There are two frontends: `server/native/frontend.py` uses the Rust extension, and `server/grpcio/frontend.py` uses grpcio.
+There are two implementations: `server/native/frontend.py` uses the Rust extension, and `server/grpcio/frontend.py` uses
+grpcio.
 """
 
 import asyncio
@@ -13,60 +14,66 @@ from backstay.server.calls.inbox import Inbox
 from backstay.server.listeners.listener import Serves
 
 HTTP2_LOG = "backstay.server.http2"
-"""The debug log for HTTP/2. Its lines show the server names that clients request, in the words of Go's HTTP/2 library."""
+"""The name of the HTTP/2 debug logger, which logs the server names requested by clients in the same format as Go's
+HTTP/2 library.
+"""
 
 HttpProtocol = Callable[[Conn, Serves, Peer, bool], asyncio.Protocol]
-"""Makes the protocol for one connection of HTTP/1.1: (connection, services of the listener, client, whether it uses TLS)."""
+"""A factory that creates the protocol for an HTTP/1.1 connection from the connection ID, the listener's services, the
+peer and whether TLS is in use.
+"""
 
 
 class ChosenTransport(NamedTuple):
-    """The name of the transport, `native` or `grpcio`. For `grpcio`, `reason` explains why `native` is not used."""
+    """The selected transport, either `native` or `grpcio`. For `grpcio`, `reason` explains why the native transport is
+    not used.
+    """
 
     name: str
     reason: str = ""
 
 
 class Unservable(Exception):
-    """Raised if a frontend does not support some of the settings. The other frontend may support them."""
+    """Raised if a frontend does not support the configured settings. The other frontend may still support them."""
 
 
 class Frontend(Protocol):
-    """Accepts the connections of one store. Call everything on the event loop's thread."""
+    """The network frontend that accepts client connections. It must be used only on the event loop thread."""
 
     @property
     def inbox(self) -> Inbox:
-        """The inbox for the calls of clients."""
+        """The inbox that queues client calls for the handler."""
         ...
 
     @property
     def traffic(self) -> Traffic:
-        """The counts for metrics."""
+        """The call and byte counters exported as metrics."""
         ...
 
     @property
     def ports(self) -> tuple[int, ...]:
-        """The ports in use, in the order of the listeners; 0 for a unix socket."""
+        """The bound port of each listener, in order, with 0 for Unix sockets."""
         ...
 
     async def start(self, http: HttpProtocol) -> None:
-        """Listen. `http` serves the HTTP/1.1 connections. Raises `ListeningFailed`."""
+        """Start listening, and pass HTTP/1.1 connections to `http`. Raises `ListeningFailed` on error."""
         ...
 
     async def wait(self) -> None:
-        """Wait until the frontend is stopped. Raises `JournalStopped` or `StoreDefect` if the store has failed."""
+        """Wait until the frontend has stopped. Raises `JournalStopped` or `StoreDefect` if the server has failed."""
         ...
 
     def refuse_new(self) -> None:
-        """Refuse new connections and calls, and end the streams. Running calls continue."""
+        """Reject new connections and calls, and close all streams. Calls that are in progress continue."""
         ...
 
     async def stop(self, grace_seconds: float) -> None:
-        """Wait up to `grace_seconds` for running calls, answer the rest with "server stopped", and close.
+        """Wait up to `grace_seconds` for in-flight calls, fail the rest with "server stopped", and close the frontend.
 
-        If this is called more than once, the shortest time counts.
+        If this method is called more than once, the earliest deadline applies.
         """
         ...
 
     def reload_certificates(self) -> None:
-        """Read the certificate files now. If this raises `ServerCertificateUnusable`, the old certificates stay in use."""
+        """Reload the certificate files. If `ServerCertificateUnusable` is raised, the previous certificates remain in use."""
         ...

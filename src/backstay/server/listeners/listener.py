@@ -1,4 +1,4 @@
-"""The addresses of a server, with the services and certificates for each."""
+"""Listener definitions: each listen address with its services and TLS settings."""
 
 from dataclasses import dataclass
 from enum import Flag, auto
@@ -6,7 +6,9 @@ from pathlib import Path
 
 
 class Serves(Flag):
-    """The services of a listener. METRICS has metrics and health. HTTP has metrics, health, the JSON gateway and the version."""
+    """The services offered by a listener. `METRICS` serves metrics and health checks, and `HTTP` additionally serves
+    the JSON gateway and the version endpoint.
+    """
 
     GRPC = auto()
     HTTP = auto()
@@ -18,11 +20,11 @@ EVERYTHING = Serves.GRPC | Serves.HTTP
 
 @dataclass(frozen=True, slots=True)
 class TlsFiles:
-    """The certificate of a TLS listener, the rules for its clients' certificates, and the versions of TLS.
+    """The TLS settings of a listener: its certificate, client certificate rules and protocol versions.
 
-    Clients need a certificate if `requires_client_certificate` or `trusted_authority` is set. The certificate must have one of the
-    `allowed_common_names` or `allowed_hostnames`, if there are any, and must not be in the list `revoked`. The versions are
-    `TLS1.2`, `TLS1.3` or empty. `cipher_suites` has names from RFCs, and only affects TLS 1.2.
+    Clients must present a certificate if `requires_client_certificate` or `trusted_authority` is set. The certificate
+    must match `allowed_common_names` or `allowed_hostnames`, if configured, and must not appear in the revocation list
+    `revoked`. Versions are `TLS1.2`, `TLS1.3` or empty. `cipher_suites` uses the RFC names and applies only to TLS 1.2.
     """
 
     certificate: Path
@@ -39,7 +41,7 @@ class TlsFiles:
 
 @dataclass(frozen=True, slots=True)
 class Listener:
-    """An address to listen on: host and port (0: any free port), or the path of a unix socket."""
+    """A listen address: either a host and port (0 for any free port) or the path of a Unix socket."""
 
     host: str = ""
     port: int = 0
@@ -49,7 +51,7 @@ class Listener:
 
     @property
     def where(self) -> str:
-        """The address, for messages."""
+        """The address, formatted for log and error messages."""
         if self.unix_path:
             return f"unix:{self.unix_path}"
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"

@@ -1,10 +1,12 @@
-"""Certificates of a TLS listener: reads and checks them, reads them again when the files change, and identifies clients.
+"""Load, validate and automatically reload a TLS listener's certificates, and identify clients by their certificates.
 
-Every handshake first checks the times of the files. So a renewed certificate is used at once, as in etcd. If certificate and key do
-not match, for example in the middle of a renewal, the old certificate and key stay in use, and the log has a warning.
+The files' modification times are checked before every handshake, so a renewed certificate takes effect immediately, as
+in etcd. If the certificate and key do not match, for example partway through a renewal, the previous pair remains in
+use and a warning is logged.
 
-The handshake verifies the chain of a client's certificate. Afterwards, this module checks its names and whether it is revoked. As
-in etcd, a certificate is revoked if the revocation list has its serial number, even if another authority has signed the list.
+The handshake verifies the client's certificate chain, and this module then checks the certificate's names and
+revocation status. As in etcd, a certificate is considered revoked if its serial number is on the revocation list, even
+if a different CA signed the list.
 """
 
 import logging
@@ -28,16 +30,16 @@ from backstay.server.listeners.listener import TlsFiles
 SIZE_LIMIT_BYTES = 4 << 20
 
 Stamp = tuple[tuple[int, int, int], ...]
-"""Inode, modification time and size of every file, to notice changes."""
+"""The inode, modification time and size of each file, used to detect changes."""
 
 _log = logging.getLogger(__name__)
 
 
 class ListenerCertificates[Made]:
-    """The certificates of one listener, and the rules for its clients' certificates.
+    """A listener's certificates and its rules for client certificates.
 
-    `make` creates the TLS configuration of a transport, `Made`. It is called again after each change of the files. It may raise
-    `ServerCertificateUnusable`.
+    `make` builds the transport-specific TLS configuration (of type `Made`) and is called again whenever the files
+    change. It may raise `ServerCertificateUnusable`.
     """
 
     def __init__(self, files: TlsFiles, make: Callable[[TlsFiles], Made]) -> None:
@@ -49,14 +51,14 @@ class ListenerCertificates[Made]:
         self._revoked, self._revoked_stamp = _read_revoked(files.revoked), _inspect(files.revoked)
 
     def reload(self) -> None:
-        """Read the files now. If this raises `ServerCertificateUnusable`, the old certificates stay in use."""
+        """Reload the certificate files. If `ServerCertificateUnusable` is raised, the previous certificates remain in use."""
         stamp, revoked_stamp = self._check(), _inspect(self.files.revoked)
         current, revoked = self._renewed(), _read_revoked(self.files.revoked)
         self.current, self._stamp = current, stamp
         self._revoked, self._revoked_stamp = revoked, revoked_stamp
 
     def reload_if_changed(self) -> None:
-        """Read the files again if they have changed. Call this before every handshake."""
+        """Reload the certificate files if they have changed. Call this before every handshake."""
         stamp = self._check()
         if stamp == self._stamp:
             return
@@ -64,7 +66,7 @@ class ListenerCertificates[Made]:
             self.reload()
             _log.info("reloaded the server certificate: %s", self.files.certificate)
         except BackstayError as problem:
-            self._stamp = stamp  # log this once for each change of the files, not for each handshake
+            self._stamp = stamp  # Log the warning once per file change, not once per handshake.
             _log.warning(
                 "keeping the old server certificate because the new one cannot be loaded: %s (%s)",
                 problem.what,
@@ -72,7 +74,9 @@ class ListenerCertificates[Made]:
             )
 
     def peer(self, address: str, certificate: bytes | None) -> Peer | None:
-        """The client with this certificate (DER), which the handshake has verified; None if the client must be refused."""
+        """Identify a client from its DER certificate, which the handshake has already verified. Return None if the
+        client must be rejected.
+        """
         if certificate is None:
             return Peer(address)
         try:
@@ -82,7 +86,7 @@ class ListenerCertificates[Made]:
             return None
         if (
             not begins <= datetime.now(UTC) <= ends
-        ):  # TLS does not check this if the client uses the authority's own certificate
+        ):  # The TLS library skips the validity period check if the client presents the CA certificate itself.
             return None
         files = self.files
         if files.allowed_common_names and name not in files.allowed_common_names:
@@ -124,12 +128,14 @@ class ListenerCertificates[Made]:
 
 
 def wants_client_certificate(files: TlsFiles) -> bool:
-    """Whether clients need a certificate: with --client-cert-auth or, as in etcd, with --trusted-ca-file alone."""
+    """Check whether clients must present a certificate, which is the case with `--client-cert-auth` or, as in etcd,
+    with `--trusted-ca-file` alone.
+    """
     return files.requires_client_certificate or files.trusted_authority is not None
 
 
 def covers(names: tuple[str, ...], host: str) -> bool:
-    """Whether a certificate with these alternative names is valid for `host`. A name may begin with `*.`."""
+    """Check whether any of a certificate's subject alternative names matches `host`. Names may start with the wildcard `*.`."""
     wanted = host.rstrip(".").lower()
     for name in names:
         offered = name.rstrip(".").lower()
@@ -158,7 +164,7 @@ def _inspect(path: Path | None) -> Stamp:
 
 
 def read_file(path: Path) -> bytes:
-    """Read a certificate or key file. Raises `ServerCertificateUnusable`, also if it is too large."""
+    """Read a certificate or key file. Raises `ServerCertificateUnusable` if the file is unreadable or too large."""
     try:
         with path.open("rb") as file:
             data = file.read(SIZE_LIMIT_BYTES + 1)
@@ -170,7 +176,9 @@ def read_file(path: Path) -> bytes:
 
 
 def read_certificates(path: Path, data: bytes) -> list[x509.Certificate]:
-    """The certificates in `data`, the content of `path`. Raises `ServerCertificateUnusable`."""
+    """Parse the PEM certificates in `data`, which was read from `path`. Raises `ServerCertificateUnusable` if the data
+    is invalid.
+    """
     try:
         return x509.load_pem_x509_certificates(data)
     except ValueError as problem:
@@ -178,7 +186,7 @@ def read_certificates(path: Path, data: bytes) -> list[x509.Certificate]:
 
 
 def _words(problem: Exception) -> str:
-    return str(problem).partition(". See http")[0]  # without the link to the library's FAQ
+    return str(problem).partition(". See http")[0]  # Strip the link to the library's FAQ.
 
 
 def _check_pair(files: TlsFiles) -> None:
@@ -207,5 +215,5 @@ def _read_revoked(path: Path | None) -> frozenset[int]:
 
 
 def unusable(path: Path, why: str) -> BackstayError:
-    """The error for a certificate or key file that the server cannot use."""
+    """Build the error for a certificate or key file that the server cannot use."""
     return errors.ServerCertificateUnusable(f"the server cannot use `{path}` for TLS", where=str(path), why=why)

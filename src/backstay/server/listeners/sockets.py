@@ -1,4 +1,4 @@
-"""Opens the sockets to listen on. If that fails, the error has the system's own reason."""
+"""Open listening sockets, reporting the operating system's error message on failure."""
 
 import contextlib
 import os
@@ -14,7 +14,7 @@ BACKLOG = 4096
 
 
 def bind(listener: Listener) -> socket.socket:
-    """A socket that listens on the listener's address, and does not block. Raises `ListeningFailed`."""
+    """Return a non-blocking socket that listens on the listener's address. Raises `ListeningFailed` on error."""
     if listener.unix_path:
         _remove_stale(listener.unix_path)
         return _listening(listener, socket.AF_UNIX, listener.unix_path)
@@ -33,8 +33,8 @@ def _listening(listener: Listener, family: int, address: object) -> socket.socke
     try:
         if family != socket.AF_UNIX:
             listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            # Every accepted connection inherits this option. Without it, the second part of an answer could wait 40 ms until the
-            # client has acknowledged the first part.
+            # Accepted connections inherit this option. Without it, the second part of a response could be delayed by 40
+            # ms while waiting for the client to acknowledge the first.
             listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         listening.bind(address)  # type: ignore[arg-type]  # an address of that family
         if family == socket.AF_UNIX:
@@ -48,7 +48,7 @@ def _listening(listener: Listener, family: int, address: object) -> socket.socke
 
 
 def _remove_stale(path: str) -> None:
-    """Delete the file of a unix socket if no process listens on it. Such a file remains when a server is killed."""
+    """Delete a stale Unix socket file on which no process is listening. A server that is killed leaves this file behind."""
     try:
         if not stat.S_ISSOCK(os.lstat(path).st_mode):
             return
@@ -64,14 +64,16 @@ def _remove_stale(path: str) -> None:
 
 
 class SocketFile:
-    """The file of a unix socket that this process has just bound. It is deleted only if no other process has replaced it."""
+    """A Unix socket file that this process has bound. The file is removed only if no other process has replaced it."""
 
     def __init__(self, path: str) -> None:
         self._path = path
         self._identity = self._found()
 
     def remove(self) -> None:
-        """Delete the file. Call this before closing the socket: while the socket listens, no other server replaces the file."""
+        """Delete the socket file. Call this before closing the socket, because other servers do not replace the file
+        while it is still listening.
+        """
         if self._identity is not None and self._found() == self._identity:
             with contextlib.suppress(FileNotFoundError):
                 os.unlink(self._path)

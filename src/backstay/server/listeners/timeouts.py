@@ -1,9 +1,9 @@
-"""How long a server waits for clients that connect, but send nothing or too little.
+"""Timeouts for clients that connect but do not send enough data.
 
-Refer to these as `timeouts.NAME` and do not import the names, so that tests can change them.
+Access these values as `timeouts.NAME` instead of importing them, so that tests can patch them.
 """
 
 HANDSHAKE_SECONDS = 10.0
-"""The time for the TLS handshake, as in etcd. A client has the same time to send enough bytes to show its protocol."""
+"""The TLS handshake timeout, as in etcd. It also limits how long a client may take to send enough bytes for protocol detection."""
 SILENCE_SECONDS = 120.0
-"""How long a new client may send nothing."""
+"""How long a new connection may remain idle before sending its first byte."""

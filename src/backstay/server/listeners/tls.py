@@ -1,7 +1,7 @@
-"""TLS for Python's own sockets: an `SSLContext` for a listener that uses the newest certificates for every handshake.
+"""TLS support for Python sockets: a listener `SSLContext` that uses the latest certificates for every handshake.
 
-OpenSSL verifies the chain of a client's certificate. If clients need a certificate, TLS sessions are not resumed, so that the
-validity and the authority are checked for every connection, as in etcd.
+OpenSSL verifies the client's certificate chain. If client certificates are required, session resumption is disabled so
+that the validity period and CA are checked on every connection, as in etcd.
 """
 
 import ssl
@@ -18,7 +18,9 @@ from backstay.server.listeners.mtls_certificates import (
 )
 
 PROTOCOLS = ["http/1.1", "h2"]
-"""For ALPN, in the order of preference. Browsers and curl offer both, and get HTTP/1.1. gRPC clients offer only `h2`."""
+"""The ALPN protocols, in order of preference. Browsers and curl offer both and get HTTP/1.1, whereas gRPC clients offer
+only `h2`.
+"""
 VERSIONS = {"TLS1.2": ssl.TLSVersion.TLSv1_2, "TLS1.3": ssl.TLSVersion.TLSv1_3}
 CIPHERS = {
     "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256": "ECDHE-ECDSA-AES128-GCM-SHA256",
@@ -41,24 +43,24 @@ CIPHERS = {
     "TLS_RSA_WITH_AES_128_CBC_SHA": "AES128-SHA",
     "TLS_RSA_WITH_AES_256_CBC_SHA": "AES256-SHA",
 }
-"""OpenSSL's names of the cipher suites of TLS 1.2, by their names in RFCs, which etcd's flag uses."""
+"""A mapping from the RFC names of TLS 1.2 cipher suites, as used in etcd's flag, to their OpenSSL names."""
 
 
 class ServerTls(ListenerCertificates[ssl.SSLContext]):
-    """The certificates of one listener, as an `SSLContext`."""
+    """A listener's certificates, exposed as an `SSLContext`."""
 
     def __init__(self, files: TlsFiles) -> None:
         super().__init__(files, _context)
         self.context = _Delegate(ssl.PROTOCOL_TLS_SERVER)
-        """The context to listen with. It passes every connection on to the context from `_for_connection`."""
+        """The context for the listening socket, which delegates each connection to the context returned by `_for_connection`."""
         self.context.for_connection = self._for_connection
         self._kept: ssl.SSLContext | None = None
 
     def _for_connection(self) -> ssl.SSLContext:
-        """The context for a new connection.
+        """Return the SSL context for a new connection.
 
-        If clients need a certificate, every connection gets a new context. TLS sessions are stored in the context, so no client can
-        resume an earlier session.
+        If client certificates are required, each connection gets a new context. This prevents session resumption,
+        because TLS sessions are cached in the context.
         """
         if self._kept is not None:
             return self._kept
@@ -75,7 +77,7 @@ class ServerTls(ListenerCertificates[ssl.SSLContext]):
 
 
 class _Delegate(ssl.SSLContext):
-    """Uses the context from `for_connection` for every new connection."""
+    """An SSL context that delegates each new connection to the context returned by `for_connection`."""
 
     for_connection: Callable[[], ssl.SSLContext]
 
@@ -111,10 +113,11 @@ def _context(files: TlsFiles) -> ssl.SSLContext:
 
 
 class _SendsAlert(ssl.SSLObject):
-    """Sends the TLS alert of a failed handshake, which explains the reason to the client. asyncio would drop it.
+    """An `SSLObject` that sends the TLS alert after a failed handshake so that the client learns the reason. asyncio
+    would otherwise drop the alert.
 
-    After a failure, `do_handshake` first asks for more data, because asyncio then sends the alert. Then the client usually closes
-    the connection. Otherwise the timeout for handshakes ends the connection.
+    On failure, `do_handshake` first requests more data, which makes asyncio flush the alert. The client then usually
+    closes the connection; if it does not, the handshake timeout closes it.
     """
 
     _failure: ssl.SSLError | None = None

@@ -1,10 +1,12 @@
-"""The native transport: a Rust thread handles sockets, TLS, HTTP/2 and gRPC without Python's global lock (`native/src/wire`).
+r"""The native transport, in which a Rust thread (the "wire", `native/src/wire`) handles sockets, TLS, HTTP/2 and gRPC
+without holding the GIL.
 
     clients -- wire (Rust) --batch of calls--> inbox -- handler
-                  \\--bytes of HTTP/1.1--> `server/http`
+                  \--bytes of HTTP/1.1--> `server/http`
 
-Python reads certificate files, checks the names of clients, writes the log and serves HTTP/1.1. `frontend` starts and stops the
-wire, `inbox` gets the batches, and `notices` answers questions of the wire about its clients. `server/grpcio` is the alternative.
+Python reads the certificate files, checks client names, writes log messages and serves HTTP/1.1. `frontend` starts and
+stops the Rust thread, `inbox` receives batches of calls, and `notices` handles connection events. The fallback
+transport is `server/grpcio`.
 """
 
 from backstay.server.native.frontend import NativeFrontend

@@ -1,4 +1,6 @@
-"""The frontend over the native wire: starts it with the settings and sockets, and stops it after it has answered all clients."""
+"""The native frontend, which starts the Rust transport with the configured settings and sockets, and stops it once all
+clients have received a response.
+"""
 
 import asyncio
 import logging
@@ -30,19 +32,21 @@ lazy from backstay.server.listeners.mtls_certificates import ListenerCertificate
 lazy from backstay.server.native.tls import wire_tls
 
 OWN_FILES = 64
-"""File descriptors that are reserved for the log, checkpoints, and clients of HTTP/1.1, which need three each."""
+"""The number of file descriptors reserved for the WAL, checkpoints and HTTP/1.1 clients, which need three each."""
 
 MOST_STREAMS = 100_000
-"""How many streams a connection may have open, unless `--max-concurrent-streams` allows fewer."""
+"""The maximum number of concurrent streams per connection, unless `--max-concurrent-streams` is lower."""
 
 UNDELIVERED_BYTES = 64 << 20
-"""While a client has not read this many bytes of its answers, its next calls wait. Below it, a long list delays no other call."""
+"""The number of unread response bytes at which a client's further calls are paused. Below this limit, a large list
+response does not delay other calls.
+"""
 
 Bound = Sequence[socket.socket]
 
 
 class NativeFrontend:
-    """`Frontend` over the native wire. Raises `Unservable` for TLS settings that it does not support."""
+    """The Rust-based implementation of `Frontend`. The constructor raises `Unservable` for unsupported TLS settings."""
 
     def __init__(
         self,
@@ -113,7 +117,7 @@ class NativeFrontend:
         self.refuse_new()
         await wait_for(self.inbox.idle())
         self._notices.close()
-        await asyncio.to_thread(self._wire.finish)  # answers the remaining calls with "server stopped"
+        await asyncio.to_thread(self._wire.finish)  # Fails the remaining calls with "server stopped".
         self.inbox.close()
         if not self._over.done():
             self._over.set_result(None)
@@ -140,7 +144,7 @@ def _certificates(files: TlsFiles) -> ListenerCertificates[extension.TlsConfig]:
 
 
 def _methods() -> list[tuple[str, Op, str]]:
-    """Every path, with its method and the way it is called (`Kind` in `native/src/wire/methods.rs`)."""
+    """Return each gRPC path with its operation code and call type (see `Kind` in `native/src/wire/methods.rs`)."""
     kinds = {Op.RANGE: "range", Op.PUT: "put", Op.REFLECTION: "reflection"}
 
     def kind(op: Op) -> str:
@@ -153,7 +157,9 @@ def _methods() -> list[tuple[str, Op, str]]:
 
 
 def highest_file() -> int:
-    """The highest file descriptor for a client's socket. The wire refuses a client whose socket gets a higher descriptor."""
+    """Return the highest file descriptor allowed for a client socket. The Rust transport rejects connections that
+    receive a higher descriptor.
+    """
     allowed, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     return 2**31 - 1 if allowed == resource.RLIM_INFINITY else allowed - 1 - min(OWN_FILES, allowed // 4)
 
@@ -184,11 +190,11 @@ def _options(calls: CallOptions) -> dict[str, object]:
 
 # --- call counters ---
 #
-# Adds the counts of the native wire to `Traffic` when they are read.
+# Merge the Rust transport's counters into `Traffic` when they are read.
 
 
 class WireTraffic(Traffic):
-    """`Traffic` for the native transport."""
+    """The `Traffic` counters for the native transport."""
 
     def __init__(self, wire: extension.Wire, journal: Journal) -> None:
         super().__init__()

@@ -1,7 +1,9 @@
-"""The inbox of the native transport: it gets whole batches of decoded calls from the wire, and returns the replies as a batch.
+"""The inbox for the native transport, which receives batches of decoded calls from Rust and returns the replies in
+batches.
 
-Calls over HTTP/1.1 go through the same inbox, one at a time. The wire holds each reply until the journal is on disk. The journal's
-Rust thread reports this to the wire through a shared object, the gate. So no Python code runs between the disk and the client.
+HTTP/1.1 calls pass through the same inbox individually. The Rust transport holds each reply until the journal has been
+synced to disk. The journal's Rust thread signals this by advancing the shared durability watermark, so no Python code
+runs between the fsync and the response.
 """
 
 import time
@@ -20,18 +22,22 @@ from backstay.store.request_errors import Refused
 lazy from backstay.runtime.native import extension
 
 FIRST_NUMBER = 1 << 48
-"""The lowest number of a connection, call or stream of the wire. Connections and calls of HTTP/1.1 have lower numbers."""
+"""The lowest ID that the Rust transport assigns to a connection, call or stream. HTTP/1.1 connections and calls use lower IDs."""
 
 FIRST_BATCH = 32
-"""The most calls in the first batch after a pause. The wire then sends their answers while the handler works on the next calls."""
+"""The maximum size of the first batch after an idle period. A small batch lets the Rust thread send its responses while
+the handler processes the next calls.
+"""
 TURN_SECONDS = 0.002
-"""After this time, the event loop gets a turn for its other work, even if more batches are waiting."""
+"""The time after which batch processing yields to the event loop, even if more batches are waiting."""
 WAIT_SECONDS = 0.0003
-"""How long `_work` waits for the next batch. A short wait costs less time than a return to the event loop after every batch."""
+"""How long `_work` waits for the next batch. A short wait is cheaper than returning to the event loop after every batch."""
 
 
 class WireInbox(Inbox):
-    """`Inbox` with a wire. Numbers from `FIRST_NUMBER` on belong to the wire; the base class handles all lower numbers."""
+    """An `Inbox` for the Rust transport. IDs from `FIRST_NUMBER` upwards belong to that transport, and the base class
+    handles lower IDs.
+    """
 
     def __init__(
         self,
@@ -46,11 +52,13 @@ class WireInbox(Inbox):
         self._wire = wire
         self._watermark = watermark
         self._is_opened_here = journal.watermark is None
-        """Whether this object must update the gate, because the journal runs in Python."""
+        """Whether this inbox must advance the durability watermark itself, which is the case if the journal is
+        implemented in Python.
+        """
         self._wire_failure: Exception | None = None
-        """What the handler has raised on the wire's thread. No call may be handled after it."""
+        """The exception raised by the handler on the Rust I/O thread, if any. No further calls may be handled once it is set."""
         self.producer = StreamProducer(wire, self._workers)
-        """Makes the messages of long streams."""
+        """The message generator for long streams such as snapshots."""
 
     def start(self) -> None:
         super().start()
@@ -81,7 +89,7 @@ class WireInbox(Inbox):
         return super().send_in_parts(stream, parts)
 
     def send_all(self, streams: Sequence[StreamId], start: bytes, middles: Sequence[bytes], end: bytes) -> int:
-        if self._open:  # some streams may come over HTTP
+        if self._open:  # Some of the streams may be HTTP/1.1 streams.
             return super().send_all(streams, start, middles, end)
         return self._wire.send_all(streams, start, middles, end)
 
@@ -138,19 +146,22 @@ class WireInbox(Inbox):
                 self._send_events()
                 self._schedule()
                 return
-            # Calls that are already waiting come first. Their events then go into the same messages.
+            # Handle calls that are already waiting before sending watch events, so that their events are batched into
+            # the same messages.
             if not (calls := self._wire.take(LIST_LIMIT)):
                 self._send_events()
                 with self._lending():
                     self._wire.wait(WAIT_SECONDS)
                 self._raise_wire_failure()
                 calls = self._wire.take(FIRST_BATCH)
-        # The wire wakes the event loop when the next batch arrives.
+        # The Rust thread wakes the event loop when the next batch arrives.
 
     @contextmanager
     def _lending(self) -> Iterator[None]:
-        """Let the wire's thread answer a few gets and puts, while this thread waits. That saves waking a thread twice."""
-        # A put may have events for a client of HTTP/1.1, and only the event loop's thread may pass those on.
+        """Let the Rust I/O thread run the handler for a few gets and puts while this thread is idle, which saves two
+        thread wake-ups.
+        """
+        # A put may generate events for an HTTP/1.1 client, and only the event loop thread may deliver them.
         if not self._open and self.failure is None and self._wire_failure is None:
             self._wire.lend(self._answer_on_wire)
         try:
@@ -159,13 +170,13 @@ class WireInbox(Inbox):
             self._wire.reclaim()
 
     def _answer_on_wire(self) -> bool:
-        """Answer the waiting calls, on the wire's thread. Returns whether the store still works."""
+        """Handle the pending calls on the Rust I/O thread. Return False if the handler has failed."""
         try:
             self._answer_all(self._wire.take(LIST_LIMIT))
             self._send_events()
         except Exception as problem:
             self._wire_failure = problem
-            self.post(lambda: None)  # the next work of the store's thread stops the server
+            self.post(lambda: None)  # Wake the event loop thread, which then stops the server.
         return self._wire_failure is None
 
     def _guarded(self, work: Callable[[], None]) -> None:
@@ -211,14 +222,14 @@ class WireInbox(Inbox):
         super()._journalled(submission, size_bytes, failure)
 
     def watermark_advanced(self) -> None:
-        """Send the answers over HTTP/1.1 that were held for the journal."""
+        """Send the HTTP/1.1 responses that were waiting for the durability watermark to advance."""
         self._durable = self._watermark.durable
         self._journal_moved(None)
 
     def journal_failed(self) -> None:
-        """Stop, because the journal has failed."""
+        """Stop the server after a journal failure."""
         if not self._is_opened_here:
-            self._guarded(lambda: self._journal.submit((), None))  # this raises the journal's error
+            self._guarded(lambda: self._journal.submit((), None))  # This raises the journal's error.
 
     def _fail(self, failure: BackstayError) -> None:
         if self._is_opened_here:
@@ -228,15 +239,18 @@ class WireInbox(Inbox):
 
 # --- long streams ---
 #
-# Makes the messages of long streams, such as a snapshot, on worker threads, when the wire reports that the client has room.
+# Generate the messages of long streams, such as snapshots, on worker threads whenever the Rust transport reports that
+# the client can accept more data.
 
 
 AT_ONCE_BYTES, AT_ONCE_SECONDS = 256 << 10, 0.005
-"""A worker makes messages until their total size reaches the first limit, or until the time in the second limit has passed."""
+"""The size and time limits for one round of message generation. A worker stops when it reaches either limit."""
 
 
 class StreamProducer:
-    """The long streams of one store. Everything except `_make` and `_close` runs on the event loop's thread."""
+    """A producer of messages for long streams such as snapshots. All methods except `_make` and `_close` run on the
+    event loop thread.
+    """
 
     def __init__(self, wire: extension.Wire, workers: Executor) -> None:
         self._wire = wire
@@ -244,30 +258,30 @@ class StreamProducer:
         self._bodies: dict[StreamId, Iterator[bytes]] = {}
 
     def begin(self, stream: StreamId, bodies: Iterator[bytes]) -> None:
-        """Start to send `bodies` on a stream."""
+        """Start sending `bodies` on a stream."""
         if self._wire.produce(stream):
             self._bodies[stream] = bodies
         else:
             self._submit(partial(_close, bodies))
 
     def make_more(self, stream: StreamId) -> None:
-        """Make the next messages, because the client has room for them."""
+        """Schedule generation of the next messages once the client can accept more data."""
         bodies = self._bodies.get(stream)
         if bodies is not None:
             self._submit(partial(self._make, stream, bodies))
 
     def abandon(self, stream: StreamId) -> None:
-        """Close a stream whose client has read everything, or has disconnected."""
+        """Clean up a stream whose client has read all messages or disconnected."""
         bodies = self._bodies.pop(stream, None)
         if bodies is not None:
             self._submit(partial(_close, bodies))
 
     def _submit(self, work: partial[None]) -> None:
-        with suppress(RuntimeError):  # the workers have stopped, because the server is shutting down
+        with suppress(RuntimeError):  # Raised if the worker pool has already been shut down.
             self._workers.submit(work)
 
     def _make(self, stream: StreamId, bodies: Iterator[bytes]) -> None:
-        """Make the next messages, and pass them to the wire."""
+        """Generate the next messages and pass them to the Rust transport."""
         made: list[bytes] = []
         status: Status | None = None
         size, until = 0, time.monotonic() + AT_ONCE_SECONDS
@@ -281,7 +295,7 @@ class StreamProducer:
                 size += len(body)
         except Refused as refused:
             status = status_of(refused.refusal)
-        except Exception as problem:  # any error ends only this stream, and its client gets the message
+        except Exception as problem:  # An error closes only this stream and is reported to the client.
             status = UNKNOWN, str(problem)
         self._wire.pass_on(stream, made, status)
 
@@ -289,5 +303,7 @@ class StreamProducer:
 def _close(bodies: Iterator[bytes]) -> None:
     close = getattr(bodies, "close", None)
     if close is not None:
-        with suppress(ValueError):  # a worker is still making a message; nobody requests another message after it
+        # Raised if a worker is still running the generator. That is harmless because no further messages are
+        # requested.
+        with suppress(ValueError):
             close()

@@ -1,4 +1,4 @@
-"""Handles the notices of the wire, for example about certificates to check, connections of HTTP/1.1, and slow calls to log."""
+"""Handle notifications from the Rust transport, such as certificates to check, new HTTP/1.1 connections and slow calls to log."""
 
 import asyncio
 import logging
@@ -28,7 +28,7 @@ _log = logging.getLogger(__name__)
 
 
 class NoticeHandler:
-    """Handles the notices of one server, on the event loop's thread."""
+    """The dispatcher for notifications from the Rust transport. It runs on the event loop thread."""
 
     def __init__(
         self,
@@ -43,10 +43,12 @@ class NoticeHandler:
         self._inbox = inbox
         self._listeners = listeners
         self._certificates = certificates
-        """The certificates of listeners with TLS, by the position of the listener."""
+        """The certificates of each TLS listener, keyed by listener index."""
         self._http = http
         self._http_clients: dict[Conn, tuple[Conn, _Joining]] = {}
-        """For each client of HTTP/1.1, by its number in the wire: its number in the inbox, and the task that connects it."""
+        """A mapping from the Rust transport's ID for each HTTP/1.1 connection to its inbox connection ID and the task
+        that sets it up.
+        """
         self._answers: dict[str, Callable[..., None]] = {
             "durable": inbox.watermark_advanced,
             "journal_failed": inbox.journal_failed,
@@ -66,11 +68,11 @@ class NoticeHandler:
         self._warned_at = float("-inf")
 
     def open(self) -> None:
-        """Start to handle notices, on the running event loop."""
+        """Start handling notifications on the running event loop."""
         asyncio.get_running_loop().add_reader(self._wire.notices_descriptor, self._read)
 
     def close(self) -> None:
-        """Stop handling notices, and close the connections of HTTP/1.1 when their buffered data has been sent."""
+        """Stop handling notifications, and close HTTP/1.1 connections once their buffered data has been sent."""
         asyncio.get_running_loop().remove_reader(self._wire.notices_descriptor)
         for _, joining in self._http_clients.values():
             joining.add_done_callback(lambda joined: joined.result()[0].close())
@@ -79,7 +81,7 @@ class NoticeHandler:
         for what, *details in self._wire.notices():
             try:
                 self._answers[what](*details)
-            except Exception:  # after any error, the next notices must still be handled
+            except Exception:  # An error must not prevent later notifications from being handled.
                 _log.exception("failed to handle a connection event: %s", what)
 
     def _handshake(self, conn: Conn, listener_index: int) -> None:
@@ -103,13 +105,13 @@ class NoticeHandler:
 
     def _refused(self, address: str, why: str) -> None:
         about = fields(remote_addr=address, error=why)
-        _log.warning("rejected connection on client endpoint", extra=about)  # etcd's words
+        _log.warning("rejected connection on client endpoint", extra=about)  # Same message as etcd.
 
     def _serve_http1(self, conn: Conn, listener_index: int, descriptor: int) -> None:
         peer, listener = self._inbox.peer(conn), self._listeners[listener_index]
         number = self._inbox.connect(
             Peer(peer.address)
-        )  # as in etcd, the gateway does not use the name in a client's certificate
+        )  # As in etcd, the HTTP gateway ignores the common name in the client certificate.
         protocol = self._http(number, listener.serves, peer, listener.tls is not None)
         end = socket.socket(fileno=descriptor)
         joining = asyncio.get_running_loop().connect_accepted_socket(lambda: protocol, end)
@@ -121,7 +123,7 @@ class NoticeHandler:
             self._inbox.disconnect(client[0])
 
     def _reflect(self, event: Op, stream: StreamId, body: bytes) -> None:
-        """Answer a reflection request, which does not need the store."""
+        """Respond to a gRPC reflection request directly, bypassing the request handler."""
 
         def answer() -> None:
             try:
@@ -146,7 +148,7 @@ class NoticeHandler:
     def _slow(self, op: Op, seconds: float, asked: int, answered: int) -> None:
         spent = f"{seconds * 1000:.3f}ms"
         about = fields(method=PATHS[op], time_spent=spent, request_size=asked, response_size=answered)
-        _log.warning("request stats", extra=about)  # etcd's words
+        _log.warning("request stats", extra=about)  # Same message as etcd.
 
     def _authority(self, name: str) -> None:
         _http2_log.debug('http2: decoded hpack field header field ":authority" = "%s"', name)

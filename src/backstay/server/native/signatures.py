@@ -1,7 +1,8 @@
-"""Verifies TLS clients' signatures if rustls does not support their keys. A signature proves that the client has the private key.
+"""Verify TLS client signatures for key types that rustls does not support. The signature demonstrates that the client
+holds the private key.
 
-Go accepts more kinds of keys than rustls with ring, for example P-521 and RSA with 1,024 bits. Before the wire serves a client with
-such a key, the wire asks Python to verify the signature (`native/src/wire/client_certificates.rs`).
+Go accepts more key types than rustls with ring does, for example P-521 and 1,024-bit RSA. Before serving a client that
+uses one of them, the Rust transport asks Python to verify the signature (see `native/src/wire/client_certificates.rs`).
 """
 
 from cryptography import x509
@@ -11,12 +12,14 @@ from cryptography.hazmat.primitives.asymmetric import ec, padding, rsa
 
 _HASHES: dict[int, hashes.HashAlgorithm] = {4: hashes.SHA256(), 5: hashes.SHA384(), 6: hashes.SHA512()}
 _RSA_PKCS1, _ECDSA = 1, 3
-"""The lower bytes of the older signature schemes (RFC 8446, section 4.2.3); the upper byte is the hash."""
+"""The low bytes of the legacy TLS signature schemes (RFC 8446, section 4.2.3). The high byte identifies the hash algorithm."""
 _RSA_PSS: dict[int, hashes.HashAlgorithm] = {0x0804: hashes.SHA256(), 0x0805: hashes.SHA384(), 0x0806: hashes.SHA512()}
 
 
 def is_valid(certificate: bytes, scheme: int, message: bytes, signature: bytes) -> bool:
-    """Whether the signature of `message` belongs to the key of `certificate` (DER). `scheme` is a SignatureScheme of TLS."""
+    """Verify `signature` over `message` with the public key in the DER-encoded `certificate`. `scheme` is a TLS
+    SignatureScheme value.
+    """
     try:
         key = x509.load_der_x509_certificate(certificate).public_key()
         algorithm = _HASHES.get(scheme >> 8)

@@ -1,7 +1,7 @@
-"""Makes the TLS configuration of the wire, which uses rustls, from the files of a listener.
+"""Build the rustls configuration for the native transport from a listener's certificate files.
 
-rustls does not support old ciphers, or keys on rare curves. If the settings need them, `wire_tls` raises `Unservable` before the
-server listens, and the server uses the grpcio frontend with OpenSSL instead.
+rustls does not support legacy ciphers or uncommon elliptic curves. If the settings require them, `wire_tls` raises
+`Unservable` before the server starts listening, and the server falls back to the grpcio frontend with OpenSSL.
 """
 
 import ssl
@@ -21,7 +21,9 @@ RSA_BITS = range(2048, 8193)
 
 
 def wire_tls(files: TlsFiles) -> extension.TlsConfig:
-    """The configuration for `files`. Raises `Unservable` and `ServerCertificateUnusable`."""
+    """Build the rustls configuration for `files`. Raises `Unservable` if rustls does not support the settings, or
+    `ServerCertificateUnusable` if a file is invalid.
+    """
     authorities: list[bytes] | None = None
     if files.trusted_authority is not None:
         named = read_certificates(files.trusted_authority, read_file(files.trusted_authority))
@@ -46,7 +48,7 @@ def wire_tls(files: TlsFiles) -> extension.TlsConfig:
 
 
 def _check_key(authority: x509.Certificate) -> None:
-    """Raise `Unservable` if rustls cannot verify signatures of this authority."""
+    """Raise `Unservable` if rustls cannot verify signatures made with this CA's key."""
     key = authority.public_key()
     if isinstance(key, ec.EllipticCurvePublicKey):
         is_known = key.curve.name in CURVES

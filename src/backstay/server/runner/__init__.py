@@ -1,1 +1,3 @@
-"""Runs a store behind a server: checkpoints, automatic compaction, passwords, and numbers for metrics. Start with `runner`."""
+"""Runtime support for the embedded server: checkpoints, automatic compaction, password hashing and metrics. The entry
+point is `runner`.
+"""

@@ -1,8 +1,9 @@
-"""Decides when to compact automatically, and at which revision, by etcd's rules. `runner` then compacts.
+"""Decide when to compact automatically and at which revision, following etcd's rules. `runner` performs the compaction.
 
-periodic   keeps the history of the last `period`. It compacts after each period, but at least once per hour. To know
-           which revision was the newest when the period began, it notes the current revision ten times per compaction
-revision   keeps the last `revisions` revisions, and compacts every five minutes
+* Periodic mode keeps the history of the last `period`. It compacts once per period, but at least once an hour. It
+  samples the current revision ten times per compaction interval to determine which revision was current when the period
+  began.
+* Revision mode keeps the last `revisions` revisions and compacts every five minutes.
 """
 
 from collections import deque
@@ -16,26 +17,28 @@ _SAMPLES_PER_INTERVAL = 10
 
 
 class AutoCompaction(Protocol):
-    """A mode of automatic compaction."""
+    """An automatic compaction policy."""
 
     def due(self, now: float, current: Revision) -> Revision | None:
-        """The revision to compact at, or None if no compaction is due. Called at every tick with the time of a monotonic clock."""
+        """Return the revision to compact at, or None if no compaction is due. This is called on every tick with the
+        monotonic time.
+        """
         ...
 
     def compacted(self, now: float, at: Revision) -> None:
-        """Note that the compaction was done, or was no longer necessary."""
+        """Record that the compaction has completed or was no longer needed."""
         ...
 
 
 class PeriodicCompaction:
-    """Keeps the history of the last `period` seconds."""
+    """A compaction policy that keeps the history of the last `period` seconds."""
 
     def __init__(self, period: float, now: float) -> None:
         self._interval = min(period, HOUR)
         self._pause = self._interval / _SAMPLES_PER_INTERVAL
         self._samples: deque[Revision] = deque(maxlen=int(period / self._pause) + 1)
         self._next_sample = now
-        self._wait = period  # the first compaction comes after a whole period
+        self._wait = period  # Wait a full period before the first compaction.
         self._last_success = now
         self._last_revision = Revision(0)
 
@@ -55,7 +58,7 @@ class PeriodicCompaction:
 
 
 class RevisionCompaction:
-    """Keeps the last `revisions` revisions."""
+    """A compaction policy that keeps the last `revisions` revisions."""
 
     def __init__(self, revisions: int, now: float) -> None:
         self._revisions = revisions

@@ -1,15 +1,15 @@
-"""Decides when a checkpoint is made, and runs it on its own thread.
+"""Schedule checkpoints and run them on a dedicated thread.
 
-A checkpoint writes the records that are only in the log into the base, which is the database file, and shortens the log.
+A checkpoint writes the records that exist only in the WAL to the database file (the "base") and then truncates the WAL.
 
-    when       after `snapshot_count` entries, but checkpoints may take at most a twentieth of the time; or when the records that
-               are not in the base yet take too much memory
-    how        usually the new records are added to the base. A child process rewrites the base if a quarter of it is compacted
-               history, if the quota needs that space, or if a client requests it (Defragment)
-    start      plans the checkpoint on the store's thread; another thread then writes the base and shortens the log
-    finish     makes the store use the new base, on the store's thread
+* A checkpoint is due after `snapshot_count` entries, provided that checkpoints take no more than 5% of the time, or
+  when the records not yet in the database file use too much memory.
+* New records are normally added to the existing file. A child process rewrites the file if a quarter of it is compacted
+  history, if the space is needed to stay within the quota, or if a client requests defragmentation.
+* `start` plans the checkpoint on the event loop thread. Another thread then writes the file and truncates the WAL.
+* `finish` switches the server to the new file, again on the event loop thread.
 
-If a checkpoint fails, the store continues with its old base. The error is logged, and the checkpoint is tried again later.
+If a checkpoint fails, the server continues to use the old file, logs the error and retries later.
 """
 
 import logging
@@ -27,48 +27,51 @@ from backstay.store.durable.incremental_checkpoint import BuiltBase
 from backstay.store.encryption import Sealing
 
 _LOG_BYTES = 32 << 20
-"""A checkpoint is due when the records that are not in the base yet have this size, whatever their number."""
+"""The total size of records not yet written to the database file at which a checkpoint is due, regardless of their number."""
 _UNUSED_SHARE, _UNUSED_BYTES = 4, 4 << 20
-"""The base is rewritten if more than a quarter of it, and more than 4 MiB, are unused."""
+"""The thresholds for rewriting the database file: more than a quarter of the file and more than 4 MiB must be unused."""
 _QUOTA_SHARE = 10
 _LEAST_LOG_BYTES = 1 << 20
 _SHARE_OF_TIME = 20
-"""After a checkpoint, wait 20 times as long as it has taken."""
+"""The pause after a checkpoint, as a multiple of the time that the checkpoint took."""
 _RETRY_SECONDS = 60.0
 
 Done = Callable[[BackstayError | None], None]
-"""Is called with None after a successful checkpoint, otherwise with the error."""
+"""A callback that receives None if the checkpoint succeeded, or the error if it failed."""
 
 _log = logging.getLogger(__name__)
 
 
 class Checkpointing:
-    """The checkpoints of one store."""
+    """The checkpoint scheduler of the embedded server."""
 
     def __init__(self, store: DurableStore, clock: Clock, snapshot_count: int, quota: int) -> None:
         self._store = store
         self._clock = clock
         self._snapshot_count = snapshot_count
-        # Only a checkpoint frees the space of compacted history, so with a small quota, checkpoints must be more frequent.
+        # Only a checkpoint frees the space used by compacted history, so a small quota requires more frequent
+        # checkpoints.
         self._log_bytes = min(_LOG_BYTES, max(_LEAST_LOG_BYTES, quota // _QUOTA_SHARE)) if quota else _LOG_BYTES
         self._quota = quota
         self._entries = max(0, store.state.consistent_index - store.base_index)
         self._bytes = sum(len(item.key) + len(item.value) for _, item in store.state.records())
         self._free_bytes = 0
-        """The size of free pages in the base."""
+        """The total size of the free pages in the database file."""
         self._must_rewrite = False
-        """Set after a failure: the file may already contain the new records, so they cannot be added again."""
+        """Whether the next checkpoint must rewrite the database file. After a failure, the file may already contain the
+        new records, so they cannot be added again.
+        """
         self._plan: CheckpointPlan | None = None
         self._covered = (0, 0)
-        """The number of entries in the plan, and their size."""
+        """The number and total size of the WAL entries covered by the running checkpoint."""
         self._built: BuiltBase | None = None
         self._failure: BackstayError | None = None
         self._callbacks: list[Done] = []
-        """Called when the running checkpoint ends."""
+        """The callbacks to invoke when the running checkpoint finishes."""
         self._requested: list[Done] = []
-        """Called when the next checkpoint ends."""
+        """The callbacks to invoke when the next checkpoint finishes."""
         self._must_defragment = False
-        """Whether a requested checkpoint must rewrite the base."""
+        """Whether a requested checkpoint must rewrite the database file."""
         self._rest_until = clock.monotonic()
         self._retry_at = clock.monotonic()
         self._started_at = 0.0
@@ -78,12 +81,12 @@ class Checkpointing:
 
     @property
     def bytes_above_base(self) -> int:
-        """About how many bytes of the store are not in the base yet."""
+        """The approximate number of bytes that have not yet been checkpointed to the database file."""
         return self._bytes
 
     @property
     def _grows(self) -> bool:
-        """Whether the next checkpoint adds records to the base instead of rewriting the base."""
+        """Whether the next checkpoint adds records to the existing database file instead of rewriting it."""
         size = len(self._store.database.buffer)
         unused = self._store.state.superseded.total + self._free_bytes
         allowed = max(size // _UNUSED_SHARE, _UNUSED_BYTES)
@@ -93,7 +96,7 @@ class Checkpointing:
 
     @property
     def is_due(self) -> bool:
-        """Whether `start` should be called."""
+        """Whether a checkpoint should be started now."""
         if self._plan is not None:
             return False
         if self._requested:
@@ -103,21 +106,25 @@ class Checkpointing:
         return (counted or self._bytes >= self._log_bytes) and now >= self._retry_at
 
     def wrote(self, entries: int, size: int) -> None:
-        """Note the number and size of entries that were submitted to the journal."""
+        """Record the number and total size of entries submitted to the journal."""
         self._entries += entries
         self._bytes += size
 
     def request(self, done: Done, *, defragments: bool = True) -> None:
-        """Request a checkpoint of the present content, even if none is due. With `defragments`, the base is rewritten."""
+        """Request a checkpoint of the current data, even if none is due. If `defragments` is true, the database file is
+        rewritten.
+        """
         self._requested.append(done)
         self._must_defragment |= defragments
 
     def seal_again(self, sealing: Sealing | None) -> None:
-        """From now on, seal all values again whenever a checkpoint rewrites the base. With None, stop doing this."""
+        """Re-encrypt all values with `sealing` whenever a checkpoint rewrites the database file. Pass None to turn this off."""
         self._builder.sealing = sealing
 
     def start(self, finished: Callable[[], None]) -> None:
-        """Start a checkpoint if one is due. `finished` is called on another thread; then call `finish` on the store's thread."""
+        """Start a checkpoint if one is due. When `finished` is called from the checkpoint thread, the caller must run
+        `finish` on the event loop thread.
+        """
         if not self.is_due or self._is_closing:
             return
         plan = self._plan = plan_checkpoint(self._store.state, base=self._store.database if self._grows else None)
@@ -132,7 +139,8 @@ class Checkpointing:
             except BackstayError as problem:
                 self._failure = problem
             except Exception as problem:
-                # `finish` must run after any error: clients may wait for it, and the next checkpoint cannot start before it.
+                # Catch every error so that `finish` still runs. Clients may be waiting for it, and the next checkpoint
+                # cannot start until it has run.
                 _log.exception("a checkpoint failed")
                 self._failure = errors.CheckpointFailed(
                     "the server could not write a new database file", why=f"{type(problem).__name__}: {problem}"
@@ -143,7 +151,9 @@ class Checkpointing:
         self._thread.start()
 
     def finish(self) -> dict[int, KeyValue]:
-        """Use the new base; returns the records that were in memory so far, to free them in steps (`StoreState.adopt_base`)."""
+        """Switch to the new database file. Return the records that were held in memory so that the caller can free them
+        incrementally (see `StoreState.adopt_base`).
+        """
         plan, callbacks = self._plan, self._callbacks
         held: dict[int, KeyValue] = {}
         if plan is None or self._is_closing:
@@ -167,15 +177,16 @@ class Checkpointing:
         return held
 
     def make_snapshot(self) -> BinaryIO:
-        """Make a database file with the content of the store. This takes long, so do not call it on the store's thread.
+        """Write the current data to a snapshot file and return the open file. This is slow, so do not call it on the
+        event loop thread.
 
-        Raises `CheckpointFailed`.
+        Raises `CheckpointFailed` on error.
         """
         with snapshot_file(self._store, build=self._builder) as path:
-            return path.open("rb")  # `snapshot_file` deletes the path, but the open file can be read
+            return path.open("rb")  # `snapshot_file` unlinks the path, but the open file remains readable.
 
     def close(self) -> None:
-        """Stop a running checkpoint. The data directory stays valid, even if the checkpoint is incomplete."""
+        """Abort any running checkpoint. The data directory remains valid even if the checkpoint is incomplete."""
         self._is_closing = True
         self._builder.stop()
         if self._thread is not None:

@@ -1,13 +1,14 @@
-"""Keeps passwords safe when a data directory moves between etcd 3.4 and backstay.
+"""Keep passwords secure when a data directory moves between etcd 3.4 and backstay.
 
-etcd 3.4 writes plain passwords into its log. Newer releases, and backstay, write a hash, which 3.4 ignores.
+etcd 3.4 writes plain-text passwords to its WAL. Later releases and backstay write a hash instead, which 3.4 ignores.
 
-    UserAdd{password: "wonderland"}       from 3.4: when backstay opens the store, it hashes the password, and journals the hash
-    UserAdd{hashedPassword: "JDJh..."}    from backstay: 3.4 would set an empty password, so that anybody could log in. So the entry
-                                          also has a `password` that nobody can guess. Newer releases ignore it
+* etcd 3.4 writes `UserAdd{password: "wonderland"}`. When backstay opens the data directory, it hashes the password and
+  writes the hash to the WAL.
+* backstay writes `UserAdd{hashedPassword: "JDJh..."}`, for which 3.4 would set an empty password and let anyone log in.
+  The entry therefore also contains an unguessable `password`, which later releases ignore.
 
-With only this entry, nobody could log in as the user on 3.4, not even the user. So when backstay stops, it also writes the hashes
-into the database file, where 3.4 can read them.
+This entry alone would lock the legitimate user out on 3.4. On shutdown, backstay therefore also writes the hashes to
+the database file, where 3.4 can read them.
 """
 
 import base64
@@ -26,18 +27,22 @@ from backstay.store.durable.wal_replay import consistent_index, read_segments
 from backstay.store.tokens import PasswordHashes
 
 PASSWORD_LENGTH = 60
-"""The length of an unguessable password. It must not exceed 72 bytes, because bcrypt ignores all later bytes."""
+"""The length of the unguessable placeholder password. It must not exceed 72 bytes because bcrypt ignores the rest."""
 
 _log = logging.getLogger(__name__)
 
 
 def unguessable_password(hashed: str) -> str:
-    """The `password` for etcd 3.4 in an entry. It is a part of the hash, so only somebody who knows the hash can know it."""
+    """Return the placeholder `password` that etcd 3.4 reads from a WAL entry. It is a prefix of the hash, so it cannot
+    be guessed without knowing the hash.
+    """
     return hashed[:PASSWORD_LENGTH]
 
 
 def hash_plain_passwords(store: DurableStore, passwords: PasswordHashes) -> None:
-    """Hash the plain passwords in a log of etcd 3.4, and store the hashes durably. Call this before the server accepts clients."""
+    """Hash the plain-text passwords in a WAL written by etcd 3.4, and persist the hashes. Call this before the server
+    accepts clients.
+    """
     users = store.state.access.users
     waiting = {name for name in store.state.access.unhashed if name in users and not users[name].password}
     if not waiting:
@@ -60,7 +65,7 @@ def hash_plain_passwords(store: DurableStore, passwords: PasswordHashes) -> None
 
 
 def has_passwords_only_in_log(store: DurableStore) -> bool:
-    """Whether a password was set that the database file does not contain yet."""
+    """Check whether any password has been set that is not yet in the database file."""
     bucket = store.database.bucket(schema.AUTH_USERS)
     stored = (
         {key.decode(errors="replace"): decode_user(value).password for key, value in bucket.items()} if bucket else {}
@@ -69,4 +74,4 @@ def has_passwords_only_in_log(store: DurableStore) -> bool:
 
 
 def _ignore(failure: BackstayError | None) -> None:
-    """Do nothing: the next call, `append`, waits until the entry is durable."""
+    """Do nothing, because the subsequent `append` call waits until the entry is durable."""

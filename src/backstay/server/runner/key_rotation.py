@@ -1,9 +1,10 @@
-"""Changes the keys of an encrypted store while it serves clients: turns encryption on or off, or changes the key.
+"""Enable or disable encryption at rest, or rotate the encryption key, while the server is serving clients.
 
-    begin -> note both keys -> seal with the new key, in a new log segment -> rewrite the base -> note the new key
+    begin -> record both keys -> use the new key in a new WAL segment -> rewrite database -> record new key
 
-The steps are those of `store/durable/reencryption.py`. If a step fails, all values stay readable, and the next start or the next
-key change begins again. Everything runs on the store's thread. Only the wait for the log is on another thread.
+The steps are the same as in `store/durable/reencryption.py`. If a step fails, all values remain readable, and the
+process is repeated at the next start or key change. Everything runs on the event loop thread except for the wait for
+the WAL.
 """
 
 import logging
@@ -26,7 +27,7 @@ _log = logging.getLogger(__name__)
 
 
 class KeyChange:
-    """The key changes of one store. `start_checkpoint` starts a checkpoint that was requested."""
+    """The state machine for online encryption key rotation. `start_checkpoint` is called to start a requested checkpoint."""
 
     def __init__(
         self,
@@ -42,10 +43,10 @@ class KeyChange:
         self._start_checkpoint = start_checkpoint
         self._wanted: Sealing | None = None
         self._next: Sealing | None = None
-        """The keys for the next change, if `begin` was called while a change was running."""
+        """The keys for the next rotation, set if `begin` is called while a rotation is in progress."""
 
     def begin(self, sealing: Sealing) -> None:
-        """Change the encryption of all values to `sealing`. If this raises `StoreKeyMissing`, nothing has changed."""
+        """Start re-encrypting all values with `sealing`. If `StoreKeyMissing` is raised, nothing has been changed."""
         state = self._store.state
         check_keys(self._store.directory, state, sealing, state.sealing.lost_names if state.sealing is not None else ())
         if self._wanted is not None:
@@ -59,7 +60,7 @@ class KeyChange:
         self._checkpoint(self._use, defragments=False)
 
     def _checkpoint(self, then: Callable[[Sealing], None], *, defragments: bool) -> None:
-        """Make a checkpoint, and continue with `then`."""
+        """Request a checkpoint, and call `then` once it has succeeded."""
 
         def made(failure: BackstayError | None) -> None:
             sealing = self._wanted
@@ -67,7 +68,8 @@ class KeyChange:
             if failure is None and self._is_noted():
                 then(sealing)
             elif failure is None:
-                # A checkpoint after a failure rewrites the base with the old note, so make another checkpoint.
+                # The first checkpoint after a failure rewrites the database file with the old key metadata, so run
+                # another one.
                 self._checkpoint(then, defragments=False)
             else:
                 self._end()
@@ -80,7 +82,7 @@ class KeyChange:
         self._context.post(self._start_checkpoint)
 
     def _is_noted(self) -> bool:
-        """Whether the base already has the current note about the keys."""
+        """Check whether the database file already contains the current encryption key metadata."""
         note, stored = (
             self._store.state.sealing_note,
             dict(self._store.state.base.items(schema.META)).get(schema.SEALING),
@@ -90,12 +92,12 @@ class KeyChange:
         )
 
     def _use(self, sealing: Sealing) -> None:
-        """Both keys are noted durably: use the new key, and continue in a new segment of the log."""
+        """Switch to the new key and start a new WAL segment, now that both keys are durably recorded."""
         self._store.state.sealing = sealing
 
         def cut() -> None:
-            with suppress(BackstayError):  # the log has failed, which ends the server
-                self._store.journal.begin_segment()  # waits for the disk
+            with suppress(BackstayError):  # A WAL failure stops the server anyway.
+                self._store.journal.begin_segment()  # Blocks on disk I/O.
                 self._context.post(lambda: self._context.entries.append(NOTHING))
                 self._context.post(self._rewrite)
 
@@ -106,7 +108,9 @@ class KeyChange:
         self._checkpoint(self._note, defragments=True)
 
     def _note(self, sealing: Sealing) -> None:
-        """Note only the new key, because no value in the base or in the log is encrypted with an old key any more."""
+        """Record only the new key in the metadata, now that no value in the database file or the WAL is encrypted with
+        an old key.
+        """
         self._checkpointing.seal_again(None)
         self._handler.forget_hashes()
         self._store.state.sealing_note = sealing.note()

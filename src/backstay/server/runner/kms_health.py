@@ -1,4 +1,4 @@
-"""Warns when a KMS plugin stops answering. A running store does not need the plugin, but its next start does."""
+"""Log a warning when a KMS plugin stops responding. A running server does not need the plugin, but cannot restart without it."""
 
 import logging
 from collections.abc import Callable
@@ -15,20 +15,20 @@ _log = logging.getLogger(__name__)
 
 
 class PluginWatch:
-    """Asks the plugins of an encrypted store once a minute. `in_background` runs a function on another thread."""
+    """A health monitor that polls the KMS plugins once a minute. `in_background` runs a function on another thread."""
 
     def __init__(self, in_background: Callable[[Callable[[], None]], None]) -> None:
         self._in_background = in_background
         self._asked_at = float("-inf")
         self.is_failing = False
-        """Whether a plugin did not answer the last time."""
+        """Whether the most recent check of the KMS plugins failed."""
 
     def tick(self, now: float, sealing: Sealing | None) -> None:
-        """Ask the plugins if a minute has passed. Stores without a KMS plugin cost nothing."""
+        """Check the KMS plugins if a minute has passed since the last check. This is a no-op if no plugin is configured."""
         if sealing is None or sealing.ask_plugins is None or now - self._asked_at < PAUSE_SECONDS:
             return
         self._asked_at, ask = now, sealing.ask_plugins
-        with suppress(Refused):  # too much other work is waiting
+        with suppress(Refused):  # Skip this check if too much background work is queued.
             self._in_background(lambda: self._ask(ask))
 
     def _ask(self, ask: Callable[[], None]) -> None:

@@ -1,10 +1,11 @@
-"""Measures how long requests take, for the metrics that dashboards for etcd use.
+"""Measure request latency for the metrics used by etcd dashboards.
 
-    etcd_server_apply_duration_seconds       writes: the time on the store's thread, by method
-    etcd_server_range_duration_seconds       ranges: the time on the store's thread
-    etcd_server_request_duration_seconds     writes and ranges: the time until the answer may be sent. A write waits for the journal
+    etcd_server_apply_duration_seconds     writes: time spent in the handler, by method
+    etcd_server_range_duration_seconds     ranges: time spent in the handler
+    etcd_server_request_duration_seconds   both: time until the response can be sent; writes wait for the journal
 
-The time of a batch is divided evenly among its calls, because reading the clock for each call would cost a tenth of its time.
+The duration of a batch is divided evenly among its calls, because reading the clock for each call would add about 10%
+overhead.
 """
 
 from collections import Counter
@@ -18,7 +19,7 @@ from backstay.telemetry.histograms import Durations, doubling
 APPLY, RANGE, REQUEST = (f"etcd_server_{what}_duration_seconds" for what in ("apply", "range", "request"))
 
 _BOUNDS = {APPLY: doubling(0.0001, 20), RANGE: doubling(0.0001, 20), REQUEST: doubling(0.001, 14)}
-"""The bounds of the histograms' buckets, in seconds."""
+"""The histogram bucket boundaries, in seconds."""
 
 _CHANGES = {
     Op.PUT: "Put",
@@ -43,26 +44,28 @@ _CHANGES = {
 }
 _NAMES = {int(op): name for op, name in _CHANGES.items()}
 _ENTRIES = {0x22: "Put", 0x2A: "DeleteRange", 0x32: "Txn", 0x3A: "Compaction", 0x42: "LeaseGrant", 0x4A: "LeaseRevoke"}
-"""The method of a log entry, by its first byte, which is the protobuf tag of the request."""
+"""The method name for a WAL entry, keyed by the entry's first byte, which is the protobuf tag of the request."""
 
 _first = itemgetter(0)
 
 
 class RequestTimes:
-    """The times of one store. `handled` runs on the store's thread, and `journalled` runs on the journal's thread."""
+    """The server's request latency histograms. `handled` is called by the request handler, and `journalled` runs on the
+    journal thread.
+    """
 
     def __init__(self) -> None:
         self._found: dict[tuple[str, str, bool], Durations] = {}
         self._usual: dict[int, tuple[Durations, ...]] = {}
-        """The histograms of a successful call, by method."""
+        """A cache of the histograms to update for a successful call, keyed by method."""
 
     def handled(self, calls: Sequence[Call], refused: Sequence[int], seconds: float) -> None:
-        """Add the time of a batch of calls. `refused` has the methods of the calls that failed."""
+        """Record the time taken to handle a batch of calls. `refused` lists the method of each call that failed."""
         if not calls:
             return
         share = seconds / len(calls)
         methods = list(map(_first, calls))
-        if not refused and methods.count(methods[0]) == len(methods):  # true for nearly every batch
+        if not refused and methods.count(methods[0]) == len(methods):  # This is the case for almost every batch.
             for durations in self._usual.get(methods[0]) or self._found_for(methods[0]):
                 durations.observe(share, len(methods))
             return
@@ -76,18 +79,18 @@ class RequestTimes:
                     self._note(APPLY, _NAMES[op], is_good, number, share)
 
     def journalled(self, entries: Sequence[bytes], seconds: float) -> None:
-        """Add the time that the entries of a batch have waited for the journal."""
+        """Record how long a batch of entries waited for the journal."""
         for tag, count in Counter(map(_first, entries)).items():
             if tag in _ENTRIES:
                 self._note(REQUEST, _ENTRIES[tag], True, count, seconds)
 
     def waited(self, op: Op, counts: Sequence[int], seconds: float) -> None:
-        """Like `journalled`, for a transport that measures the time itself. `counts` are the buckets of a histogram."""
+        """Record journal wait times that the transport measured itself. `counts` contains the histogram bucket counts."""
         if op in _CHANGES:
             self._durations(REQUEST, _CHANGES[op], True).add(counts, seconds)
 
     def histograms(self, name: str) -> Iterator[tuple[Mapping[str, str], Durations]]:
-        """The labels and histograms of one metric."""
+        """Yield the (labels, histogram) pairs of the metric `name`."""
         for (metric, kind, is_good), durations in sorted(self._found.items(), key=_first):
             if metric == name:
                 labels = {"success": "true" if is_good else "false"}

@@ -1,11 +1,12 @@
-"""Runs a store: connects its files, the engine and the handler, and starts checkpoints, compactions and other background work.
+"""Connect the data directory, the engine and the request handler, and start checkpoints, compactions and other
+background work.
 
     DurableStore --state--> Engine --> StoreHandler --> transport
          ^                                  |
          '---- submit(entries) ---- journal of the transport
 
-A transport submits its entries to the runner, which passes them to the log and counts them, for the quota and for checkpoints.
-Everything runs on the store's thread, except for checkpoints, snapshots and hashes.
+The transport submits its entries to the runner, which writes them to the WAL and counts them for quota enforcement and
+checkpoint scheduling. Everything runs on the event loop thread except checkpoints, snapshots and hashes.
 """
 
 import logging
@@ -49,36 +50,44 @@ from backstay.text.values import ClusterId, MemberId, Revision
 lazy from backstay.runtime.native import extension
 
 NO_IDENTITY = (MemberId(0), ClusterId(0))
-"""Stands for the ids of member and cluster until they have been read from the data directory."""
+"""Placeholder member and cluster IDs, used until the real IDs have been read from the data directory."""
 
 _WORKERS = 2
 _WAITING_WORK = 1_000
-"""How many logins and hashes may wait. Each takes about 50 ms, so the last in the queue waits for almost half a minute."""
+"""The maximum number of queued background tasks, such as logins and hashes. At about 50 ms each, the last task in a
+full queue waits almost 30 seconds.
+"""
 _READ_BYTES = 1 << 20
 _MOST_APPENDED = 100_000
-"""If more records than this are not in the base yet, making a snapshot takes long, so a child process makes the snapshot."""
+"""The number of records not yet in the database file above which snapshots are built in a child process, because
+building them would be slow.
+"""
 _MIN_BYTES_TO_RETURN = 16 << 20
-"""Freed memory is returned to the system only from this size on, because returning it blocks allocations for milliseconds."""
+"""The minimum amount of freed memory to return to the operating system. Returning memory blocks allocations for several
+milliseconds.
+"""
 _RECORDS_PER_STEP = 2_000
-"""Records to free in one step, which takes less than a millisecond."""
+"""The number of records to free per step, chosen so that a step takes less than a millisecond."""
 
 _log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
 class RunningOptions:
-    """How a store is served. The ids in `engine` are replaced by those in the data directory."""
+    """Options for running the embedded server. The member and cluster IDs in `engine` are replaced by the IDs stored in
+    the data directory.
+    """
 
     store: StoreOptions = field(default_factory=StoreOptions)
     client_urls: tuple[str, ...] = ("http://localhost:2379",)
     engine: EngineOptions = field(default_factory=lambda: EngineOptions(*NO_IDENTITY))
     snapshot_count: int = SNAPSHOT_COUNT
-    """The number of log entries after which a checkpoint is made."""
+    """The number of WAL entries that triggers a checkpoint."""
 
 
 @dataclass(frozen=True, slots=True)
 class RunnerTools:
-    """The objects that a running store needs. `compaction` is only for stores that accept writes."""
+    """The dependencies injected into a `StoreRunner`. `compaction` applies only to writable servers."""
 
     clock: Clock
     random: Random
@@ -88,7 +97,7 @@ class RunnerTools:
 
 
 class Numbers(NamedTuple):
-    """The numbers for metrics at one moment. Sizes are bytes."""
+    """A point-in-time sample of the values exported as metrics. Sizes are in bytes."""
 
     revision: int
     compact_revision: int
@@ -106,7 +115,9 @@ class Numbers(NamedTuple):
 
 
 class StoreRunner:
-    """A running store. `open_runner` and `view_runner` create it."""
+    """The coordinator of the storage engine, the request handler and background work. Create one with `open_runner` or
+    `view_runner`.
+    """
 
     def __init__(
         self,
@@ -122,13 +133,13 @@ class StoreRunner:
         require_unchanged: Callable[[], None] = lambda: None,
     ) -> None:
         self.store = store
-        """The data directory; None if a backup is served read-only."""
+        """The open data directory, or None when serving a backup read-only."""
         self.engine = Engine(
             state, tools.clock, tools.random, engine_options, tokens=tools.tokens, passwords=tools.passwords
         )
         term = store.journal.term if store is not None else state.term
         self.require_unchanged = require_unchanged
-        """See `Hosting`."""
+        """A callback that raises `SourceChanged` if the backup file being served has been modified."""
         self.handler = StoreHandler(self.engine, self, member, term)
         self._clock = tools.clock
         self._file = file
@@ -149,12 +160,12 @@ class StoreRunner:
 
     @property
     def identity(self) -> tuple[ClusterId, MemberId, int]:
-        """Cluster, member and term, for the headers of responses."""
+        """The cluster ID, member ID and Raft term used in response headers."""
         return self.handler.context.answerer
 
     @property
     def numbers(self) -> Numbers:
-        """The numbers for metrics. Read them on the store's thread."""
+        """The current metric values. Read this property on the event loop thread."""
         state, hub, sizes = self.engine.state, self.engine.hub, self.sizes
         return Numbers(
             revision=state.revision,
@@ -176,12 +187,12 @@ class StoreRunner:
 
     @property
     def watermark(self) -> extension.Watermark | None:
-        """See `Journal.watermark`."""
+        """The journal's durability watermark, if it has one. See `Journal.gate`."""
         return self.store.journal.watermark if self.store is not None else None
 
     def submit(self, entries: Sequence[bytes], done: Done | None) -> None:
-        """See `Journal.submit`. Raises `JournalStopped`."""
-        if self.store is None:  # a read-only store has no entries
+        """Submit entries to the WAL, as described in `Journal.submit`. Raises `JournalStopped` if the journal has failed."""
+        if self.store is None:  # A read-only server does not write WAL entries.
             if done is not None:
                 done(None)
             return
@@ -191,9 +202,11 @@ class StoreRunner:
         self._charge_quota()
 
     def _charge_quota(self) -> None:
-        """Set the size that counts for the quota: the most that was in use since the base was last written again.
+        """Update the size that counts against the quota, which is the peak in-use size since the database file was last
+        rewritten.
 
-        That is the size of etcd's file, which reuses the pages of compacted records. Our file only grows until it is rewritten.
+        This matches the size of etcd's file, which reuses the pages of compacted records. backstay's file only grows
+        until it is rewritten.
         """
         total, in_use = self.sizes
         self.engine.size = self._peak_size = min(max(self._peak_size, in_use), total)
@@ -208,20 +221,20 @@ class StoreRunner:
         return journalled
 
     def waited(self, op: Op, counts: Sequence[int], seconds: float) -> None:
-        """See `Journal.waited`."""
+        """Record journal wait times measured by the transport. See `Journal.waited`."""
         self.handler.times.waited(op, counts, seconds)
 
     # --- `Hosting`, for the handler ---
 
     @property
     def sizes(self) -> Sizes:
-        """The size of the base and of the newer records."""
+        """The total and in-use size of the database, including records that have not been checkpointed yet."""
         above = self._checkpointing.bytes_above_base if self._checkpointing is not None else 0
         total = self._base_size + above
         return Sizes(total, max(total - self.engine.state.superseded.total, 0))
 
     def in_background(self, work: Callable[[], None]) -> None:
-        """Run `work` on another thread. Raises `Refused` if too much work is waiting."""
+        """Run `work` on a background thread. Raises `Refused` if the queue is full."""
         if not self._places.acquire(blocking=False):
             raise Refused(request_errors.TOO_MANY_REQUESTS)
         self._workers.submit(self._work, work)
@@ -235,21 +248,21 @@ class StoreRunner:
             self._places.release()
 
     def defragment(self, done: Callable[[BackstayError | None], None]) -> None:
-        """Make a checkpoint now."""
+        """Request an immediate checkpoint that rewrites the database file."""
         if self._checkpointing is None:
             raise Refused(request_errors.READ_ONLY)
         self._checkpointing.request(done)
         self.handler.context.post(self._start_checkpoint)
 
     def change_keys(self, sealing: Sealing) -> None:
-        """Change the encryption of all values to `sealing`, while clients are served. See `KeyChange.begin`."""
+        """Re-encrypt all values with `sealing` while continuing to serve clients. See `KeyChange.begin`."""
         if self._key_change is None:
             self.engine.state.sealing = sealing
         else:
             self._key_change.begin(sealing)
 
     def snapshot(self) -> Callable[[], Snapshot]:
-        """See `Hosting.snapshot`."""
+        """Return a function that builds a snapshot of the current data. See `Hosting.snapshot`."""
         checkpointing = self._checkpointing
         if checkpointing is None:
             return self._contents or (lambda: _read(self._file.open("rb")))
@@ -260,7 +273,7 @@ class StoreRunner:
         return lambda: Snapshot(*make())
 
     def tick(self) -> None:
-        """Start a compaction or a checkpoint if one is due, and ask a KMS plugin once a minute whether it still answers."""
+        """Start a compaction or checkpoint if one is due, and check the health of any KMS plugins once a minute."""
         now = self._clock.monotonic()
         self.plugins.tick(now, self.engine.state.sealing)
         if self._compaction is not None:
@@ -269,7 +282,8 @@ class StoreRunner:
                 self._compact(at)
                 self._compaction.compacted(now, at)
         if self._checkpointing is not None and self._checkpointing.is_due:
-            # Start it between two batches: then all applied entries are submitted, so state and log agree.
+            # Start the checkpoint between batches, when all applied entries have been submitted and the in-memory state
+            # matches the WAL.
             self.handler.context.post(self._start_checkpoint)
 
     def _compact(self, at: Revision) -> None:
@@ -277,7 +291,7 @@ class StoreRunner:
         identity = Login(ROOT, self.engine.state.access.revision) if enabled else NOBODY
         try:
             self.handler.auto_compact(at, identity)
-        except Refused as refused:  # for example, a client has compacted at a newer revision
+        except Refused as refused:  # For example, a client has already compacted a newer revision.
             _log.info("skipped automatic compaction at revision %d: %s", at, refused)
 
     # --- checkpoints ---
@@ -291,14 +305,17 @@ class StoreRunner:
         before = self.store.database
         held = self._checkpointing.finish()
         self._base_size = self._file.stat().st_size
-        # A failed checkpoint may have replaced the file too. Snapshots need the file from which the store reads.
+        # Even a failed checkpoint may have replaced the file on disk. Snapshots must use the file that the server is
+        # actually reading.
         if self.store.database is not before:
             self._base_file = BaseFile(self._file)
         self._charge_quota()
         self._free(held)
 
     def _free(self, held: dict[int, KeyValue]) -> None:
-        """Free some of the records that are now in the base. Later steps free the rest, so that clients' calls do not wait long."""
+        """Free the in-memory records that are now in the database file. They are freed in small steps to avoid delaying
+        client calls.
+        """
         for _ in range(min(len(held), _RECORDS_PER_STEP)):
             self._freed_bytes += len(held.popitem()[1].value)
         if held:
@@ -308,7 +325,7 @@ class StoreRunner:
             self._workers.submit(give_memory_back)
 
     def close(self) -> None:
-        """Stop background work, write all submitted entries to disk, and release the directory."""
+        """Stop background work, flush all submitted entries to disk and release the data directory."""
         if self._checkpointing is not None:
             self._checkpointing.close()
         self._workers.shutdown(wait=True, cancel_futures=True)
@@ -317,7 +334,7 @@ class StoreRunner:
             self.store.close()
 
     def _move_passwords(self, store: DurableStore) -> None:
-        """Write new passwords into the database file, where etcd 3.4 can read them (`etcd34_passwords`)."""
+        """Write new password hashes to the database file, where etcd 3.4 can read them (see `etcd34_passwords`)."""
         try:
             if has_passwords_only_in_log(store):
                 checkpoint(store)
@@ -336,7 +353,7 @@ def open_runner(
     *,
     disk: StoreDisk | None = None,
 ) -> StoreRunner:
-    """Open the store in `directory` to serve it, or create a store there. Raises the same errors as `open_store`."""
+    """Open or create the data directory `directory`, and return a runner for it. Raises the same errors as `open_store`."""
     store = open_store(directory, disk=disk, options=options.store)
     try:
         if options.store.sealing is not None:
@@ -363,10 +380,10 @@ def view_runner(
     contents: Callable[[], Snapshot] | None = None,
     require_unchanged: Callable[[], None] = lambda: None,
 ) -> StoreRunner:
-    """Serve a state that was read from `file`, read-only. The caller must close the state afterwards.
+    """Return a read-only runner for data loaded from `file`. The caller must close `state` afterwards.
 
-    `contents` makes the snapshot for clients, if it differs from the file. `require_unchanged` raises `SourceChanged` if another
-    process has changed the file. From then on, no client is answered.
+    `contents` builds the snapshot for clients if it differs from the file. `require_unchanged` raises `SourceChanged`
+    if another process has modified the file, after which the server stops responding to clients.
     """
     founder = options.store.founder
     member = ServedMember(founder.name, options.client_urls, founder.peer_urls)

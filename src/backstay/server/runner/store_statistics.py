@@ -1,4 +1,4 @@
-"""Collects the numbers of a running store under the names of etcd's metrics."""
+"""Expose the embedded server's statistics under etcd's metric names."""
 
 from collections.abc import Iterable, Mapping, Sequence
 
@@ -10,7 +10,7 @@ from backstay.telemetry.histograms import Durations
 
 
 class StoreStatistics:
-    """The `Statistics` of one runner."""
+    """The `Statistics` implementation for a `StoreRunner`."""
 
     def __init__(self, runner: StoreRunner) -> None:
         self._runner = runner

@@ -1,9 +1,9 @@
-"""Reads etcd's flags, environment variables and configuration file.
+"""Parse etcd's command-line flags, environment variables and configuration file.
 
-    precedence.gather   flags, environment, file -> the text of each setting, with its source
-    resolve.resolve     these texts -> a checked `ServerSettings`, and notices for the log
+    precedence.gather   flags, environment, file -> the raw value and source of each setting
+    resolve.resolve     raw values -> a validated `ServerSettings`, and messages to log
 
-`flag_table.py` lists all flags, and which of them are supported.
+`flag_table.py` lists all flags and whether each is supported.
 """
 
 from backstay.server.settings.flag_table import FLAGS, GROUPS, RENAMED

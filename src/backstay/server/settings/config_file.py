@@ -1,4 +1,5 @@
-"""Reads etcd's configuration file: YAML or JSON, in which most keys are names of flags. There are three nested tables.
+"""Read etcd's configuration file, a YAML or JSON document in which most keys are flag names. It can also contain three
+nested sections.
 
     name: infra1
     listen-client-urls: https://10.0.0.1:2379
@@ -8,8 +9,8 @@
       cert-file: server.crt
       client-cert-auth: true
 
-Values must have the same types as in etcd: a number instead of a string is an error. etcd silently ignores unknown keys;
-backstay reports them.
+Values must have the same types as in etcd, so a number in place of a string is an error. Unlike etcd, which silently
+ignores unknown keys, backstay reports them.
 """
 
 from collections.abc import Iterator, Mapping
@@ -42,13 +43,15 @@ _TABLES: dict[str, dict[str, str]] = {
     "socket-options": {"reuse-port": "socket-reuse-port", "reuse-address": "socket-reuse-address"},
 }
 _LISTS = ("cipher-suites", "log-outputs", "client-cert-allowed-cn", "client-cert-allowed-hostname")
-"""These are lists in the file. All other lists of words or URLs are one string with commas."""
+"""Settings that are written as lists in the configuration file. Other multi-valued settings are comma-separated strings."""
 _NESTED = frozenset(name for table in _TABLES.values() for name in table.values())
-"""Flags that are set in a nested table. etcd ignores their names at the top level."""
+"""Flags that must be set in a nested section of the configuration file. etcd ignores them at the top level."""
 
 
 def read_settings(content: bytes, path: str) -> tuple[dict[str, Given], list[Notice]]:
-    """The settings in a file, as texts in the syntax of flags. Raises `SettingInvalid`."""
+    """Parse a configuration file, and return its settings in flag syntax together with any warnings. Raises
+    `SettingInvalid` if the file is invalid.
+    """
     try:
         document = load_yaml(content)
     except ValueError as problem:
@@ -67,7 +70,7 @@ def read_settings(content: bytes, path: str) -> tuple[dict[str, Given], list[Not
 
 
 def _entries(document: Mapping[Any, Any], path: str, notices: list[Notice]) -> Iterator[tuple[str, str, Any]]:
-    """(key in the file, name of the flag, value) for every known setting."""
+    """Yield (key in the file, flag name, value) for each recognised setting."""
     for key, value in document.items():
         table = _TABLES.get(key) if isinstance(key, str) else None
         if table is not None and value is not None:
@@ -97,7 +100,7 @@ def _unknown(path: str, key: Any) -> Notice:
 
 
 def _text(name: str, value: Any, origin: str) -> str | None:
-    """`value` as the text of a flag; None for an empty value."""
+    """Convert a YAML value to flag syntax, or return None if the value is null."""
     kind = FLAGS[name].kind if name in FLAGS else FlagType.WORDS
     wanted: str
     if value is None:

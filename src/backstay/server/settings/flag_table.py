@@ -1,7 +1,7 @@
-"""All flags of etcd 3.7.3, and the flags of etcd 3.4 to 3.6 that may still be in configuration files.
+"""All flags of etcd 3.7.3, plus the flags of etcd 3.4 to 3.6 that may remain in configuration files.
 
-`flag_types.FlagSupport` explains which flags are supported. A test compares names and defaults with the help texts of real etcds.
-The meanings of the flags are short, because `backstay serve --help-all` shows them.
+`flag_types.FlagSupport` defines the support levels. A test compares the names and defaults with the help output of real
+etcd binaries. The descriptions are kept short because `backstay serve --help-all` displays them.
 """
 
 from backstay.server.settings.flag_types import Flag, FlagSupport, FlagType, Group
@@ -35,7 +35,7 @@ FEATURE_GATES = (
     "StopGRPCServiceOnDefrag",
     "TxnModeWriteWithSharedBuffer",
 )
-"""The names that --feature-gates accepts. They have no effect, because they concern etcd's internals or traffic between members."""
+"""The names accepted by `--feature-gates`. They have no effect in backstay because they control etcd internals or peer traffic."""
 
 _MEMBER = (
     Flag("name", _TEXT, "default", "Human-readable name for this member."),
@@ -425,7 +425,7 @@ RENAMED = {
         "watch-progress-notify-interval",
     )
 }
-"""The present names of renamed flags."""
+"""A mapping from the old names of renamed flags to their current names."""
 
 GROUPS: dict[Group, tuple[Flag, ...]] = {
     Group.MEMBER: _MEMBER,
@@ -440,4 +440,4 @@ GROUPS: dict[Group, tuple[Flag, ...]] = {
 }
 
 FLAGS: dict[str, Flag] = {flag.name: flag for group in GROUPS.values() for flag in group}
-"""Every flag by its present name."""
+"""All flags, keyed by their current name."""

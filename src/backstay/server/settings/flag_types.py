@@ -1,7 +1,7 @@
-"""The type of an entry in `flag_table.py`, which lists etcd's flags.
+"""The types used by `flag_table.py` to describe etcd's flags.
 
-A flag is supported, accepted without effect (most of these concern other members), or refused. A refused flag causes an error only
-if its value is not the default, because generated files contain every flag.
+A flag is either supported, accepted but ignored (mostly flags that concern other members), or rejected. A rejected flag
+causes an error only if it has a non-default value, because generated configuration files contain every flag.
 """
 
 from collections.abc import Mapping
@@ -10,7 +10,7 @@ from enum import Enum
 
 
 class FlagType(Enum):
-    """The type of a flag's value, with its description for error messages."""
+    """The type of a flag's value. Each enum value is the description used in error messages."""
 
     TEXT = "text"
     SWITCH = "true or false"
@@ -23,7 +23,7 @@ class FlagType(Enum):
 
 
 class Group(Enum):
-    """The headings of etcd's own help, in its order."""
+    """The section headings of etcd's help output, in the same order."""
 
     MEMBER = "Member"
     CLUSTERING = "Clustering"
@@ -37,18 +37,20 @@ class Group(Enum):
 
 
 class FlagSupport(Enum):
-    """How the server treats a flag."""
+    """The level of support for an etcd flag."""
 
     SUPPORTED = "supported"
     ACCEPTED = "accepted"
-    """The value is checked, but has no effect. `remark` is the reason."""
+    """The value is validated but has no effect. The flag's `remark` gives the reason."""
     REFUSED = "refused"
-    """Every value except the default is an error. `remark` is what to do instead."""
+    """Any non-default value is an error. The flag's `remark` suggests an alternative."""
 
 
 @dataclass(frozen=True, slots=True)
 class Flag:
-    """One flag. `default` is written as in etcd's help. `choices` are the only allowed values, if there are any."""
+    """The definition of an etcd flag. `default` is written as in etcd's help output, and `choices`, if not empty, lists
+    the allowed values.
+    """
 
     name: str
     kind: FlagType
@@ -58,17 +60,17 @@ class Flag:
     remark: str = ""
     choices: tuple[str, ...] = ()
     etcd_error: str = ""
-    """etcd's own log message for this flag. People and tools search for it."""
+    """The message that etcd logs for this flag, reproduced because operators and tools search for it."""
 
     @property
     def variable(self) -> str:
-        """The environment variable for the same setting."""
+        """The environment variable that corresponds to this flag."""
         return variable_of(self.name)
 
 
 @dataclass(frozen=True, slots=True)
 class Given:
-    """The text for a setting, and its source: `--name`, `ETCD_NAME`, or `etcd.yaml, name`."""
+    """The raw value of a setting and its source, such as `--name`, `ETCD_NAME` or `etcd.yaml, name`."""
 
     text: str
     origin: str
@@ -76,7 +78,7 @@ class Given:
 
 @dataclass(frozen=True, slots=True)
 class Notice:
-    """A line about the settings for the server's log. It has etcd's text if etcd logs the same."""
+    """A log message about the configuration. If etcd logs an equivalent message, the same wording is used."""
 
     message: str
     warns: bool = True
@@ -84,5 +86,5 @@ class Notice:
 
 
 def variable_of(name: str) -> str:
-    """The environment variable that etcd reads for the flag `name`."""
+    """Return the name of the environment variable that etcd reads for the flag `name`."""
     return "ETCD_" + name.upper().replace("-", "_")

@@ -1,7 +1,7 @@
-"""Chooses the source of each setting, by etcd's rules.
+"""Select the source of each setting, following etcd's precedence rules.
 
-with a configuration file      only the file counts; flags and environment variables are ignored
-without a configuration file   flags and ETCD_* variables count; the same setting in both is an error
+If a configuration file is specified, flags and environment variables are ignored. Otherwise, both flags and `ETCD_*`
+environment variables are used, and specifying the same setting in both is an error.
 """
 
 from collections.abc import Callable, Mapping
@@ -14,7 +14,7 @@ lazy from backstay.server.settings.config_file import read_settings
 CONFIG_FILE = "config-file"
 _PREFIX = "ETCD_"
 _NOT_SETTINGS = ("ETCD_UNSUPPORTED_ARCH", "ETCD_VERSION")
-"""Variables that etcd uses for other purposes."""
+"""`ETCD_*` environment variables that do not correspond to a flag."""
 
 ReadFile = Callable[[str], bytes]
 
@@ -22,7 +22,9 @@ ReadFile = Callable[[str], bytes]
 def gather(
     flags: Mapping[str, str], environment: Mapping[str, str], read_file: ReadFile
 ) -> tuple[dict[str, Given], list[Notice]]:
-    """The text of each setting, by the name of its flag without dashes. Raises `SettingInvalid`, and errors of `read_file`."""
+    """Return the raw settings, keyed by flag name without the leading dashes, and the messages to log. Raises
+    `SettingInvalid` or any error raised by `read_file`.
+    """
     path = flags.get(CONFIG_FILE) or environment.get(variable_of(CONFIG_FILE), "")
     if path:
         found, notices = read_settings(read_file(path), path)

@@ -1,7 +1,8 @@
-"""Converts the texts of settings to `ServerSettings`, and checks them.
+"""Validate raw settings and convert them to `ServerSettings`.
 
-If etcd only warns about a setting, the result has a notice with etcd's text. Two things differ from etcd. Without
---advertise-client-urls, the URLs to listen on are advertised, while etcd requires both settings. Port 0 means any free port.
+Where etcd only warns about a setting, the result includes a notice with the same text. There are two differences from
+etcd: `--advertise-client-urls` defaults to the listen URLs, whereas etcd requires both settings, and port 0 selects any
+free port.
 """
 
 from collections.abc import Mapping
@@ -35,14 +36,16 @@ _UNSAFE = "fsync is disabled, so a power failure will lose acknowledged writes"
 
 
 class Resolved(NamedTuple):
-    """The settings, and notices about them for the log."""
+    """The validated settings and the related messages to log."""
 
     settings: ServerSettings
     notices: tuple[Notice, ...]
 
 
 def resolve(given: Mapping[str, Given]) -> Resolved:
-    """The settings of one server. Raises `SettingInvalid`, `SettingUnsupported`, `SeveralMembersWanted`."""
+    """Validate the raw settings and build `ServerSettings`. May raise `SettingInvalid`, `SettingUnsupported` or
+    `SeveralMembersWanted`.
+    """
     texts, notices = Texts(given), list[Notice]()
     for name in given:
         if name in FLAGS:
@@ -100,7 +103,7 @@ def resolve(given: Mapping[str, Given]) -> Resolved:
 
 
 def _check_support(flag: Flag, texts: Texts, notices: list[Notice]) -> None:
-    """Check the value of a flag. Raise an error if backstay refuses the value, and add a notice if the flag has no effect."""
+    """Validate a flag's value. Raise an error if the value is unsupported, and add a notice if the flag has no effect."""
     name, text = flag.name, texts.text(flag.name)
     if flag.choices and text not in flag.choices:
         allowed = ", ".join(choice or "an empty value" for choice in flag.choices)
@@ -144,7 +147,7 @@ def _check_times(texts: Texts) -> None:
 
 
 def _check_cluster(texts: Texts, name: str, peers: tuple[Url, ...]) -> None:
-    """Raise an error unless --initial-cluster contains only this member, with the peer URLs that it advertises."""
+    """Raise an error unless `--initial-cluster` lists only this member, with its advertised peer URLs."""
     if not texts.has("initial-cluster") or not texts.text("initial-cluster"):
         return
     members: dict[str, set[Url]] = {}
@@ -208,7 +211,7 @@ def _auto_compaction(texts: Texts) -> AutoCompaction | None:
         kept: float
         if mode is CompactionMode.REVISION:
             kept = go_syntax.number(retention)
-        else:  # a number without unit means hours
+        else:  # A number without a unit is interpreted as hours.
             kept = int(retention) * HOUR if retention.isdecimal() else go_syntax.duration(retention)
     except ValueError as problem:
         wanted = "revisions" if mode is CompactionMode.REVISION else "hours, or a duration such as 30m"

@@ -1,4 +1,4 @@
-"""The checked settings of a server, as values."""
+"""Data classes for the validated server settings."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -17,7 +17,7 @@ HOUR = 3600.0
 
 
 class CompactionMode(Enum):
-    """Whether automatic compaction keeps a period of time, or a number of revisions."""
+    """The automatic compaction mode, which retains history either for a period of time or for a number of revisions."""
 
     PERIODIC = "periodic"
     REVISION = "revision"
@@ -31,7 +31,7 @@ class LogFormat(Enum):
 
 
 class LogLevel(Enum):
-    """The lowest level that is logged."""
+    """The minimum severity of messages to log."""
 
     DEBUG = "debug"
     INFO = "info"
@@ -44,7 +44,7 @@ class LogLevel(Enum):
 
 @dataclass(frozen=True, slots=True)
 class AutoCompaction:
-    """How much history is kept: `retention` seconds or revisions, depending on `mode`."""
+    """Automatic compaction settings. `retention` is in seconds or revisions, depending on `mode`."""
 
     mode: CompactionMode
     retention: float
@@ -52,7 +52,7 @@ class AutoCompaction:
 
 @dataclass(frozen=True, slots=True)
 class TlsSettings:
-    """The certificates for client URLs. `make_certificate` is --auto-tls."""
+    """The TLS settings for client URLs. `make_certificate` corresponds to `--auto-tls`."""
 
     certificate: Path | None = None
     key: Path | None = None
@@ -66,52 +66,56 @@ class TlsSettings:
     minimum_version: str = "TLS1.2"
     maximum_version: str = ""
     cipher_suites: tuple[str, ...] = ()
-    """Names from RFCs, only for TLS 1.2. If empty, the TLS library chooses."""
+    """The allowed TLS 1.2 cipher suites, by their RFC names. If empty, the TLS library's defaults apply."""
 
 
 @dataclass(frozen=True, slots=True)
 class LogSettings:
-    """The server's own log."""
+    """The server's logging settings."""
 
     level: LogLevel = LogLevel.INFO
     format: LogFormat = LogFormat.JSON
     outputs: tuple[str, ...] = ("default",)
-    """`default` (the same as `stderr`), `stderr`, `stdout`, or paths of files."""
+    """The log destinations: `stderr`, `stdout`, file paths or `default`, which is equivalent to `stderr`."""
 
 
 @dataclass(frozen=True, slots=True)
 class ServerSettings:
-    """The settings of one server. Sizes are in bytes, times in seconds."""
+    """The validated settings of the embedded server. Sizes are in bytes and durations in seconds."""
 
     data_directory: Path
     name: str = DEFAULT_NAME
     listen_client_urls: tuple[Url, ...] = (DEFAULT_CLIENT_URL,)
     listen_client_http_urls: tuple[Url, ...] = ()
-    """If there are any, HTTP is served only at these URLs, and not at `listen_client_urls`."""
+    """Dedicated URLs for HTTP. If any are set, `listen_client_urls` serves only gRPC."""
     listen_metrics_urls: tuple[Url, ...] = ()
     advertise_client_urls: tuple[str, ...] = (DEFAULT_CLIENT_URL.text,)
-    """The URLs that clients get from MemberList, exactly as the user has written them."""
+    """The client URLs returned by MemberList, exactly as configured."""
     peer_urls: tuple[str, ...] = (DEFAULT_PEER_URL.text,)
-    """Stored when the data directory is created. The ids of member and cluster depend on `peer_urls` and `cluster_token`."""
+    """The peer URLs, which are stored when the data directory is created. The member and cluster IDs are derived from
+    them and `cluster_token`.
+    """
     cluster_token: str = "etcd-cluster"
     joins_existing: bool = False
-    """--initial-cluster-state=existing. The data directory must exist, because backstay cannot join other members."""
+    """Whether `--initial-cluster-state=existing` is set. The data directory must then already exist, because backstay
+    cannot join a cluster.
+    """
     tls: TlsSettings = field(default_factory=TlsSettings)
     snapshot_count: int = SNAPSHOT_COUNT
     quota_bytes: int = 0
-    """0 means etcd's default of 2 GiB; a negative number means no quota."""
+    """The database size quota. 0 selects etcd's default of 2 GiB, and a negative value disables the quota."""
     max_operations: int = MAX_OPERATIONS
     calls: CallOptions = field(default_factory=CallOptions)
     auto_compaction: AutoCompaction | None = None
     auth_token: str = "simple"
-    """`simple`, or `jwt`, whose options are in `auth_token_options`."""
+    """The auth token type, either `simple` or `jwt`. The JWT options are in `auth_token_options`."""
     auth_token_options: Mapping[str, str] = frozendict()
     auth_token_seconds: int = 300
     bcrypt_cost: int = 10
     serves_gateway: bool = True
     cors_origins: tuple[str, ...] = ()
     host_names: tuple[str, ...] = ("*",)
-    """The Host headers that plain HTTP accepts; `*` means any."""
+    """The Host header values accepted over plain HTTP, where `*` matches any host."""
     log: LogSettings = field(default_factory=LogSettings)
     election_timeout_seconds: float = ELECTION_TIMEOUT
     progress_interval_seconds: float = PROGRESS_INTERVAL

@@ -1,4 +1,4 @@
-"""Reads the TLS settings: the certificates for client URLs, and the rules for client certificates."""
+"""Parse the TLS settings: the server certificate for client URLs and the rules for client certificates."""
 
 from collections.abc import Iterator, Mapping
 
@@ -9,7 +9,7 @@ from backstay.text import go_syntax
 from backstay.text.go_syntax import Url
 
 ONLY_IN_FILES = "client-cert-allowed-cn"
-"""This setting exists only in etcd's configuration file. There is no flag for it."""
+"""A setting that is available only in etcd's configuration file and has no corresponding flag."""
 
 _MISSING_FOR_METRICS = "client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url"
 _IGNORED = (
@@ -21,7 +21,7 @@ _IGNORED = (
 def read_tls(
     texts: Texts, given: Mapping[str, Given], urls: tuple[Url, ...], metrics: tuple[Url, ...], notices: list[Notice]
 ) -> TlsSettings:
-    """The TLS settings for the client URLs and the metrics URLs. Adds etcd's warnings to `notices`."""
+    """Parse and validate the TLS settings for the client and metrics URLs, appending any warnings to `notices`."""
     tls = TlsSettings(
         certificate=texts.path("cert-file"),
         key=texts.path("key-file"),
@@ -69,7 +69,7 @@ def read_tls(
 
 
 def _ignored_rules(tls: TlsSettings) -> Iterator[str]:
-    """The rules for client certificates that have no effect, because clients need no certificate."""
+    """Yield the client certificate settings that have no effect because client certificates are not required."""
     if not tls.requires_client_certificate:
         if tls.allowed_hostnames:
             yield "client-cert-allowed-hostname"

@@ -1,9 +1,14 @@
-"""Opens stores on disk for reading: a snapshot file, packed or not, a bare `db`, or a data directory with its log.
+"""Open etcd data on disk for reading: a snapshot file (optionally compressed or encrypted), a bare `db` file, or a data
+directory with its WAL.
 
-All commands that read etcd's files use this package. `open` has the entry points. `file_type` determines the kind of a file,
-`unpack` decrypts and unpacks it, and `folder` finds the snapshot in a folder. `mapped_files` maps files, and `change_detection`
-detects changes while they are read. `store` has the class `OpenedStore`, and `data_directory` combines a database with its log.
-`downloads` names files that came from a bucket.
+All commands that read etcd's files use this package.
+
+* `open` contains the entry points, and `store` defines `OpenedStore`.
+* `file_type` detects a file's type, and `unpack` decrypts and decompresses it.
+* `folder` finds the snapshot in a directory.
+* `mapped_files` memory-maps files, and `change_detection` detects concurrent modification.
+* `data_directory` combines a database with its WAL.
+* `downloads` names files downloaded from remote storage.
 """
 
 lazy from backstay.snapshot.opened.data_directory import open_directory

@@ -1,19 +1,19 @@
-"""Detects whether a file was changed while it was read. `mapped_files` uses this for every source file.
+"""Detect whether a file was modified while it was being read. `mapped_files` uses this for every source file.
 
-    before = settled(descriptor)                 first, before any byte is read
-    unchanged(descriptor, path, before)          last, before the data is used
+    before = settled(descriptor)           # before reading any data
+    unchanged(descriptor, path, before)    # before using the data
 
-The kernel updates the change time (ctime) of a file before the first byte of a write or truncation, and programs cannot set it. So
-a file with the same ctime at the end was not changed in between. Three cases need care:
+The kernel updates a file's ctime before a write or truncation begins, and processes cannot set it. An unchanged ctime
+therefore means that the file was not modified. Three cases need special handling:
 
-* The clock for ctime advances in ticks. Two changes within one tick can have the same time, so reading begins after the tick of the
-  last change.
-* A long write updates the ctime only when it begins. It holds the lock of the file until it ends, and SEEK_HOLE waits for this
-  lock.
-* A network file system may answer `fstat` from a cache, but it asks its server when a file is opened.
+* The ctime clock advances in ticks, so two changes can have the same timestamp. Reading therefore starts only after the
+  tick of the last change has passed.
+* A long write updates the ctime only when it starts. It holds the inode lock until it finishes, and SEEK_HOLE waits for
+  that lock.
+* A network file system may serve `fstat` from its cache, but it queries the server when a file is opened.
 
-A rename, a new link and `chmod` also update the ctime, but not the time of the last write (mtime). However, programs can set the
-mtime.
+Renaming, linking and `chmod` also update the ctime but not the mtime. The mtime alone is not reliable because processes
+can set it.
 """
 
 import contextlib
@@ -25,19 +25,21 @@ from pathlib import Path
 _SECOND = 1_000_000_000
 _TICK = _SECOND // 100
 _COARSE_TICK = 2 * _SECOND
-"""For file systems that store only whole seconds."""
+"""The timestamp granularity assumed for file systems that store only whole seconds."""
 _READ_BYTES = 4 << 20
 
 
 def settled(descriptor: int) -> os.stat_result:
-    """The status of an open file, after the last change is complete. Every later change of its content changes the status."""
+    """Wait for the last write to an open file to complete, and return the file's status. Any later change to its
+    content will change that status.
+    """
     status = _status(descriptor)
     tick = _TICK if status.st_ctime_ns % _SECOND else _COARSE_TICK
     left = status.st_ctime_ns + tick - time.time_ns()
     if 0 < left <= tick:
         time.sleep(left / _SECOND)
     if status.st_size and hasattr(os, "SEEK_HOLE"):
-        with contextlib.suppress(OSError):  # the file was truncated, which `unchanged` will notice
+        with contextlib.suppress(OSError):  # The file was truncated, which `unchanged` will detect.
             os.lseek(descriptor, status.st_size - 1, os.SEEK_HOLE)
         os.lseek(descriptor, 0, os.SEEK_SET)
     return status
@@ -46,16 +48,17 @@ def settled(descriptor: int) -> os.stat_result:
 def unchanged(
     descriptor: int, path: Path, before: os.stat_result, sha256: bytes | None = None
 ) -> os.stat_result | None:
-    """The present status of the file that was at `path`, or None if its content may have changed since `before`.
+    """Return the current status of the file opened from `path`, or None if its content may have changed since `before`.
 
-    `sha256` has the last 32 bytes of the file at the time of `before`, if they are the SHA-256 of all bytes before them.
+    If the file ended with a SHA-256 trailer at the time of `before`, pass the trailer as `sha256`.
     """
     now = settled(descriptor)
     if (now.st_size, now.st_mtime_ns) != (before.st_size, before.st_mtime_ns):
         return None
     if now.st_ctime_ns == before.st_ctime_ns:
         return now
-    # Either the name or the mode was changed, or a program has written to the file and then reset its mtime.
+    # Only the ctime has changed. Either the file's name or permissions changed, or a process wrote to the file and then
+    # reset its mtime.
     if _named(now) == _named(before) and _is_at(path, now):
         return None
     if sha256 is not None and _digest(descriptor, now.st_size - len(sha256)) != sha256:
@@ -66,7 +69,7 @@ def unchanged(
 def _status(descriptor: int) -> os.stat_result:
     try:
         again = os.open(f"/dev/fd/{descriptor}", os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
-    except OSError:  # this process has no permission to open the file any more
+    except OSError:  # This process no longer has permission to open the file.
         return os.fstat(descriptor)
     try:
         return os.fstat(again)

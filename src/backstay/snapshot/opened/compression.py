@@ -1,6 +1,6 @@
-"""Decompresses gzip, zstd, xz, bzip2 and zlib piece by piece, with limited memory.
+"""Streaming decompression of gzip, zstd, xz, bzip2 and zlib with bounded memory use.
 
-The module `unpack` decompresses whole files, and the module `folder` decompresses only the beginning of each file.
+The `unpack` module decompresses whole files, whereas the `folder` module decompresses only the start of each file.
 """
 
 import bz2
@@ -17,17 +17,21 @@ from backstay import errors
 
 PIECE_BYTES = 1 << 20
 MOST_MEMORY_BYTES = 256 << 20
-"""The highest levels of xz and zstd need half of this memory. Only files with an unusually large window need more memory."""
+"""The memory limit for decompression. The highest xz and zstd levels need half of this, so only files with an unusually
+large window exceed it.
+"""
 
 DAMAGE = (
     EOFError, OSError, ValueError, RuntimeError, zlib.error, lzma.LZMAError, zstd.ZstdError, zipfile.BadZipFile,
     tarfile.TarError,
 )  # fmt: skip
-"""The exceptions that a damaged file causes; those of gzip and bzip2 are `OSError`."""
+"""The exceptions raised when decompressing a corrupt file. gzip and bzip2 raise `OSError`."""
 
 
 def pieces(kind: str, source: BinaryIO, where: str) -> Iterator[bytes]:
-    """The unpacked content of `source`. Raises one of `DAMAGE`, and `FormatInvalid` if unpacking needs too much memory."""
+    """Yield the decompressed content of `source` in chunks. Raises an exception from `DAMAGE` if the data is corrupt,
+    or `FormatInvalid` if decompression would need too much memory.
+    """
     try:
         yield from _READERS[kind](source)
     except (lzma.LZMAError, zstd.ZstdError) as problem:
@@ -58,7 +62,7 @@ def _unzlib(source: BinaryIO) -> Iterator[bytes]:
 
 
 def _unxz(source: BinaryIO) -> Iterator[bytes]:
-    """All streams of a file; there may be zeros between them."""
+    """Decompress all xz streams in a file, skipping any zero padding between them."""
     data = source.read(PIECE_BYTES)
     while data:
         decompressor = lzma.LZMADecompressor(memlimit=MOST_MEMORY_BYTES)

@@ -1,13 +1,14 @@
-"""Opens a data directory as etcd would: the database, and the newer entries in the log.
+"""Open a data directory as etcd would, by reading the database and replaying the newer WAL entries.
 
-If a server was killed, its database lacks at least the last 100 ms of writes, but the log has them (etcd-files section 12). So the
-entries after the database's consistent_index are applied in memory. In a cluster of one member, all entries are committed. In a
-larger cluster, only the entries up to the commit index in the log are used. The entries after the commit index may also be
-acknowledged writes, because a follower learns of a commit later than the client. `adopt_log` applies these entries too, as a new
-leader would. The files are not changed, and the directory of a running etcd is refused.
+If etcd was killed, at least the last 100 ms of writes are missing from its database but present in the WAL (see
+etcd-files, section 12). The entries after the database's `consistent_index` are therefore applied in memory. In a
+single-member cluster, all entries are committed. In a larger cluster, only entries up to the WAL's commit index are
+applied. Later entries may still be acknowledged writes, because a follower learns of a commit after the client does,
+and `adopt_log` applies them too, as a new leader would. The files are not modified, and the directory of a running etcd
+is rejected.
 
-Somebody may have copied the database of another cluster into the directory. So no entry is applied if the entries before it
-contradict the database (`store.foreign_database`).
+An operator may have copied another cluster's database into the directory. No entries are therefore applied if the
+earlier WAL entries contradict the database (see `store.foreign_database`).
 """
 
 import contextlib
@@ -39,12 +40,14 @@ from backstay.store.touched_keys import Interest
 def open_directory(
     path: Path, *, wal_directory: Path | None = None, database_alone: bool = False, adopt_log: bool = False
 ) -> OpenedStore:
-    """Open the data directory that contains `member/`; its log may be in another directory (`wal_directory`).
+    """Open the data directory that contains `member/`. Pass `wal_directory` if the WAL is stored elsewhere.
 
-    `findings` has the damage in the log. Entries after the damage are not used. With `adopt_log`, uncommitted entries are used too.
+    WAL corruption is reported in the result's `findings`, and the entries after it are not applied. With `adopt_log`,
+    uncommitted entries are applied too.
 
-    Raises the errors of `open_file`, `DirectoryInUse`, `SourceUnknown` for a directory of another kind, and
-    `DirectoryInconsistent` if database and log do not match. With `database_alone`, such a log is ignored instead.
+    Raises the errors of `open_file`, `DirectoryInUse`, `SourceUnknown` if `path` is not a data directory, and
+    `DirectoryInconsistent` if the database and WAL do not match. With `database_alone`, a mismatched WAL is ignored
+    instead.
     """
     member = member_directory(path)
     with contextlib.ExitStack() as opened:
@@ -112,12 +115,14 @@ def _without_wal(path: Path, database: Path, wal_directory: Path) -> errors.Back
 
 
 def is_data_directory(path: Path) -> bool:
-    """Whether a directory has the layout of a data directory. Raises the errors of `source_error` if it cannot be read."""
+    """Check whether `path` has the layout of an etcd data directory. Raises an error from `source_error` if it cannot be read."""
     return _member_of(path) is not None
 
 
 def member_directory(path: Path) -> Path:
-    """The directory `member` of the data directory `path`. Raises `SourceUnknown` and the errors of `source_error`."""
+    """Return the `member` directory of the data directory `path`. Raises `SourceUnknown` if there is none, or an error
+    from `source_error` if `path` cannot be read.
+    """
     member = _member_of(path)
     if member is None:
         raise errors.SourceUnknown(f"`{path}` is not an etcd data directory", where=str(path))
@@ -145,14 +150,18 @@ def _map(opened: contextlib.ExitStack, path: Path, *, missing_ok: bool = False) 
 
 
 def map_segments(opened: contextlib.ExitStack, directory: Path) -> Iterator[MappedFile]:
-    """Map and lock the segments of the log in `directory` until `opened` closes. Yields nothing if there is no such directory."""
+    """Yield the WAL segments in `directory`, mapped and locked until `opened` is closed. A missing directory is treated
+    as empty.
+    """
     for path in segment_paths(directory):
         if (file := _map(opened, path)) is not None:
             yield file
 
 
 def segment_paths(directory: Path) -> list[Path]:
-    """The segments of the log in `directory`, in order; none if there is no such directory. Raises the errors of `source_error`."""
+    """Return the sorted paths of the WAL segments in `directory`, or an empty list if it does not exist. Raises an
+    error from `source_error` if it cannot be read.
+    """
     try:
         return sorted(path for path in directory.iterdir() if wal.parse_segment_name(path.name) is not None)
     except FileNotFoundError:
@@ -162,9 +171,10 @@ def segment_paths(directory: Path) -> list[Path]:
 
 
 def _database_of(opened: contextlib.ExitStack, path: Path) -> tuple[MappedFile | None, Database]:
-    """The mapped file and its database. If there is no database, no file and an empty database.
+    """Return the mapped file and its database, or None and an empty database if the file is missing.
 
-    If the file is missing, etcd creates an empty one, also if it then refuses to start. Such a file counts as missing.
+    etcd creates an empty database if the file is missing, even if it then refuses to start, so an unused database is
+    also treated as missing.
     """
     file = _map(opened, path, missing_ok=True)
     if file is None:
@@ -177,7 +187,7 @@ def _database_of(opened: contextlib.ExitStack, path: Path) -> tuple[MappedFile |
 
 
 def _is_unused(database: Database) -> bool:
-    """Whether etcd has only created the database, and has not applied any entry to it."""
+    """Check whether etcd created the database but never applied an entry to it."""
     if set(database.buckets()) - {schema.META}:
         return False
     meta = database.bucket(schema.META)
@@ -185,7 +195,7 @@ def _is_unused(database: Database) -> bool:
 
 
 def empty_database() -> Database:
-    """An empty store, in memory."""
+    """Build an empty etcd database in memory."""
     pages: list[bytes] = []
     built = bbolt.build(((name, ()) for name in schema.BUCKETS), pages.extend)
     return bbolt.open_database(built.meta_pages + b"".join(pages))
@@ -197,7 +207,7 @@ def _consistent_index(store: OpenedStore) -> int:
 
 
 def _mismatch(log: Log, consistent_index: int, *, has_database: bool) -> str | None:
-    """Why the log does not continue the database; None if the log continues the database."""
+    """Return the reason why the WAL does not follow on from the database, or None if it does."""
     if log.last_index < consistent_index:
         return f"the database includes entry {consistent_index}, but the WAL ends at entry {log.last_index}"
     if log.entries and log.entries[0].index != consistent_index + 1:
@@ -221,11 +231,11 @@ def _mismatch(log: Log, consistent_index: int, *, has_database: bool) -> str | N
 
 
 def _apply(state: StoreState, log: Log, found: list[Finding], *, adopt_log: bool) -> None:
-    """Apply the log's entries, and add findings to `found`."""
+    """Apply the WAL entries to `state`, and append any findings to `found`."""
     commit = log.hard_state.commit if log.hard_state is not None else 0
     for number, entry in enumerate(log.entries):
         if entry.index > commit and not adopt_log and not counts_without_commit(state, entry):
-            # Do not count empty entries, because they are not writes: every new leader begins with an empty entry.
+            # Empty entries are not counted as writes, because every new leader appends one.
             if left_out := sum(bool(log_entry.data) for log_entry in log.entries[number:]):
                 found.append(
                     LOG_BEYOND_COMMIT.at(
@@ -250,16 +260,16 @@ def _apply(state: StoreState, log: Log, found: list[Finding], *, adopt_log: bool
 
 
 def counts_without_commit(state: StoreState, entry: LogEntry) -> bool:
-    """Whether an entry above the commit index counts as committed.
+    """Check whether an entry above the commit index should be treated as committed.
 
-    In a cluster with one member, every entry is committed, but 3.6 and 3.7 often store a commit index that is one less than the
-    last acknowledged entry. Before the first member is known, all entries belong to the creation of the cluster.
+    In a single-member cluster, every entry is committed, but etcd 3.6 and 3.7 often store a commit index one below the
+    last acknowledged entry. Entries that precede the first known member are part of cluster bootstrap.
     """
     return state.cluster.is_single or (not state.cluster.is_founded and entry.kind is EntryType.CONF_CHANGE)
 
 
 def lost_passwords(state: StoreState) -> list[Finding]:
-    """A finding for each user whose password was set by an applied entry of etcd 3.4."""
+    """Return a finding for each user who cannot log in because their password was set in plain text by an etcd 3.4 WAL entry."""
     users = state.access.users
     return [
         PASSWORD_LOST.at(

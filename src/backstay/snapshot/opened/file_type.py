@@ -1,11 +1,12 @@
-"""Recognises a file by its first bytes: as a database, as compressed or encrypted, or as something that is not a snapshot.
+"""Detect from its first bytes whether a file is a database, is compressed or encrypted, or is not a snapshot at all.
 
-    00 .. 00 04 00 .. ed da 0c ed       page 0 of bbolt: probably a snapshot
-    1f 8b .. / 28 b5 2f fd .. / PK ..   compressed: `unpack` opens it
+    00 .. 00 04 00 .. ed da 0c ed       bbolt page 0: probably a snapshot
+    1f 8b .. / 28 b5 2f fd .. / PK ..   compressed: handled by `unpack`
     age-encryption.org/v1               encrypted
-    everything else                     `described` recognises files that users often specify by mistake
+    anything else                       `described` recognises files that users often specify by mistake
 
-The file name is used only if the bytes are not enough: for OpenPGP, increments of etcd-backup-restore, and unfinished files.
+The file name is used only when the content is inconclusive: for OpenPGP files, etcd-backup-restore incremental backups
+and incomplete files.
 """
 
 import re
@@ -15,7 +16,7 @@ from backstay.errors.suggest import OWN, Word, fragment, suggest
 lazy from backstay.durable import is_temporary
 
 HEAD_BYTES = 512
-"""How many bytes of a file are needed to recognise it. The signature of a tar archive begins at byte 257."""
+"""The number of leading bytes needed to detect a file's type. The tar signature starts at offset 257."""
 
 AGE, GPG = "age", "gpg"
 ZIP, TAR = "zip", "tar"
@@ -29,23 +30,25 @@ _MAGIC = (
     (b"\x1f\x8b", "gzip"),
     (b"\x28\xb5\x2f\xfd", "zstd"),
     (b"\xfd7zXZ\x00", "xz"),
-    (b"\x5d\x00\x00", "xz"),  # the older format `.lzma`, which the same library reads
+    (b"\x5d\x00\x00", "xz"),  # The legacy `.lzma` format, which the same library reads.
     (b"BZh", "bzip2"),
     (b"\x78\x01", "zlib"),
     (b"\x78\x5e", "zlib"),
     (b"\x78\x9c", "zlib"),
     (b"\x78\xda", "zlib"),
     (b"PK\x03\x04", ZIP),
-    (b"PK\x05\x06", ZIP),  # an empty archive
+    (b"PK\x05\x06", ZIP),  # An empty ZIP archive.
 )
 _SKIPPABLE_FRAME = re.compile(rb"[\x50-\x5f]\x2a\x4d\x18")
-"""Parallel and seekable zstd files may begin with such a frame."""
+"""The magic number of a zstd skippable frame, which may appear at the start of parallel and seekable zstd files."""
 
 _SEALED_PACKET = re.compile(rb"\x84.\x03|\x85..\x03|\x8c.[\x04\x05]", re.DOTALL)
-"""The first bytes of an OpenPGP message, encrypted for keys or with a passphrase."""
+"""The first bytes of an OpenPGP message encrypted with a public key or a passphrase."""
 _GPG_SUFFIXES = (".gpg", ".pgp", ".asc")
 UNFINISHED = (".part", ".partial", ".filepart", ".crdownload", ".download", ".tmp", ".temp")
-"""The suffixes of incomplete files. etcdctl and backstay use `.part`; tools for copying and downloading use the other suffixes."""
+"""File name suffixes that indicate an incomplete file. etcdctl and backstay use `.part`, and the others come from copy
+and download tools.
+"""
 
 _INCREMENT = re.compile(r"Incr-\d+-\d+-\d+")
 
@@ -76,12 +79,14 @@ _OTHERS: tuple[tuple[re.Pattern[bytes], str, str], ...] = tuple(
 
 
 def is_database(head: bytes) -> bool:
-    """Whether a file that begins with `head` is a bbolt database, like every snapshot. False if the first page is damaged."""
+    """Check whether `head` is the start of a bbolt database, the format of every snapshot. The result is False if the
+    first page is corrupt.
+    """
     return head[_DATABASE_MAGIC_AT : _DATABASE_MAGIC_AT + 4] == _DATABASE_MAGIC
 
 
 def packing(head: bytes, name: str) -> str:
-    """The compression or encryption of a file; empty if it has neither."""
+    """Return a file's compression, archive or encryption format, or an empty string if it has none."""
     if head.startswith((b"age-encryption.org/v1\n", b"-----BEGIN AGE ENCRYPTED FILE-----")):
         return AGE
     for magic, kind in _MAGIC:
@@ -91,7 +96,8 @@ def packing(head: bytes, name: str) -> str:
         return "zstd"
     if head[_TAR_MAGIC_AT : _TAR_MAGIC_AT + 5] == b"ustar":
         return TAR
-    # The first byte of an OpenPGP packet has its highest bit set. Other files may begin with such a byte too, so the name decides.
+    # The first byte of an OpenPGP packet has its high bit set. Other files can start the same way, so check the file
+    # name as well.
     if (
         head.startswith(b"-----BEGIN PGP MESSAGE-----")
         or _SEALED_PACKET.match(head)
@@ -102,30 +108,36 @@ def packing(head: bytes, name: str) -> str:
 
 
 def is_unfinished(name: str) -> bool:
-    """Whether a file of this name was never completed."""
+    """Check whether a file name indicates an incomplete or temporary file."""
     return name.lower().endswith(UNFINISHED) or is_temporary(Path(name))
 
 
 def other_copy(name: str) -> str:
-    """The next step for a damaged file. A different copy does not help if the file was never finished."""
+    """Return the suggested next step for a corrupt file. If the file was never completely written, suggest an earlier
+    backup instead of a duplicate of the same file.
+    """
     if is_unfinished(name):
         return "use the latest complete backup, because the process that wrote this one was interrupted"
     return "use a different copy of the file"
 
 
 def last_resort(path: Word) -> str:
-    """The next step for a damaged store if there is no other copy or backup."""
+    """Return the suggested next step for a corrupt database when no intact backup exists."""
     command = suggest(OWN, "backstay snapshot salvage {} --to NEW", path)
     return f"if you have no intact backup, salvage the readable part of the file with `{command}`"
 
 
 def is_increment(name: str) -> bool:
-    """Whether this is the name of an incremental backup of etcd-backup-restore, which has only the events since a full snapshot."""
+    """Check whether `name` is the name of an etcd-backup-restore incremental backup, which contains only the events
+    since a full snapshot.
+    """
     return _INCREMENT.match(name) is not None
 
 
 def described(head: bytes, path: Path) -> tuple[str, str]:
-    """The kind of a file that is not a database, and the next step for the user; both are empty if the kind is unknown."""
+    """Return a description of a file that is not a database and a suggested next step. Both are empty if the file type
+    is unknown.
+    """
     name = path.name
     if is_increment(name):
         return (
@@ -149,7 +161,7 @@ def _is_text(head: bytes) -> bool:
     try:
         text = head.decode("utf-8")
     except UnicodeDecodeError as problem:
-        if problem.start < len(head) - 3:  # otherwise only the last character is incomplete
+        if problem.start < len(head) - 3:  # An error in the last three bytes may just be a truncated character.
             return False
         text = head[: problem.start].decode("utf-8")
     return all(char.isprintable() or char in "\r\n\t" for char in text)

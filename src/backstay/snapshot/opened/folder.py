@@ -1,6 +1,7 @@
-"""Finds the snapshots in a folder of backups, compressed or not, by reading the beginning of each file.
+"""Find snapshots, compressed or not, in a backup directory by reading the start of each file.
 
-`open_store` and `import` use this. kops, kubespray and OpenShift create folders with one snapshot and other files.
+This is used by `open_store` and the `import` command. kops, kubespray and OpenShift create directories that contain one
+snapshot alongside other files.
 """
 
 import itertools
@@ -28,20 +29,22 @@ lazy from backstay.snapshot.opened import compression, zip_tar
 
 _MOST_NAMED = 3
 _MOST_UNPACKED_BYTES = 256 << 20
-"""At most this much of a compressed archive is unpacked to search it for a snapshot."""
+"""The maximum number of bytes to decompress when searching an archive for a snapshot."""
 
 
 class Glance(NamedTuple):
-    """What the first bytes of a file show. `packed` is the compression or encryption; `is_snapshot` is None if this is unclear."""
+    """The file type detected from a file's first bytes. `packed` is the compression or encryption format, and
+    `is_snapshot` is None if detection was inconclusive.
+    """
 
     packed: str
     is_snapshot: bool | None
     what: str = ""
-    """The kind of a file that is not a snapshot, if known."""
+    """A description of the file type, if the file is not a snapshot and its type is known."""
 
 
 def glance(path: Path) -> Glance:
-    """Read the beginning of a file. Raises `OSError`."""
+    """Detect a file's type from its first bytes. Raises `OSError` if the file cannot be read."""
     with path.open("rb") as file:
         head = file.read(HEAD_BYTES)
         packed = packing(head, path.name)
@@ -59,13 +62,15 @@ def glance(path: Path) -> Glance:
 
 
 def is_repository(folder: Path) -> bool:
-    """Whether `folder` is a repository, or what is left of one. Raises `OSError`."""
+    """Check whether a directory is a backup repository, possibly an incomplete one. Raises `OSError` if it cannot be read."""
     has_backups = all(file_status.is_dir(folder / prefix) for prefix in (object_names.MANIFESTS, object_names.RUNS))
     return has_backups or file_status.is_file(folder / object_names.DESCRIPTION)
 
 
 def snapshot_of(folder: Path) -> Path:
-    """The only snapshot in `folder`. Raises `SourceUnknown`, which names the content of the folder, and `OSError`."""
+    """Return the only snapshot in a directory. Raises `SourceUnknown`, describing the directory's contents, unless
+    there is exactly one, or `OSError` on a read error.
+    """
     if is_repository(folder):
         raise errors.SourceUnknown(
             f"`{folder}` is a backup repository",
@@ -117,7 +122,7 @@ def _inside(packed: str, file: BinaryIO, path: Path) -> tuple[bool | None, str]:
 
 
 def _in_tar(pieces: Iterator[bytes]) -> tuple[bool | None, str]:
-    """Whether an archive contains a snapshot. It is unpacked while it is read."""
+    """Check whether a tar archive contains a snapshot, reading the archive as a stream."""
     stream = _Stream(pieces)
     with tarfile.open(fileobj=cast(BinaryIO, stream), mode="r|") as archive:
         for member in archive:
@@ -130,13 +135,13 @@ def _in_tar(pieces: Iterator[bytes]) -> tuple[bool | None, str]:
 
 
 class _Stream:
-    """Makes pieces readable as a file that does not support `seek`."""
+    """A non-seekable file-like wrapper around an iterator of byte chunks."""
 
     def __init__(self, pieces: Iterator[bytes]) -> None:
         self._pieces, self._ready, self.given = pieces, b"", 0
 
     def read(self, size: int) -> bytes:
-        """At most `size` bytes, fewer only at the end."""
+        """Read `size` bytes, or fewer at the end of the stream."""
         while len(self._ready) < size and (piece := next(self._pieces, b"")):
             self._ready += piece
         taken, self._ready = self._ready[:size], self._ready[size:]

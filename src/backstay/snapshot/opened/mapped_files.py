@@ -1,6 +1,6 @@
-"""Maps source files into memory for reading, and raises an error if a file is changed while it is read.
+"""Memory-map source files for reading, and raise an error if a file is modified while it is being read.
 
-The mapped pages belong to the kernel's cache, so the process needs little memory of its own.
+Mapped pages belong to the kernel's page cache, so the process needs little private memory.
 """
 
 import contextlib
@@ -27,27 +27,27 @@ lazy from backstay.runtime.out_of_memory import is_out_of_memory, memory_error
 lazy from backstay.snapshot.opened.downloads import shown
 
 TRAILER_SIZE = 32
-"""Bytes of the SHA-256 that `snapshot save` appends."""
+"""The size in bytes of the SHA-256 trailer that `snapshot save` appends."""
 
 _ADDRESS = re.compile(r"(?:s3|gs|az|sftp|https?):/", re.IGNORECASE)
-"""The beginning of an address. `Path` has already removed one of its two slashes."""
+"""A pattern that matches a URL scheme. It expects a single slash because `Path` collapses the double slash."""
 _SECTOR = 512
 _SAMPLES = 256
 _COPY_BYTES = 1 << 20
 _ENDS = (KeyboardInterrupt, SystemExit, GeneratorExit)
-"""A change of the file never causes these exceptions, so `SourceChanged` does not replace them."""
+"""Exceptions that cannot be caused by a file modification and are therefore not replaced by `SourceChanged`."""
 
 
 class MappedFile:
-    """A file that is mapped for reading, and must not change until it is closed.
+    """A read-only memory-mapped file that must not be modified until it is closed.
 
-    `close` raises `SourceChanged` if the file has changed. If another error is being raised, `SourceChanged` replaces it, because
-    the change may have caused the other error. A caller that makes a new file from the mapped file must call `require_unchanged`
-    before it publishes the new file. Later changes of the mapped file do not matter.
+    `close` raises `SourceChanged` if the file has been modified. This error replaces any exception in flight, because
+    the modification may have caused that exception. A caller that derives a new file from the mapped file must call
+    `require_unchanged` before publishing it. Modifications after that call are ignored.
     """
 
     def __init__(self, path: Path, *, refuse_in_use: bool) -> None:
-        """Open `path`. With `refuse_in_use`, the file is locked, so that no etcd can write to it."""
+        """Open and map `path`. If `refuse_in_use` is true, lock the file so that etcd cannot write to it."""
         self.path = path
         self._descriptor = _open_for_reading(path)
         self._is_open, self._is_checked = True, False
@@ -57,7 +57,7 @@ class MappedFile:
                 refuse_locked(self._descriptor, path)
             self._before = settled(self._descriptor)
             self.size = self._before.st_size
-            self._mapping = self._mapped() if self.size else None  # an empty file cannot be mapped
+            self._mapping = self._mapped() if self.size else None  # An empty file cannot be mapped.
             self.buffer: Buffer = b"" if self._mapping is None else self._mapping
             self._trailer = trailer_of(self.buffer)
         except BaseException:
@@ -65,10 +65,11 @@ class MappedFile:
             raise
 
     def _mapped(self) -> mmap.mmap:
-        """The file in memory.
+        """Map the file into memory.
 
-        If a mapped file is truncated, the kernel kills every process that reads a page after its new end. The extension prevents
-        this. Without the extension, a private copy is mapped, if the disk has room for it.
+        If a mapped file is truncated, the kernel kills any process that reads a page past the new end. The Rust
+        extension guards against this. Without the extension, a private copy is mapped instead if there is enough disk
+        space.
         """
         if native.absent is not None:
             with contextlib.suppress(OSError), NamelessFile(scratch_place()) as copy:
@@ -77,7 +78,7 @@ class MappedFile:
                 return mmap.mmap(copy.fileno(), self.size, access=mmap.ACCESS_READ)
         try:
             mapping = mmap.mmap(self._descriptor, self.size, access=mmap.ACCESS_READ)
-        except ValueError as problem:  # the file was truncated
+        except ValueError as problem:  # The file was truncated after it was opened.
             raise self._changed() from problem
         if native.absent is None:
             self._pages = native.extension.MappedPages(mapping)
@@ -85,18 +86,19 @@ class MappedFile:
 
     @property
     def state(self) -> tuple[int, ...]:
-        """Identifies the file and its content at the time of opening. A later change gives another state."""
+        """A fingerprint of the file's identity, size and timestamps when it was opened. A later modification produces a
+        different fingerprint.
+        """
         status = self._before
         return status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns
 
     @property
     def descriptor(self) -> int:
-        """The descriptor of the open file."""
         return self._descriptor
 
     @property
     def is_cached(self) -> bool:
-        """Whether a sample of the file's pages is in the kernel's cache. False if the system does not support this check."""
+        """Whether all sampled pages of the file are in the page cache. This is False if the system does not support the check."""
         if is_in_memory(self._descriptor):
             return True
         offsets = (self.size * sample // _SAMPLES for sample in range(_SAMPLES))
@@ -108,13 +110,14 @@ class MappedFile:
             self._mapping.madvise(mmap.MADV_DONTNEED)
 
     def require_unchanged(self) -> None:
-        """Raise `SourceChanged` if the file was written to since it was opened, and `InputOutput` if a page could not be read.
+        """Raise `SourceChanged` if the file has been modified since it was opened, or `InputOutput` if a page could not
+        be read.
 
-        Files that a running etcd has locked may change. They can be opened only without `refuse_in_use`.
+        Files locked by a running etcd are allowed to change. They can be opened only if `refuse_in_use` is false.
         """
         now = unchanged(self._descriptor, self.path, self._before, self._trailer)
         if now is not None:
-            self._before = now  # the ctime may differ, because the file was renamed
+            self._before = now  # The ctime may have changed if the file was renamed.
         elif not _is_locked(self._descriptor):
             raise self._changed()
         if now is not None and self._pages is not None and self._pages.lacks_pages:
@@ -127,7 +130,7 @@ class MappedFile:
         )
 
     def close(self) -> None:
-        """Unmap the file and release its lock. First calls `require_unchanged`, unless the caller has already called it."""
+        """Unmap the file and release its lock, first calling `require_unchanged` unless the caller has already done so."""
         if not self._is_open:
             return
         self._is_open = False
@@ -150,7 +153,9 @@ class MappedFile:
 
 
 def refuse_locked(descriptor: int, path: Path) -> None:
-    """Lock the file (shared) until `descriptor` is closed. Raises `DirectoryInUse` if another process has an exclusive lock."""
+    """Take a shared lock on the file until `descriptor` is closed. Raises `DirectoryInUse` if another process holds an
+    exclusive lock.
+    """
     if _is_locked(descriptor):
         raise errors.DirectoryInUse(
             f"`{path}` is in use", where=str(path), why="another process, such as a running etcd, has locked the file"
@@ -161,24 +166,25 @@ def _is_locked(descriptor: int) -> bool:
     try:
         fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
     except OSError as problem:
-        # Any other error means that the file system (network or FUSE) does not support locks, so no etcd has locked the file.
+        # Any other error means that the file system (network or FUSE) does not support locks, so etcd cannot have
+        # locked the file.
         return problem.errno in (errno.EWOULDBLOCK, errno.EAGAIN, errno.EACCES)
     return False
 
 
 def trailer_of(file: Buffer) -> bytes | None:
-    """The SHA-256 in the last 32 bytes, or None if the file's size shows that there is none (etcd-files section 3.2)."""
+    """Return the 32-byte SHA-256 trailer, or None if the file size shows that there is none (see etcd-files, section 3.2)."""
     return bytes(file[len(file) - TRAILER_SIZE :]) if len(file) % _SECTOR == TRAILER_SIZE else None
 
 
 def refuse_living(path: Path) -> None:
-    """Raise `DirectoryInUse` for the database of a running etcd, because its writes would look like damage."""
+    """Raise `DirectoryInUse` if `path` is the database of a running etcd, whose concurrent writes would look like corruption."""
     if file_status.is_file(path):
         MappedFile(path, refuse_in_use=True).close()
 
 
 def _open_for_reading(path: Path) -> int:
-    # Do not block: if the path is a pipe, opening it would wait for a writer.
+    # Use O_NONBLOCK because opening a named pipe would otherwise wait for a writer.
     try:
         descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
     except OSError as problem:
@@ -188,13 +194,13 @@ def _open_for_reading(path: Path) -> int:
         return descriptor
     os.close(descriptor)
     kind = "a directory" if stat.S_ISDIR(mode) else "not a regular file"
-    # A pipe cannot be used, because the file is not read from beginning to end.
+    # Pipes are not supported because the file requires random access.
     step = "save the data to a file first and specify that file; it can be compressed" if stat.S_ISFIFO(mode) else ""
     raise errors.SourceUnknown(f"`{path}` is {kind}", where=str(path), next_step=step)
 
 
 def _copy(source: int, target: int, size: int) -> None:
-    """Copy `size` bytes, without allocating space for zeros. If the source was truncated, the rest becomes zeros."""
+    """Copy `size` bytes to a sparse file. If the source has been truncated, the remainder is filled with zeros."""
     os.ftruncate(target, size)
     for start in range(0, size, _COPY_BYTES):
         piece = os.pread(source, min(_COPY_BYTES, size - start), start)
@@ -204,7 +210,7 @@ def _copy(source: int, target: int, size: int) -> None:
 
 
 def source_error(problem: OSError, path: Path) -> errors.BackstayError:
-    """The declared error for an `OSError` that occurred while `path` was opened or read."""
+    """Convert an `OSError` raised while opening or reading `path` to the corresponding `BackstayError`."""
     if is_out_of_memory(problem):
         return memory_error()
     why = problem.strerror or str(problem)

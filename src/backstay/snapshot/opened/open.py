@@ -1,10 +1,10 @@
-"""Opens a snapshot in any form: plain, compressed, encrypted, or in a folder with other files.
+"""Open a snapshot that may be uncompressed, compressed, encrypted or stored in a directory with other files.
 
-    open_store(path)     a file, a data directory, or a folder that contains one snapshot
+    open_store(path)     a file, a data directory, or a directory that contains one snapshot
     open_file(path)      a file
 
-If the file is of another known kind, the error names that kind. Otherwise, users would think that their snapshot is damaged, and
-search for a different copy.
+If the file is of some other recognised type, the error names that type so that users do not assume that their snapshot
+is corrupt and search for a replacement.
 """
 
 import os
@@ -28,10 +28,11 @@ lazy from backstay.snapshot.opened.unpack import Unpacking, unpacked
 def open_store(
     path: Path, *, refuse_in_use: bool = True, wal_directory: Path | None = None, unpacking: Unpacking | None = None
 ) -> OpenedStore:
-    """Open a snapshot file, a data directory (with its log in `wal_directory`, if that is given), or a folder with one snapshot.
+    """Open a snapshot file, a data directory or a directory that contains one snapshot. Pass `wal_directory` if the WAL
+    is outside the data directory.
 
-    Raises the errors of `open_file` and `open_directory`, `Usage` if the log is to be adopted but `path` is only the database, and
-    `SourceUnknown` for a folder with no snapshot or more than one.
+    Raises the errors of `open_file` and `open_directory`, `Usage` if `--adopt-log` is set but `path` is only the
+    database file, and `SourceUnknown` if a directory does not contain exactly one snapshot.
     """
     adopt_log = unpacking is not None and unpacking.adopt_log
     if not file_status.is_dir(path):
@@ -48,7 +49,8 @@ def open_store(
         store = open_directory(path, wal_directory=wal_directory, adopt_log=adopt_log)
         if store.tail is not None or store.database.bucket(schema.KEY) is not None:
             return store
-        # kubespray stores the snapshot together with a data directory, which has only keys of the v2 API. So use the snapshot.
+        # kubespray stores the snapshot alongside a data directory that contains only v2 keys, so use the snapshot
+        # instead.
         store.close()
     try:
         inside = snapshot_of(path)
@@ -58,7 +60,9 @@ def open_store(
 
 
 def lacks_its_log(path: Path) -> bool:
-    """Whether `path` is the database inside a data directory, so that opening it alone would ignore newer entries in the log."""
+    """Check whether `path` is the database file of a data directory. Opening that file alone would ignore newer entries
+    in the WAL.
+    """
     absolute = path.absolute()
     return (
         file_status.is_file(absolute)
@@ -68,11 +72,12 @@ def lacks_its_log(path: Path) -> bool:
 
 
 def open_file(path: Path, *, refuse_in_use: bool = False, unpacking: Unpacking | None = None) -> OpenedStore:
-    """Open a snapshot file or a bare `db`. The file may be compressed or encrypted; `unpacking` has the settings for such files.
+    """Open a snapshot or a bare `db` file. Compressed and encrypted files are unpacked according to `unpacking`.
 
-    With `refuse_in_use`, the file has a shared lock while it is open, and `DirectoryInUse` is raised if a running etcd uses it.
-    Raises `SourceNotFound`, `SourceUnreadable`, `SourceUnknown`, `SourceChanged`, the errors of `unpacked`, `NoSnapshot` for a
-    file of another known kind, and `FormatInvalid` (`FormatError`) for a file of an unknown kind.
+    With `refuse_in_use`, a shared lock is held while the file is open, and `DirectoryInUse` is raised if a running etcd
+    is using the file. Raises `NoSnapshot` for a file of another recognised type and `FormatInvalid` (`FormatError`) for
+    an unrecognised file. May also raise `SourceNotFound`, `SourceUnreadable`, `SourceUnknown`, `SourceChanged` or the
+    errors of `unpacked`.
     """
     with ExitStack() as opened:
         file = MappedFile(path, refuse_in_use=refuse_in_use)
@@ -103,7 +108,7 @@ def open_file(path: Path, *, refuse_in_use: bool = False, unpacking: Unpacking |
 
 
 def open_nameless(descriptor: int) -> OpenedStore:
-    """Open the snapshot in a file without a name. The store has a descriptor of its own, so the caller may close `descriptor`."""
+    """Open a snapshot stored in an anonymous file. The file is reopened, so the caller may close `descriptor`."""
     file = MappedFile(Path(f"/dev/fd/{descriptor}"), refuse_in_use=False)
     try:
         return OpenedStore(Path(f"/dev/fd/{file.descriptor}"), open_database(file.buffer), [file])
@@ -113,7 +118,7 @@ def open_nameless(descriptor: int) -> OpenedStore:
 
 
 def unpacked_file(file: MappedFile, unpacking: Unpacking) -> MappedFile:
-    """The unpacked content of `file`, mapped. The file has no name."""
+    """Unpack `file` into an anonymous temporary file, and return the result memory-mapped."""
     with os.fdopen(os.dup(file.descriptor), "rb") as source, unpacked(source, file.path, unpacking) as inside:
         return MappedFile(Path(f"/dev/fd/{inside.fileno()}"), refuse_in_use=False)
 

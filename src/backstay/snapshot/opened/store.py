@@ -1,7 +1,8 @@
-"""An opened store on disk: its revisions, records, pages and buckets, including newer entries in the log (the tail).
+"""Read access to the revisions, records, pages and buckets of an etcd database, including any newer WAL entries (the
+"tail").
 
-Opening succeeds if the database has one valid meta page. The content is not verified; reading raises `FormatError` at the first
-damage.
+Opening succeeds if the database has at least one valid meta page. The content is not verified up front, and reads raise
+`FormatError` when they encounter corruption.
 """
 
 import functools
@@ -25,14 +26,16 @@ lazy from backstay.store.state import StoreState
 
 _FROM_THE_START = Revision(0)
 _RELEASE_AFTER_BYTES = 64 << 20
-"""After reading this many bytes, release the mapped pages. They stay in the kernel's cache."""
+"""The number of bytes to read before releasing the mapped pages, which remain in the page cache."""
 
 _TAIL_PAGE_BYTES = 1 << 20
 _MOST_NAMED = 5
 
 
 class OpenedStore(Closing):
-    """A store on disk. Use it as a context manager. Everything that it returns is a copy, and stays valid after closing."""
+    """An open snapshot or data directory, for use as a context manager. All returned data is copied and remains valid
+    after it is closed.
+    """
 
     def __init__(
         self,
@@ -46,30 +49,34 @@ class OpenedStore(Closing):
     ) -> None:
         self.path = path
         self.place = place or path
-        """While this store is open, this path opens the same content again, even if `path` is compressed or was replaced."""
+        """A path that reopens the same content while this object is open, even if `path` is compressed or has been replaced."""
         self.database = database
-        """The database on disk, without the tail. If the directory has no database, this is an empty database in memory."""
+        """The on-disk database, excluding newer WAL entries. If the data directory has no database, this is an empty
+        in-memory database.
+        """
         self.tail = tail
-        """The state after the newer entries of the log; None if there are none. Its index has only the keys of these entries."""
+        """The state after replaying the newer WAL entries, or None if there are none. Its index contains only the keys
+        that those entries touch.
+        """
         self.findings = list(findings)
-        """The problems that were found when the store was opened. Opening a store does not check its content."""
+        """The problems detected while opening the files. Opening does not verify the database content."""
         self._files = list(files)
 
     def require_unchanged(self) -> None:
-        """Raise `SourceChanged` if any file has changed since it was opened.
+        """Raise `SourceChanged` if any file has been modified since it was opened.
 
-        Call this before publishing a file that was made from the store.
+        Call this before publishing a file derived from this data.
         """
         for file in self._files:
             file.require_unchanged()
 
     @property
     def state(self) -> tuple[tuple[int, ...], ...]:
-        """Identifies the content. If a file of the store is changed and the store is opened again, `state` has another value."""
+        """A fingerprint of the underlying files. It differs if the data is reopened after any of the files has been modified."""
         return tuple(file.state for file in self._files)
 
     def close(self) -> None:
-        """Close every file. Raises the errors of `MappedFile.close`."""
+        """Close all files. Raises the same errors as `MappedFile.close`."""
         with ExitStack() as files:
             for file in self._files:
                 files.callback(file.close)
@@ -77,35 +84,35 @@ class OpenedStore(Closing):
 
     @property
     def is_cached(self) -> bool:
-        """Whether all files are probably in the kernel's cache."""
+        """Whether all files are likely to be in the page cache."""
         return all(file.is_cached for file in self._files)
 
     @property
     def descriptor(self) -> int | None:
-        """The descriptor of the database file; None if there is no file.
+        """The file descriptor of the database file, or None if there is no such file.
 
-        Reading the whole file through the descriptor is faster than through the mapping.
+        Reading the whole file through the descriptor is faster than through the memory mapping.
         """
         return next((file.descriptor for file in self._files if file.buffer is self.database.buffer), None)
 
     @property
     def file_size(self) -> int:
-        """The size of the database file, including the trailer."""
+        """The size of the database file, including any SHA-256 trailer."""
         return len(self.database.buffer)
 
     @functools.cached_property
     def trailer(self) -> bytes | None:
-        """The SHA-256 at the end of the file; None if there is none."""
+        """The SHA-256 trailer at the end of the file, or None if there is none."""
         return trailer_of(self.database.buffer)
 
     @property
     def content_size(self) -> int:
-        """The size of the file without the trailer. The SHA-256 covers this part."""
+        """The size of the data covered by the SHA-256, which is the file size without the trailer."""
         return self.file_size - (TRAILER_SIZE if self.trailer is not None else 0)
 
     @property
     def revision(self) -> Revision:
-        """The current revision: the revision of the newest record, or the compact revision if this is higher."""
+        """The current revision, which is the higher of the latest record's revision and the compact revision."""
         if self.tail is not None:
             return self.tail.revision
         last = self._records_bucket().last_key()
@@ -114,7 +121,7 @@ class OpenedStore(Closing):
 
     @functools.cached_property
     def compact_revision(self) -> Revision:
-        """The higher of the two compaction markers; `NO_COMPACTION` if there is none."""
+        """The higher of the scheduled and finished compaction revisions, or `NO_COMPACTION` if neither is set."""
         if self.tail is not None:
             return self.tail.compact_revision
         markers = [self.item(schema.META, name) for name in (schema.SCHEDULED_COMPACT, schema.FINISHED_COMPACT)]
@@ -124,28 +131,28 @@ class OpenedStore(Closing):
 
     @property
     def version(self) -> str:
-        """The storage version as text (`3.6.0`); empty before etcd 3.6."""
+        """The storage version, such as `3.6.0`. It is empty for databases written before etcd 3.6."""
         return (self.item(schema.META, schema.STORAGE_VERSION) or b"").decode("utf-8", "replace")
 
     @property
     def cluster_version(self) -> str:
-        """The cluster version as text (`3.5.0`); empty if none is stored."""
+        """The cluster version, such as `3.5.0`, or an empty string if none is stored."""
         return (self.item(schema.CLUSTER, schema.CLUSTER_VERSION) or b"").decode("utf-8", "replace")
 
     def item(self, bucket: bytes, key: bytes) -> bytes | None:
-        """The value of `key` in `bucket`; None if the bucket or the key does not exist."""
+        """Return the value of `key` in `bucket`, or None if the bucket or key does not exist."""
         if self.tail is not None and bucket != schema.KEY:
             return dict(self.tail.bucket_items(bucket)).get(key)
         found = self.database.bucket(bucket)
         return found.get(key) if found is not None else None
 
     def bucket_names(self) -> list[bytes]:
-        """Names of all top-level buckets, in order."""
+        """Return the sorted names of all top-level buckets."""
         names = set(self.database.buckets())
         return sorted(names | set(schema.BUCKETS) if self.tail is not None else names)
 
     def bucket_items(self, name: bytes) -> Iterator[tuple[bytes, bytes]]:
-        """(key, value) for every element of a bucket other than `key`, in order; empty if the bucket does not exist."""
+        """Yield the (key, value) pairs of a bucket other than `key`, in order. A missing bucket is treated as empty."""
         if self.tail is not None and name != schema.KEY:
             yield from self.tail.bucket_items(name)
             return
@@ -154,15 +161,16 @@ class OpenedStore(Closing):
             yield from bucket.items()
 
     def pages(self, start: Revision = _FROM_THE_START) -> Iterator[RecordPage]:
-        """All records in order, as pages for `hashkv`. The pages of the tail come last.
+        """Yield all records in revision order, grouped into pages for `hashkv`. Pages built from the WAL come last.
 
-        With `start`, pages that have only older records are skipped. The first page may also have some older records.
+        Pages that contain only records older than `start` are skipped, but the first page may still include some older
+        records.
         """
         yield from self._base_pages(mvcc.encode_revision(mvcc.RevisionKey(start, 0)) if start else b"")
         yield from self.tail_pages()
 
     def records(self, start: Revision = _FROM_THE_START) -> Iterator[Record]:
-        """The records from revision `start` on, in order."""
+        """Yield the records from revision `start` onwards, in order."""
         first = mvcc.encode_revision(mvcc.RevisionKey(start, 0))
         for data, spans in self._base_pages(first):
             for _, key, value, end in spans:
@@ -174,11 +182,13 @@ class OpenedStore(Closing):
                 yield record
 
     def elements(self, start: int = 0) -> Iterable[tuple[bytes, bytes]]:
-        """The elements of bucket `key` from revision `start` on. With 0, `bbolt.build` can copy them without decoding."""
+        """Return the elements of the `key` bucket from revision `start` onwards. If `start` is 0, `bbolt.build` can
+        copy them without decoding.
+        """
         return self._elements_from(start) if start else self.all_elements()
 
     def all_elements(self) -> Grown:
-        """All elements of bucket `key`: those of the database, then those of the log."""
+        """Return all elements of the `key` bucket, first from the database and then from the WAL."""
         return Grown(self.database, self._records_bucket(), map(mvcc.encode_record, self.tail_records()))
 
     def _elements_from(self, start: int) -> Iterator[tuple[bytes, bytes]]:
@@ -189,7 +199,9 @@ class OpenedStore(Closing):
                     yield data[key:value], data[value:end]
 
     def entries(self) -> Iterator[tuple[bytes, bytes, bytes]]:
-        """(bucket, key, value) of all buckets except `key`, in order; each bucket begins with an element with an empty key."""
+        """Yield (bucket, key, value) for all buckets except `key`, in order. Each bucket starts with a marker whose key
+        is empty.
+        """
         for name in self.bucket_names():
             if name != schema.KEY:
                 yield name, b"", b""
@@ -197,12 +209,12 @@ class OpenedStore(Closing):
                     yield name, key, value
 
     def tail_records(self) -> Iterator[Record]:
-        """The records that are in the log only, in order."""
+        """Yield the records that exist only in the WAL, in order."""
         if self.tail is not None:
             yield from self.tail.records()
 
     def tail_pages(self) -> Iterator[RecordPage]:
-        """The records that are in the log only, encoded as in the database."""
+        """Yield pages of the records that exist only in the WAL, encoded as they would be in the database."""
         parts: list[bytes] = []
         spans: list[Span] = []
         size = 0
@@ -219,7 +231,7 @@ class OpenedStore(Closing):
             yield RecordPage(b"".join(parts), spans)
 
     def describe(self) -> str:
-        """One line for messages, with the kind, the path and the size."""
+        """Return a one-line description with the source's type, path and size."""
         if file_status.is_dir(self.path):
             tail = f"; records only in the WAL: {self.tail.record_count}" if self.tail is not None else ""
             return f"data directory {self.path} (database {size_text(self.file_size)}{tail})"
@@ -227,10 +239,10 @@ class OpenedStore(Closing):
         return f"{kind} {shown(self.path)} ({size_text(self.file_size)})"
 
     def leaf_numbers(self) -> Iterator[int]:
-        """The numbers of the database's leaf pages with records, in order. Reads only the branch pages.
+        """Yield the page numbers of the `key` bucket's leaf pages in order, reading only branch pages.
 
-        There are no such pages if the database is so small that its records are inline in another page. `pages` returns these
-        records too. Mapped pages are released from time to time.
+        A very small database stores its records inline in another page and has no such leaves, although `pages` still
+        returns those records. Mapped pages are released periodically.
         """
         per_release = _RELEASE_AFTER_BYTES // self.database.page_size
         for count, (_, number) in enumerate(self._records_bucket().leaf_pages(), 1):
@@ -249,7 +261,7 @@ class OpenedStore(Closing):
                 walked = 0
 
     def release(self) -> None:
-        """Hand the mapped pages back to the kernel, which reads them again when they are needed."""
+        """Release the mapped pages. The kernel maps them again when they are needed."""
         for file in self._files:
             file.release()
 

@@ -1,8 +1,8 @@
-"""Decrypts and decompresses a file, layer by layer, until it reaches the database.
+"""Decrypt and decompress a file one layer at a time until the database is reached.
 
-`open_file` uses this module, so every command that reads a snapshot accepts compressed and encrypted files. The result is written
-to a file without a name. No other process can open this file, and the file disappears when this process ends for any reason. Its
-size has a limit, because a small compressed file can unpack to any size.
+`open_file` uses this module, so every command that reads a snapshot accepts compressed and encrypted files. The result
+is written to an anonymous file, which other processes cannot open and which disappears when this process exits for any
+reason. The output size is limited because a small compressed file can expand to any size.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -23,7 +23,7 @@ lazy from backstay.snapshot.opened.downloads import shown
 lazy from backstay.snapshot.opened.file_type import AGE, ARCHIVES, GPG, HEAD_BYTES, packing
 
 LARGEST_BYTES = 16 << 30
-"""The largest unpacked size of one file, all layers together."""
+"""The maximum number of bytes written while unpacking one file, summed over all layers."""
 MOST_LAYERS = 4
 
 
@@ -37,14 +37,15 @@ def _log_inside(directory: Path) -> Path | None:
 
 @dataclass(frozen=True, slots=True)
 class Unpacking:
-    """How encrypted files are opened, and where the results are written. `environment` is passed to gpg.
+    """Options for decrypting and decompressing a source, including where to write the result. `environment` is passed
+    to gpg.
 
-    The last two fields are for data directories: with `adopt_log`, uncommitted entries of the log are used too, and `log_of`
-    returns the directory of a log outside the data directory.
+    The last two fields apply to data directories. `adopt_log` also applies uncommitted WAL entries, and `log_of`
+    returns the WAL directory if it is outside the data directory.
     """
 
     identities: Callable[[], Sequence[Any]] = _no_identities
-    """Returns the age identities. It is called only if a file needs one."""
+    """A function that returns the age identities. It is called only if a file is encrypted with age."""
     environment: Mapping[str, str] = field(default_factory=dict)
     scratch: Path | None = None
     largest_bytes: int = LARGEST_BYTES
@@ -60,9 +61,10 @@ class Unpacking:
 
 @contextmanager
 def unpacked(source: BinaryIO, path: Path, unpacking: Unpacking) -> Iterator[BinaryIO]:
-    """The innermost content of `source`, the open file at `path`; `source` itself if it is not compressed or encrypted.
+    """Yield the fully unpacked content of `source`, which was opened from `path`, or `source` itself if it is not
+    compressed or encrypted.
 
-    Raises `DecryptionFailed`, `GpgMissing`, `BackupUnpackable`, `TargetFull`.
+    May raise `DecryptionFailed`, `GpgMissing`, `BackupUnpackable` or `TargetFull`.
     """
     with ExitStack() as files:
         current, name, room = source, path.name, _Room(unpacking, path)
@@ -77,7 +79,7 @@ def unpacked(source: BinaryIO, path: Path, unpacking: Unpacking) -> Iterator[Bin
             unpacking.progress.begin(f"opening {path.name}", None)
             _unwrap(kind, current, _Bounded(target, unpacking.progress, room), unpacking, path)
             if current is not source:
-                current.close()  # this frees the disk space of the outer layer
+                current.close()  # Free the disk space used by the previous layer.
             current = cast(BinaryIO, target)
             name = name.rpartition(".")[0] or name
         if packing(_peek(current), name):
@@ -115,7 +117,7 @@ def _unwrap(kind: str, source: BinaryIO, target: _Bounded, unpacking: Unpacking,
 
 
 class _Room:
-    """Counts the bytes that are written for one file, and checks their limit."""
+    """A counter that enforces the limit on the total number of bytes written while unpacking a file."""
 
     def __init__(self, unpacking: Unpacking, path: Path) -> None:
         self._unpacking = unpacking
@@ -128,7 +130,7 @@ class _Room:
         return self._unpacking.directory
 
     def take(self, size: int) -> None:
-        """Count `size` bytes. Raises `BackupUnpackable`."""
+        """Charge `size` bytes against the limit, and raise `BackupUnpackable` if it is exceeded."""
         self._left -= size
         if self._left < 0:
             raise errors.BackupUnpackable(
@@ -142,7 +144,7 @@ _ELSEWHERE = "set TMPDIR to a directory with enough free space for the unpacked 
 
 
 class _Bounded:
-    """A file that checks the limits before each write."""
+    """A file wrapper that checks the size limit before each write."""
 
     def __init__(self, file: IO[bytes], progress: Progress, room: _Room) -> None:
         self._file, self._progress, self._room = file, progress, room

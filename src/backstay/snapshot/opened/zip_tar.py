@@ -1,7 +1,7 @@
-"""Reads the snapshot in a zip or tar archive.
+"""Extract the snapshot from a zip or tar archive, for use by the `unpack` module.
 
-The module `unpack` uses this module. All files except the snapshot are ignored, because RKE1 and many scripts add files such as
-certificates. An archive with two snapshots is refused.
+All other files are ignored, because RKE1 and many scripts add files such as certificates. An archive that contains more
+than one snapshot is rejected.
 """
 
 import tarfile
@@ -18,12 +18,14 @@ from backstay.snapshot.opened.file_type import HEAD_BYTES, ZIP, is_database, pac
 DATABASE, LOG = "member/snap/db", "member/wal/"
 MOST_ENTRIES = 10_000
 LARGEST_INDEX = 16 << 20
-"""The size of the directory of a zip file, or of all headers of a tar file. Python's readers keep all of it in memory."""
+"""The maximum size of a zip file's central directory or of all headers in a tar file. Python's readers keep this data
+in memory.
+"""
 _MOST_GLOBAL_FIELDS = 100
 _SPARSE_SEGMENT_BYTES = 64
 _MOST_NAMED = 5
 _ENCRYPTED = 0x1
-"""The flag of a zip entry that is protected by a password."""
+"""The flag bit that marks a zip entry as password-protected."""
 
 
 class _Entry(NamedTuple):
@@ -32,7 +34,7 @@ class _Entry(NamedTuple):
 
 
 class _IndexReader:
-    """Wraps an archive, and raises an error if more than `LARGEST_INDEX` bytes are read before `end_index` is called."""
+    """An archive file wrapper that raises an error if more than `LARGEST_INDEX` bytes are read before `end_index` is called."""
 
     def __init__(self, source: BinaryIO) -> None:
         self._source = source
@@ -59,14 +61,16 @@ class _IndexReader:
 
 
 class _IndexTooLargeError(RuntimeError):
-    """One of `compression.DAMAGE` that `tarfile` and `zipfile` do not catch."""
+    """Raised if an archive's index is too large. `compression.DAMAGE` covers this error, but `tarfile` and `zipfile` do
+    not catch it.
+    """
 
 
 def snapshot_pieces(kind: str, source: BinaryIO, where: str) -> Iterator[bytes]:
-    """The bytes of the only snapshot in an archive.
+    """Yield the content of the only snapshot in an archive, in chunks.
 
-    Raises `NoSnapshot` if the archive has no snapshot or several, `DecryptionFailed` for a zip with a password, and one of
-    `compression.DAMAGE`.
+    Raises `NoSnapshot` unless the archive contains exactly one snapshot, `DecryptionFailed` for a password-protected
+    zip file, and an exception from `compression.DAMAGE` if the archive is corrupt.
     """
     reader = _IndexReader(source)
     if kind == ZIP:
@@ -90,7 +94,8 @@ def _zip_entries(archive: zipfile.ZipFile, where: str) -> Iterator[_Entry]:
                 where=where,
                 next_step=f"extract it with `7z x {where}`, which prompts for the password, and specify the extracted file",
             )
-        if member.compress_type == zipfile.ZIP_LZMA:  # Python's zipfile cannot limit the memory that this needs
+        # Python's zipfile cannot limit the memory used for LZMA decompression.
+        if member.compress_type == zipfile.ZIP_LZMA:
             raise errors.FormatInvalid(
                 "LZMA-compressed zip files are not supported",
                 where=where,
@@ -102,11 +107,11 @@ def _zip_entries(archive: zipfile.ZipFile, where: str) -> Iterator[_Entry]:
 def _tar_entries(archive: tarfile.TarFile, reader: _IndexReader) -> Iterator[_Entry]:
     def opened(member: tarfile.TarInfo) -> IO[bytes]:
         file = archive.extractfile(member)
-        assert file is not None  # a regular file has content
+        assert file is not None  # `extractfile` does not return None for a regular file.
         return file
 
     for entry in archive:
-        if len(archive.pax_headers) > _MOST_GLOBAL_FIELDS:  # each entry gets a copy of them
+        if len(archive.pax_headers) > _MOST_GLOBAL_FIELDS:  # tarfile copies the global headers into every entry.
             raise _IndexTooLargeError(f"its global header has more than {_MOST_GLOBAL_FIELDS} fields")
         reader.spend(_SPARSE_SEGMENT_BYTES * len(entry.sparse or ()))
         if entry.isfile():
@@ -114,7 +119,9 @@ def _tar_entries(archive: tarfile.TarFile, reader: _IndexReader) -> Iterator[_En
 
 
 def _chosen(entries: Iterator[_Entry], where: str) -> Iterator[bytes]:
-    """The content of the snapshot. If an archive has only one file, this file is always used, so that its damage is reported."""
+    """Yield the content of the snapshot entry. If the archive contains only one file, that file is used regardless of
+    its type so that any corruption is reported.
+    """
     every = [entry for entry, _ in zip(entries, range(MOST_ENTRIES), strict=False)]
     heads = [_head(entry) for entry in every]
     databases = [entry for entry, head in zip(every, heads, strict=True) if is_database(head)]

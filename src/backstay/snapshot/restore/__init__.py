@@ -1,14 +1,14 @@
-"""Restores a backup: writes the data directories of a new cluster from the records of the backup, and reads them back.
+"""Restore a backup by writing the data directories of a new cluster and reading them back for verification.
 
-source_check  reads the source, and refuses it if it is damaged
-leases        the leases of the source, and their keys
-members       the new cluster from `--initial-cluster`
-plan          all steps and changes, which can be printed before anything is written
-records       the buckets of the new database
-database      writes and proves the new database, and computes the HashKV that a started server must have
-wal           the new log
-directories   checks that the targets are free, and gives directories their final names
-write         writes everything under temporary names, and renames it after it was read back
+* `source_check` reads the source and rejects it if it is corrupt.
+* `leases` collects the source's leases and their keys.
+* `members` builds the new cluster from `--initial-cluster`.
+* `plan` lists all steps and changes, which can be printed before anything is written.
+* `records` produces the buckets of the new database.
+* `database` writes and verifies the new database, and computes the HashKV that etcd must report after starting.
+* `wal` writes the new WAL.
+* `directories` checks that the targets are unused and renames directories to their final names.
+* `write` writes everything under temporary names and renames it after verification.
 """
 
 lazy from backstay.snapshot.restore.database import RestoreResult

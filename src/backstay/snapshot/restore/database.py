@@ -1,6 +1,7 @@
-"""Writes the database of a restored member, and reads the file back to verify it.
+"""Write the database of a restored member, and read the file back to verify it.
 
-`write_database` builds a new file in one pass. `convert_database` saves that pass if the source is a temporary file anyway.
+`write_database` builds a new file in a single pass. If the source is already a temporary file, `convert_database`
+avoids that pass by converting it in place.
 """
 
 import contextlib
@@ -31,10 +32,10 @@ _COPY_BYTES = 4 << 20
 
 @dataclass(frozen=True, slots=True)
 class RestoreResult:
-    """The facts about the new database, read from the written file. Sizes are in bytes.
+    """Properties of the restored database, as read back from disk. Sizes are in bytes.
 
-    `hash`, `hash_revision` and `compact_revision` are the HashKV that a started member will report until its first write, or until
-    the first lease expires.
+    `hash`, `hash_revision` and `compact_revision` are the HashKV result that the member will report after starting,
+    until its first write or lease expiry.
     """
 
     hash: int
@@ -55,15 +56,15 @@ def write_database(
     progress: Progress,
     digest: PendingDigest | None,
 ) -> RestoreResult:
-    """Write the new database, and read it back. Raises an error if the source has changed, or if the source's `digest` is wrong."""
+    """Write the new database and read it back. Raises an error if the source has been modified or fails its `digest` check."""
     progress.begin("writing", store.database.data_size)
-    # Pages are flushed to disk while the next ones are built, and while the file is read back.
+    # Flush pages to disk in the background while further pages are built and while the file is read back.
     with (
         durable_file(disk, path, mode=FILE_MODE) as file,
         translated(path, needed_bytes=plan.needed_bytes),
         Flushing(file) as flushing,
     ):
-        # The meta pages are written last, so after a crash the incomplete file is not a valid database.
+        # Write the meta pages last so that a crash cannot leave an incomplete file that looks like a valid database.
         file.write([bytes(2 * layout.DEFAULT_PAGE_SIZE)])
 
         def take(pages: list[bytes]) -> None:
@@ -94,10 +95,11 @@ def convert_database(
     progress: Progress,
     digest: PendingDigest,
 ) -> RestoreResult:
-    """Turn `file`, on which `store` is opened, into the new database, and move it to `path`. The plan must keep the records.
+    """Convert `file`, which backs `store`, into the new database in place and move it to `path`. The plan must leave
+    the existing records unchanged.
 
-    Like a transaction of bbolt, this only appends pages and replaces the meta pages. So `digest` proves the old pages, and only
-    the new ones are compared here. `store` cannot be read afterwards.
+    Like a bbolt transaction, this only appends pages and replaces the meta pages. `digest` therefore covers the old
+    pages, and only the new ones are compared here. `store` cannot be read afterwards.
     """
     others = {name: items for name, items in restored_buckets(store, plan, cluster) if name != schema.KEY}
     pages: list[bytes] = []
@@ -123,9 +125,9 @@ def convert_database(
 def _prove(
     file: DurableFile, path: Path, plan: RestorePlan, progress: Progress, is_written: Callable[[mmap.mmap, int], bool]
 ) -> RestoreResult:
-    """Read the new database back. Raises `RestoreUnproven` if it differs from the plan.
+    """Read the new database back, and raise `RestoreUnproven` if it does not match the plan.
 
-    `is_written` gets the content of the file and etcd's HASH of it, and tells whether that is what the caller wrote.
+    `is_written` receives the file's content and its etcd HASH, and returns whether they match what the caller wrote.
     """
     size = file.size
     progress.begin("proving", size)
@@ -149,7 +151,7 @@ def _prove(
                     why="\n".join(faults[:5]),
                 )
             answer = inspection.hash_kv
-            assert answer is not None  # `hash_kv` is None only if there are findings
+            assert answer is not None  # `hash_kv` is None only if errors were found.
     except FormatError as problem:
         raise errors.RestoreUnproven(
             "the new database was written but cannot be read back", where=str(path), why=str(problem)
@@ -166,7 +168,9 @@ def _prove(
 
 
 def copy_database(disk: Disk, source: Path, path: Path, progress: Progress) -> None:
-    """Copy the database for another member, and compare the copy with the original. All members have identical databases."""
+    """Copy the database for another member, and verify the result against the original. All members start with
+    identical databases.
+    """
     with source.open("rb") as original, durable_file(disk, path, mode=FILE_MODE) as file:
         progress.begin("copying", source.stat().st_size)
         while chunk := original.read(_COPY_BYTES):
@@ -187,6 +191,6 @@ def copy_database(disk: Disk, source: Path, path: Path, progress: Progress) -> N
 
 @contextlib.contextmanager
 def mapped(file: DurableFile) -> Iterator[mmap.mmap]:
-    """Map the content of `file` into memory, to read it back."""
+    """Memory-map `file` so that its content can be read back."""
     with mmap.mmap(file.descriptor, 0, access=mmap.ACCESS_READ) as buffer:
         yield buffer

@@ -1,7 +1,7 @@
-"""Checks the targets of a restore, and renames finished directories to their final names.
+"""Check the target directories of a restore, and rename completed directories to their final names.
 
-All directories are written under temporary names. The root of a volume cannot be renamed, so only the directory `member` in it is
-renamed.
+Directories are written under temporary names. The root of a volume cannot be renamed, so in that case only its `member`
+subdirectory is renamed.
 """
 
 import contextlib
@@ -35,7 +35,7 @@ _OF_FILE_SYSTEMS = {"lost+found"}
 
 
 def refuse_occupied_targets(targets: tuple[Target, ...], parent: Path | None) -> None:
-    """Raise `TargetExists`, with etcd's message, unless every target is absent or an empty directory."""
+    """Raise `TargetExists`, with etcd's error message, unless every target is missing or an empty directory."""
     directories = [(parent, "directory")] if parent is not None else []
     for target in targets:
         directories.append((target.directory, "data-dir"))
@@ -54,7 +54,7 @@ def refuse_occupied_targets(targets: tuple[Target, ...], parent: Path | None) ->
 
 
 def is_volume(path: Path) -> bool:
-    """Whether `path` is the root of a volume that contains nothing except `lost+found` and temporary files."""
+    """Check whether `path` is the root of a volume that is empty apart from `lost+found` and temporary files."""
     if not file_status.is_dir(path) or file_status.is_symlink(path):
         return False
     names = {child.name for child in path.iterdir() if not is_temporary(Path(child.name))}
@@ -62,7 +62,7 @@ def is_volume(path: Path) -> bool:
 
 
 def _refuse_log_among_data(directory: Path, log_directory: Path) -> None:
-    """Refuse a log directory that also contains the database, because etcd requires separate directories."""
+    """Reject a WAL directory that would also contain the database, because etcd requires separate directories."""
     data, log = directory.absolute(), log_directory.absolute()
     if log in (data, data / "member", data / "member" / "snap"):
         raise errors.TargetExists(
@@ -75,7 +75,9 @@ def _refuse_log_among_data(directory: Path, log_directory: Path) -> None:
 
 @contextlib.contextmanager
 def appearing(disk: Disk, directory: Path) -> Iterator[Path]:
-    """Yield a temporary data directory, and rename it at the end. In the root of a volume, only `member` is renamed."""
+    """Yield a temporary directory and rename it to `directory` on success. If `directory` is the root of a volume, only
+    `member` is renamed.
+    """
     if not is_volume(directory):
         with durable_directory(disk, directory, mode=DIRECTORY_MODE) as temporary:
             yield temporary
@@ -94,7 +96,7 @@ def appearing(disk: Disk, directory: Path) -> Iterator[Path]:
 
 @contextlib.contextmanager
 def _appearing_log(disk: Disk, directory: Path) -> Iterator[Path]:
-    """Like `appearing`, for a separate log directory. In the root of a volume, the log file is written under its final name."""
+    """Yield a temporary WAL directory and rename it on success. If `directory` is the root of a volume, it is used directly."""
     if is_volume(directory):
         yield directory
         return
@@ -110,11 +112,11 @@ def fill_both[Filled](
     fill: Callable[[Path], Filled],
     write_log: Callable[[Path], None],
 ) -> Filled:
-    """Write a data directory and a separate log directory, which cannot be renamed in one step.
+    """Write a data directory and a separate WAL directory, which cannot be renamed atomically together.
 
-    The log gets its final name first, because etcd treats a database without a log as a new cluster (etcd-files section 8.4). If
-    the data directory cannot be renamed, the log is deleted again. If the process is killed between the two steps, the log stays,
-    and the next restore does not overwrite it.
+    The WAL is renamed first, because etcd treats a database without a WAL as a new cluster (see etcd-files, section
+    8.4). If the data directory cannot be renamed, the WAL is deleted. If the process is killed between the two renames,
+    the WAL remains and the next restore does not overwrite it.
     """
     of_data = of_log = None
     try:
@@ -130,12 +132,12 @@ def fill_both[Filled](
         if of_log is not None and _identity(written) == of_log and _identity(directory / "member") != of_data:
             with contextlib.suppress(OSError):
                 written.unlink()
-                log_directory.rmdir()  # fails for the root of a volume
+                log_directory.rmdir()  # This fails harmlessly if the directory is the root of a volume.
         raise
 
 
 def _identity(path: Path) -> tuple[int, int] | None:
-    """Identifies a file or directory independently of its name; None if it does not exist."""
+    """Return the device and inode numbers of `path`, or None if it does not exist."""
     try:
         status = path.stat()
     except OSError:

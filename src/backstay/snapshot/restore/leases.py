@@ -1,4 +1,4 @@
-"""The leases of a source with their keys, for a plan. Locks and leader elections are made of such keys."""
+"""Summarise a source's leases and their attached keys for the restore plan. Locks and leader elections are built on these keys."""
 
 import heapq
 from collections import Counter, defaultdict
@@ -10,14 +10,14 @@ from backstay.formats.schema import Lease
 from backstay.text.plural import counted
 
 MISSING_LEASE_SECONDS = 3600
-"""The TTL for a lease that is missing in the source. It is the longest TTL in Kubernetes, which uses it for Events."""
+"""The TTL for recreating a lease that is missing from the source. It is the longest TTL that Kubernetes uses (for Events)."""
 
 _LISTED = 10
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LeaseGroup:
-    """All leases with one TTL, in seconds. `first_keys` are some of their keys."""
+    """A summary of all leases that have the same TTL, in seconds. `first_keys` is a sample of their keys."""
 
     ttl: int
     lease_count: int
@@ -26,7 +26,7 @@ class LeaseGroup:
 
 
 def note_lease(leased: dict[bytes, int], revision: bytes, record: bytes) -> None:
-    """Update `leased`, which has the lease of each key that has one, with the next record of the bucket `key`."""
+    """Update `leased`, which maps keys to their lease IDs, with the next record from the `key` bucket."""
     decoded = mvcc.decode_key_value(record)
     if decoded.lease and not mvcc.decode_revision(revision).tombstone:
         leased[decoded.key] = decoded.lease
@@ -35,7 +35,7 @@ def note_lease(leased: dict[bytes, int], revision: bytes, record: bytes) -> None
 
 
 def group_leases(leases: Mapping[int, Lease], records: Iterable[tuple[bytes, bytes]]) -> tuple[LeaseGroup, ...]:
-    """The groups, by rising TTL. They include the missing leases that keys are attached to."""
+    """Group leases by TTL, in ascending order. Leases that are missing but still have keys attached are included."""
     leased: dict[bytes, int] = {}
     for revision, record in records:
         note_lease(leased, revision, record)
@@ -55,7 +55,7 @@ def group_leases(leases: Mapping[int, Lease], records: Iterable[tuple[bytes, byt
 
 
 def describe_leases(groups: Sequence[LeaseGroup]) -> str:
-    """Such as `2 leases with 3 keys (a, b, c)`."""
+    """Summarise lease groups as text, such as `2 leases with 3 keys (a, b, c)`."""
     leases = counted(sum(group.lease_count for group in groups), "lease")
     count = sum(group.key_count for group in groups)
     listed = list_keys((key for group in groups for key in group.first_keys), count)
@@ -63,12 +63,12 @@ def describe_leases(groups: Sequence[LeaseGroup]) -> str:
 
 
 def describe_dropped(groups: Sequence[LeaseGroup], dropped_ttl: int) -> list[str]:
-    """A line about the leases with at most this TTL; none if no lease is dropped."""
+    """Return a line that describes the leases with a TTL of at most `dropped_ttl`, or an empty list if `dropped_ttl` is 0."""
     dropped = [group for group in groups if group.ttl <= dropped_ttl]
     return [f"dropped as if expired: {describe_leases(dropped)}"] if dropped_ttl else []
 
 
 def list_keys(keys: Iterable[str], count: int) -> str:
-    """The first of `keys`, and how many of `count` keys remain."""
+    """Format the first few `keys`, followed by how many of the `count` keys were omitted."""
     listed = heapq.nsmallest(_LISTED, keys)
     return ", ".join(listed) + (f", and {count - len(listed):,} more" if count > len(listed) else "")

@@ -1,7 +1,7 @@
-"""Parses `--initial-cluster` for the new cluster of a restore, checks it as etcd does, and computes the ids.
+"""Parse and validate `--initial-cluster` for a restore as etcd does, and compute the member and cluster IDs.
 
-The error messages are those of etcd, so that scripts and people recognise them. Unlike etcd, this module does not resolve names by
-DNS: two URLs are equal only if their texts are equal.
+The error messages match etcd's so that scripts and operators recognise them. Unlike etcd, this module does not resolve
+host names, so URLs are compared as strings.
 """
 
 import re
@@ -26,10 +26,10 @@ _NAME_IN_A_PATH = re.compile(r"[^/\0]+")
 
 @dataclass(frozen=True, slots=True)
 class Fence:
-    """Old members that the new cluster lists as removed.
+    """Fencing information: the old members that the restored cluster lists as removed.
 
-    If an old member still runs, or starts again on its old data, it stops as soon as it reaches the new cluster. This works only if
-    the new cluster keeps the old cluster id.
+    An old member that is still running, or is restarted with its old data, stops as soon as it contacts the new
+    cluster. This works only if the new cluster keeps the old cluster ID.
     """
 
     cluster_id: ClusterId
@@ -38,36 +38,36 @@ class Fence:
 
 @dataclass(frozen=True, slots=True)
 class NewCluster:
-    """The new cluster. Its members are sorted by id, because etcd adds them in this order."""
+    """The cluster that a restore creates. Members are sorted by ID because etcd adds them in that order."""
 
     members: tuple[Member, ...]
     token: str
     fence: Fence | None = None
     recoveries: bytes = b""
-    """If not empty, the new value of `schema.RECOVERIES`."""
+    """The recovery history to store under `schema.RECOVERIES`. If empty, the existing value is kept."""
 
     @property
     def id(self) -> ClusterId:
-        """The id computed from the ids of the members, or the old cluster id if there is a fence."""
+        """The cluster ID, which is computed from the member IDs unless fencing preserves the old ID."""
         return self.fence.cluster_id if self.fence is not None else membership.cluster_id(self.voters)
 
     @property
     def removed(self) -> tuple[MemberId, ...]:
-        """The ids that can never be members again."""
+        """The IDs of removed members, which cannot rejoin the cluster."""
         return self.fence.removed if self.fence is not None else ()
 
     @property
     def voters(self) -> tuple[MemberId, ...]:
-        """All member ids: a new cluster has no learners."""
+        """The IDs of the voting members. This includes all members because a new cluster has no learners."""
         return tuple(member.id for member in self.members)
 
     @property
     def conf_state(self) -> ConfState:
-        """The raft configuration of the new cluster."""
+        """The Raft configuration of the new cluster."""
         return ConfState(voters=self.voters)
 
     def member(self, name: str) -> Member:
-        """The member of this name. Raises `MembershipInvalid`."""
+        """Return the member called `name`, or raise `MembershipInvalid` if there is none."""
         for member in self.members:
             if member.name == name:
                 return member
@@ -80,7 +80,7 @@ class NewCluster:
 
 
 def new_cluster(initial_cluster: str = f"{DEFAULT_NAME}={DEFAULT_PEER_URLS}", token: str = DEFAULT_TOKEN) -> NewCluster:
-    """The cluster that `name=url,name=url,...` describes. Raises `MembershipInvalid`."""
+    """Parse a cluster specification of the form `name=url,name=url,...`. Raises `MembershipInvalid` if it is invalid."""
     urls_by_name: dict[str, list[str]] = {}
     for part in initial_cluster.split(","):
         name, _, url = part.partition("=")
@@ -106,7 +106,7 @@ def new_cluster(initial_cluster: str = f"{DEFAULT_NAME}={DEFAULT_PEER_URLS}", to
 
 
 def check_advertised(member: Member, advertised: str) -> None:
-    """Raise `MembershipInvalid` unless `advertised`, a comma-separated list, has exactly the peer URLs of `member`."""
+    """Raise `MembershipInvalid` unless the comma-separated list `advertised` exactly matches the peer URLs of `member`."""
     urls = sorted(checked_url(element.strip()) for element in advertised.split(","))
     if urls == sorted(member.peer_urls):
         return
@@ -121,7 +121,7 @@ def check_advertised(member: Member, advertised: str) -> None:
 
 
 def check_names_for_directories(members: Sequence[Member]) -> None:
-    """Refuse member names that cannot be part of a directory's name. Raises `MembershipInvalid`."""
+    """Raise `MembershipInvalid` if a member name cannot be used in a directory name."""
     for member in members:
         if not _NAME_IN_A_PATH.fullmatch(member.name) or member.name in (".", ".."):
             raise errors.MembershipInvalid(

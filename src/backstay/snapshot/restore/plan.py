@@ -1,7 +1,7 @@
-"""The plan of a restore: `--dry-run` prints it, `write` carries it out, and the report contains it.
+"""The restore plan, which `--dry-run` prints, `write` executes and the final report includes.
 
-`make_plan` makes the plan from the facts about the source and the options of the user, or refuses impossible options. This
-module also writes all sentences that users read before a restore.
+`make_plan` builds the plan from the source's properties and the user's options, and rejects options that cannot be
+satisfied. This module also generates the messages shown to the user before a restore.
 """
 
 from collections.abc import Sequence
@@ -23,18 +23,21 @@ lazy from backstay.snapshot.version_gaps import compact_revision_without_gaps, d
 lazy from backstay.text.notices import Routine
 
 DEFAULT_BUMP = 1_000_000_000
-"""More revisions than a busy cluster writes in a week (1,500 a second), as etcd's guide recommends."""
+"""The default revision bump. As etcd's documentation recommends, it exceeds a week of writes on a busy cluster (1,500
+per second).
+"""
 
 ROOM_TO_WRITE = 1 << 48
-"""How many revisions must remain after a bump: enough for 89 years with 100,000 writes per second."""
+"""The number of revisions that must remain available after a bump, which is enough for 89 years at 100,000 writes per second."""
 
 
 class LeaseTreatment(Enum):
-    """How to restore leases and their attached keys.
+    """The policy for restoring leases and their attached keys.
 
-    `keep` starts each lease with its remaining time if that was recorded, otherwise with its full time. `refresh` always uses the
-    full time. `drop` detaches the keys from their leases, so they never expire. `drop-keys` ends every lease as if it had
-    expired, and deletes its keys at a separate revision.
+    * `keep` restarts each lease with its remaining TTL if that was recorded, and with its full TTL otherwise.
+    * `refresh` always uses the full TTL.
+    * `drop` detaches the keys from their leases so that they never expire.
+    * `drop-keys` treats every lease as expired and deletes its keys in a separate revision.
     """
 
     KEEP = "keep"
@@ -45,19 +48,23 @@ class LeaseTreatment(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Changes:
-    """The changes that the user requests. If `bump` is None, the revision is raised only if the source has keys of Kubernetes."""
+    """The changes requested for a restore. If `bump` is None, the revision is bumped only if the source contains
+    Kubernetes keys.
+    """
 
     bump: int | None = None
     keep_revision: bool = False
     clear_alarms: bool = False
     leases: LeaseTreatment = LeaseTreatment.KEEP
     dropped_ttl: int = 0
-    """With `keep`: leases with at most this TTL end all the same. Their keys are deleted within the bump, so one is needed."""
+    """The TTL up to which leases are dropped even in `keep` mode. Their keys are deleted at a revision within the
+    bumped range, so a bump is required.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """The directory of one member. `wal_directory` is None if the log is inside the data directory."""
+    """The target directory for one member. `wal_directory` is None if the WAL is inside the data directory."""
 
     name: str
     directory: Path
@@ -66,7 +73,7 @@ class Target:
 
 @dataclass(frozen=True, slots=True)
 class PlannedMember:
-    """One member of the new cluster. `directory` is empty for members that this restore does not create."""
+    """A member of the new cluster. `directory` is empty if this restore does not create the member's data directory."""
 
     name: str
     id: str
@@ -77,7 +84,9 @@ class PlannedMember:
 
 @dataclass(frozen=True, slots=True)
 class RestorePlan:
-    """The source, the targets and all changes. Ids are hexadecimal, as etcd prints them. Sizes are in bytes."""
+    """A description of a restore: its source, its targets and all changes. IDs are hexadecimal, as etcd prints them,
+    and sizes are in bytes.
+    """
 
     source: str
     source_size: int
@@ -91,7 +100,7 @@ class RestorePlan:
     leases: LeaseTreatment
     clear_alarms: bool
     missing_leases: tuple[int, ...]
-    """Leases that the source lacks although keys are attached to them. They are created again, so that these keys expire."""
+    """Leases that are missing from the source but still have keys attached. They are recreated so that those keys expire."""
     cluster_id: str
     cluster_token: str
     members: tuple[PlannedMember, ...]
@@ -99,13 +108,13 @@ class RestorePlan:
     notices: tuple[str, ...]
     steps: tuple[str, ...]
     needed_bytes: int = 0
-    """The minimum size of each new database."""
+    """The minimum size of each restored database, in bytes."""
     encrypted_with: tuple[str, ...] = ()
-    """The names of the keys with which `backstay serve` has encrypted the values."""
+    """The names of the encryption keys with which `backstay serve` encrypted the values."""
     dropped_ttl: int = 0
-    """See `Changes`."""
+    """The TTL up to which leases are dropped. See `Changes.dropped_ttl`."""
     last_version_gap: int = 0
-    """See `KeyspaceTotals`. The restore closes the gaps."""
+    """The revision of the latest record that follows a gap in its key's versions, or 0. The restore removes these gaps."""
 
 
 def make_plan(
@@ -116,13 +125,14 @@ def make_plan(
     *,
     offers_options: bool = True,
 ) -> RestorePlan:
-    """The plan. With `offers_options`, its notices name options of `snapshot restore`.
+    """Build the restore plan. If `offers_options` is true, its notices mention the relevant `snapshot restore` options.
 
-    Raises `Usage` for a bump after which the new cluster would run out of revisions.
+    Raises `Usage` if the bump would leave the new cluster with too few revisions.
     """
     bump = _bump(facts, changes)
     assert bump > 1 or not changes.dropped_ttl
-    # etcd's tool adds the bump to the revision of the newest record, even if the compact revision is higher: docs/decisions/0002.
+    # Bump from the current revision. etcd's own tool bumps from the latest record even if the compact revision is
+    # higher (see docs/decisions/0002).
     after = Revision(facts.revision + bump + _deletions(facts, changes))
     if after > mvcc.MAX_REVISION - (ROOM_TO_WRITE if bump else 0):
         raise errors.Usage(
@@ -169,13 +179,13 @@ def make_plan(
 
 
 _REPORTED = (LOG_BEYOND_COMMIT.code, SALVAGED.code)
-"""Findings that do not prevent a restore, but that the plan must show to the user."""
+"""Findings that do not prevent a restore but must be shown in the plan."""
 
 _WITH_LEASES = (LeaseTreatment.KEEP, LeaseTreatment.REFRESH)
 
 
 def _deletions(facts: SourceFacts, changes: Changes) -> int:
-    """How many revisions are needed to delete the keys of all leases: one, or none if no key is attached to a lease."""
+    """Return the number of revisions needed to delete leased keys: 1 for `drop-keys` if any key has a lease, and 0 otherwise."""
     return 1 if changes.leases is LeaseTreatment.DROP_KEYS and facts.attached_lease_count else 0
 
 
@@ -185,7 +195,9 @@ def _recreated(facts: SourceFacts, changes: Changes) -> tuple[int, ...]:
 
 
 def bump_after(served_revision: int, source_revision: int) -> int:
-    """Return the bump that passes `served_revision`. The source may be older than earlier restores, each of which has bumped it."""
+    """Return a revision bump large enough to exceed `served_revision`. The source may predate earlier restores, each of
+    which bumped the revision.
+    """
     return DEFAULT_BUMP * (1 + max(0, round((served_revision - source_revision) / DEFAULT_BUMP)))
 
 
@@ -296,7 +308,7 @@ def _notices(
 
 
 def _revision_notice(facts: SourceFacts, *, offers_options: bool) -> str:
-    """The warning for a restore without a bump. A watch that waits for a revision that is lost gets no error, and no events."""
+    """Return the warning for a restore without a revision bump. Watches that wait for a lost revision silently miss events."""
     if facts.kubernetes_prefix:
         advice = "stop all API servers before you start etcd, then restart all components that watch objects"
     else:
@@ -308,7 +320,7 @@ def _revision_notice(facts: SourceFacts, *, offers_options: bool) -> str:
 
 
 def encryption_notice(keys: Sequence[str]) -> str:
-    """What users must know about restored data whose values `backstay serve` has encrypted with `keys`."""
+    """Return the notice for restored data whose values `backstay serve` encrypted with `keys`."""
     return (
         f"the values are encrypted with {'the key' if len(keys) == 1 else 'the keys'} {', '.join(keys)}: clients can "
         "read them only through `backstay serve --encryption-config FILE`; etcd itself would return ciphertext"

@@ -1,23 +1,24 @@
-"""The buckets of a restored database: those of the source, with the necessary and the requested changes.
+"""Produce the buckets of a restored database by applying the required and requested changes to the source.
 
-`database` passes these buckets to the builder of `formats.bbolt`. The source is read once, and only small buckets are in memory.
-Unknown buckets and entries are kept, as in etcd.
+`database` passes these buckets to the `formats.bbolt` builder. The source is read once, and only the small buckets are
+held in memory. As in etcd, unknown buckets and entries are preserved.
 
-    alarm               empty with `clear_alarms`
-    cluster             without clusterVersion and downgrade, so that every release can start (etcd-files section 11)
-    key                 all records. With `drop`, they are not attached to leases any more. With `drop-keys`, the keys of all
-                        leases are deleted at the next revision. With a bump, there is one more record, with the new revision
-                        and an empty value. If the source has version gaps, the compacted records are left out
-    lease               empty with `drop` and `drop-keys`. Otherwise the leases of the source, and a new lease for each missing
-                        lease that keys are attached to. `refresh` removes the remaining times of the leases. The leases up to
-                        `dropped_ttl` and their keys are treated as with `drop-keys`
-    members             the new members
-    members_removed     the old members, if there is a fence; otherwise empty
-    meta                consistent_index and term of the new log, confState of the new members, no storageVersion. With a bump,
-                        scheduledCompactRev is the new revision
+* `alarm` is emptied if `clear_alarms` is set.
+* `cluster` omits clusterVersion and downgrade so that any etcd release can start (see etcd-files, section 11).
+* `key` contains all records. `drop` detaches them from their leases, and `drop-keys` deletes all leased keys at the
+  next revision. A bump appends a record with the new revision and an empty value. If the source has gaps in its key
+  versions, the compacted records are omitted.
+* `lease` is empty for `drop` and `drop-keys`. Otherwise, it contains the source's leases and recreates missing leases
+  that still have keys attached. `refresh` clears the remaining TTLs. Leases with a TTL of at most `dropped_ttl` are
+  treated as with `drop-keys`.
+* `members` contains the new members.
+* `members_removed` contains the old members if they are fenced, and is otherwise empty.
+* `meta` contains the consistent_index and term of the new WAL and the confState of the new members, and omits
+  storageVersion. After a bump, scheduledCompactRev is the new revision.
 
-    00 00 00 00 3b 9a ca f0 5f 00 00 00 00 00 00 00 00    key of the bumped record and value of scheduledCompactRev,
-                                                          revision 240 bumped by 1,000,000,000
+For revision 240 bumped by 1,000,000,000, the key of the appended record and the value of scheduledCompactRev are:
+
+    00 00 00 00 3b 9a ca f0 5f 00 00 00 00 00 00 00 00
 """
 
 from collections.abc import Container, Iterable, Iterator
@@ -41,7 +42,7 @@ _WITHOUT_LEASES = (LeaseTreatment.DROP, LeaseTreatment.DROP_KEYS)
 _REMOVED = b"removed"
 
 LOG_TERM = 1
-"""The term of the entries in the new log."""
+"""The Raft term of the entries in the new WAL."""
 
 
 def restored_buckets(
@@ -53,12 +54,12 @@ def restored_buckets(
 
 
 def keeps_records(plan: RestorePlan) -> bool:
-    """Whether the restored database has every record of the source unchanged, followed only by `bump_record`."""
+    """Check whether the restore keeps every source record unchanged and appends only the `bump_record`."""
     return plan.leases not in _WITHOUT_LEASES and not plan.dropped_ttl and not plan.last_version_gap
 
 
 def bump_record(plan: RestorePlan) -> list[Item]:
-    """The record that raises the revision; nothing without a bump."""
+    """Return a list containing the record that bumps the revision, or an empty list if there is no bump."""
     return [(mvcc.encode_revision(RevisionKey(plan.revision_after, 0)), b"")] if plan.bump else []
 
 
@@ -92,7 +93,9 @@ def _records(store: OpenedStore, plan: RestorePlan) -> Iterable[Item]:
 
 
 def _changed(items: Iterable[Item], plan: RestorePlan, kept: Container[int]) -> Iterator[Item]:
-    """For `drop`, the records without their leases. Otherwise all records, and then a deletion of each key whose lease ends."""
+    """Apply the lease policy to the records. For `drop`, detach them from their leases. Otherwise, yield them
+    unchanged, followed by a tombstone for each key whose lease is dropped.
+    """
     if plan.leases is LeaseTreatment.DROP:
         yield from map(_without_lease, items)
         return
@@ -108,7 +111,7 @@ def _changed(items: Iterable[Item], plan: RestorePlan, kept: Container[int]) -> 
 
 
 def _leases(store: OpenedStore, plan: RestorePlan) -> Iterator[Item]:
-    """The leases of the source that stay, and a new lease for each missing lease, in the order of their encoded ids."""
+    """Yield the leases to keep and the recreated missing leases, sorted by encoded ID."""
     if plan.leases in _WITHOUT_LEASES:
         return
     found = dict(store.bucket_items(schema.LEASE))
@@ -131,7 +134,7 @@ def _meta(store: OpenedStore, plan: RestorePlan, cluster: NewCluster) -> list[It
     meta = dict(store.bucket_items(schema.META))
     meta.pop(schema.STORAGE_VERSION, None)
     meta.pop(schema.SALVAGED, None)
-    # The new log has one entry for each member, and all of them are applied: see `wal.new_log`.
+    # The new WAL contains one entry per member, all of which are already applied (see `wal.new_log`).
     meta[schema.CONSISTENT_INDEX] = schema.encode_u64(len(cluster.members))
     meta[schema.TERM] = schema.encode_u64(LOG_TERM)
     meta[schema.CONF_STATE] = membership.encode_conf_state(cluster.conf_state)

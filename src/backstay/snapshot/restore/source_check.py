@@ -1,8 +1,8 @@
-"""Examines the source of a restore before anything is planned, and refuses it if it is damaged.
+"""Examine the source of a restore before planning, and reject it if it is corrupt.
 
-A source is a snapshot file, a bare `member/snap/db`, or a whole data directory. A snapshot ends with its SHA-256. A bare `db` has
-none, so the user must add `--skip-hash-check` to restore it. The content is always verified, because etcd starts with nearly
-any damage, and users would notice the loss only weeks later.
+A source is a snapshot file, a bare `member/snap/db` or a whole data directory. A snapshot ends with its SHA-256, but a
+bare `db` does not, so restoring one requires `--skip-hash-check`. The content is always verified, because etcd starts
+despite almost any corruption and the data loss might not be noticed for weeks.
 """
 
 from collections.abc import Iterable, Sequence
@@ -32,14 +32,14 @@ lazy from backstay.snapshot.hash import BackgroundDigest
 lazy from backstay.snapshot.opened.downloads import shown
 
 _HARMLESS = frozenset(("bbolt-freelist-damaged", "bbolt-page-lost"))
-"""Errors in the list of free pages. They do not matter, because a restore never reads that list."""
+"""Findings about the bbolt freelist, which are ignored because a restore does not read the freelist."""
 
 _MAX_LISTED = 5
 
 
 @dataclass(frozen=True, slots=True)
 class SourceFacts:
-    """The facts about a source. Sizes are bytes; ids are numbers."""
+    """The properties of a restore source. Sizes are in bytes, and IDs are integers."""
 
     description: str
     is_directory: bool
@@ -53,7 +53,7 @@ class SourceFacts:
     lease_count: int
     attached_lease_count: int
     missing_leases: tuple[int, ...]
-    """Leases that do not exist in the source, although existing keys are attached to them."""
+    """The IDs of leases that are missing from the source but still have keys attached."""
     alarms: tuple[str, ...]
     auth_enabled: bool
     user_count: int
@@ -63,26 +63,30 @@ class SourceFacts:
     members: tuple[Member, ...] = ()
     """The members of the original cluster."""
     needed_bytes: int = 0
-    """The minimum size of a file with the same content."""
+    """The minimum size of a database file with the same content."""
     state: tuple[tuple[int, ...], ...] = ()
-    """`OpenedStore.state` of the examined store. The facts apply to every store with the same state."""
+    """The file fingerprint (`OpenedStore.state`) of the examined source. These properties remain valid as long as the
+    fingerprint is unchanged.
+    """
     encrypted_with: tuple[str, ...] = ()
-    """The names of the keys with which `backstay serve` has encrypted the values."""
+    """The names of the encryption keys with which `backstay serve` encrypted the values."""
     lease_groups: tuple[LeaseGroup, ...] = ()
-    """Empty for the data of Kubernetes, whose leases are not locks."""
+    """The leases, grouped by TTL. This is empty for Kubernetes data, which does not use etcd leases as locks."""
     key_count: int = 0
     sha256: str = ""
-    """The checksum against which the source is verified, in hex; empty if there is none."""
+    """The hex-encoded SHA-256 against which the source is verified, or an empty string if there is none."""
     last_version_gap: int = 0
-    """See `KeyspaceTotals`."""
+    """The revision of the latest record that follows a gap in its key's versions, or 0 if there is no gap."""
 
 
 def open_source(
     path: Path, *, skip_hash_check: bool, wal_directory: Path | None = None, unpacking: Unpacking | None = None
 ) -> OpenedStore:
-    """Open a source for a restore; the caller must close it. `wal_directory` is for a log outside the data directory.
+    """Open the source of a restore, which the caller must close. Pass `wal_directory` if the WAL is outside the data
+    directory.
 
-    Raises the errors of `open_store`, and `TrailerMissing` for a file without a SHA-256 unless `skip_hash_check` is set.
+    Raises the errors of `open_store`, and `TrailerMissing` if a file has no SHA-256 trailer and `skip_hash_check` is
+    not set.
     """
     store = open_store(path, wal_directory=wal_directory, unpacking=unpacking)
     try:
@@ -117,7 +121,7 @@ def _missing_trailer(path: Path, missing_bytes: int) -> errors.BackstayError:
 
 
 def data_directory_of(path: Path) -> Path | None:
-    """The data directory that contains the database `path` (`DIR/member/snap/db`); None if `path` is not in a data directory."""
+    """Return the data directory that contains the database file `path` (`DIR/member/snap/db`), or None if it is not in one."""
     whole = path.absolute()
     if whole.name != "db" or whole.parent.name != "snap" or whole.parent.parent.name != "member":
         return None
@@ -125,17 +129,18 @@ def data_directory_of(path: Path) -> Path | None:
 
 
 class PendingDigest(Protocol):
-    """A check of all bytes of a source that runs while the source is examined and restored."""
+    """A checksum verification that runs in the background while the source is examined and restored."""
 
     def require(self) -> None:
-        """Wait for the check, and raise an error if it fails."""
+        """Wait for the verification to finish, and raise an error if it failed."""
         ...
 
 
 class SourceDigest:
-    """The SHA-256 of a source, computed while the source is examined and restored. Use as a context manager.
+    """A context manager that computes the source's SHA-256 in the background while it is examined and restored.
 
-    A caller that passes this object to `examine` must call `require` before it publishes anything made from the source.
+    A caller that passes this object to `examine` must call `require` before publishing anything derived from the
+    source.
     """
 
     def __init__(self, store: OpenedStore) -> None:
@@ -152,7 +157,7 @@ class SourceDigest:
         self._digest.__exit__(kind, problem, trace)
 
     def require(self) -> None:
-        """Wait for the digest. Raises `TrailerMismatch` if it differs from the SHA-256 at the end of the file."""
+        """Wait for the digest, and raise `TrailerMismatch` if it differs from the file's SHA-256 trailer."""
         found = self._digest.result()
         if self._store.trailer is not None and found != self._store.trailer:
             raise _wrong_trailer(self._store, found)
@@ -161,16 +166,18 @@ class SourceDigest:
 def examine(
     store: OpenedStore, *, skip_hash_check: bool, progress: Progress, digest: PendingDigest | None = None
 ) -> SourceFacts:
-    """Read the whole source once. Raises `TrailerMismatch` if its SHA-256 is wrong, and `SnapshotInvalid` if it is damaged.
+    """Read and check the whole source. Raises `TrailerMismatch` if its SHA-256 is wrong, or `SnapshotInvalid` if it is
+    corrupt.
 
-    With a `digest`, this function assumes that the SHA-256 is correct, and the caller must check it later with `digest.require`.
+    If `digest` is given, the SHA-256 is assumed to be correct, and the caller must verify it later with
+    `digest.require`.
     """
     is_directory = file_status.is_dir(store.path)
     with_trailer = not skip_hash_check and digest is None
     inspection = inspect(store, with_trailer=with_trailer, with_hash=False, progress=progress)
     if inspection.trailer is Trailer.WRONG:
         with SourceDigest(store) as second:
-            second.require()  # computes the SHA-256 again, to raise the error with both values
+            second.require()  # Recompute the SHA-256 so that the error can show both values.
     if digest is not None and inspection.trailer is Trailer.NOT_COMPARED:
         inspection = replace(inspection, trailer=Trailer.RIGHT)
     checks = judge(inspection, Level.COHERENT, opening=store.findings)
@@ -179,7 +186,7 @@ def examine(
         _refuse_damaged(store.path, found)
     except errors.BackstayError:
         if digest is not None:
-            digest.require()  # a wrong SHA-256 explains all other damage
+            digest.require()  # Report a checksum mismatch first, because it explains any other corruption.
         raise
     contents = _contents(store)
     facts = facts_of_contents(
@@ -212,7 +219,9 @@ def examine(
 def facts_of_contents(
     contents: Contents, *, description: str, file_size: int, revision: Revision, compact_revision: Revision
 ) -> SourceFacts:
-    """The facts that need no record. They assume a sound snapshot; only `examine` proves that."""
+    """Build the source properties that do not require reading the records. They assume a valid snapshot, which only
+    `examine` verifies.
+    """
     return SourceFacts(
         description=description,
         is_directory=False,
@@ -239,7 +248,7 @@ def facts_of_contents(
 
 def _wrong_trailer(store: OpenedStore, digest: bytes) -> errors.BackstayError:
     expected, found = list(store.trailer or b""), list(digest)
-    # Decimal numbers in brackets, as in the message of etcd's tools.
+    # Format the digests as bracketed decimal bytes to match the message from etcd's tools.
     what = f"expected sha256 {expected}, got {found}".replace(", ", " ").replace("] got", "], got")
     return errors.TrailerMismatch(what, where=shown(store.path))
 
@@ -261,7 +270,7 @@ def _refuse_damaged(path: Path, found: Iterable[Finding]) -> None:
 
 
 def _contents(store: OpenedStore) -> Contents:
-    """Decode the small buckets, including changes in the log if the source is a directory."""
+    """Decode the metadata buckets, including changes in the WAL if the source is a data directory."""
     contents = Contents()
     for name in store.bucket_names():
         if name != schema.KEY:
@@ -271,9 +280,9 @@ def _contents(store: OpenedStore) -> Contents:
 
 
 def find_kubernetes_prefix(pages: Iterable[RecordPage], prefixes: Sequence[bytes] = KUBERNETES_PREFIXES) -> str:
-    """The first of `prefixes` that a key in `pages` has; empty if there is none."""
+    """Return the first of `prefixes` found at the start of a key in `pages`, or an empty string if there is none."""
     for data, spans in pages:
-        # Most pages without Kubernetes keys contain none of the prefixes, so their records need not be read one by one.
+        # Search the raw page first, so that the records of pages without any of the prefixes need not be decoded.
         present = [prefix for prefix in prefixes if data.find(prefix) >= 0]
         if not present:
             continue

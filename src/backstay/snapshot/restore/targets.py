@@ -1,6 +1,6 @@
-"""Determines the directories that a restore creates: one for a single member, or one for each member in a common directory.
+"""Determine the directories that a restore creates: one for a single member, or one per member under a common parent.
 
-This module checks only names, and does not access the disk. The error messages are those of etcd.
+This module only validates names and does not access the disk. Its error messages match etcd's.
 """
 
 from pathlib import Path
@@ -14,8 +14,10 @@ from backstay.snapshot.restore.plan import Target
 def own_target(
     cluster: NewCluster, name: str | None, data_directory: str, wal_directory: str | None, advertised: str | None
 ) -> Target:
-    """The target for one member: `data_directory`, or NAME.etcd if `data_directory` is empty. Raises `MembershipInvalid`."""
-    # An empty value, for example from an unset variable, is an error. It does not select the default.
+    """Return the restore target for one member, which defaults to NAME.etcd if `data_directory` is empty. Raises
+    `MembershipInvalid` if the member's name or URLs are invalid.
+    """
+    # An empty value, such as one from an unset shell variable, is an error and does not select the default.
     own = cluster.member(members.DEFAULT_NAME if name is None else name)
     members.check_advertised(own, members.DEFAULT_PEER_URLS if advertised is None else advertised)
     if not data_directory:
@@ -25,7 +27,9 @@ def own_target(
 
 
 def all_targets(cluster: NewCluster, parent: Path) -> tuple[Target, ...]:
-    """A directory NAME.etcd in `parent` for every member. Raises `MembershipInvalid`."""
+    """Return a NAME.etcd target under `parent` for every member. Raises `MembershipInvalid` if there are no members or
+    a name is not a valid directory name.
+    """
     members.check_names_for_directories(cluster.members)
     if not cluster.members:
         raise errors.MembershipInvalid(

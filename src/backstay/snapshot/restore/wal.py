@@ -1,9 +1,9 @@
-"""Writes the new log of a member: one file with the members of the new cluster.
+"""Write the initial WAL of a restored member, a single file that lists the members of the new cluster.
 
-Its records are, in order: checksum, metadata, a snapshot at index 0 and term 0, one configuration change for each of the N
-members, the hard state, and a snapshot at index N and term 1. The last record is essential, because the keys are only in the
-database and not in log entries. Without this record, a member that joins later would get the log entries instead of the
-database, and silently lack all keys. The file is not preallocated.
+Its records are, in order: a checksum, metadata, a snapshot at index 0 and term 0, one configuration change for each of
+the N members, the hard state, and a snapshot at index N and term 1. The last record is essential because the keys exist
+only in the database, not in WAL entries. Without it, a member that joined later would receive the WAL entries instead
+of the database and would silently be missing all keys. The file is not preallocated.
 """
 
 from pathlib import Path
@@ -22,7 +22,7 @@ LOG_NAME = str(SegmentName(0, 0))
 
 
 def write_log(disk: Disk, directory: Path, member: Member, cluster: NewCluster) -> None:
-    """Write the new log of `member` into the directory `directory`, and read it back."""
+    """Write the initial WAL of `member` to `directory`, and read it back to verify it."""
     path = directory / LOG_NAME
     wanted = new_log(member, cluster)
     with durable_file(disk, path, mode=FILE_MODE) as file:
@@ -32,13 +32,13 @@ def write_log(disk: Disk, directory: Path, member: Member, cluster: NewCluster) 
 
 
 def new_log(member: Member, cluster: NewCluster) -> bytes:
-    """The whole log of `member` in a new cluster."""
+    """Encode the initial WAL for `member` of a new cluster."""
     log = LogEncoder()
     frames = [log.crc(), log.metadata(member.id, cluster.id), log.snapshot(SnapshotRecord(0, 0))]
     for index, new_member in enumerate(cluster.members, start=1):
         change = raft.encode_conf_change(ConfChange(ConfChangeType.ADD_NODE, new_member.id, new_member))
         frames.append(log.entry(LogEntry(LOG_TERM, index, EntryType.CONF_CHANGE, change)))
-    # Every log has a vote for the same member, as if that member had won the election of term 1.
+    # Every member's WAL records a vote for the same member, as if that member had won the election in term 1.
     frames.append(log.state(HardState(LOG_TERM, cluster.members[0].id, len(cluster.members))))
     frames.append(log.snapshot(SnapshotRecord(len(cluster.members), LOG_TERM, cluster.conf_state)))
     return b"".join(frames)

@@ -1,11 +1,11 @@
-"""Writes the directories of a restore under temporary names, proves them, and then gives them their final names.
+"""Write the restored directories under temporary names, verify them and then rename them to their final names.
 
-    DIR/                             0700
-      member/                        0700
-        snap/                        0700    db (0600): the rebuilt database; TERM-N.snap (0600): the raft snapshot
-        wal/                         0700    0000000000000000-0000000000000000.wal (0600): the new log
+    DIR/          0700
+      member/     0700
+        snap/     0700    db (0600): the rebuilt database; TERM-N.snap (0600): the Raft snapshot
+        wal/      0700    0000000000000000-0000000000000000.wal (0600): the new WAL
 
-Directories with a common parent are published together. After an error, no new directory is left.
+Directories that share a parent are published together. An error does not leave any new directory behind.
 """
 
 from pathlib import Path
@@ -39,11 +39,12 @@ def restore(
     digest: PendingDigest | None = None,
     spare: DurableFile | None = None,
 ) -> RestoreResult:
-    """Carry out `plan`: write the directories of `targets`. They are published only if `digest` is correct.
+    """Execute `plan` by writing the directories in `targets`. They are published only if the `digest` check passes.
 
-    `spare` is the file of `store`, if it is a temporary file on the file system of the targets: it may become the new database.
-    For several members, `parent` contains the directories, and is published as a whole. Raises `TargetExists`, `TargetFull`,
-    `TargetUnwritable`, `InputOutput`, and `RestoreUnproven` if a file differs from what was written.
+    If `store` is backed by a temporary file on the target file system, pass that file as `spare` so that it can be
+    converted into the new database. When restoring several members, `parent` contains their directories and is
+    published as a whole. Raises `RestoreUnproven` if a file differs from what was written, and may also raise
+    `TargetExists`, `TargetFull`, `TargetUnwritable` or `InputOutput`.
     """
     members = [(cluster.member(target.name), target) for target in targets]
     refuse_occupied_targets(targets, parent)
@@ -75,7 +76,7 @@ def restore(
 
 
 def _restore_one(filling: _Filling, member: Member, target: Target, disk: Disk) -> RestoreResult | None:
-    """Write one data directory, with its log inside or in a separate directory."""
+    """Write one member's data directory, with the WAL either inside it or in a separate directory."""
     wal_dir = target.wal_directory
     if wal_dir is not None and not wal_dir.absolute().is_relative_to(target.directory.absolute()):
         return fill_both(
@@ -93,7 +94,7 @@ def _restore_one(filling: _Filling, member: Member, target: Target, disk: Disk) 
 
 
 class _Filling:
-    """Fills one member's directory under its temporary name."""
+    """A writer that populates a member's temporary data directory."""
 
     def __init__(
         self,
@@ -116,7 +117,9 @@ class _Filling:
     def fill(
         self, directory: Path, wal_dir: Path | None, member: Member, *, copy_of: Path | None = None
     ) -> RestoreResult | None:
-        """Write database and log below `directory`. If `copy_of` is set, copy that database, and return None."""
+        """Write the database and WAL under `directory`. If `copy_of` is set, copy that database instead of building
+        one, and return None.
+        """
         member_directory = directory / "member"
         snap = member_directory / "snap"
         self._make(member_directory)
@@ -153,7 +156,7 @@ class _Filling:
         return write_database(disk, path, *content, progress=progress, digest=digest)
 
     def _write_raft_snapshot(self, directory: Path) -> None:
-        """Write the raft snapshot, which etcd up to 3.6 reads when it starts."""
+        """Write the Raft snapshot file, which etcd 3.6 and earlier read at startup."""
         members = self.cluster.members
         store = raft_snapshot.encode_v2_store(V2Store(members, self.cluster.removed))
         content = raft_snapshot.encode_file(RaftSnapshot(LOG_TERM, len(members), self.cluster.conf_state, store))

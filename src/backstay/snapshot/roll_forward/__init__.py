@@ -1,17 +1,18 @@
-"""Rolls a backup forward: adds the later entries of a member's write-ahead log, if it is proven that the log continues the backup.
+"""Roll a backup forward by applying later entries from a member's WAL, after verifying that the WAL follows on from the
+backup.
 
     with open_log(data_directory) as log:
-        rolled = plan(backup, log)                      what the log would add; writes nothing
-        rolled = save(backup, log, target, disk=disk)   the same, and writes a snapshot
+        rolled = plan(backup, log)                      # report what the WAL would add, without writing
+        rolled = save(backup, log, target, disk=disk)   # the same, but also write a snapshot
 
-member_log   opens the log and what is left of the member's database
-proof        decides whether the log continues the backup, and after which entry
-replay       applies entries, with little memory
-releases     finds entries whose effect depends on the release of etcd
-witnesses    compares the result with the damaged database and with the archive
-report       what was added, and where the log ends
-roll         combines all of this, and writes the file
-source       opens a snapshot and a log for `snapshot restore`
+* `member_log` opens the WAL and the readable parts of the member's database.
+* `proof` determines whether the WAL follows on from the backup, and from which entry.
+* `replay` applies entries using little memory.
+* `releases` detects entries whose effect depends on the etcd release.
+* `witnesses` cross-checks the result against the corrupt database and the change archive.
+* `report` describes what was added and where the WAL ends.
+* `roll` combines these steps and writes the file.
+* `source` opens a snapshot and a WAL for `snapshot restore`.
 """
 
 from backstay.snapshot.roll_forward.report import RollForward

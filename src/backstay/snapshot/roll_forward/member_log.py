@@ -1,4 +1,4 @@
-"""Opens the write-ahead log of a member whose database may be damaged or missing."""
+"""Open the write-ahead log of a member whose database may be corrupt or missing."""
 
 from contextlib import ExitStack, suppress
 from functools import cached_property
@@ -20,7 +20,7 @@ from backstay.telemetry import Progress, SilentProgress
 
 
 class MemberLog(Closing):
-    """The log of the member in the data directory `path`. Use it as a context manager; one log serves any number of backups."""
+    """The WAL of the member in data directory `path`. Use it as a context manager. It can be reused for any number of backups."""
 
     def __init__(
         self,
@@ -36,16 +36,18 @@ class MemberLog(Closing):
         self._database, self._files, self._opened = database, files, opened
 
     def reaches(self, index: int) -> bool:
-        """Whether the log has the entry `index`. If not, a backup with this consistent_index cannot be rolled forward."""
+        """Check whether the WAL contains entry `index`. If it does not, a backup with that consistent index cannot be
+        rolled forward.
+        """
         return self.stretch_with(index) is not None
 
     def stretch_with(self, index: int) -> Stretch | None:
-        """The undamaged part of the log that has the entry `index`."""
+        """Return the intact section of the WAL that contains entry `index`, or None."""
         return next((stretch for stretch in self.stretches if stretch.holds(index)), None)
 
     @cached_property
     def remains(self) -> DatabaseRemains | None:
-        """What can be read of the member's database; None if nothing can."""
+        """The readable parts of the member's database, or None if it is completely unreadable."""
         try:
             return DatabaseRemains(open_remains(self._database))
         except FormatError:
@@ -53,31 +55,34 @@ class MemberLog(Closing):
 
     @cached_property
     def highest_index(self) -> int:
-        """The newest entry of which the member's files show that it existed. The log may have lost it."""
+        """The highest entry index known to have existed according to the member's files. That entry may be missing from
+        the WAL.
+        """
         names = (raft_snapshot.parse_name(file.name) for file in file_status.glob(self._member / "snap", "*.snap"))
         applied = self.remains.consistent_index if self.remains is not None else 0
         return max(self.stretches.highest_index, applied, *(name.index for name in names if name is not None))
 
     def require_unchanged(self) -> None:
-        """Raise `SourceChanged` if a file of the log has changed since it was opened."""
+        """Raise `SourceChanged` if a WAL file has been modified since it was opened."""
         for file in self._files:
             file.require_unchanged()
 
     def close(self) -> None:
-        """Close every file. Raises the errors of `MappedFile.close`."""
+        """Close all files. Raises the same errors as `MappedFile.close`."""
         self._opened.close()
 
 
 def open_log(
     path: Path, wal_directory: Path | None = None, *, refuse_in_use: bool = True, progress: Progress | None = None
 ) -> MemberLog:
-    """Open and check the log of the data directory `path`; `wal_directory` is for a log outside of it. Damage raises no error.
+    """Open and check the WAL of data directory `path`. Pass `wal_directory` if the WAL is stored elsewhere. Corruption
+    does not raise an error.
 
-    Without `refuse_in_use`, an etcd may run or start on the directory meanwhile, and the log is read as it is now.
-    Raises `DirectoryInUse`, `SourceUnknown` and the errors of `source_error`.
+    If `refuse_in_use` is false, etcd may be running or may start on the directory, and the WAL is read in its current
+    state. May raise `DirectoryInUse`, `SourceUnknown` or an error from `source_error`.
     """
     progress = progress or SilentProgress()
-    # A log on a disk of its own may be all that is left.
+    # If the WAL is on a separate disk, it may have survived the loss of the data directory.
     is_lost = wal_directory is not None and not (file_status.is_dir(path) and is_data_directory(path))
     member = path / "member" if is_lost else member_directory(path)
     with ExitStack() as opened:
@@ -103,6 +108,6 @@ def open_log(
 
 
 def _close_witness(database: MappedFile) -> None:
-    """No data is taken from the database, so it does not matter if it has changed, or if the disk cannot read parts of it."""
+    """Close the member's database, ignoring modification and read errors because the database is used only for cross-checking."""
     with suppress(errors.SourceChanged, errors.InputOutput):
         database.close()

@@ -1,11 +1,12 @@
-"""Proves that a log continues a backup, and finds the entry after which it does. docs/decisions/0092 explains the rules.
+"""Verify that a WAL follows on from a backup, and find the entry at which to resume. The rules are explained in
+docs/decisions/0092.
 
-1. The log has the backup's last entry (consistent_index), and the entries after it without a gap.
-2. If the backup has the term of this entry, the terms are equal.
-3. The overlap agrees. If the log has the whole history of its cluster, replaying it must give the backup. Otherwise the entries
-   before the backup must fit its records (`store.overlap`), and these writes must be distinctive, unless the log
-   begins with the recovery that the backup records.
-4. Every witness agrees. `roll` checks this during the replay.
+1. The WAL contains the backup's last entry (`consistent_index`) and the subsequent entries without a gap.
+2. If the backup records the term of that entry, it matches the term in the WAL.
+3. The overlapping history matches. If the WAL contains the cluster's entire history, replaying it must reproduce the
+   backup. Otherwise, the entries that precede the backup must be consistent with its records (`store.overlap`). These
+   writes must also be distinctive, unless the WAL starts with the recovery recorded in the backup.
+4. The result matches the member's database and the change archive. `roll` checks this during the replay.
 """
 
 from collections.abc import Iterator
@@ -35,32 +36,36 @@ _ALL_KEYS = KeyRange(b"", None)
 
 @dataclass(frozen=True, slots=True)
 class Proof:
-    """`state` is the backup, ready for the entries of `stretch` after its `consistent_index`."""
+    """The result of matching a WAL to a backup. `state` is the backup's data, ready to apply the entries of `stretch`
+    that follow its `consistent_index`.
+    """
 
     state: Replay
     stretch: Stretch
     logged_after: int
-    """The log has every revision after this one."""
+    """The revision after which the WAL contains every write."""
     doubtful_leases: frozenset[int] = frozenset()
     """Leases in the backup that may have been granted after its `consistent_index`."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Doubt:
-    """Why there is no proof. Either the log contradicts the backup, or the evidence is only too weak."""
+    """The reason verification failed: either the WAL contradicts the backup, or the evidence is inconclusive."""
 
     why: str
     is_contradiction: bool
 
 
 def unproven(log: MemberLog, why: str, next_step: str = "") -> BackstayError:
-    """The error `RollForwardUnproven`."""
+    """Build the `RollForwardUnproven` error for a WAL that cannot be applied to the backup."""
     what = f"cannot roll the backup forward with the WAL in `{log.path}`"
     return errors.RollForwardUnproven(what, where=str(log.path), why=why, next_step=next_step)
 
 
 def prove(backup: OpenedStore, log: MemberLog, progress: Progress) -> Proof:
-    """Check the rules 1 to 3. Raises `RollForwardUnproven`, and `FormatError` if the backup is damaged."""
+    """Verify that the WAL follows on from the backup, using rules 1 to 3 in the module docstring. Raises
+    `RollForwardUnproven` if it does not, or `FormatError` if the backup is corrupt.
+    """
     if backup.item(schema.META, schema.SALVAGED) is not None:
         raise unproven(
             log, "the backup was salvaged from a corrupt file, so it may be missing records that later writes depend on"
@@ -78,18 +83,21 @@ def prove(backup: OpenedStore, log: MemberLog, progress: Progress) -> Proof:
     for applied in applied_indexes(state):
         found = _prove_at(backup, log, state, stretch, applied, progress)
         if isinstance(found, Proof):
-            # etcd 3.5.0 to 3.5.2 may not have applied the last entry. No revision shows this for these; they can be repeated.
+            # etcd 3.5.0 to 3.5.2 may not have applied the last entry. The revision does not reveal this for these
+            # request types, but they are safe to apply again.
             is_repeated = len(applied_indexes(state)) > 1 and isinstance(_body(stretch, index), _REPEATABLE)
             state.consistent_index = index - 1 if is_repeated else applied
             return found
         doubts.append(found)
         if not found.is_contradiction:
-            break  # the backup may have the effect of this entry, which must not be applied twice
+            break  # The backup may already include this entry, which must not be applied twice.
     raise unproven(log, doubts[0].why)
 
 
 def find_contradiction(database: OpenedStore, log: MemberLog, progress: Progress) -> str:
-    """How a member's log contradicts its own database; empty if it does not. Only the log has checksums."""
+    """Describe how a member's WAL contradicts its own database, or return an empty string if it does not. Of the two,
+    only the WAL has checksums.
+    """
     stretch = log.stretch_with(consistent_index(database.database))
     if stretch is None:
         return ""
@@ -107,9 +115,10 @@ _REPEATABLE = (requests.LeaseGrant, requests.LeaseRevoke, requests.Alarm, reques
 
 
 def check_first_write(proof: Proof, log: MemberLog, start: int, value: bytes) -> None:
-    """Check a record of the first revision that the replay has made; it began after entry `start`.
+    """Check a record from the first revision produced by the replay, which started after entry `start`.
 
-    If the put has a lease that was granted only later, etcd has refused it.
+    If the put refers to a lease that may have been granted only later, etcd may have rejected it, so the roll-forward
+    fails.
     """
     lease = mvcc.decode_key_value(value).lease
     earlier = (_body(proof.stretch, index) for index in range(start + 1, proof.state.consistent_index + 1))
@@ -124,7 +133,9 @@ def check_first_write(proof: Proof, log: MemberLog, start: int, value: bytes) ->
 
 
 def check_member(state: StoreState, log: MemberLog) -> None:
-    """Check that the log's member has belonged to the cluster in `state`, to which the whole log was applied."""
+    """Check that the WAL belongs to a current or former member of the cluster. The whole WAL must already have been
+    applied to `state`.
+    """
     metadata, cluster = log.stretches.metadata, state.cluster
     if metadata is not None and cluster.members and metadata.node_id not in {*cluster.members, *cluster.removed}:
         raise unproven(
@@ -148,7 +159,9 @@ def _why_not_reached(log: MemberLog, index: int) -> str:
 def _prove_at(
     backup: OpenedStore, log: MemberLog, state: Replay, stretch: Stretch, index: int, progress: Progress
 ) -> Proof | _Doubt:
-    """Prove rule 3 for the case that the backup has the effects of the entries up to `index`."""
+    """Check that the WAL and the backup agree where they overlap (rule 3), assuming that the backup includes the
+    entries up to `index`.
+    """
     progress.begin("comparing the backup with the WAL", stretch.size(range(stretch.first_index, index + 1)))
     is_restored = stretch.first_index == 1 and wal.follows_a_restore(stretch.founding_changes, log.stretches.snapshots)
     if stretch.first_index == 1 and not is_restored:
@@ -173,9 +186,11 @@ def _prove_at(
 
 
 def _begins_with_recovery(log: MemberLog, stretch: Stretch, backup: OpenedStore, overlap: Overlap) -> bool:
-    """Whether the log is that of a member of the backup's last recovery, from its first entry on, and has each write since.
+    """Check whether the WAL belongs to a member created by the backup's last recovery, and contains every write since
+    that recovery.
 
-    The id of the founder is random. That of a member which has joined it depends on the time, and only this cluster lists both.
+    The founding member's ID is random. The ID of a member that joined later depends on the time, so only this cluster
+    can list both IDs.
     """
     recoveries = decode_recoveries(backup.item(schema.META, schema.RECOVERIES))
     owner = log.stretches.metadata
@@ -183,7 +198,8 @@ def _begins_with_recovery(log: MemberLog, stretch: Stretch, backup: OpenedStore,
         return False
     founder, member = recoveries[-1].member, hex_id(owner.node_id)
     if member == founder:
-        # The first entry only adds the founder. An encrypted store deletes it at its first start, with the old segments.
+        # The first entry only adds the founding member. An encrypted embedded server deletes that entry with the old
+        # segments when it first starts.
         return stretch.first_index <= 2
     begins_with_join = [snapshot.index for snapshot in log.stretches.snapshots[:2]] == [0, stretch.first_index - 1]
     return begins_with_join and {founder, member} <= {hex_id(listed.id) for listed in members_of(backup)}
@@ -212,7 +228,9 @@ def _why_not_enough(overlap: Overlap, stretch: Stretch, index: int, *, is_restor
 
 
 def _difference(backup: OpenedStore, state: StoreState, replayed: Replay, index: int, progress: Progress) -> str:
-    """Apply the entries up to `index` to the empty store `replayed`. Returns how the result differs from the backup in `state`."""
+    """Replay the entries up to `index` into the empty state `replayed`, and describe how the result differs from the
+    backup in `state`.
+    """
     stored = iter(backup.all_elements())
     expected = next(stored, None)
     for element in replayed.elements(index, index, progress):
@@ -239,7 +257,7 @@ def _difference(backup: OpenedStore, state: StoreState, replayed: Replay, index:
 
 
 def _rules(state: StoreState) -> tuple[object, ...]:
-    """What decides, apart from the keys, whether a request is refused."""
+    """Return the state, other than keys, that determines whether a request is rejected: leases, alarms and auth settings."""
     access = state.access
     return set(state.leases.granted), state.alarms, access.enabled, set(access.users), set(access.roles)
 

@@ -1,14 +1,16 @@
-"""Finds requests that one release of etcd applies and another one refuses.
+"""Detect requests that some etcd releases apply and others reject.
 
-A log has the requests but not their results, and neither the log nor a backup names the exact release. `store.apply` follows the
-newest releases. If an older one decides otherwise, the effect of the entry is unknown, and so is every revision after it.
+The WAL contains requests but not their results, and neither the WAL nor a backup records the exact release.
+`store.apply` follows the latest releases. If an older release would behave differently, the effect of the entry is
+unknown, and so is every later revision.
 
-    in releases before        difference
-    3.5.28, 3.6.9             a transaction needs no permission for nested ones, or for the lease and previous value of a put
-    3.5.33, 3.6.14, 3.7.1     the alarm NOSPACE does not stop a put in a nested transaction
-    3.6                       permissions are not checked from an alarm to the next restart; of two alarms, only the last one counts
+* Before 3.5.28 and 3.6.9, permissions are not checked for nested transactions, or for the lease and previous value of a
+  put in a transaction.
+* Before 3.5.33, 3.6.14 and 3.7.1, the NOSPACE alarm does not block a put in a nested transaction.
+* Before 3.6, permissions are not checked between an alarm and the next restart, and only the later of two alarms takes
+  effect.
 
-Kubernetes makes none of these requests.
+Kubernetes does not make any of these requests.
 """
 
 from dataclasses import replace
@@ -31,7 +33,7 @@ _ONLY_READS = (
 
 
 def depends_on_release(state: StoreState, request: Request) -> bool:
-    """Whether the releases of etcd differ in what `request` changes in `state`."""
+    """Check whether the effect of `request` on `state` differs between etcd releases."""
     body = request.body
     if body is None or not (state.alarms or state.access.enabled):
         return False
@@ -40,7 +42,7 @@ def depends_on_release(state: StoreState, request: Request) -> bool:
         return is_old and body.action == AlarmAction.ACTIVATE and any(alarm.kind != body.kind for alarm in state.alarms)
     login = Login(request.username, request.auth_revision)
     if _refusal(state, login, body) is None:
-        # Old releases also demand a current token from an administrator who revokes a lease with keys.
+        # Older releases also require an up-to-date token when an administrator revokes a lease that has keys attached.
         is_outdated = state.access.enabled and request.auth_revision < state.access.revision
         return is_outdated and isinstance(body, requests.LeaseRevoke) and bool(state.leases.keys(LeaseId(body.id)))
     checked = _as_checked_by_old_releases(body) if isinstance(body, requests.Txn) else body
@@ -70,12 +72,12 @@ def _as_checked_by_old_releases(txn: requests.Txn) -> requests.Txn:
 
 
 def _would_change(state: StoreState, body: Message) -> bool:
-    """Whether `body` may change anything if it is allowed."""
+    """Check whether the request could modify any data if it were permitted."""
     if isinstance(body, requests.DeleteRange):
         return any(True for _ in state.keys(key_range(body.key, body.range_end)))
     if not isinstance(body, requests.Txn):
         return not isinstance(body, _ONLY_READS)
-    batch = WriteBatch(state)  # it is never committed
+    batch = WriteBatch(state)  # This batch is never committed.
     try:
         run_txn(state, body, batch)
     except Refused:

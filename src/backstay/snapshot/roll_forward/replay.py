@@ -1,7 +1,7 @@
-"""Applies entries of a log to a database, and yields the new records instead of keeping them.
+"""Apply WAL entries to a database, yielding the new records instead of storing them.
 
-A log can be larger than the memory that a damaged host has to spare. Later entries depend only on the newest record of each key,
-so the state has just its numbers, and the place of its value in the log.
+The WAL can be larger than the memory available on a failing host. Later entries depend only on the latest record of
+each key, so only that record's metadata and the position of its value in the WAL are kept.
 """
 
 import struct
@@ -26,16 +26,19 @@ from backstay.telemetry import Progress
 from backstay.text.values import Revision
 
 _NEWEST = struct.Struct("=qqqqqI")
-"""Create revision, mod revision, version, lease, and the place and size of the value."""
+"""The packed metadata of a key's latest record: create revision, mod revision, version, lease, and the value's WAL
+offset and size.
+"""
 _NOT_IN_THE_ENTRY = -1
 
 _ENTRIES_PER_STEP = 1_000
 
 
 class Replay(StoreState):
-    """The state of `database`, to which entries of `stretch` are applied. It has no history, so reads give no useful answers.
+    """The state of `database` while the WAL entries in `stretch` are replayed. It does not keep history, so it cannot
+    serve read requests.
 
-    Its index has the records of the database, and only those later records that create or delete a key.
+    The index contains the database's records and only the later records that create or delete a key.
     """
 
     def __init__(self, database: Database, stretch: Stretch) -> None:
@@ -43,21 +46,26 @@ class Replay(StoreState):
         load_into(self)
         self.added_records = 0
         self.unusable = ""
-        """Why the entry after `consistent_index` cannot be applied; empty if the replay has not met such an entry."""
+        """The reason the entry after `consistent_index` cannot be applied, or an empty string if no such entry has been
+        encountered.
+        """
         self._stretch = stretch
         self._newest: dict[bytes, bytes] = {}
-        """`_NEWEST` of each existing key that an entry has written."""
+        """The packed metadata (`_NEWEST`) of each live key that has been written during the replay."""
         self._kept_values: dict[bytes, bytes] = {}
-        """The values that a put with `ignore_value` has taken over."""
+        """The values retained by puts with `ignore_value`, which do not appear in the WAL entry itself."""
         self._place, self._data = 0, b""
-        """Of the entry that is being applied."""
+        """The WAL offset and data of the entry being applied."""
         self._assumed_compaction = self.compact_revision if self.compact_revision == self.revision else None
-        """A repository marks a backup as compacted when it drops its history. The cluster may have had that history still."""
+        """The compact revision, if it may be artificial. A repository marks a backup as compacted when it drops the
+        backup's history, but the cluster may still have had that history.
+        """
 
     def elements(self, last_index: int, commit: int, progress: Progress) -> Iterator[Element]:
-        """Apply the entries after `consistent_index`, and yield their records as elements of bucket `key`.
+        """Apply the entries after `consistent_index`, and yield their records as elements of the `key` bucket.
 
-        This ends early at an entry that is unusable, or that is above `commit` in a cluster of several members.
+        The replay stops early at an entry that cannot be applied or, in a multi-member cluster, at an entry above
+        `commit`.
         """
         for first in range(self.consistent_index + 1, last_index + 1, _ENTRIES_PER_STEP):
             step = range(first, min(first + _ENTRIES_PER_STEP, last_index + 1))
@@ -86,7 +94,7 @@ class Replay(StoreState):
             self.consistent_index = index
 
     def _put_plainly(self, key: bytes, value: bytes, expected: int | None, place: int) -> Element | None:
-        """Does the same as `_apply` for the writes of `decode_plain_write`, but many times as fast."""
+        """Apply a simple write recognised by `decode_plain_write`. This is a much faster equivalent of `_apply`."""
         if (newest := self._newest.get(key)) is not None:
             create, mod, version, _, _, _ = _NEWEST.unpack(newest)
         else:
@@ -103,7 +111,7 @@ class Replay(StoreState):
         return mvcc.REVISION_STRUCT.pack(main, mvcc.SEPARATOR, 0), mvcc.encode_key_value(item)
 
     def _apply(self, index: int, data: bytes) -> tuple[Record, ...]:
-        """Apply one entry, or set `unusable` and change nothing."""
+        """Apply one entry. If it cannot be applied, set `unusable` and leave the data unchanged."""
         try:
             if not data:
                 return apply_entry(self, self._stretch.entry(index)).records
@@ -125,7 +133,7 @@ class Replay(StoreState):
         return applied.records if applied is not None else ()
 
     def read(self, key: bytes, at: Revision | None = None) -> KeyValue | None:
-        """The newest record of `key`, whatever `at` is."""
+        """Return the latest record of `key`, ignoring `at`."""
         newest = self._newest.get(key)
         if newest is None:
             return super().read(key)
@@ -134,11 +142,11 @@ class Replay(StoreState):
         return KeyValue(key, create, mod, version, value, lease)
 
     def read_all(self, keys: Iterable[bytes], at: Revision | None = None) -> list[KeyValue]:
-        """Nothing: only the answers to ranges need this."""
+        """Return an empty list, because only Range responses use this method and the replay discards them."""
         return []
 
     def append(self, records: list[Record]) -> None:
-        """Note `records` as the newest of their keys."""
+        """Store each of `records` as the latest record of its key."""
         for revision, (key, create, mod, version, value, lease) in records:
             self._kept_values.pop(key, None)
             if revision.tombstone:
@@ -157,6 +165,6 @@ class Replay(StoreState):
 
 
 def _find(data: bytes, value: bytes) -> int:
-    """Like `data.find(value)`, which takes long to prepare the search for a large value."""
+    """Find `value` in `data`, searching for a short prefix first because `bytes.find` is slow to prepare a large pattern."""
     offset = data.find(value[:16])
     return offset if data.startswith(value, offset) else data.find(value)

@@ -1,4 +1,4 @@
-"""What rolling forward adds to a backup, and where and why it ends."""
+"""The result of rolling a backup forward: what was added, and where and why the replay stopped."""
 
 from dataclasses import dataclass
 from enum import Enum
@@ -8,25 +8,27 @@ from backstay.text.values import Revision
 
 
 class Ending(Enum):
-    """Why no more entries were applied."""
+    """The reason the WAL replay stopped."""
 
     END = "end"
-    """The log has no more."""
+    """The end of the WAL was reached."""
     TORN = "torn"
-    """The last record is incomplete. A crash or a full disk causes this, and no client got an answer for that write."""
+    """The last WAL record is incomplete because of a crash or a full disk. That write was not acknowledged to any client."""
     UNCOMMITTED = "uncommitted"
-    """The member is one of several, and does not know whether the cluster accepted the last entries."""
+    """The member belongs to a multi-member cluster and does not know whether the last entries were committed."""
     DAMAGED = "damaged"
-    """The log is damaged, or has a gap."""
+    """The WAL is corrupt or has a gap."""
     ENDS_EARLY = "ends-early"
-    """The log looks whole, but other files show that it has lost its end."""
+    """The WAL appears intact, but other files show that its last entries are missing."""
     UNUSABLE = "unusable"
-    """The effect of the next entry is unknown."""
+    """The effect of the next WAL entry cannot be determined."""
 
 
 @dataclass(frozen=True, slots=True)
 class RollForward:
-    """A backup at `backup_revision` and entry `backup_index`, rolled forward to `revision` and entry `last_index`."""
+    """The result of rolling a backup forward from `backup_revision` (WAL entry `backup_index`) to `revision` (WAL entry
+    `last_index`).
+    """
 
     backup_revision: Revision
     backup_index: int
@@ -34,20 +36,20 @@ class RollForward:
     last_index: int
     last_term: int
     writes: int
-    """How many revisions were added."""
+    """The number of revisions added from the WAL."""
     records: int
     ending: Ending
     is_complete: bool
-    """Whether the result has every write that the member had."""
+    """Whether the result contains every write that the member had."""
     why: str
-    """Why later writes may be missing; empty if `is_complete`."""
+    """The reason later writes may be missing, or an empty string if `is_complete` is true."""
     left_out: int
-    """How many entries after `last_index` are known to have existed."""
+    """The number of WAL entries after `last_index` that are known to have existed."""
     notes: tuple[str, ...]
 
     @property
     def summary(self) -> str:
-        """One line for a plan or a report."""
+        """A one-line summary for a plan or report."""
         added = f"{counted(self.writes, 'write')} from the WAL, up to revision {self.revision}"
         added = added if self.writes else "no writes from the WAL"
         return (

@@ -1,8 +1,9 @@
-"""Proves, replays and checks the witnesses; and writes the result as a snapshot while it is replayed.
+"""Verify and replay a WAL on top of a backup, cross-check the result, and write it as a snapshot during the replay.
 
-All three functions take the same arguments. `backup` is an opened file. With `adopt_log`, uncommitted entries are used too, as for
-a data directory. `archive` are records that the archive has of the time after the backup, in order. All raise
-`RollForwardUnproven`, `FormatError` if the backup is damaged, and `SourceChanged`.
+The three public functions share most of their arguments. `backup` is an open snapshot file. With `adopt_log`,
+uncommitted entries are applied too, as when opening a data directory. `archive` contains the change archive's records
+from after the backup, in order. Each function may raise `RollForwardUnproven`, `SourceChanged` or, if the backup is
+corrupt, `FormatError`.
 """
 
 from collections import deque
@@ -44,7 +45,7 @@ def plan(
     archive: Iterable[Record] = (),
     progress: Progress | None = None,
 ) -> RollForward:
-    """What `save` would do, with the whole proof. Nothing is written, and the SHA-256 of the backup is not compared."""
+    """Perform a dry run of `save`, with all consistency checks but without writing a file or verifying the backup's SHA-256."""
     roll = _Roll(backup, log, adopt_log, archive, progress or SilentProgress())
     deque(roll.new_elements(), maxlen=0)
     return roll.report()
@@ -61,7 +62,9 @@ def save(
     skip_hash_check: bool = False,
     progress: Progress | None = None,
 ) -> RollForward:
-    """Write the snapshot `target`. Also raises `TrailerMismatch`, and the errors of `durable_file`."""
+    """Roll the backup forward and write the resulting snapshot to `target`. May also raise `TrailerMismatch` or the
+    errors of `durable_file`.
+    """
     roll = _Roll(backup, log, adopt_log, archive, progress or SilentProgress(), skip_hash_check=skip_hash_check)
     with durable_file(disk, target) as file:
         return roll.write(file, target, is_scratch=False)
@@ -77,16 +80,20 @@ def open_rolled(
     skip_hash_check: bool = False,
     progress: Progress | None = None,
 ) -> tuple[OpenedStore, RollForward]:
-    """Like `save`, but the snapshot is a file without a name in `directory`. It exists until the caller closes the store."""
+    """Roll the backup forward into an anonymous file in `directory`, and return the opened snapshot and a report. The
+    file exists until the caller closes it.
+    """
     roll = _Roll(backup, log, adopt_log, archive, progress or SilentProgress(), skip_hash_check=skip_hash_check)
     with translated(directory), NamelessFile(directory) as nameless:
-        nameless.move_to_disk()  # its size is not known
+        nameless.move_to_disk()  # The final size is unknown, so do not keep the file in memory.
         rolled = roll.write(DurableFile(LocalDisk(), Held(directory, nameless.fileno())), directory, is_scratch=True)
         return open_nameless(nameless.fileno()), rolled
 
 
 class _Roll:
-    """One attempt. Creating it checks the rules 1 to 3 of the proof; `new_elements` checks the witnesses."""
+    """A single roll-forward attempt. The constructor verifies that the WAL follows on from the backup, and
+    `new_elements` cross-checks the replayed records.
+    """
 
     def __init__(
         self,
@@ -98,7 +105,8 @@ class _Roll:
         *,
         skip_hash_check: bool = True,
     ) -> None:
-        # The result gets a new SHA-256, which must not vouch for a backup that has changed since it was saved.
+        # Verify the backup's checksum first. The result gets a new SHA-256, which would otherwise hide corruption in
+        # the backup.
         if not skip_hash_check and backup.trailer is not None:
             with SourceDigest(backup) as digest:
                 digest.require()
@@ -106,14 +114,15 @@ class _Roll:
         self._proof = prove(backup, log, progress)
         self._state, self._stretch = self._proof.state, self._proof.stretch
         self._start = self._state.consistent_index
-        # Damage may hide that a new leader has replaced the uncommitted entries before it.
+        # Do not adopt uncommitted entries from a corrupt WAL, because the unreadable part may show that a new leader
+        # replaced them.
         self._is_adopted = adopt_log and not self._stretch.damage
         self._archive = archive
         self._ahead = ""
-        """Which witness has newer records than the log."""
+        """A description of the cross-checked source that has newer records than the WAL, if there is one."""
 
     def new_elements(self) -> Iterator[Element]:
-        """The records that the log adds. They count only if the iteration ends without an error."""
+        """Yield the records that the WAL adds. They are valid only if the iteration completes without an error."""
         state, stretch, last = self._state, self._stretch, self._stretch.last_index
         witnesses = self._witnesses()
         elements = self._with_first_write_checked(
@@ -156,7 +165,7 @@ class _Roll:
         yield from elements
 
     def write(self, file: DurableFile, where: Path, *, is_scratch: bool) -> RollForward:
-        """Write the snapshot `where` into `file`; for a scratch file, `where` is its directory."""
+        """Write the snapshot to `file`. `where` is the snapshot's path or, for a scratch file, its directory."""
         later = range(self._start + 1, self._stretch.last_index + 1)
         page_size = self._backup.database.page_size
         with translated(where, needed_bytes=self._backup.file_size + self._stretch.size(later)):
@@ -170,9 +179,10 @@ class _Roll:
         return self.report()
 
     def _build_compacted(self, snapshot: SnapshotFile, directory: Path) -> CanonicalFile:
-        """Build the result without the history that the cluster has compacted. With it, the database might exceed its quota.
+        """Build the result without the history that the cluster had compacted, which could otherwise push the database
+        over its quota.
 
-        Which records remain is known only after the replay, so all of them pass through a temporary file.
+        The surviving records are known only after the replay, so all records are first written to a temporary file.
         """
         page_size = self._backup.database.page_size
         with NamelessFile(directory) as nameless:
@@ -186,7 +196,7 @@ class _Roll:
                 return build_canonical(whole.entries(), records, page_size=page_size, sink=snapshot.add)
 
     def _buckets(self) -> Iterator[Bucket]:
-        """The records come first, because the other buckets are known only after the last entry."""
+        """Yield the buckets, starting with `key` because the others are known only after the last entry has been applied."""
         records = self._backup.all_elements()
         records.more = self.new_elements()
         yield schema.KEY, records
@@ -194,7 +204,7 @@ class _Roll:
             yield name, self._state.bucket_items(name)
 
     def report(self) -> RollForward:
-        """The result, after `new_elements`."""
+        """Return the roll-forward report. Call this after `new_elements` has been exhausted."""
         state = self._state
         ending, why = self._ending()
         return RollForward(
@@ -218,7 +228,7 @@ class _Roll:
             return Ending.UNUSABLE, f"entry {following} of {highest} was not applied because {self._state.unusable}"
         if stretch.damage:
             return Ending.DAMAGED, f"the WAL is unusable after entry {following - 1}: {stretch.damage}"
-        # Every new leader begins with an empty entry, which is not a write.
+        # Empty entries are not counted as writes, because every new leader appends one.
         if rest := sum(bool(stretch.entry(index).data) for index in range(following, stretch.last_index + 1)):
             what = counted(rest, "entry", "entries")
             return (

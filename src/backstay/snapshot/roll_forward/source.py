@@ -1,4 +1,4 @@
-"""Opens a snapshot file together with a member's log as the source of a restore."""
+"""Open a snapshot file together with a member's WAL as the source of a restore."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -17,7 +17,9 @@ from backstay.snapshot.roll_forward.roll import open_rolled
 
 @dataclass(frozen=True, slots=True)
 class RolledSource:
-    """`store` is the rolled-forward backup; `backup` has the facts about the file that the user has named."""
+    """A restore source that has been rolled forward. `store` is the result, and `backup` describes the original
+    snapshot file that the user specified.
+    """
 
     store: OpenedStore
     report: RollForward
@@ -25,9 +27,9 @@ class RolledSource:
     directory: Path
 
     def described(self, facts: SourceFacts) -> SourceFacts:
-        """The `facts` about `store`, with the name and the SHA-256 of the backup instead of those of a temporary file."""
+        """Return `facts` with the name and checksum status of the original backup instead of the temporary file."""
         description = f"{self.backup.description} plus the WAL in {self.directory}"
-        # As in a data directory, the log has the writes that a bare `db` lacks.
+        # As with a data directory, the WAL supplies the writes that are missing from a bare `db` file.
         return replace(facts, description=description, trailer=self.backup.trailer, is_directory=True)
 
 
@@ -35,9 +37,11 @@ class RolledSource:
 def open_rolled_source(
     path: Path, directory: Path, *, skip_hash_check: bool, unpacking: Unpacking
 ) -> Iterator[RolledSource]:
-    """Verify the snapshot `path`, and roll it forward with the log of the data directory `directory`, into a temporary file.
+    """Verify the snapshot at `path`, and roll it forward into a temporary file using the WAL in the data directory
+    `directory`.
 
-    Raises `Usage` if `path` is a data directory, and the errors of `open_source`, `examine`, `open_log` and `open_rolled`.
+    Raises `Usage` if `path` is a data directory, and the errors of `open_source`, `examine`, `open_log` and
+    `open_rolled`.
     """
     if file_status.is_dir(path) and is_data_directory(path):
         raise errors.Usage(

@@ -1,7 +1,9 @@
-"""Compares the records of a rolled-forward backup with other copies of them: in the member's damaged database, and in the archive.
+"""Cross-check a rolled-forward backup against independent sources ("witnesses"): the member's corrupt database and the
+change archive.
 
-A record never changes, so one record that differs shows that backup and log do not belong together. But bbolt has no checksums,
-so a record of a damaged database may also differ because it is damaged. Such a record is not evidence.
+Records are immutable, so a single mismatch shows that the backup and the WAL do not belong together. However, bbolt has
+no checksums, so a record in a corrupt database may differ because of the corruption. Mismatches of that kind are
+ignored.
 """
 
 from collections import deque
@@ -20,7 +22,7 @@ from backstay.snapshot.salvage.roots import find_roots, read_bucket
 from backstay.telemetry import SilentProgress
 
 type _Stored = tuple[bytes, bytes, Found | None]
-"""Key and value of an element, and its leaf if that is in the tree of a database."""
+"""An element's key and value, and its leaf page if that page is reachable in a database's B+tree."""
 
 _END: _Stored = (b"\xff" * (mvcc.TOMBSTONE_KEY_SIZE + 1), b"", None)
 _TEXT = frozenset((*range(0x20, 0x7F), *b"\t\n\r"))
@@ -29,14 +31,16 @@ _NEWEST_CANDIDATES = 16
 
 
 class Disagreement(Exception):
-    """A witness has another record than the backup or the log."""
+    """Raised if the change archive or the member's database contradicts the backup or the WAL."""
 
 
 class Witness:
-    """Checks the elements that pass through `checked` against its own, which are intact. Raises `Disagreement`."""
+    """An independent source of intact records. `checked` compares the replayed elements with them and raises
+    `Disagreement` on a mismatch.
+    """
 
     def __init__(self, name: str, elements: Iterable[_Stored], compact_revision: int) -> None:
-        """`compact_revision` is that of the backup."""
+        """Initialise the cross-check. `compact_revision` is the backup's compact revision."""
         self.name = name
         self._elements = iter(elements)
         self._next = next(self._elements, _END)
@@ -44,16 +48,18 @@ class Witness:
 
     @classmethod
     def of_archive(cls, records: Iterable[mvcc.Record], compact_revision: int) -> Witness:
-        """A witness with the records of the archive, in order."""
+        """Create a cross-check from the change archive's records, which must be in revision order."""
         return cls("the change archive", ((*mvcc.encode_record(record), None) for record in records), compact_revision)
 
     @property
     def is_silent(self) -> bool:
-        """Whether the witness has no more records."""
+        """Whether there are no records left to compare."""
         return self._next is _END
 
     def checked(self, elements: Iterable[Element]) -> Iterator[Element]:
-        """Pass `elements` on. They must continue those of earlier calls."""
+        """Yield `elements`, comparing each with this source's records. The elements must follow on from those passed in
+        earlier calls.
+        """
         own = self._elements
         for element in elements:
             key, value = element
@@ -66,7 +72,9 @@ class Witness:
             yield element
 
     def finish(self, revision: int, index: int) -> int:
-        """Call this after the replay has reached `revision` at the entry `index`. Returns a newer revision of the witness, or 0."""
+        """Complete the comparison after the replay has reached `revision` at WAL entry `index`. Return this source's
+        latest revision if it is newer, and 0 otherwise.
+        """
         while self._next[0] < mvcc.encode_revision(mvcc.RevisionKey(revision + 1, 0)):
             self._skip_missing()
         if self.is_silent:
@@ -80,7 +88,7 @@ class Witness:
         self._next = next(self._elements, _END)
 
     def _may_be_compacted(self, element: _Stored) -> bool:
-        """Whether the backup's compaction explains why the result lacks a record."""
+        """Check whether the backup's compaction explains why a record is missing from the result."""
         return int.from_bytes(element[0][:8]) <= self._compact_revision
 
     def _is_valid(self, element: _Stored) -> bool:
@@ -96,7 +104,7 @@ class Witness:
 
 
 class DatabaseRemains:
-    """The readable parts of a member's database. `consistent_index` is 0 if it is lost."""
+    """The readable parts of a member's database. `consistent_index` is 0 if it cannot be read."""
 
     def __init__(self, database: Database) -> None:
         self.roots = find_roots(database)
@@ -109,14 +117,16 @@ class DatabaseRemains:
         )
         self.pages = PageRecords(database, self.roots, self.finished_compaction, SilentProgress())
         self.revision: int | None = None
-        """The revision at `consistent_index`; None if either is not known."""
+        """The revision at `consistent_index`, or None if either value is unknown."""
         if self.roots.is_newest and self.pages.reaches_the_end and self.consistent_index:
             markers = (meta.get(schema.SCHEDULED_COMPACT, b""), self.pages.last_key)
             self.revision = max(int.from_bytes(key[:8]) for key in markers)
 
 
 class DatabaseWitness(Witness):
-    """A witness whose records may be damaged. The records of the revisions `logged` are certain, because the log has them."""
+    """A cross-check against a database that may be corrupt. For the revisions in `logged`, the records from the WAL are
+    authoritative.
+    """
 
     def __init__(self, remains: DatabaseRemains, compact_revision: int, logged: range) -> None:
         super().__init__("the member's database", _until_changed(remains.pages.unchecked()), compact_revision)
@@ -124,9 +134,11 @@ class DatabaseWitness(Witness):
         self._is_compacted = remains.roots.keeps_its_pages and remains.finished_compaction >= compact_revision
 
     def finish(self, revision: int, index: int) -> int:
-        """Also compares the revisions, because after a restore with a bump the two may have no revision in common.
+        """Complete the comparison and also check the revision numbers, because after a restore with a bump the two
+        sources may have no revision in common.
 
-        Each entry adds one revision at most. The database may lack the effect of its last entry (`overlap.applied_indexes`).
+        Each WAL entry adds at most one revision. The database may not yet reflect its last entry (see
+        `overlap.applied_indexes`).
         """
         newest, own = super().finish(revision, index), self._remains.revision
         ahead = self._remains.consistent_index - index
@@ -149,14 +161,17 @@ class DatabaseWitness(Witness):
         return leaf is None or self._remains.pages.is_intact(key, leaf)
 
     def _is_damage(self, element: _Stored, expected: bytes) -> bool:
-        """Whether damage explains why the database differs, and not another history. Damage never changes the length."""
+        """Check whether a mismatch is explained by corruption rather than by a different history. Corruption does not
+        change a record's length.
+        """
         key, found, _ = element
         theirs, ours = decoded(key, found), mvcc.decode_key_value(expected)
         if theirs is None or len(found) != len(expected) or theirs._replace(key=ours.key, value=ours.value) != ours:
             return False
         if mvcc.decode_revision(key).main in self._logged:
             return True
-        # Clients write other text, or other binary values as a whole. Damage writes one byte many times, or noise into a part.
+        # A client writes different text or replaces a whole binary value, whereas corruption repeats a single byte or
+        # overwrites part of the value with noise.
         changed = [byte for byte, right in zip(found, expected, strict=True) if byte != right]
         return not _TEXT.issuperset(changed) and (
             len(set(changed)) == 1 or len(changed) < _NEARLY_ALL * len(ours.value)
@@ -164,6 +179,6 @@ class DatabaseWitness(Witness):
 
 
 def _until_changed(elements: Iterator[_Stored]) -> Iterator[_Stored]:
-    """An etcd that runs on the database may reuse a page while it is read. The witness then has no more records."""
+    """Yield `elements`, stopping at the first format error because a running etcd may reuse a page while it is being read."""
     with suppress(FormatError):
         yield from elements

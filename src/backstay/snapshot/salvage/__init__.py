@@ -1,17 +1,17 @@
-"""Salvages the readable data of a damaged store. This is the last resort, if no backup is better.
+"""Salvage the readable data from a corrupt database. This is a last resort for when no better backup exists.
 
-source           opens damaged files that other commands refuse
-roots            finds the roots of the buckets
-pages            reads records from all readable pages, whether or not the tree refers to them
-overwritten      detects large values that are partly overwritten
-log_writes       lists the keys that an entry of the log may write
-partial_replay   applies the log as a server would
-log_revisions    finds the revisions of writes in the log, to recover lost records
-from_log         decides how a salvage uses the log
-missing          lists lost records, by key or by revision
-salvage          holds the result
-examination      combines all of this
-snapshot_writer  writes the snapshot
+* `source` opens corrupt files that other commands reject.
+* `roots` finds the root pages of the buckets.
+* `pages` reads records from all readable pages, including those unreachable from the tree.
+* `overwritten` detects large values that have been partly overwritten.
+* `log_writes` lists the keys that a WAL entry may write.
+* `partial_replay` applies the WAL as a server would.
+* `log_revisions` determines the revisions of writes in the WAL so that lost records can be recovered.
+* `from_log` decides how the WAL is used.
+* `missing` lists lost records by key or revision.
+* `salvage` holds the result.
+* `examination` combines these steps.
+* `snapshot_writer` writes the snapshot.
 """
 
 from backstay.snapshot.salvage.examination import examine

@@ -1,12 +1,12 @@
-"""Salvages a damaged store: collects all readable data for a snapshot, and lists what is lost.
+"""Salvage a corrupt database by collecting all readable data for a new snapshot and listing what has been lost.
 
     with open_damaged(path, unpacking) as damaged:
-        salvage = examine(damaged, progress)       reads everything and writes nothing
-        write(salvage, target, ...)                writes the snapshot
+        salvage = examine(damaged, progress)   # read-only
+        write(salvage, target, ...)            # writes the snapshot
 
-If any record is missing, the whole history is marked as compacted, so that clients cannot watch from an old revision and miss
-events. They must list all keys again. The result may be incomplete, so it is marked as salvaged, and `snapshot verify` reports
-this.
+If any record is missing, the entire history is marked as compacted. Clients then have to relist instead of watching
+from an old revision and missing events. Because the result may be incomplete, it is marked as salvaged, which
+`snapshot verify` reports.
 """
 
 from backstay import errors
@@ -24,7 +24,7 @@ from backstay.telemetry import Progress
 
 
 def examine(damaged: DamagedStore, progress: Progress, *, without_doubtful: bool = False) -> Salvage:
-    """Read everything. Raises `NoSnapshot` if there is nothing to save."""
+    """Collect all recoverable data from a corrupt database. Raises `NoSnapshot` if nothing can be recovered."""
     database, log = damaged.database, damaged.log
     roots = find_roots(database)
     entries, missing_entries = _other_buckets(damaged, roots)
@@ -53,7 +53,8 @@ def examine(damaged: DamagedStore, progress: Progress, *, without_doubtful: bool
         salvage.tally.missing.insert(0, Missing(1, salvage.unknown_until))
     is_end_known = pages.reaches_the_end or salvage.log_has_the_end or salvage.replayed is not None
     if not is_end_known and all(missing.last for missing in salvage.missing):
-        # Only the log could show how many of the newest records are lost. If the file was truncated, some are certainly lost.
+        # Without the WAL, it is unknown how many of the latest records were lost. If the file was truncated, at least
+        # some were.
         found = 0 if damaged.database.missing_bytes else salvage.tally.counts[Origin.STRAY]
         salvage.tally.missing.append(Missing(salvage.revision + 1, 0, found=found))
     salvage.keeps_history = not salvage.tally.missing

@@ -1,4 +1,6 @@
-"""Adds data from the log to a salvage: everything if the log has the whole history, otherwise lost and newer records."""
+"""Recover data from the WAL during a salvage. If the WAL contains the entire history, all data comes from it; otherwise
+it supplies lost and newer records.
+"""
 
 from collections.abc import Iterable
 
@@ -13,13 +15,13 @@ from backstay.telemetry import Progress
 from backstay.text.values import Revision
 
 _COMPARED = 10_000
-"""How many records are compared to decide whether log and database belong to the same history."""
+"""The number of records to compare when deciding whether the WAL and the database share the same history."""
 
 _ESTIMATED = "the revision numbers of the records recovered from the WAL are estimates, because the newest database page was lost"
 
 
 def apply_log(salvage: Salvage, log: LogRemains, progress: Progress) -> None:
-    """Add data from the log to `salvage`: all data, or only the data that the database lacks."""
+    """Add data from the WAL to `salvage`: either the entire history, or only what is missing from the database."""
     if log.last_index < log.first_index:
         return
     progress.begin("replaying the WAL", None)
@@ -34,7 +36,7 @@ def apply_log(salvage: Salvage, log: LogRemains, progress: Progress) -> None:
 
 
 def _apply_tail(salvage: Salvage, log: LogRemains) -> None:
-    """Recover records of lost pages from the log, and apply the entries that the database does not have."""
+    """Recover the records of lost pages from the WAL, and apply the entries that the database does not yet contain."""
     pages, compact = salvage.pages, salvage.compact_revision
     applied = _applied_index(salvage)
     known = count(pages, compact, holes=pages.holes, damaged=pages.damaged)
@@ -51,7 +53,8 @@ def _apply_tail(salvage: Salvage, log: LogRemains) -> None:
     gone = _joined((missing.first, max(missing.first, missing.last or known.last)) for missing in known.missing)
     revision = Revision(max([known.last, compact, 1, *(last for _, last in gone)]))
     reaches_the_end = pages.reaches_the_end and applied is not None
-    # Older copies of a lost page can have a part of a transaction, so that its revision only seems complete.
+    # A stale version of a lost page can contain part of a transaction, which makes its revision appear complete when it
+    # is not.
     suspect = _joined([*gone, *(revisions_of(hole, known.last) for hole in pages.holes)])
     if suspect or not reaches_the_end:
         named = {damage.revision: damage.user_key for damage in pages.damaged.values() if damage.user_key}
@@ -59,7 +62,7 @@ def _apply_tail(salvage: Salvage, log: LogRemains) -> None:
         def is_lost(main: int) -> bool:
             return holds(suspect, main)
 
-        # Pages outside the tree may contain records of log entries after `applied`.
+        # Unreachable pages may contain records from WAL entries after `applied`.
         newest = applied if applied is not None and pages.reaches_the_end else log.last_index
         found = recover_records(log, newest, lambda: pages, is_lost, compact, named)
         salvage.recovered, salvage.explained = tuple(found.items), found.explained
@@ -67,7 +70,7 @@ def _apply_tail(salvage: Salvage, log: LogRemains) -> None:
         if found.estimated:
             salvage.notes += (f"WAL records with an estimated revision: {found.estimated}",)
         if not reaches_the_end and found.last is not None and found.last.main == known.last:
-            # The log also has the records after the last readable page of the database.
+            # The WAL also contains the records that follow the last readable database page.
             start, revision = found.last.index + 1, Revision(found.last.main)
             salvage.log_has_the_end = found.last.index == applied and found.last.main in found.explained
         elif not reaches_the_end:
@@ -89,7 +92,7 @@ def _joined(ranges: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
 
 
 def _applied_index(salvage: Salvage) -> int | None:
-    """The index of the last log entry that the database has; None if it is unknown."""
+    """Return the index of the last WAL entry applied to the database, or None if it is unknown."""
     stored = salvage.entries.get(schema.META, {}).get(schema.CONSISTENT_INDEX)
     return schema.decode_u64(stored, "consistent_index") if stored else None
 
@@ -108,7 +111,9 @@ def _take_state(salvage: Salvage, replayed: Replayed) -> None:
 
 
 def _is_same_history(replayed: Replayed, pages: PageRecords) -> bool:
-    """Whether log and database have the same records. They differ if the log of the directory was replaced."""
+    """Check whether the WAL and the database contain mostly the same records, which is not the case if the WAL has been
+    replaced.
+    """
     from_log = ((mvcc.encode_revision(record.revision), record.item) for record in replayed.records())
     logged, same, different = next(from_log, None), 0, 0
     for item in pages.of_tree():

@@ -1,16 +1,17 @@
-"""Recovers lost records from the log, by finding the revision of each write.
+"""Recover lost records from the WAL by determining the revision of each write.
 
-The log does not contain revisions, but the pages of the database do. A write that is both in the log and on a readable page is an
-anchor. Between two anchors, each successful write created the next revision:
+The WAL does not contain revisions, but database pages do. A write that appears both in the WAL and on a readable page
+is called an anchor. Between two anchors, each successful write created the next revision:
 
-    log        put a   put b   put c   put d   put e
-    pages      17: a                           21: e      three writes for the revisions 18, 19 and 20
+    WAL        put a   put b   put c   put d   put e
+    pages      17: a                           21: e      three writes for revisions 18, 19 and 20
 
-Often there are more writes than revisions. A transaction whose condition was false created no revision, and neither did the
-deletion of a key that did not exist. Other writes to the same keys can show which writes created no revision. If this remains
-unclear for a write, it is not recovered.
+There are often more writes than revisions, because a transaction whose comparison fails does not create a revision, and
+neither does deleting a key that does not exist. Other writes to the same keys can reveal which writes had no effect. A
+write whose outcome remains ambiguous is not recovered.
 
-A transaction has several records, which can lie on several pages. Any one of them makes it an anchor, and the log has the others.
+The records of a transaction can span several pages. Any one of them makes the transaction an anchor, and the WAL
+supplies the rest.
 """
 
 from bisect import bisect_left
@@ -27,16 +28,18 @@ from backstay.snapshot.salvage.pages import Item, Origin
 
 
 class Recovered(NamedTuple):
-    """`items` are the recovered records, in order; `last` is the newest anchor."""
+    """The records recovered from the WAL. `items` is in revision order, and `last` is the latest write found in both
+    the WAL and the database.
+    """
 
     items: list[Item]
     last: Anchor | None
     explained: frozenset[int] = frozenset()
-    """The lost revisions whose writes are known, including those whose records a compaction has deleted since."""
+    """The lost revisions whose writes were identified, including those whose records have since been compacted."""
     estimated: int = 0
-    """The number of items whose revision is approximate, because it is unknown which earlier write failed."""
+    """The number of records whose revision is only an estimate because it is unknown which earlier write failed."""
     incomplete: frozenset[int] = frozenset()
-    """The revisions of which the log could supply only some of the lost records."""
+    """The revisions for which the WAL could supply only some of the lost records."""
 
 
 def recover_records(
@@ -47,10 +50,11 @@ def recover_records(
     compact: int,
     known_keys: Mapping[int, bytes],
 ) -> Recovered:
-    """Recover the records of lost revisions from `log`. `applied` is the index of the last entry that the database has.
+    """Recover the records of lost revisions from the WAL. `applied` is the index of the last entry applied to the
+    database.
 
-    `read_items` reads the records on all readable pages, `compact` is the compact revision, and `known_keys` has the keys of some
-    lost revisions.
+    `read_items` returns the records on all readable pages, `compact` is the compact revision, and `known_keys` maps
+    some of the lost revisions to their keys.
     """
     rivals = _find_anchors(log, applied, read_items())
     anchors = sorted(rivals)
@@ -78,9 +82,10 @@ def recover_records(
 
 
 def _find_anchors(log: LogRemains, applied: int, items: Iterable[Item]) -> dict[Anchor, int]:
-    """The writes that are both in the log and on a page. Each has the index of the previous entry that matches too, or 0.
+    """Find the writes that appear both in the WAL and on a page, and map each to the index of the previous matching
+    entry, or 0.
 
-    An entry and a record match if key and value are equal. If several entries match a record, the latest possible entry is used.
+    An entry matches a record if the key and value are equal. If several entries match, the latest possible one is used.
     """
     indexes_by_content: dict[int, list[int]] = {}
     for entry in log.entries(log.first_index):
@@ -92,7 +97,7 @@ def _find_anchors(log: LogRemains, applied: int, items: Iterable[Item]) -> dict[
     newest: deque[tuple[int, int]] = deque(maxlen=len(indexes_by_content) + 1)
     certain = (item for item in items if item.origin is not Origin.DOUBTFUL)
     for main, records in groupby(certain, lambda item: mvcc.decode_revision(item.key).main):
-        item = max(records, key=lambda record: len(record.value))  # the longest value is the least likely to repeat
+        item = max(records, key=lambda record: len(record.value))  # The longest value is the most likely to be unique.
         value = mvcc.decode_key_value(item.value).value if item.create else None
         newest.append((main, hash((item.user_key, value))))
     anchors: dict[Anchor, int] = {}
@@ -101,7 +106,7 @@ def _find_anchors(log: LogRemains, applied: int, items: Iterable[Item]) -> dict[
         indexes = indexes_by_content.get(content)
         if not indexes:
             continue
-        # There is at least one entry for each revision between this anchor and the next.
+        # Each revision between this match and the next one requires at least one WAL entry.
         latest = later.index - (later.main - main) if later is not None else applied
         position = bisect_left(indexes, latest + 1)
         if position:
@@ -113,10 +118,10 @@ def _find_anchors(log: LogRemains, applied: int, items: Iterable[Item]) -> dict[
 def _writes_between(
     logged: LoggedWrites, before: Anchor, after: Anchor, known_keys: Mapping[int, bytes]
 ) -> tuple[dict[int, Write], bool]:
-    """Map revisions to the writes between two anchors. Also returns whether these revisions are exact.
+    """Assign revisions to the WAL writes between two anchors, and return the mapping and whether it is exact.
 
-    The revisions are exact if there are as many successful writes as revisions. Otherwise the revisions are counted from both
-    anchors, up to the first write that may have failed.
+    The mapping is exact if the number of successful writes equals the number of revisions. Otherwise, revisions are
+    counted inwards from each anchor up to the first write that may have failed.
     """
     writes = list(logged.between(before.index + 1, after.index - 1))
     needed = after.main - before.main - 1 if before.main >= 0 else -1
@@ -147,12 +152,13 @@ def _writes_between(
 
 
 def _without_failed(logged: LoggedWrites, writes: Sequence[Write]) -> list[Write]:
-    """Remove transactions that expected an older revision of a key than the key had. Their condition was false."""
+    """Filter out transactions whose comparison must have failed because they expected an outdated revision of a key."""
     wanted = {key for candidate in writes for key in candidate.expected}
     if not wanted:
         return list(writes)
     mains = {anchor.index: anchor.main for anchor in logged.anchors}
-    newest: dict[bytes, tuple[int, bool]] = {}  # the revision of a key, 0 if it is deleted, and whether that is exact
+    # Each key's revision (0 if deleted) and whether that revision is exact.
+    newest: dict[bytes, tuple[int, bool]] = {}
     successful, candidates = [], {candidate.index for candidate in writes}
     for write in logged.between(logged.first_index, writes[-1].index):
         if any(_is_false(newest.get(key), expected) for key, expected in write.expected.items()):
@@ -163,14 +169,15 @@ def _without_failed(logged: LoggedWrites, writes: Sequence[Write]) -> list[Write
             if change.value is None:
                 newest[change.key] = 0, True
             elif change.key in wanted:
-                # If the revision of this write is unknown, it is at least higher than the revision that the write expected.
+                # If this write's revision is unknown, use a lower bound: it must be higher than the revision that the
+                # write expected.
                 main = mains.get(write.index)
                 newest[change.key] = (main, True) if main else (write.expected.get(change.key, 0) + 1, False)
     return successful
 
 
 def _without_contradicted(logged: LoggedWrites, writes: Sequence[Write], before: Anchor) -> list[Write]:
-    """Remove writes that must have failed, because the next write to the same key still expected an older revision of the key."""
+    """Filter out writes that must have failed, because the next write to the same key still expected an earlier revision."""
     unconfirmed = {change.key: write for write in writes for change in write.changes}
     contradicted: set[int] = set()
     for write in logged.between(writes[0].index + 1, logged.anchors[-1].index):
@@ -185,38 +192,43 @@ def _without_contradicted(logged: LoggedWrites, writes: Sequence[Write], before:
 
 
 def _is_false(newest: tuple[int, bool] | None, expected: int) -> bool:
-    """Whether a key did not have the revision `expected`. `newest` is None if the log has no earlier write to the key."""
+    """Check whether a key is known not to have had the revision `expected`. `newest` is None if the WAL contains no
+    earlier write to the key.
+    """
     if newest is None:
-        return expected == 1  # an empty store has revision 1, so no key can have it
+        return expected == 1  # Revision 1 is the empty database, so no key can have it.
     main, is_exact = newest
     return main != expected if is_exact else main > expected
 
 
 # --- records ---
 #
-# Makes records from writes in the log, after their revisions were found.
+# Build key-value records from WAL writes once their revisions are known.
 #
-# A record also needs the create revision and the version of its key, which the log does not contain. Both are computed from other
-# records of the key, or else from earlier writes. Records that a compaction has deleted since are not made again.
+# A record also needs the key's create revision and version, which the WAL does not contain. Both are derived from other
+# records of the key or, failing that, from earlier writes. Records that have since been compacted are not recreated.
 
 
 def compacted_changes(logged: LoggedWrites, writes: Mapping[int, Write], compact: int) -> set[tuple[int, bytes]]:
-    """The (revision, key) of the changes whose records the compaction at `compact` has deleted. The keys of `writes` are revisions.
+    """Return (revision, key) for each change whose record was removed by the compaction at `compact`. `writes` is keyed
+    by revision.
 
-    Up to that revision, a compaction keeps only the newest record of each key, and no deletions.
+    Up to that revision, compaction keeps only the latest record of each key and removes tombstones.
     """
     old = {main: write for main, write in writes.items() if main <= compact}
     if not old:
         return set()
     mains = {write.index: main for main, write in old.items()}
-    newest = {change.key: (0, 0) for write in old.values() for change in write.changes}  # log index and revision
+    # Values are (WAL index, revision).
+    newest = {change.key: (0, 0) for write in old.values() for change in write.changes}
     placed = [*logged.anchors, *(Anchor(write.index, main) for main, write in writes.items())]
     last = min((anchor.index - 1 for anchor in placed if anchor.main > compact), default=logged.anchors[-1].index)
-    revoked: dict[int, int] = {}  # the log index at which a lease was revoked
+    revoked: dict[int, int] = {}  # The WAL index at which each lease was revoked.
     for write in logged.between(min(mains), last):
         for change in write.changes:
             _, main = newest.get(change.key, (0, 0))
-            if change.key in newest and write.expected.get(change.key, main) >= main:  # otherwise the write has failed
+            # Otherwise, the write's comparison failed.
+            if change.key in newest and write.expected.get(change.key, main) >= main:
                 newest[change.key] = write.index, 0 if change.value is None else mains.get(write.index, main)
         if write.ended_lease:
             revoked[write.ended_lease] = write.index
@@ -235,10 +247,12 @@ def make_records(
     from_log: Mapping[tuple[int, bytes], tuple[int, int]],
     compacted: Container[tuple[int, bytes]],
 ) -> tuple[list[Item], set[int]]:
-    """Make the missing records of `writes`, whose keys are revisions. Returns the records, and the revisions that must be wrong.
+    """Build the missing records for `writes`, which is keyed by revision. Return the records and the revisions that
+    were assigned incorrectly.
 
-    `items` are the records on readable pages. Create revision and version of a key come from its previous or next record, or else
-    from `from_log` (see `versions_in_log`). If they contradict the revision of the write, this revision is wrong.
+    `items` are the records on readable pages. A key's create revision and version are derived from its previous or next
+    record, falling back to `from_log` (see `versions_in_log`). If they contradict the write's revision, that revision
+    must be wrong.
     """
     keys = {change.key for write in writes.values() for change in write.changes}
     histories: dict[bytes, list[Record]] = {key: [] for key in keys}
@@ -277,13 +291,16 @@ def make_records(
 def _lacking_changes(
     main: int, write: Write, existing: Mapping[bytes, int], histories: Mapping[bytes, Sequence[Record]]
 ) -> dict[int, Change] | None:
-    """The changes of `write` that have no record, by their number within the revision `main`.
+    """Return the changes in `write` whose records are missing, keyed by their sub-revision within revision `main`.
 
-    `existing` has the numbers of the records that were found, by key. Returns None if these do not fit the write.
+    `existing` maps each key that was found to its sub-revision. Return None if those records are inconsistent with the
+    write.
     """
 
     def has_record(change: Change) -> bool:
-        """The deletion of a key that does not exist has no record, and takes no number."""
+        """Check whether a change produces a record. Deleting a key that does not exist does not produce a record or use
+        a sub-revision.
+        """
         if change.value is not None or change.key in existing:
             return True
         history = histories[change.key]
@@ -303,16 +320,16 @@ def _lacking_changes(
 
 
 def versions_in_log(logged: LoggedWrites, writes: Mapping[int, Write]) -> dict[tuple[int, bytes], tuple[int, int]]:
-    """Map (log index, key) to the (create revision, version) that the key had after the log entry with this index.
+    """Map (WAL index, key) to the key's (create revision, version) after that WAL entry.
 
-    The result contains only the keys that `writes` change. If the log does not contain the creation of a key, the first write to
-    the key only shows which revision this write replaced. The replaced revision is then used as the create revision, although the
+    The result covers only the keys modified by `writes`. If the WAL does not include a key's creation, the first write
+    to the key shows only which revision it replaced. That revision is then used as the create revision, although the
     key may be older.
     """
     keys = {change.key for write in writes.values() for change in write.changes}
     mains = {write.index: main for main, write in writes.items()}
     found: dict[tuple[int, bytes], tuple[int, int]] = {}
-    present: dict[bytes, tuple[int, int, int]] = {}  # create revision, version, and the last expected revision
+    present: dict[bytes, tuple[int, int, int]] = {}  # Values are (create revision, version, last expected revision).
     for write in logged.between(logged.first_index, max(mains, default=0)):
         for change in write.changes:
             expected = write.expected.get(change.key, 0)
@@ -331,7 +348,7 @@ def versions_in_log(logged: LoggedWrites, writes: Mapping[int, Write]) -> dict[t
 def _from_neighbours(
     main: int, expected: int | None, before: Sequence[Record], after: Sequence[Record]
 ) -> tuple[int, int] | None:
-    """(create revision, version) of the record at `main`, computed from the record of the same key before or after it."""
+    """Derive the (create revision, version) of the record at revision `main` from the key's previous or next record."""
     if before and not before[0].revision.tombstone and expected in (None, before[0].revision.main):
         return before[0].item.create_revision, before[0].item.version + 1
     if after and not after[0].revision.tombstone and after[0].item.create_revision <= main:

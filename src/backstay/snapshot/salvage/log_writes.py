@@ -1,4 +1,4 @@
-"""Decodes which keys the entries of a log may write, and under which conditions."""
+"""Determine which keys a WAL entry may write, and under which conditions."""
 
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -12,7 +12,7 @@ from backstay.formats.wal.damaged_log import LogRemains
 
 
 class Change(NamedTuple):
-    """One key that a write changes; `value` is None for a deletion."""
+    """A change to one key. `value` is None for a deletion."""
 
     key: bytes
     value: bytes | None
@@ -20,10 +20,11 @@ class Change(NamedTuple):
 
 
 class Write(NamedTuple):
-    """An entry that may have created a revision. `changes` is empty if the entry has no keys, for example if it revokes a lease.
+    """A WAL entry that may have created a revision. `changes` is empty if the entry does not identify its keys, as with
+    a lease revocation.
 
-    `expected` has the mod revisions that the conditions of the entry require, by key. With `is_sure`, the entry has created a
-    revision if its conditions were true.
+    `expected` maps each key to the mod revision that the entry's comparisons require. If `is_sure` is true, the entry
+    definitely created a revision provided that its comparisons succeeded.
     """
 
     index: int  # type: ignore[assignment]  # hides tuple.index(), which is not used
@@ -34,17 +35,17 @@ class Write(NamedTuple):
 
 
 class Anchor(NamedTuple):
-    """An entry of the log whose revision is known from a page."""
+    """A WAL entry whose revision is known because its record was found on a database page."""
 
     index: int  # type: ignore[assignment]  # hides tuple.index(), which is not used
     main: int
 
 
 class LoggedWrites:
-    """The writes in `log`, in order. `anchors` are the writes whose revision is known.
+    """The writes in a WAL, in order. `anchors` are the writes whose revisions are known.
 
-    Transactions that expect a future revision are left out, because they have failed. They come from clients that still use
-    revisions from before a restore.
+    Transactions that expect a future revision are skipped because they must have failed. They come from clients that
+    still use revisions from before a restore.
     """
 
     def __init__(self, log: LogRemains, anchors: Sequence[Anchor]) -> None:
@@ -53,21 +54,21 @@ class LoggedWrites:
         self._log = log
 
     def between(self, first: int, last: int) -> Iterator[Write]:
-        """The writes from index `first` to `last`, both included."""
+        """Yield the writes from WAL index `first` to `last`, inclusive."""
         for entry in self._log.some_entries(first, last):
             write = write_of(entry)
             if write is not None and all(main < self._latest(write.index) for main in write.expected.values()):
                 yield write
 
     def _latest(self, index: int) -> int:
-        """The highest revision that the entry at `index` can have created."""
+        """Return the highest revision that the entry at `index` could have created."""
         position = bisect_left(self.anchors, index, key=lambda candidate: candidate.index)
         anchor = self.anchors[min(position, len(self.anchors) - 1)]
         return anchor.main + max(0, index - anchor.index)
 
 
 def write_of(entry: LogEntry) -> Write | None:
-    """Decode the write in an entry; None if the entry never creates a revision."""
+    """Decode the write in a WAL entry, or return None if the entry is malformed or cannot create a revision."""
     if entry.kind is not EntryType.NORMAL or not entry.data:
         return None
     try:
@@ -99,7 +100,7 @@ def _writes(operation: Operation) -> bool:
 
 
 def _changes(operations: Iterable[Operation]) -> tuple[Change, ...]:
-    """The changes of `operations`; empty if the keys and values of any operation are not in the log."""
+    """Return the changes made by `operations`, or an empty tuple if the WAL entry does not fully specify their keys and values."""
     changes = []
     for put, deletion, nested in ((operation.put, operation.delete_range, operation.txn) for operation in operations):
         if put is not None and not (put.ignore_value or put.ignore_lease):

@@ -1,11 +1,13 @@
-"""Lists lost records as exactly as possible, by key or else by revision, in one pass over the records that were found.
+"""Identify lost records as precisely as possible, by key or otherwise by revision, in a single pass over the recovered
+records.
 
-after the compact revision     every revision without a record is lost, because each revision had at least one record
-up to the compact revision     a compaction may have deleted the records. But branch pages still have the first revision of each
-                               unreadable leaf page, and a partly readable page has the revisions of its records
+* After the compact revision, any revision without a record has been lost, because every revision has at least one
+  record.
+* Up to the compact revision, records may have been removed by compaction. However, branch pages still contain the first
+  revision of each unreadable leaf page, and a partly readable page contains the revisions of its records.
 
-The key of a lost record is known if a later record of the key has its create revision, if the log contains the write, or if only
-the value is destroyed.
+The key of a lost record is known if a later record of that key refers to it as its create revision, if the WAL contains
+the write, or if only the value is corrupt.
 """
 
 from bisect import bisect_right, insort
@@ -21,10 +23,11 @@ from backstay.text.values import Revision
 
 @dataclass(frozen=True, slots=True)
 class Missing:
-    """Lost records of the revisions from `first` to `last`, or from `first` on if `last` is 0.
+    """The records lost from revision `first` to `last`, or from `first` onwards if `last` is 0.
 
-    `key` is empty if it is unknown. With `superseded`, a later version of the key exists, so only its history has a gap.
-    `found` is the number of records of these revisions that were found on other pages. There may have been more.
+    `key` is empty if it is unknown. `superseded` means that a later version of the key exists, so only its history is
+    affected. `found` is the number of records in this range that were recovered from other pages, although there may
+    originally have been more.
     """
 
     first: int
@@ -36,18 +39,20 @@ class Missing:
 
 @dataclass(slots=True)
 class Tally:
-    """The result of `count`. For keys whose newest record may have been deleted, `doubtful` has the revision of this record."""
+    """Statistics about the salvaged records, as returned by `count`. `doubtful` maps each key whose latest record may
+    have been deleted to that record's revision.
+    """
 
     counts: dict[Origin, int] = field(default_factory=lambda: dict.fromkeys(Origin, 0))
     leases: dict[bytes, int] = field(default_factory=dict)
-    """Every live key, and the lease that it is attached to, or 0."""
+    """The lease ID of every live key, or 0 if the key has no lease."""
     missing: list[Missing] = field(default_factory=list)
     doubtful: dict[bytes, int] = field(default_factory=dict)
     last: int = 0
 
     @property
     def record_count(self) -> int:
-        """The number of all records."""
+        """The total number of records."""
         return sum(self.counts.values())
 
 
@@ -60,10 +65,11 @@ def count(
     named: Mapping[int, bytes] | None = None,
     explained: Container[int] = (),
 ) -> Tally:
-    """Count `items`, which must be in order, and list the records that are missing between and after them.
+    """Count `items`, which must be in revision order, and list the records that are missing between and after them.
 
-    `damaged` has damaged records, some of which also have an intact copy in `items`. It is filled while `items` is read. `named`
-    has lost revisions whose key is known from the log, and `explained` has revisions whose writes are known.
+    `damaged` contains the corrupt records, some of which also have an intact version in `items`. It is populated as
+    `items` is consumed. `named` maps lost revisions to keys known from the WAL, and `explained` contains the revisions
+    whose writes are known.
     """
     tally, gaps, damaged = Tally(), _Gaps(max(compact, 1)), damaged if damaged is not None else {}
     old = _OldHoles(holes, compact)
@@ -98,7 +104,8 @@ def count(
         tally.last = revision.main
     lost = [damage for key, damage in damaged.items() if key not in intact]
     gaps.reach(max(end, *(damage.revision + 1 for damage in lost), 0))
-    # A lost page that began inside a transaction may have had only the rest of it. That leaves no gap in the numbers.
+    # A lost page that started in the middle of a transaction may have held only the rest of that transaction, which
+    # leaves no gap in the revisions.
     for main in map(_main, unseen):
         gaps.add(main)
     known |= {damage.revision: damage.user_key for damage in lost if damage.user_key}
@@ -108,7 +115,8 @@ def count(
     tally.missing += old.missing(explained)
     unnamed = {damage.revision for damage in lost if damage.revision <= compact and damage.revision not in known}
     tally.missing += [Missing(main, main) for main in unnamed if main not in explained]
-    # A loss after the last record leaves no gap. The branch has the first revision of the lost page, but not its last.
+    # A loss after the last record leaves no gap. The branch page gives the first revision of the lost page, but not the
+    # last.
     if end > max(tally.last, compact) and end not in known:
         tally.missing.append(Missing(end, 0))
     tally.missing.sort(key=lambda missing: (missing.first, missing.key))
@@ -116,9 +124,9 @@ def count(
 
 
 class _OldHoles:
-    """The lost parts of the tree up to the compact revision.
+    """The unreadable parts of the B+tree at or below the compact revision.
 
-    Compactions remove revisions there too, so only branch pages show that a page is lost.
+    Compaction also leaves revision gaps in this range, so lost pages can be detected only from the branch pages.
     """
 
     def __init__(self, holes: Iterable[Hole], compact: int) -> None:
@@ -129,13 +137,13 @@ class _OldHoles:
         self._compact = compact
 
     def take(self, key: bytes) -> None:
-        """Count a record that was found outside the tree."""
+        """Count a record that was recovered from outside the B+tree."""
         position = bisect_right(self._begins, key) - 1
         if position >= 0 and ((upper := self._holes[position].upper) is None or key < upper):
             self._found[position] += 1
 
     def missing(self, explained: Container[int]) -> Iterator[Missing]:
-        """Yield the records that each hole lacks, unless the writes of all its revisions are known."""
+        """Yield the lost revision range for each gap in the tree, unless the writes of all its revisions are known."""
         for hole, found in zip(self._holes, self._found, strict=True):
             first, last = revisions_of(hole, self._compact)
             if not all(main in explained for main in range(first, last + 1)):
@@ -143,7 +151,7 @@ class _OldHoles:
 
 
 def revisions_of(hole: Hole, limit: int) -> tuple[int, int]:
-    """The first and the last revision up to `limit` that may have had records in `hole`."""
+    """Return the first and last revision, up to `limit`, whose records may have been in the unreadable range `hole`."""
     first = max(_main(hole.lower), 1)
     if hole.upper is None:
         return first, limit
@@ -153,27 +161,29 @@ def revisions_of(hole: Hole, limit: int) -> tuple[int, int]:
 
 
 def holds(ranges: Sequence[tuple[int, int]], main: int) -> bool:
-    """Whether `main` is in one of `ranges`, which are sorted and include both ends."""
+    """Check whether revision `main` is in one of the sorted, inclusive `ranges`."""
     position = bisect_right(ranges, main, key=lambda span: span[0])
     return position > 0 and main <= ranges[position - 1][1]
 
 
 def _main(bound: bytes | None) -> int:
-    """The revision of a hole's bound; 0 if there is no bound. For a bound just after a record, the next revision."""
+    """Return the revision of a key range bound, or 0 if there is no bound. A bound immediately after a record maps to
+    the next revision.
+    """
     if bound is None or len(bound) < mvcc.KEY_SIZE:
         return 0
     return int.from_bytes(bound[:8], "big") + bound.endswith(b"\0" * 9)
 
 
 class _Gaps:
-    """The revisions after the compact revision that lack some or all of their records."""
+    """A tracker for the revisions after the compact revision that are missing some or all of their records."""
 
     def __init__(self, floor: int) -> None:
         self._floor, self._main, self._sub = floor, floor, 0
         self._gaps: list[tuple[int, int]] = []
 
     def take(self, main: int, sub: int) -> None:
-        """Add the next record."""
+        """Process the next record's revision, and record any gap before it."""
         if main <= self._floor:
             return
         if main > self._main + 1:
@@ -183,21 +193,21 @@ class _Gaps:
         self._main, self._sub = main, sub
 
     def reach(self, main: int) -> None:
-        """Add a gap between the last record and `main`, because the revision `main` is known to have existed."""
+        """Record a gap between the last record and `main`, a revision that is known to have existed."""
         if main > self._main + 1:
             self._gaps.append((self._main + 1, main - 1))
 
     def add(self, main: int) -> None:
-        """Note that a revision up to the last record is incomplete."""
+        """Mark revision `main` as incomplete if it is not newer than the last record."""
         if self._floor < main <= self._main and not self.has(main):
             insort(self._gaps, (main, main))
 
     def has(self, main: int) -> bool:
-        """Whether `main` is missing."""
+        """Check whether revision `main` is missing or incomplete."""
         return holds(self._gaps, main)
 
     def without(self, known: Iterable[int]) -> list[tuple[int, int]]:
-        """The gaps, without the revisions in `known`."""
+        """Return the gaps, excluding the revisions in `known`."""
         found: list[tuple[int, int]] = []
         named = sorted(known)
         for first, last in dict.fromkeys(self._gaps):

@@ -1,14 +1,14 @@
-"""Detects large values that were partly overwritten. bbolt has no checksum for them, so this is a heuristic.
+"""Detect large values that have been partly overwritten. bbolt does not checksum values, so this is a heuristic.
 
-A record that is larger than a page continues on the following pages, which have no header. If one of them is overwritten (by
-another page, zeros or noise), the foreign block looks like the middle of the value. It is detected by one of these signs:
+A record larger than a page continues on overflow pages, which have no header. If one of them is overwritten with
+another page, zeros or random data, it still looks like part of the value. A block is considered overwritten if:
 
-    it begins with a page header, although pages inside a value have none
-    it repeats one byte, and its neighbours do not
-    it is noise between text, or zeros of any length next to plain text
+* it starts with a page header, which overflow pages do not have;
+* it consists of one repeated byte and its neighbours do not; or
+* it is random data surrounded by text, or zeros of any length next to plain text.
 
-Similar neighbours are examined together, because damage often affects several pages. Damage cannot be detected if it covers the
-whole value, or, except for those zeros, only a few bytes at its end.
+Similar adjacent blocks are examined together because corruption often affects several pages. Corruption cannot be
+detected if it covers the whole value or, apart from the zeros above, only the last few bytes.
 """
 
 from itertools import groupby
@@ -17,15 +17,17 @@ from backstay.formats.bbolt import Buffer, layout
 
 _TEXT = bytes([*range(0x20, 0x7F), *b"\t\n\r"])
 _LEAST_BYTES, _LEAST_IN_TEXT = 64, 8
-"""The minimum size of a block in which damage can be detected. `_LEAST_IN_TEXT` applies to blocks next to plain text."""
+"""The minimum size of a block in which corruption can be detected. `_LEAST_IN_TEXT` applies to blocks adjacent to plain text."""
 _MOSTLY_TEXT, _NOISE = 0.25, 0.5
-"""Shares of bytes that are not text. In objects of Kubernetes, the share is less than `_MOSTLY_TEXT`; in noise, it is about 0.6."""
+"""Thresholds for the proportion of non-text bytes. Kubernetes objects stay below `_MOSTLY_TEXT`, whereas random data is
+at about 0.6.
+"""
 _ENCRYPTED = b"k8s:enc:"
-"""The beginning of a value that an API server has encrypted. The noise after it is not damage."""
+"""The prefix of a value encrypted by the Kubernetes API server. The ciphertext that follows looks random but is not corrupt."""
 
 
 def is_overwritten(buffer: Buffer, page_size: int, start: int, end: int) -> bool:
-    """Whether one of the pages with the value at buffer[start:end] seems to contain other data."""
+    """Check whether any page of the value at `buffer[start:end]` appears to have been overwritten."""
     boundaries = range((start // page_size + 1) * page_size, end, page_size)
     if any(_begins_a_page(buffer[at : min(at + page_size, end)], at // page_size) for at in boundaries):
         return True
@@ -47,7 +49,9 @@ def _begins_a_page(block: bytes, number: int) -> bool:
 
 
 def _kind(block: bytes) -> bytes | str:
-    """The kind of a block: the byte that it repeats, noise, or other content. Equal kinds are examined together."""
+    """Classify a block as a repeated byte, random data or other content, so that adjacent blocks of the same kind can
+    be examined together.
+    """
     if block.count(block[:1]) == len(block):
         return block[:1]
     if len(block) < _LEAST_BYTES:
@@ -73,5 +77,5 @@ def _noise(data: bytes) -> float:
 
 
 def _is_text(block: bytes) -> bool:
-    """Whether `block` is UTF-8 text, in any alphabet. The first and the last character may be incomplete."""
+    """Check whether `block` is UTF-8 text in any script, allowing for truncated characters at either end."""
     return "\ufffd" not in block[3:-3].decode("utf-8", "replace").strip("\ufffd")

@@ -1,12 +1,13 @@
-"""Reads the records on the readable pages of a damaged database, in the order of their revisions.
+"""Read the records on the readable pages of a corrupt database, in revision order.
 
-Most records are in the tree. If the tree has a hole, all pages outside the tree are searched. Some are current pages below
-a lost branch, others are older copies of pages. Records never change, so an older copy is as good as the page, with one
-exception: it may have records that a compaction has deleted since. Hence, for each record in a hole:
+Most records are reachable through the B+tree. If part of the tree is unreadable, all pages outside the tree are
+scanned. Some of them are current pages below a lost branch, and others are stale versions. Records are immutable, so a
+stale page is as good as the current one, except that it may contain records that have since been compacted. Each record
+found for an unreadable part is therefore handled as follows:
 
-    it is newer than the compact revision                  use it, because compactions delete only older records
-    another page skips it between two other records        do not use it: a compaction has deleted it
-    neither                                                use it, but mark it as doubtful, because it may have been deleted
+* If it is newer than the compact revision, it is used, because compaction removes only older records.
+* If another page contains earlier and later records but not this one, it has been compacted and is discarded.
+* Otherwise, it is used but marked as doubtful, because it may have been deleted.
 """
 
 import heapq
@@ -31,18 +32,18 @@ _LEAF_BEGINS, _LEAF_GOES_ON = b"\1", b"\2"
 
 
 class Origin(IntEnum):
-    """Where a record was found."""
+    """The place from which a salvaged record was recovered."""
 
     TREE = 0
     STRAY = 1
-    """On a page outside the tree, but certainly valid."""
+    """Found on a page outside the B+tree, but known to be valid."""
     DOUBTFUL = 2
-    """On a page outside the tree, and possibly deleted since."""
+    """Found on a page outside the B+tree, and may since have been deleted."""
     LOG = 3
 
 
 class Item(NamedTuple):
-    """One element of bucket `key`, and its decoded fields. `create` is 0 for a deletion."""
+    """An element of the `key` bucket together with its decoded fields. `create` is the create revision, or 0 for a tombstone."""
 
     key: bytes
     value: bytes
@@ -53,14 +54,16 @@ class Item(NamedTuple):
 
 
 class Damaged(NamedTuple):
-    """A record that exists but is damaged. `user_key` is empty if it cannot be read."""
+    """A record that exists but is corrupt. `user_key` is empty if the key cannot be read."""
 
     revision: int
     user_key: bytes
 
 
 class _Stray(NamedTuple):
-    """Consecutive records on page `number`, which is outside the tree. Damage can split a page into pieces, counted by `piece`."""
+    """A sequence of records on page `number`, which is unreachable from the B+tree. Corruption can split a page into
+    several sequences, indexed by `piece`.
+    """
 
     first: bytes
     last: bytes
@@ -72,7 +75,9 @@ _EVERYTHING = Hole(b"", None, 0, "")
 
 
 class PageRecords:
-    """Iterate over this object to read the records. `holes` are the lost parts of the tree; an iteration fills `damaged`."""
+    """An iterable over the readable records of a corrupt database. `holes` lists the unreadable parts of the B+tree,
+    and iterating populates `damaged`.
+    """
 
     def __init__(self, database: Database, roots: Roots, compact: Revision, progress: Progress) -> None:
         header = roots.headers.get(schema.KEY)
@@ -81,7 +86,9 @@ class PageRecords:
         self._database, self._compact, self._progress = database, compact, progress
         self._leaves, self._places = array("Q"), list[int]()
         self._kept: dict[int, Found] = {}
-        """Inline buckets and damaged leaves, which `leaf_at` cannot read again. The keys are positions in `_leaves`."""
+        """Inline buckets and corrupt leaves, which are cached because `leaf_at` cannot reread them. The keys are
+        indexes into `_leaves`.
+        """
         self._in_tree = bytearray(pages_in_file(database) + 1)
         last = b""
         progress.begin("reading the B+ tree", database.data_size)
@@ -97,28 +104,31 @@ class PageRecords:
                 _, key, value, _ = part.elements.spans[-1]
                 last = part.elements.data[key:value]
         if not roots.is_newest and header is not None and not (self.holes and self.holes[-1].upper is None):
-            # A later transaction may have added records after the end of this tree.
+            # A later transaction may have added records beyond the end of this tree.
             self._places.append(len(self._leaves))
             self.holes.append(Hole(last + b"\0", None, 0, f"read using {roots.found_by}"))
         self.last_key = last
-        """Of the newest record in the tree; empty if it has none."""
-        self._leads_everywhere = roots.keeps_its_pages or 0 in self._leaves  # an inline bucket has no pages
+        """The bbolt key of the latest record in the tree, or empty if the tree has no records."""
+        # An inline bucket has no pages of its own.
+        self._leads_everywhere = roots.keeps_its_pages or 0 in self._leaves
 
     @property
     def reaches_the_end(self) -> bool:
-        """Whether the newest record of the database is on a readable page of its tree."""
+        """Whether the database's latest record is on a readable page of the B+tree."""
         return not self.holes or self.holes[-1].upper is not None
 
     def __iter__(self) -> Iterator[Item]:
-        """The records of the tree, and those that fill its holes."""
+        """Yield the records in the B+tree, filling unreadable parts with records from other pages."""
         self._progress.begin("reading records", self._database.data_size)
         for part in self._parts():
             yield from self._in_hole(part) if isinstance(part, Hole) else self._on_leaves(part.start, part.stop)
 
     def unchecked(self) -> Iterator[tuple[bytes, bytes, Found | None]]:
-        """Like an iteration, but several times as fast: (key, value, leaf) of each element.
+        """Yield (key, value, leaf) for each element without validating it, which is several times faster than normal
+        iteration.
 
-        An element on a leaf of the tree may be damaged; ask `is_sound`. The others have no leaf, and are checked.
+        Elements from the tree's leaves may be corrupt and can be checked with `is_intact`. All other elements have
+        already been validated, and their leaf is None.
         """
         for part in self._parts():
             if isinstance(part, Hole):
@@ -130,11 +140,11 @@ class PageRecords:
                     yield data[key:value], data[value:end], found
 
     def is_intact(self, key: bytes, leaf: Found) -> bool:
-        """Whether an iteration would give the record with this key."""
+        """Check whether the record `key` on `leaf` passes validation."""
         return any(item.key == key for item in self._intact(leaf, Origin.TREE))
 
     def _parts(self) -> Iterator[range | Hole]:
-        """The holes, and between them positions in `_leaves`."""
+        """Yield the unreadable parts of the tree, interleaved with the ranges of `_leaves` indexes between them."""
         if not self._leads_everywhere:
             yield _EVERYTHING
             return
@@ -145,7 +155,7 @@ class PageRecords:
         yield range(position, len(self._leaves))
 
     def of_tree(self) -> Iterator[Item]:
-        """The records in the tree."""
+        """Return an iterator over only the records that are reachable through the B+tree."""
         self._progress.begin("reading records", self._database.data_size)
         return self._on_leaves(0, len(self._leaves))
 
@@ -176,13 +186,13 @@ class PageRecords:
         return found
 
     def _intact(self, found: Found, origin: Origin) -> Iterator[Item]:
-        """The valid records of one leaf; damaged ones are added to `damaged`."""
+        """Yield the valid records of one leaf, and add the corrupt ones to `damaged`."""
         data, spans, _ = found.elements
         size, data_at = self._database.page_size, found.data_at
         for _, key_at, value_at, end in spans:
             key, value = data[key_at:value_at], data[value_at:end]
             record = decoded(key, value)
-            # The user's value is at the end, after key and numbers; only a lease may follow, with a few bytes.
+            # The user value is the last part of the record, followed at most by a few bytes for the lease.
             start, stop = data_at + end - (len(record.value) if record else 0), data_at + end
             is_lost = record is None or (
                 found.page_count > 1
@@ -198,7 +208,9 @@ class PageRecords:
 
     @cached_property
     def _strays(self) -> list[_Stray]:
-        """The readable leaves outside the tree whose records may fill a hole in the tree, sorted by their first record."""
+        """The readable leaves outside the B+tree that may contain records for its unreadable parts, sorted by their
+        first record.
+        """
         strays = []
         holes = self.holes if self._leads_everywhere else [_EVERYTHING]
         not_strays = _LEAF_BEGINS + _LEAF_GOES_ON if self._leads_everywhere else _LEAF_GOES_ON
@@ -216,18 +228,18 @@ class PageRecords:
         return sorted(strays)
 
     def _pieces(self, number: int) -> list[Found]:
-        """The readable records of the leaf that begins at page `number`."""
+        """Return the readable sequences of records in the leaf that starts at page `number`."""
         found = leaf_at(self._database, number)
         if found is None or found.elements.has_buckets:
             return []
         return in_order(found, self._database.page_size, b"", None, is_revision)
 
     def _in_hole(self, hole: Hole) -> Iterator[Item]:
-        """Merge the records that stray pages have for `hole`."""
+        """Merge the records that pages outside the B+tree contain for the unreadable range `hole`."""
         waiting = [candidate for candidate in reversed(self._strays) if _meet(candidate.first, candidate.last, hole)]
-        # For each page: the key of its next record, the page, that record, and the records after it.
+        # A heap with one item per page: (next record's key, page, next record, remaining records).
         heads: list[tuple[bytes, _Stray, Item, Iterator[Item]]] = []
-        begun: set[_Stray] = set()  # pages of which at least one record was already read
+        begun: set[_Stray] = set()  # Pages from which at least one record has been read.
         while waiting or heads:
             while waiting and (not heads or waiting[-1].first <= heads[0][0]):
                 stray = waiting.pop()
@@ -239,7 +251,7 @@ class PageRecords:
                 holders.append(heapq.heappop(heads))
             if hole.lower <= least and (hole.upper is None or least < hole.upper):
                 origin = self._origin(least, [stray for _, stray, _, _ in holders])
-                # If a page has earlier and later records, but not this record, then a compaction has deleted this record.
+                # If another page contains earlier and later records but not this one, the record has been compacted.
                 is_gone = origin is Origin.DOUBTFUL and any(stray in begun for _, stray, _, _ in heads)
                 if not is_gone or least in self.damaged:
                     yield holders[0][2]._replace(origin=origin)
@@ -248,7 +260,7 @@ class PageRecords:
                 self._push(heads, stray, rest)
 
     def _origin(self, key: bytes, holders: list[_Stray]) -> Origin:
-        """The origin of a record that is on the pages `holders`."""
+        """Determine the origin of a record that was found on the pages in `holders`."""
         if any(self._in_tree[stray.number] for stray in holders):
             return Origin.TREE
         return Origin.DOUBTFUL if mvcc.decode_revision(key).main <= self._compact else Origin.STRAY
@@ -261,12 +273,12 @@ class PageRecords:
 
 
 def decoded(key: bytes, value: bytes) -> KeyValue | None:
-    """Decode a record. Returns None if it is implausible, for example if key and value have different revisions."""
+    """Decode a record, or return None if it is implausible, for example if its key and value have different revisions."""
     try:
         revision, item = mvcc.decode_record(key, value)
     except FormatError:
         return None
-    if revision.tombstone or not value:  # a value of zero bytes marks a raised revision
+    if revision.tombstone or not value:  # An empty value marks a revision bump.
         return item
     is_first = item.create_revision == revision.main
     is_plausible = 0 < item.create_revision <= revision.main and item.version > 0 and (item.version == 1) == is_first

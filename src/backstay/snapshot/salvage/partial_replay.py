@@ -1,11 +1,12 @@
-"""Applies the writes in the log as a server would, even if the database has lost records that they depend on.
+"""Apply the writes in the WAL as etcd would, even if records that they depend on have been lost from the database.
 
-    the log still has entry 1        all entries are applied to an empty store, which gives the whole history
-    its first entries are deleted    the entries that the database lacks are applied to the records that were found
+If the WAL still contains entry 1, all entries are applied to an empty database, which reproduces the entire history.
+Otherwise, the entries missing from the database are applied on top of the recovered records.
 
-Kubernetes writes "if KEY still has revision 4711, then ...". If the record of 4711 is lost, the write would be refused now,
-although it was acknowledged. So a condition counts as met if its revision is later than all known revisions of its key. Such a
-condition also shows which key was written at that revision.
+Kubernetes writes are conditional, as in "if KEY is still at revision 4711, then ...". If the record for revision 4711
+has been lost, the write would now fail even though it was acknowledged. A comparison is therefore treated as true if
+its revision is later than all known revisions of the key. The comparison also reveals which key was written at that
+revision.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -31,9 +32,11 @@ Buckets = Mapping[bytes, Mapping[bytes, bytes]]
 
 @dataclass(slots=True)
 class Replayed:
-    """The store after the log was applied. `lost` has the revisions and keys of records that are known only from conditions.
+    """The state after replaying the WAL. `lost` maps revisions to keys for records that are known only from transaction
+    comparisons.
 
-    With `is_estimated`, revisions are approximate, so a condition may expect a revision that `state` has not reached yet.
+    If `is_estimated` is true, revisions are approximate, so a comparison may expect a revision that `state` has not yet
+    reached.
     """
 
     state: StoreState
@@ -43,12 +46,12 @@ class Replayed:
     is_estimated: bool = False
 
     def records(self) -> Iterator[Record]:
-        """The records from the log, in order."""
+        """Return an iterator over the records produced by the replay, in order."""
         return self.state.records()
 
 
 def replay_everything(log: LogRemains) -> Replayed:
-    """Apply `log`, which must have the whole history, to an empty store."""
+    """Replay a WAL that contains the entire history into an empty database."""
     replayed = Replayed(load_state(empty_database()))
     for entry in log.entries(1):
         _apply(replayed, entry)
@@ -64,9 +67,10 @@ def replay_tail(
     *,
     is_estimated: bool = False,
 ) -> Replayed:
-    """Apply the entries of `log` from index `start` on to a store with the records `found`, other `buckets`, and this `revision`.
+    """Replay the WAL from index `start` on a database at `revision` that consists of the `found` records and the other
+    `buckets`.
 
-    A missing entry counts as one revision, because nearly all entries are writes.
+    Each missing entry is counted as one revision, because almost all entries are writes.
     """
     interest = Interest(logged_requests(log.entries(start)))
     newest: dict[bytes, Item] = {}
@@ -84,7 +88,7 @@ def replay_tail(
 
 
 def expected_revision(log: LogRemains) -> int:
-    """The lowest possible revision of the store at the beginning of `log`, computed from the conditions of writes."""
+    """Return a lower bound for the revision at the start of the WAL, inferred from transaction comparisons."""
     newest, written = 1, 0
     for body in logged_requests(log.entries(log.first_index)):
         if isinstance(body, requests.Txn):
@@ -97,7 +101,9 @@ def expected_revision(log: LogRemains) -> int:
 
 
 def _state_of(newest: Mapping[bytes, Item], buckets: Buckets) -> StoreState:
-    """A store with the newest records of only the keys that the log needs. So it is small even for a large database."""
+    """Build a state that contains only the latest records of the keys that the WAL refers to, so that it stays small
+    even for a large database.
+    """
     whole: dict[bytes, Mapping[bytes, bytes]] = {name: {} for name in schema.BUCKETS}
     whole |= buckets
     whole[schema.KEY] = {item.key: item.value for item in newest.values()}
@@ -122,9 +128,9 @@ def _apply(replayed: Replayed, entry: LogEntry, *, is_lenient: bool = False) -> 
 
 
 def _without_lost(replayed: Replayed, body: requests.Txn) -> requests.Txn:
-    """`body` without the conditions about records that are lost."""
+    """Return the transaction without the comparisons that refer to lost records."""
     state, kept = replayed.state, []
-    # An estimated revision of the store is too low by at most one revision for each applied entry.
+    # An estimated revision is too low by at most one for each applied entry.
     reach = state.revision + (replayed.entry_count if replayed.is_estimated else 0)
     changed = {part.key for operation in body.success if (part := operation.put or operation.delete_range) is not None}
     for comparison in body.compare:
@@ -146,9 +152,10 @@ def _without_lost(replayed: Replayed, body: requests.Txn) -> requests.Txn:
 
 
 def logged_items(replayed: Replayed, compact: Revision) -> Iterator[Item]:
-    """The records from the log, without those that a later one has replaced up to the compact revision.
+    """Yield the records from the WAL, omitting those superseded at or before the compact revision.
 
-    Compacted deletions stay: the database may still have an older put of the key, which would otherwise come back.
+    Compacted tombstones are kept, because the database may still contain an older put that would otherwise resurrect
+    the key.
     """
     newest: dict[bytes, RevisionKey] = {}
     for revision, item in replayed.records():

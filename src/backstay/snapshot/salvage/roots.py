@@ -1,12 +1,14 @@
-"""Finds the root pages of the buckets in a damaged database, from the newest transaction that can be read.
+"""Find the root pages of the buckets in a corrupt database, using the latest readable transaction.
 
-Every transaction writes a new page with the list of buckets. Older copies stay in the file until their pages are reused. Each copy
-refers to a bucket `meta`, whose `consistent_index` shows which copy is the newest.
+Every transaction writes a new page that lists the buckets, and older versions remain in the file until their pages are
+reused. Each version refers to a `meta` bucket whose `consistent_index` indicates its age. The following sources are
+tried in order:
 
-    meta page, newest    -> the latest state of the buckets
-    meta page, other     -> the previous transaction; only in a database that etcd wrote to, not in a snapshot
-    any older copy       -> the one with the highest consistent_index
-    no copy at all       -> only the records, below the top branch with the newest record
+1. The newer meta page, which gives the latest state of the buckets.
+2. The other meta page, which gives the previous transaction. This applies only to a database that etcd has written to,
+   not to a snapshot.
+3. The older bucket list with the highest `consistent_index`.
+4. The top-level branch page that leads to the latest record, which recovers only the records.
 """
 
 from collections.abc import Mapping
@@ -20,10 +22,10 @@ from backstay.formats.bbolt.damaged_file import NO_ROOT, Found, Hole, branch_at,
 
 @dataclass(frozen=True, slots=True)
 class Roots:
-    """The header of every bucket that was found. `is_newest` is false if a later transaction is lost.
+    """The headers of the buckets that were found. `is_newest` is false if a later transaction has been lost.
 
-    bbolt keeps all pages of the two transactions that its meta pages name. Pages of an older tree may have been
-    reused since, so the tree may be incomplete: `keeps_its_pages` is then false.
+    bbolt preserves all pages of the two transactions referenced by its meta pages. The pages of an older tree may have
+    been reused, so that tree may be incomplete, and `keeps_its_pages` is then false.
     """
 
     headers: Mapping[bytes, bytes] = field(default_factory=dict)
@@ -33,7 +35,7 @@ class Roots:
 
 
 def find_roots(database: Database) -> Roots:
-    """Find the buckets of `database`. Raises no errors; buckets that cannot be found are absent."""
+    """Locate the buckets of `database`. Buckets that cannot be found are omitted instead of causing an error."""
     metas = [candidate for candidate in database.metas if isinstance(candidate, Meta) and candidate.root != NO_ROOT]
     is_whole = all(isinstance(candidate, Meta) for candidate in database.metas)
     for number, meta in enumerate(sorted(metas, key=lambda candidate: -candidate.transaction)):
@@ -44,7 +46,9 @@ def find_roots(database: Database) -> Roots:
 
 
 def _listed(parts: list[Found | Hole]) -> dict[bytes, bytes]:
-    """The bucket headers in the root bucket; empty if a part of it is lost, or if it does not belong to etcd."""
+    """Return the bucket headers in the root bucket, or an empty dict if it is partly unreadable or does not belong to
+    an etcd database.
+    """
     headers: dict[bytes, bytes] = {}
     for part in parts:
         if isinstance(part, Hole):
@@ -84,7 +88,9 @@ def _older_copy(database: Database) -> Roots:
 
 
 def _age(database: Database, headers: Mapping[bytes, bytes]) -> tuple[int, bytes]:
-    """The age of a list of buckets, for comparisons: the index of the last applied log entry, and the finished compaction."""
+    """Return a sort key for a bucket list, consisting of its consistent index and finished compaction revision. Newer
+    lists sort higher.
+    """
     items, _ = read_bucket(database, headers.get(schema.META, b""))
     try:
         index = schema.decode_u64(items.get(schema.CONSISTENT_INDEX, b""), "consistent_index")
@@ -94,7 +100,7 @@ def _age(database: Database, headers: Mapping[bytes, bytes]) -> tuple[int, bytes
 
 
 def read_bucket(database: Database, header: bytes) -> tuple[dict[bytes, bytes], list[Hole]]:
-    """The readable elements of a small bucket, and its holes."""
+    """Return the readable elements of a small bucket and its unreadable ranges."""
     items, holes = dict[bytes, bytes](), list[Hole]()
     for part in walk(database, header):
         if isinstance(part, Hole):
@@ -106,7 +112,9 @@ def read_bucket(database: Database, header: bytes) -> tuple[dict[bytes, bytes], 
 
 
 def _record_root(database: Database, branches: Mapping[int, list[tuple[bytes, int]]]) -> int | None:
-    """The page of the top branch with the newest record. A branch is at the top if no other branch refers to it."""
+    """Return the number of the top-level branch page that leads to the latest record. A branch is top-level if no other
+    branch refers to it.
+    """
     led_to = {child for children in branches.values() for _, child in children}
 
     def newest(number: int) -> bytes:
@@ -125,7 +133,7 @@ def _record_root(database: Database, branches: Mapping[int, list[tuple[bytes, in
 
 
 def is_revision(key: bytes) -> bool:
-    """Whether this is the key of a record."""
+    """Check whether `key` is a valid encoded revision, as used in the `key` bucket."""
     try:
         return bool(mvcc.decode_revision(key))
     except FormatError:

@@ -1,4 +1,4 @@
-"""What `examine` has saved of a damaged store: its records and other buckets, and what is lost."""
+"""The result of salvaging a corrupt database: the recovered records and buckets, and a list of what was lost."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -15,7 +15,7 @@ from backstay.text.values import Revision
 
 @dataclass(frozen=True, slots=True)
 class MissingEntry:
-    """Lost data other than records: the entry `key` of `bucket`, and perhaps the entries after it."""
+    """Lost data outside the `key` bucket: the entry `key` in `bucket`, and possibly the entries after it."""
 
     bucket: str
     key: bytes
@@ -23,7 +23,7 @@ class MissingEntry:
 
 @dataclass(slots=True)
 class Salvage:
-    """The result of `examine`. With `log_is_whole`, the log contains the whole history."""
+    """The data recovered by `examine`. `log_is_whole` is true if the WAL contains the entire history."""
 
     damaged: DamagedStore
     pages: PageRecords
@@ -33,27 +33,27 @@ class Salvage:
     found_by: str
     log_is_whole: bool = False
     log_has_the_end: bool = False
-    """Whether the log shows that the newest transaction on a readable page was the last one."""
+    """Whether the WAL confirms that the latest transaction on a readable page was the database's last transaction."""
     log_entries: int = 0
     corrected: int = 0
     missing_entries: tuple[MissingEntry, ...] = ()
     notes: tuple[str, ...] = ()
     unknown_until: int = 0
-    """The revision at which the log begins, if nothing of the database is left."""
+    """The estimated revision at which the WAL starts, if no records could be recovered from the database."""
     lost_entries: tuple[LostEntries, ...] = ()
     left_out: frozenset[bytes] = frozenset()
     recovered: tuple[Item, ...] = ()
-    """Lost records that were recovered from the log."""
+    """The lost records that were recovered from the WAL."""
     explained: frozenset[int] = frozenset()
-    """Lost revisions whose writes are in the log. They are not reported as missing."""
+    """The lost revisions whose writes were found in the WAL. They are not reported as missing."""
     incomplete: frozenset[int] = frozenset()
-    """Revisions that still lack a record, although the log has supplied others."""
+    """The revisions for which the WAL supplied only some of the records."""
     replayed: Replayed | None = None
     keeps_history: bool = True
 
     @property
     def revision(self) -> Revision:
-        """The newest revision that is known to have existed."""
+        """The highest revision known to have existed."""
         missing = max((max(gap.first, gap.last) for gap in self.tally.missing), default=0)
         return Revision(max(self.tally.last, self.compact_revision, missing, 1))
 
@@ -64,16 +64,16 @@ class Salvage:
 
     @property
     def missing(self) -> tuple[Missing, ...]:
-        """The known lost records."""
+        """The records that are known to have been lost."""
         return tuple(self.tally.missing)
 
     @property
     def is_complete(self) -> bool:
-        """True if there is no sign of missing or outdated data."""
+        """Whether the salvaged data shows no sign of being incomplete or stale."""
         return not (self.tally.missing or self.tally.doubtful or self.missing_entries or self.lost_entries)
 
     def items(self) -> Iterator[Item]:
-        """The records, in the order of their revisions."""
+        """Yield the salvaged records in revision order."""
         found = self.pages.of_tree() if self.log_is_whole else iter(self.pages)
         log = logged_items(self.replayed, self.compact_revision) if self.replayed is not None else iter(())
         for item in merged(found, chain(self.recovered, log), self):
@@ -82,7 +82,9 @@ class Salvage:
 
 
 def merged(found: Iterator[Item], log: Iterator[Item], salvage: Salvage) -> Iterator[Item]:
-    """Merge `found` and `log` in order. If a record differs, the one from the log is used, because only the log has checksums."""
+    """Merge the records from the database and the WAL in revision order. If they differ, the WAL's record is used
+    because only the WAL has checksums.
+    """
     salvage.corrected = 0
     other = next(log, None)
     for item in found:

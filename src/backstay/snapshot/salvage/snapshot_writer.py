@@ -1,4 +1,4 @@
-"""Writes the snapshot of a salvage under a temporary name, and renames the file only if it passes the verification."""
+"""Write the salvaged snapshot under a temporary name, and rename it only if it passes verification."""
 
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -23,13 +23,15 @@ from backstay.text.values import NO_COMPACTION, LeaseId
 
 
 def write(salvage: Salvage, target: Path, *, disk: Disk, progress: Progress) -> str:
-    """Write the snapshot `target`; returns its SHA-256. Raises the errors of `durable_file`, and `RestoreUnproven`."""
+    """Write the salvaged snapshot to `target` and return its SHA-256. Raises `RestoreUnproven` if verification fails,
+    or the errors of `durable_file`.
+    """
     try:
         return _write(salvage, target, disk, progress)
     except errors.RestoreUnproven:
         if not salvage.keeps_history:
             raise
-    # The records contradict each other, so only the newest record of each key can be used.
+    # The records are inconsistent, so retry with only the latest record of each key.
     salvage.keeps_history = False
     salvage.notes += ("the revision history was omitted because the records for one of the keys contradict each other",)
     return _write(salvage, target, disk, progress)
@@ -48,14 +50,16 @@ def _write(salvage: Salvage, target: Path, disk: Disk, progress: Progress) -> st
 
 
 def _records(salvage: Salvage) -> Iterator[Element]:
-    """The records without the compacted ones. Some of those may be lost unnoticed, so the others could have version gaps."""
+    """Return the records that survive compaction. Compacted records are dropped because some may have been lost
+    undetected, which would leave gaps in key versions.
+    """
     heads = ((pack(mvcc.decode_revision(item.key)), item.user_key) for item in salvage.items())
     survives = survivor_test(heads, salvage.written_compact_revision)
     return ((item.key, item.value) for item in salvage.items() if survives(pack(mvcc.decode_revision(item.key))))
 
 
 def _elements(salvage: Salvage) -> Iterator[BucketElement]:
-    """All buckets except `key`. Buckets that are lost become empty buckets, as in a new store."""
+    """Yield the elements of all buckets except `key`. Lost buckets are recreated empty, as in a new database."""
     entries = {name: dict(salvage.entries.get(name, {})) for name in {*schema.BUCKETS, *salvage.entries} - {schema.KEY}}
     leases = entries[schema.LEASE]
     for lease in set(salvage.tally.leases.values()) - {0}:
@@ -77,7 +81,7 @@ def _meta(salvage: Salvage, found: Mapping[bytes, bytes]) -> dict[bytes, bytes]:
 
 
 def _refuse_invalid(written: Path, target: Path, progress: Progress) -> None:
-    """Raise `RestoreUnproven` if the new file fails the verification, because a server would not notice the damage."""
+    """Raise `RestoreUnproven` if the new file fails verification, because etcd itself would not detect the corruption."""
     with open_file(written) as store:
         verification = verify(store, Level.COHERENT, progress=progress)
     wrong = [

@@ -1,7 +1,7 @@
-"""Opens a damaged store for reading: a snapshot, packed or not, a bare `db`, or a data directory with its log.
+"""Open a corrupt snapshot (optionally compressed or encrypted), bare `db` file or data directory for salvage.
 
-Other commands refuse a store without a valid meta page or with an inconsistent log; this module accepts such stores.
-The files are mapped for reading, and locked, so that no etcd can write to them.
+Unlike other commands, this module accepts a database without a valid meta page or with an inconsistent WAL. The files
+are mapped read-only and locked so that etcd cannot write to them.
 """
 
 import hashlib
@@ -30,7 +30,7 @@ from backstay.text.values import size_text
 
 @dataclass(frozen=True, slots=True)
 class DamagedStore:
-    """The readable parts of a damaged store. `log` has no entries if the source is a file."""
+    """The readable parts of a corrupt snapshot or data directory. `log` is empty if the source is a single file."""
 
     path: Path
     description: str
@@ -40,14 +40,16 @@ class DamagedStore:
     files: tuple[MappedFile, ...]
 
     def require_unchanged(self) -> None:
-        """Raise `SourceChanged` if any file was written to since it was opened."""
+        """Raise `SourceChanged` if any file has been modified since it was opened."""
         for file in self.files:
             file.require_unchanged()
 
 
 @contextmanager
 def open_damaged(path: Path, unpacking: Unpacking) -> Iterator[DamagedStore]:
-    """Open `path`. Raises `SourceNotFound`, `SourceUnreadable`, `DirectoryInUse`, the errors of unpacking, `NoSnapshot`."""
+    """Open a possibly corrupt source for salvage. May raise `SourceNotFound`, `SourceUnreadable`, `DirectoryInUse`,
+    `NoSnapshot` or an unpacking error.
+    """
     with ExitStack() as opened:
         if file_status.is_dir(path) and is_data_directory(path):
             yield _directory(opened, path, unpacking)
@@ -79,7 +81,7 @@ def open_damaged(path: Path, unpacking: Unpacking) -> Iterator[DamagedStore]:
 
 
 def _is_as_saved(file: Buffer, progress: Progress) -> bool:
-    """Whether the SHA-256 at the end is correct. Also true if the file has no SHA-256."""
+    """Check whether the file matches its SHA-256 trailer. A file without a trailer passes."""
     trailer = trailer_of(file)
     if trailer is None:
         return True

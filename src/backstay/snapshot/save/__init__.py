@@ -1,16 +1,16 @@
-"""Saves a snapshot of a running member: chooses the member, streams its database, and verifies the file.
+"""Save a snapshot of a running member: choose the member, stream its database and verify the file.
 
-A file gets its final name only after it has been verified.
+The file is renamed to its final name only after it has been verified.
 
-    target             the path of the file, and whether there is enough room
-    stream             chunks of the Snapshot call -> bytes on disk and their SHA-256
-    hash_check         compares HashKV of the file with HashKV of the members
-    stored_hash_check  compares the members of a large database without pausing them
-    verify             everything that must be true before a file may be kept
-    majority           whose data a backup takes if members differ
-    member_choice      chooses the member in a running cluster, and connects to it
-    save               carries out all steps in order
-    offline            a snapshot of a member that does not run
+* `target` resolves the output path and checks for sufficient disk space.
+* `stream` writes the chunks of the Snapshot RPC to disk and computes their SHA-256.
+* `hash_check` compares the file's HashKV with the members' HashKV.
+* `stored_hash_check` compares the members of a large database without pausing their writes.
+* `verify` runs the checks that a file must pass to be kept.
+* `majority` decides which member to back up if the members have diverged.
+* `member_choice` selects a member of a running cluster and connects to it.
+* `save` runs all steps in order.
+* `offline` takes a snapshot of a stopped member.
 """
 
 from backstay.snapshot.save.save import SaveReport, SnapshotSource, save, saved_without_name

@@ -1,12 +1,15 @@
-"""Compares the HashKV of members with the HashKV of a file, at the revision of the file.
+"""Compare the HashKV of a snapshot file with the members' HashKV at the same revision.
 
-Two hashes can be compared only at the same revision *and* the same compact revision (etcd-files section 4). So:
+Hashes are comparable only if both the revision *and* the compact revision match (see etcd-files, section 4). This has
+several consequences:
 
-* If a member has compacted since, the hash of the file is computed for the member's compact revision.
-* If a member lags behind, it is asked again for a few seconds.
-* For the revision of its last compaction, etcd 3.5.5 or newer returns a stored hash, which belongs to the previous compact
-  revision. Then the member is asked for the hash of its newest revision, which is usually the same revision.
-* If a key was deleted at exactly the compact revision, the hash depends on the release of etcd. The file may match either hash.
+* If a member has compacted since the snapshot, the file's hash is recomputed for the member's compact revision.
+* If a member is lagging, the request is retried for a few seconds.
+* For the revision of its last compaction, etcd 3.5.5 and later return a stored hash that is based on the previous
+  compact revision. The hash of the member's latest revision, which is usually the same revision, is then requested
+  instead.
+* If a key was deleted at exactly the compact revision, the hash depends on the etcd release, and either variant is
+  accepted.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -26,7 +29,7 @@ lazy from backstay.etcd.messages.results import HashKV
 lazy from backstay.runtime.wait import poll
 
 WAIT_SECONDS = 3.0
-"""How long to wait for a member that lags behind."""
+"""How long to wait for a lagging member to catch up."""
 
 _PAUSE_SECONDS = 0.1
 _PARALLEL = 8
@@ -38,7 +41,7 @@ _RULES = (
 
 
 class Verdict(Enum):
-    """The result of a comparison."""
+    """The result of comparing a member's hash with the snapshot."""
 
     SAME = "same"
     DIFFERENT = "different"
@@ -47,20 +50,20 @@ class Verdict(Enum):
 
 @dataclass(frozen=True, slots=True)
 class HashSource:
-    """A member that can be asked for HashKV at a revision (0: its newest); `ask` raises `BackstayError`."""
+    """A member that can be queried for its HashKV at a revision (0 for the latest). `ask` raises `BackstayError` on failure."""
 
     endpoint: str
     member_id: MemberId
     ask: Callable[[Revision], HashKV]
     client: Client | None = None
-    """The connection over which a backup asks for the hashes that the member has stored."""
+    """The client used to fetch the member's stored compaction hashes."""
 
     def __str__(self) -> str:
         return f"{self.endpoint} (member {hex_id(self.member_id)})"
 
 
 def answers_only_of(member_id: MemberId, ask: Callable[[Revision], HashKV]) -> Callable[[Revision], HashKV]:
-    """Wrap `ask` to refuse answers of other members, because several hosts may publish `localhost` as their address."""
+    """Wrap `ask` to reject responses from any other member, because several hosts may advertise `localhost` as their address."""
 
     def asked(revision: Revision) -> HashKV:
         answer = ask(revision)
@@ -80,7 +83,7 @@ def answers_only_of(member_id: MemberId, ask: Callable[[Revision], HashKV]) -> C
 
 @dataclass(frozen=True, slots=True)
 class MemberHash:
-    """The answer of a member: a hash, or the error."""
+    """A member's response to a HashKV request, which is either a hash or an error."""
 
     member: HashSource
     hash_kv: HashKV | None = None
@@ -89,7 +92,9 @@ class MemberHash:
 
 @dataclass(frozen=True, slots=True)
 class Comparison:
-    """The comparison of one member with the file. `why` is a sentence if the hashes differ or could not be compared."""
+    """The result of comparing one member with the snapshot file. `why` gives the reason if the hashes differ or could
+    not be compared.
+    """
 
     endpoint: str
     member_id: MemberId
@@ -100,14 +105,14 @@ class Comparison:
 
 
 FileHash = Callable[[Revision, Revision, HashRule], int]
-"""Computes HashKV of the file for a revision, a compact revision and a rule."""
+"""A function that computes the file's HashKV for a given revision, compact revision and hash rule."""
 
 
 @contextmanager
 def asking(
     members: Sequence[HashSource], revision: Revision, compact_revision: Revision, clock: Clock
 ) -> Iterator[list[Future[MemberHash]]]:
-    """Ask all members in the background. The futures are in the order of `members`."""
+    """Request HashKV from all members in the background, and yield the futures in the order of `members`."""
     if not members:
         yield []
         return
@@ -115,11 +120,13 @@ def asking(
     try:
         yield [pool.submit(ask, member, revision, compact_revision, clock) for member in members]
     finally:
-        pool.shutdown(wait=False, cancel_futures=True)  # an interrupted save must not wait for slow members
+        pool.shutdown(wait=False, cancel_futures=True)  # An interrupted save must not wait for slow members.
 
 
 def ask(member: HashSource, revision: Revision, compact_revision: Revision, clock: Clock) -> MemberHash:
-    """The member's hash at `revision`, if possible with a compact revision of at least `compact_revision`."""
+    """Fetch the member's HashKV at `revision`, retrying briefly until the member has reached that revision and
+    `compact_revision`.
+    """
     for _ in poll(clock, timeout=WAIT_SECONDS, interval=_PAUSE_SECONDS):
         try:
             answer = _ask_once(member, revision, compact_revision)
@@ -138,7 +145,7 @@ def _ask_once(member: HashSource, revision: Revision, compact_revision: Revision
     try:
         answer = member.ask(revision)
     except errors.RevisionCompacted:
-        # Releases before 3.4.27 and 3.5.10 refuse to return the hash at exactly the compact revision.
+        # etcd releases before 3.4.27 and 3.5.10 reject a hash request at exactly the compact revision.
         if revision != compact_revision:
             raise
         newest = _newest_at(member, revision)
@@ -151,17 +158,17 @@ def _ask_once(member: HashSource, revision: Revision, compact_revision: Revision
 
 
 def _newest_at(member: HashSource, revision: Revision) -> HashKV | None:
-    """The hash of the newest revision; None if the newest revision is not `revision`.
+    """Return the hash at the member's latest revision, or None if that revision is not `revision`.
 
-    Before 3.6, etcd reads the revision for its answer after it has computed the hash, so the hash may belong to an older revision.
-    If two answers in a row have the same revision, the second hash belongs to this revision.
+    Before 3.6, etcd reads the revision for its response after computing the hash, so the hash may belong to an older
+    revision. If two consecutive responses report the same revision, the second hash must belong to that revision.
     """
     answers = [member.ask(_NEWEST), member.ask(_NEWEST)]
     return answers[1] if all(answer.revision == revision for answer in answers) else None
 
 
 def compare(answer: MemberHash, revision: Revision, compact_revision: Revision, file_hash: FileHash) -> Comparison:
-    """Compare one answer with the file, whose compact revision is `compact_revision`."""
+    """Compare a member's hash with the snapshot file, whose compact revision is `compact_revision`."""
     member, got = answer.member, answer.hash_kv
     if got is None:
         problem = answer.problem
@@ -183,7 +190,7 @@ def compare(answer: MemberHash, revision: Revision, compact_revision: Revision, 
 
 
 def refusal_of(sender: HashSource, comparisons: Sequence[Comparison]) -> BackstayError | None:
-    """The error that refuses the snapshot of `sender`; None if no member differs from it."""
+    """Return the error for rejecting the snapshot from `sender`, or None if no member's hash differs from the snapshot."""
     different = [comparison for comparison in comparisons if comparison.verdict is Verdict.DIFFERENT]
     if not different:
         return None

@@ -1,6 +1,7 @@
-"""Which members' data a backup takes if the members differ: that of the largest group that agrees, of at least two.
+"""Decide which data to back up when members have diverged. The largest group of at least two matching members is used.
 
-A member that differs is reported. It must stop neither the backups nor the archive, because then one fault would cause another.
+A diverged member is reported, but it must not stop backups or continuous archiving, because one fault would then cause
+a second.
 """
 
 import logging
@@ -18,7 +19,9 @@ _log = logging.getLogger(__name__)
 
 
 class SenderOutvoted(errors.MembersDisagree):
-    """The member that has sent the snapshot differs from a larger group. `endpoint` leads to a member of that group."""
+    """Raised if the member that sent the snapshot differs from a larger group of members. `endpoint` is the address of
+    a member of that group.
+    """
 
     def __init__(self, refusal: errors.BackstayError, endpoint: str) -> None:
         super().__init__(refusal.what, where=refusal.where, why=refusal.why, next_step=refusal.next_step)
@@ -26,12 +29,12 @@ class SenderOutvoted(errors.MembersDisagree):
 
 
 def agreeing_with_snapshot(sender: MemberId, comparisons: Sequence[Comparison]) -> frozenset[MemberId]:
-    """The members that have the data of the snapshot, including its `sender`."""
+    """Return the members whose data matches the snapshot, including its `sender`."""
     return frozenset({sender, *(one.member_id for one in comparisons if one.verdict is Verdict.SAME)})
 
 
 def largest_other_group(comparisons: Sequence[Comparison]) -> list[Comparison]:
-    """The most members that differ from the snapshot, and agree with each other."""
+    """Return the largest group of members that match each other but differ from the snapshot."""
     different = [one for one in comparisons if one.verdict is Verdict.DIFFERENT]
     groups = Counter((one.compact_revision, one.hash) for one in different)
     largest = max(groups, key=groups.__getitem__, default=None)
@@ -39,7 +42,7 @@ def largest_other_group(comparisons: Sequence[Comparison]) -> list[Comparison]:
 
 
 def difference_findings(comparisons: Sequence[Comparison]) -> list[Finding]:
-    """A warning for each member that differs from a snapshot that was kept."""
+    """Return a warning for each member whose data differs from a snapshot that was accepted."""
     return [
         MEMBER_OUTVOTED.at(one.endpoint, f"the data on member {hex_id(one.member_id)} differs from the other members")
         for one in comparisons
@@ -50,9 +53,9 @@ def difference_findings(comparisons: Sequence[Comparison]) -> list[Finding]:
 def from_majority[Result](
     save: Callable[[Endpoint | None], Result], options: ConnectionOptions, *, is_named: bool
 ) -> Result:
-    """Call `save` without a sender. If that one is outvoted, call it again with a member of the majority.
+    """Call `save` with the default member, and retry with a member of the majority if the first one is outvoted.
 
-    If the endpoints of `options` are named by the user, no other member may send the snapshot.
+    If the user specified the endpoints explicitly (`is_named`), the retry must use one of those endpoints.
     """
     try:
         return save(None)

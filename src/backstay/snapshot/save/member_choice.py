@@ -1,7 +1,7 @@
-"""Chooses the member of a running cluster for a snapshot, and the members to compare it with.
+"""Select the member of a running cluster to snapshot, and the members to compare it with.
 
-The command line and jobs use this module. It changes nothing in the cluster, and closes all connections at the end of the
-`with` block.
+This module is used by the CLI and by jobs. It does not modify the cluster, and it closes all connections at the end of
+the `with` block.
 """
 
 import contextlib
@@ -22,7 +22,7 @@ from backstay.text.values import MemberId
 
 @dataclass(frozen=True, slots=True)
 class ChosenMember:
-    """The member to copy, its status, and a sentence that explains the choice (`why`)."""
+    """The member selected for a snapshot, with its status and the reason for the choice (`why`)."""
 
     source: SnapshotSource
     endpoint: Endpoint
@@ -30,11 +30,11 @@ class ChosenMember:
     status: MemberStatus
     healths: tuple[EndpointHealth, ...]
     members_unknown: BackstayError | None = None
-    """The error if the list of the other members could not be read."""
+    """The error that prevented the member list from being read, if any."""
 
 
 class _Clients:
-    """One client per member, opened when it is first needed and closed together."""
+    """A pool of clients, one per endpoint, that are opened lazily and closed together."""
 
     def __init__(self, options: ConnectionOptions, clock: Clock) -> None:
         self._options = options
@@ -64,10 +64,11 @@ def running_source(
     is_named: bool = True,
     sender: Endpoint | None = None,
 ) -> Iterator[ChosenMember]:
-    """Choose a member among the endpoints of `options`. The snapshot can then be compared with all other members.
+    """Select a member to snapshot from the endpoints in `options`, and prepare to compare it with all other members.
 
-    If none of them has a quorum, the other members are tried, unless the endpoint `is_named`: then the user wants this copy.
-    With a `sender`, that member is chosen. Raises `NoHealthyEndpoint`, or the error of the only endpoint.
+    If none of the endpoints has quorum, the other members are tried, unless the user specified the endpoints explicitly
+    (`is_named`). If `sender` is given, that member is used. Raises `NoHealthyEndpoint` or, if there is only one
+    endpoint, its error.
     """
     with contextlib.closing(_Clients(options, clock)) as clients:
         healths = health_of([clients.of(endpoint) for endpoint in dict.fromkeys(options.endpoints)])
@@ -76,7 +77,7 @@ def running_source(
         if sender is not None:
             choice = choose_snapshot_member(health_of([clients.of(sender)]))
         elif choice.health.read_revision is None:
-            # Ask again: an election may be over, and a balancer may lead to another member.
+            # Retry, because an election may have finished or a load balancer may route to a different member.
             asked = [choice.endpoint, *(voters.values() if with_others and not is_named else ())]
             answers = health_of([clients.of(endpoint) for endpoint in dict.fromkeys(asked)])
             if serving := [health for health in answers if _serves_same_cluster(health, _status(choice.health))]:
@@ -104,7 +105,9 @@ def _status(health: EndpointHealth) -> MemberStatus:
 
 
 def _serves_same_cluster(health: EndpointHealth, known: MemberStatus) -> bool:
-    """An address may have gone to another etcd. An emptied one even has the same ids, but a lower revision."""
+    """Check whether an endpoint is healthy and still serves the same cluster. The address may have been reassigned, and
+    a wiped etcd has the same IDs but a lower revision.
+    """
     if health.status is None or health.read_revision is None or health.is_corrupt:
         return False
     return health.status.header.cluster_id == known.header.cluster_id and health.read_revision >= known.header.revision
@@ -113,9 +116,9 @@ def _serves_same_cluster(health: EndpointHealth, known: MemberStatus) -> bool:
 def _voters(
     client: Client, healths: Sequence[EndpointHealth]
 ) -> tuple[Mapping[MemberId, Endpoint], BackstayError | None]:
-    """The voting members that have an address, and the error if the list of members could not be read.
+    """Return the endpoints of the voting members, and the error if the member list could not be read.
 
-    Each member is asked at the endpoint that the user specified, or else at the first client URL that the member publishes.
+    Each member is contacted at the endpoint that the user specified, or otherwise at its first advertised client URL.
     """
     statuses = {health.endpoint: health.status for health in healths if health.status is not None}
     passed_over = {status.header.member_id for status in statuses.values() if status.is_learner}
@@ -125,7 +128,7 @@ def _voters(
             endpoints.setdefault(status.header.member_id, endpoint)
     unknown: BackstayError | None = None
     try:
-        # A serializable read, because a cluster without a quorum needs its snapshot most.
+        # Use a serializable read so that this still works without quorum, when a snapshot is needed most.
         for member in client.cluster.members(linearizable=False).members:
             if member.member_id not in (*passed_over, *endpoints) and not member.is_learner and member.client_urls:
                 endpoints.setdefault(member.member_id, Endpoint.parse(member.client_urls[0]))

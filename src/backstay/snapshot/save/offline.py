@@ -1,7 +1,7 @@
-"""Makes a snapshot of a member that does not run, from its database and its log.
+"""Create a snapshot of a stopped member from its database and WAL.
 
-k3s, RKE2 and OpenShift can restore only from snapshot files. If their etcd does not start any more, this module creates such a file
-from its data directory.
+k3s, RKE2 and OpenShift can restore only from snapshot files. If their etcd no longer starts, this module can create a
+snapshot file from its data directory.
 """
 
 from dataclasses import dataclass
@@ -17,7 +17,7 @@ from backstay.telemetry import Progress
 
 @dataclass(frozen=True, slots=True)
 class StoredReport:
-    """The snapshot and its source. Sizes are bytes."""
+    """The result of an offline snapshot. `size` is in bytes."""
 
     file: Path
     source: Path
@@ -39,7 +39,8 @@ def save_stored(
     disk: Disk,
     progress: Progress,
 ) -> StoredReport:
-    """Write the snapshot `target`. `source` is a data directory, or a database file if `skip_hash_check` is set.
+    """Write a snapshot of `source` to `target`. `source` is a data directory or, if `skip_hash_check` is set, a
+    database file.
 
     Raises the errors of `restore.open_source`, `restore.examine` and `check_target`.
     """

@@ -1,6 +1,6 @@
-"""Receives a snapshot, verifies it, and publishes the file. After a failure, no file is left.
+"""Receive a snapshot, verify it and publish the file. A failure does not leave a file behind.
 
-The stream, the hashes of members, the disk and the clock are parameters, so that a test can make every step fail.
+The stream, member hashes, disk and clock are injected so that tests can make each step fail.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -42,20 +42,22 @@ lazy from backstay.snapshot.save.target import check_target, refuse_newer
 lazy from backstay.snapshot.save.verify import SaveProof, prove
 
 MODE = 0o600
-"""Only the owner may read a snapshot, because it contains every Secret of the cluster."""
+"""The file mode for snapshots. Only the owner may read them because they contain all of the cluster's Secrets."""
 _PAUSES = (0.5, 2.0, 4.0)
-"""The seconds before each new attempt, if a follower has sent a snapshot that lags."""
+"""The delay in seconds before each retry when a lagging follower has sent a stale snapshot."""
 _QUICKLY_HASHED_BYTES = 128 << 20
-"""A member answers no write while it computes HashKV, for about half a second for each GiB.
+"""The largest database for which every backup requests a fresh HashKV from all members, which also covers the latest
+writes.
 
-Up to this size, every backup asks all members for a fresh hash, which covers the newest writes too. Above it, a backup relies on
-`stored_hash_check`, and never on a fresh hash of the sender: that would cover the very pages whose SHA-256 it has just sent.
+A member blocks writes while computing HashKV, for about half a second per GiB, so backups of larger databases rely on
+`stored_hash_check`. They do not request a fresh hash from the member that sent the snapshot, because it would cover the
+same pages as the SHA-256 that was just received.
 """
 
 
 @dataclass(frozen=True, slots=True)
 class SnapshotSource:
-    """The member to copy: its stream, its hash, and the other members to compare with."""
+    """The member to snapshot: its snapshot stream, its hash source, and the other members to compare it with."""
 
     stream: Callable[[], AbstractContextManager[Iterator[SnapshotChunk]]]
     hashes: HashSource
@@ -63,18 +65,20 @@ class SnapshotSource:
     others: tuple[HashSource, ...] = ()
     cluster_id: ClusterId | None = None
     revision: int = 0
-    """The revision that etcd had before the stream began; 0 if it is unknown."""
+    """etcd's revision before the stream started, or 0 if it is unknown."""
     has_quorum: bool = True
-    """Whether `revision` is that of a linearizable read."""
+    """Whether `revision` was obtained with a linearizable read."""
     is_alone: bool = True
-    """Whether the cluster has no other member. Otherwise a proxy or a balancer may pass each call to another one."""
+    """Whether this is the only member of the cluster. Otherwise, a proxy or load balancer may route each call to a
+    different member.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class SaveReport:
-    """The facts about a saved snapshot. Sizes are bytes; `storage_version` is empty before etcd 3.6.
+    """The result of saving a snapshot. Sizes are in bytes, and `storage_version` is empty before etcd 3.6.
 
-    `status` has the numbers that etcd's own tool prints for the file.
+    `status` contains the values that `etcdutl snapshot status` prints for the file.
     """
 
     path: Path
@@ -98,13 +102,13 @@ class SaveReport:
     findings: tuple[Finding, ...]
     status: Status
     classification: Classification | None = field(default=None, repr=False, compare=False)
-    """The same as `Inspection.classification`. Only backups to a repository use it."""
+    """The record classification from `Inspection.classification`, used only for backups to a repository."""
     cluster_id: ClusterId | None = None
-    """None if the source did not return a cluster id."""
+    """The cluster ID, or None if the source did not report one."""
 
     @property
     def is_current(self) -> bool:
-        """Whether the snapshot has every write that the cluster had acknowledged when it began."""
+        """Whether the snapshot contains every write that the cluster had acknowledged when the transfer started."""
         return all(finding.code != SNAPSHOT_STALE.code for finding in self.findings)
 
 
@@ -119,13 +123,13 @@ def save(
     beside: Callable[[Path], None] | None = None,
     replaces: bool = False,
 ) -> SaveReport:
-    """Save a verified snapshot as `path`, which must not exist unless `replaces` is set.
+    """Save a verified snapshot to `path`, which must not exist unless `replaces` is set.
 
-    `beside` is called with the temporary path when the file is complete but not verified yet, so that a backup can already read it.
-    With `beside`, the report has the `classification` of the records.
+    `beside` is called with the temporary path once the file is complete but before it is verified, so that a backup can
+    start reading it. If `beside` is given, the report includes the `classification` of the records.
 
-    Raises `TargetExists`, `TargetUnwritable`, `TargetFull`, `InputOutput`, `StreamBroken`, `SnapshotInvalid`,
-    `MembersDisagree`, and errors of the stream. After any error, no file is left.
+    May raise `TargetExists`, `TargetUnwritable`, `TargetFull`, `InputOutput`, `StreamBroken`, `SnapshotInvalid`,
+    `MembersDisagree` or any error from the stream. An error does not leave a file behind.
     """
     disk, clock, progress = disk or LocalDisk(), clock or SystemClock(), progress or SilentProgress()
     began = clock.monotonic()
@@ -150,10 +154,11 @@ def saved_without_name(
     state: Path | None = None,
     beside: Callable[[Path], None] | None = None,
 ) -> Iterator[SaveReport]:
-    """Save a verified snapshot to a `NamelessFile` of `directory`. The end of the `with` block deletes the file.
+    """Save a verified snapshot to an anonymous file in `directory`, which is deleted at the end of the `with` block.
 
-    While the block runs, the file can be opened at the report's `path`. In the directory `state`, this host remembers when it has
-    compared the members. Raises the same errors as `save`, but a member that differs from a larger group is only a finding.
+    Inside the block, the file can be opened at the report's `path`. The history of member comparisons is kept in the
+    `state` directory. Raises the same errors as `save`, except that a member that differs from a larger group is only
+    reported as a finding.
     """
     began = clock.monotonic()
     with translated(directory):
@@ -183,7 +188,7 @@ def _fetch(
     *,
     is_kept: bool,
 ) -> tuple[Received, SaveProof]:
-    """Receive and prove the snapshot for `target`. If `is_kept` is false, the file is not flushed to disk, which saves time."""
+    """Receive and verify the snapshot for `target`. If `is_kept` is false, the file is not flushed to disk, which saves time."""
 
     needed_bytes = 0
 
@@ -194,7 +199,7 @@ def _fetch(
 
     try:
         with ExitStack() as stack:
-            # Data is flushed to disk while the stream arrives and while the file is proven.
+            # Flush data to disk in the background while the snapshot is received and verified.
             flushing = stack.enter_context(Flushing(file)) if is_kept else None
             received = _receive(file, source, progress, fits, flushing)
             for pause in _PAUSES:
@@ -241,7 +246,9 @@ def _prove(
 def _prove_backup(
     path: Path, *, source: SnapshotSource, state: Path | None, clock: Clock, progress: Progress, classifies: bool
 ) -> SaveProof:
-    """Like `_prove`, but the members of a large database go on answering writes, and a majority suffices."""
+    """Verify a snapshot for a backup. Unlike `_prove`, this avoids pausing writes on a large database and requires only
+    a majority of members to match.
+    """
     is_small = path.stat().st_size <= _QUICKLY_HASHED_BYTES
     history = HashHistoryFile(state, source.cluster_id)
     now = clock.now().timestamp()
@@ -264,7 +271,7 @@ def _prove_backup(
 
     proof = compared_with(stored.due)
     comparisons = (*proof.comparisons, *stored.comparisons)
-    # A stored hash may be older than the damage, so it must not outvote a fresh one.
+    # A stored hash may predate the corruption, so it must not outvote a freshly computed hash.
     has_new_difference = bool(largest_other_group(proof.comparisons))
     if stored.due != source.others and (has_new_difference or _is_tie(source.hashes, comparisons)):
         proof = compared_with(source.others)
@@ -276,12 +283,12 @@ def _prove_backup(
 
 
 def _is_tie(sender: HashSource, comparisons: Sequence[Comparison]) -> bool:
-    """Whether members differ, and no group is the largest."""
+    """Check whether the members that match the snapshot are tied with the largest group that differs from it."""
     return len(agreeing_with_snapshot(sender.member_id, comparisons)) == len(largest_other_group(comparisons))
 
 
 def _require_majority(sender: HashSource, comparisons: Sequence[Comparison]) -> None:
-    """Raise `MembersDisagree` unless more members have the data of the snapshot than any other data."""
+    """Raise `MembersDisagree` unless the members that match the snapshot outnumber every other group."""
     votes = len(agreeing_with_snapshot(sender.member_id, comparisons))
     other_group = largest_other_group(comparisons)
     refusal = refusal_of(sender, comparisons)
@@ -291,14 +298,16 @@ def _require_majority(sender: HashSource, comparisons: Sequence[Comparison]) -> 
 
 
 def _compact_revision(path: Path) -> Revision:
-    with suppress(errors.BackstayError), open_file(path) as store:  # the proof describes damage
+    # Corruption is reported later, during verification.
+    with suppress(errors.BackstayError), open_file(path) as store:
         return store.compact_revision
     return NO_COMPACTION
 
 
 def _lags(path: Path, source: SnapshotSource) -> bool:
     if source.has_quorum and not source.is_alone:
-        with suppress(errors.BackstayError), open_file(path) as store:  # the proof describes damage
+        # Corruption is reported later, during verification.
+        with suppress(errors.BackstayError), open_file(path) as store:
             return store.revision < source.revision
     return False
 
@@ -314,7 +323,11 @@ def _staleness(source: SnapshotSource, revision: Revision) -> Iterator[Finding]:
 
 
 def _refuse_outdated(source: SnapshotSource, revision: Revision) -> None:
-    """Older releases send whichever file has the path of their database. An old copy has the right hash for its own revision."""
+    """Reject a stale snapshot from a single-member cluster.
+
+    Older etcd releases send whichever file is at their database path, even if it has been replaced. An outdated file
+    passes the hash check for its own revision.
+    """
     if source.is_alone and revision < source.revision:
         raise errors.SnapshotInvalid(
             "etcd sent a snapshot that is missing its latest writes",

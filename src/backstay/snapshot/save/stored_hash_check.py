@@ -1,7 +1,8 @@
-"""Compares the members for the backup of a large database, which must not pause their writes.
+"""Compare members during the backup of a large database without pausing their writes.
 
-Stored hashes cost nothing. Only a member that they have not covered for a day must compute a fresh one: its release is too old,
-nobody compacts, or it was restarted before this host had ever compared it.
+Reading the hashes that members stored at their last compactions is cheap. A member must compute a fresh hash only if
+stored hashes have not covered it for a day. This happens if its etcd release is too old, if compaction is not running,
+or if it was restarted before this host first compared it.
 """
 
 import logging
@@ -26,7 +27,9 @@ _log = logging.getLogger(__name__)
 
 
 class StoredCheck(NamedTuple):
-    """The other members that are `due` for a fresh hash, and the `comparisons` of the rest."""
+    """The result of comparing stored hashes. `due` lists the members that must compute a fresh hash, and `comparisons`
+    covers the rest.
+    """
 
     due: tuple[HashSource, ...]
     comparisons: tuple[Comparison, ...] = ()
@@ -40,7 +43,9 @@ def check_stored_hashes(
     file: HashHistoryFile,
     now: float,
 ) -> StoredCheck:
-    """Compare the `sender` of a snapshot, which has these revisions, with the `others`."""
+    """Compare the stored compaction hashes of `sender` and `others`. `revision` and `compact_revision` describe the
+    snapshot that `sender` provided.
+    """
     confirmed: set[MemberId] = set()
     differences: dict[MemberId, Comparison] = {}
 
@@ -48,7 +53,7 @@ def check_stored_hashes(
         agreement = compare_hashes(compacted, hashes)
         file.update(lambda history: history.with_stored_hashes(agreement, now, revision))
         if agreement.different:
-            confirmed.clear()  # an earlier agreement may be older than the damage
+            confirmed.clear()  # An earlier match may predate the corruption.
             differences.update((one.member_id, one) for one in _differences(sender, others, agreement, hashes))
         if sender.member_id in agreement.same | agreement.different:
             own = hashes[sender.member_id]
@@ -59,14 +64,15 @@ def check_stored_hashes(
     if earlier is not None:
         compare(earlier, hashes_of_earlier_compaction(_clients((sender, *others)), earlier))
 
-    # These members would have to compute a hash anyway. That of the last compaction is nearly always stored.
+    # These members would have to compute a hash anyway, so request the hash of the last compaction, which is almost
+    # always stored.
     due = _due(sender, others, file.history, now)
     if due and not differences and compact_revision > 0 and _is_news(compact_revision, (sender, *due), file.history):
         hashes = hashes_of_last_compaction(_clients(due), compact_revision)
         if hashes:
             compare(compact_revision, hashes | hashes_of_last_compaction(_clients([sender]), compact_revision))
 
-    if differences:  # no member has to pause for a hash that would tell the same
+    if differences:  # The members are already known to differ, so do not pause them for a fresh hash.
         return StoredCheck(
             (), tuple(differences.get(other.member_id) or _comparison(other, confirmed) for other in others)
         )
@@ -80,7 +86,7 @@ def check_stored_hashes(
 def note_fresh_hashes(
     sender: HashSource, comparisons: Sequence[Comparison], revision: int, file: HashHistoryFile, now: float
 ) -> None:
-    """Remember which members agree with the snapshot of `sender`, and which differ from the largest group."""
+    """Record which members belong to the largest matching group and which differ from it."""
     same = agreeing_with_snapshot(sender.member_id, comparisons)
     different = frozenset(one.member_id for one in comparisons if one.verdict is Verdict.DIFFERENT)
     other_group = frozenset(one.member_id for one in largest_other_group(comparisons))
@@ -93,7 +99,9 @@ def note_fresh_hashes(
 
 
 def _due(sender: HashSource, others: Sequence[HashSource], history: HashHistory, now: float) -> tuple[HashSource, ...]:
-    """The sender is never asked for a fresh hash. If it is due, the others are compared with its snapshot."""
+    """Return the members that must compute a fresh hash. The sender never does; if it is due, all other members are
+    compared with its snapshot instead.
+    """
     if history.is_due(sender.member_id, now):
         return tuple(others)
     return tuple(other for other in others if history.is_due(other.member_id, now))
@@ -120,7 +128,7 @@ def _comparison(member: HashSource, confirmed: set[MemberId]) -> Comparison:
 def _differences(
     sender: HashSource, others: Sequence[HashSource], agreement: Agreement, hashes: Mapping[MemberId, HashKV]
 ) -> Iterator[Comparison]:
-    """The members whose stored hash is not that of `sender`. If it has none, those that differ from the majority."""
+    """Yield the members whose stored hash differs from the sender's or, if the sender has no stored hash, from the majority."""
     compared = agreement.same | agreement.different
     own = hashes[sender.member_id].hash if sender.member_id in compared else None
     for other in others:

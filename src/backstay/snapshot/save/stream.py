@@ -1,7 +1,8 @@
-"""Writes the chunks of the Snapshot call to disk, and checks their SHA-256.
+"""Writes the stream returned by etcd's Snapshot RPC to disk and verifies its SHA-256 checksum.
 
-Called by `save`. The chunks must add up to the size that the first chunk announced, and the stream must end with the SHA-256 of
-the data. Chunks are collected in batches. A thread hashes each batch while the next batch arrives; hashing releases the GIL.
+The chunks must add up to the size reported in the first chunk, and the stream must end with the SHA-256 of the data.
+Chunks are grouped into batches, and a background thread hashes each batch while the next one arrives (hashing releases
+the GIL). This module is used by `save`.
 """
 
 import hashlib
@@ -26,7 +27,9 @@ _SIZE_LIMIT = 1 << 50
 
 @dataclass(frozen=True, slots=True)
 class Received:
-    """The facts about a complete stream. `size` includes the SHA-256 at the end; `storage_version` is empty before etcd 3.6."""
+    """Metadata of a fully received snapshot. `size` includes the trailing SHA-256 checksum. `storage_version` is empty
+    for etcd versions before 3.6.
+    """
 
     size: int
     sha256: str
@@ -42,11 +45,11 @@ def receive(
     size_known: Callable[[int], object],
     written: Callable[[int], object] | None = None,
 ) -> Received:
-    """Write `chunks` to `file`.
+    """Write the snapshot stream `chunks` to `file` and verify its checksum.
 
-    `size_known` is called with the size of the whole file before anything is written, and `written` with the size of each piece
-    after it was written. Raises `StreamBroken` for too few or too many bytes, `SnapshotInvalid` if the SHA-256 differs, errors
-    of the stream, and `OSError`.
+    `size_known` is called with the total file size before the first write, and `written` is called with the number of
+    bytes after each batch is written. Raises `StreamBroken` if the stream is too short or too long, and
+    `SnapshotInvalid` if the SHA-256 does not match. Stream errors and `OSError` are propagated.
     """
     first = next(chunks, None)
     if first is None:
@@ -76,7 +79,7 @@ def receive(
                 batched += len(blob)
                 if batched >= BATCH_BYTES or not remaining:
                     if hashing is not None:
-                        hashing.result()  # at most one batch waits, so that memory stays bounded
+                        hashing.result()  # Wait for the previous batch to be hashed so that memory use stays bounded.
                     hashing = hasher.submit(_hash, digest.update, batch)
                     file.write(batch)
                     if written is not None:
@@ -107,7 +110,9 @@ def receive(
 
 
 def _hash(update: Callable[[bytes], None], batch: list[bytes]) -> None:
-    """Many small chunks are joined first, because the thread must wait for the GIL after each one."""
+    """Add a batch of chunks to the hash. If there are many chunks, they are concatenated first because the thread must
+    reacquire the GIL after each update.
+    """
     for piece in batch if len(batch) <= _FEW_CHUNKS else [b"".join(batch)]:
         update(piece)
 

@@ -1,7 +1,7 @@
-"""Determines the path for a snapshot, and checks whether a file of this size can be written to this path.
+"""Resolves the output path of a snapshot and checks that a file of the required size can be written there.
 
-Called before the first request to etcd, and again when the size is known. This module writes nothing. Another process may change
-the disk after the check, so writing can still fail.
+The checks run before the first request to etcd and again once the snapshot size is known. They do not write to disk.
+The actual write can still fail, because another process may modify the file system after the check.
 """
 
 import os
@@ -22,20 +22,22 @@ lazy from backstay.snapshot.opened.file_type import HEAD_BYTES, is_database
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """The file to write. Sizes in bytes."""
+    """The output path of a snapshot and the free disk space at that location, in bytes."""
 
     path: Path
     free_bytes: int | None
 
 
 def resolve_target(text: str, clock: Clock) -> Path:
-    """The path `text`. If this is a directory, the path of a file `etcd-backup-YYYYmmdd-HHMMSS.db` in the directory.
+    """Return the output path for `text`. If `text` is a directory, append the file name
+    `etcd-backup-YYYYmmdd-HHMMSS.db`.
 
-    A path that ends with a slash counts as a directory too. The time is local, as `date` prints it, so that the names
-    match those of common backup scripts.
+    A path with a trailing slash is also treated as a directory. The timestamp is in local time, as printed by `date`,
+    so that the file names match those of common backup scripts.
     """
     path = Path(text)
-    if text.endswith(os.sep) or os.path.isdir(path):  # does not raise an error if the parent cannot be read
+    # `os.path.isdir` does not raise an exception if the parent directory is unreadable.
+    if text.endswith(os.sep) or os.path.isdir(path):
         return path / f"etcd-backup-{clock.now().astimezone():%Y%m%d-%H%M%S}.db"
     return path
 
@@ -48,9 +50,11 @@ def check_target(
     free_bytes: FreeBytes = free_bytes_of,
     if_taken: str = "specify a directory with a trailing slash to get a timestamped file name, or add --replace",
 ) -> Target:
-    """Check `path` before writing. With `replaces`, an old snapshot may exist; it takes space until the new snapshot is complete.
+    """Check that a snapshot of `needed_bytes` can be written to `path`.
 
-    `if_taken` is the next step in the error if the path exists. Raises `TargetExists`, `TargetUnwritable` or `TargetFull`.
+    If `replaces` is true, an existing snapshot is allowed, but it occupies disk space until the new snapshot is
+    complete. Otherwise an existing path is an error, and `if_taken` is the suggested fix. Raises `TargetExists`,
+    `TargetUnwritable` or `TargetFull`.
     """
     directory = path.parent
     if replaces:
@@ -69,14 +73,16 @@ def check_target(
 
 # --- overwriting ---
 #
-# Decides whether a save may replace an existing file. Nothing else in `save` overwrites files.
+# The following functions decide whether an existing file may be replaced. No other code in `save` overwrites files.
 #
-# The old file stays until the new one is complete and proven; one rename then replaces it. A newer snapshot, or a file that is not
-# a snapshot, is never replaced.
+# The old file is kept until the new snapshot is complete and verified, and is then replaced with a single rename. A
+# newer snapshot, or a file that is not a snapshot, is never replaced.
 
 
 def refuse_other_files(path: Path) -> None:
-    """Raise `TargetExists` if `path` exists and is not a plain snapshot. An empty file counts as a failed snapshot."""
+    """Raise `TargetExists` if `path` exists and is not a plain snapshot file. An empty file is treated as a failed
+    snapshot and may be replaced.
+    """
     if not os.path.lexists(path):
         return
     if lacks_its_log(path.resolve()):
@@ -99,12 +105,14 @@ def refuse_other_files(path: Path) -> None:
 
 
 def refuse_newer(path: Path, revision: Revision) -> None:
-    """Raise `TargetExists` if the snapshot at `path` is newer than `revision`: this file may be the last copy of a cluster."""
+    """Raise `TargetExists` if the snapshot at `path` is newer than `revision`, because the file may be the last
+    remaining backup of a cluster.
+    """
     try:
         with open_file(path) as store:
             there = store.revision
     except BackstayError:
-        return  # it is absent or damaged, so replacing it loses nothing
+        return  # The file is missing or corrupt, so it is safe to replace.
     if there > revision:
         raise errors.TargetExists(
             f"refusing to replace snapshot `{path}` because it contains newer data than this etcd",

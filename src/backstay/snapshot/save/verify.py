@@ -1,7 +1,8 @@
-"""Verifies a received snapshot before it is kept.
+"""Verifies a newly received snapshot before it is moved to its final path.
 
-`save` calls `prove` with the temporary file. `prove` raises an error if the file must not be kept; otherwise it returns the checks,
-the findings, and the members that could not be compared. The members compute their hashes while the file is read.
+`save` calls `prove` on the temporary file. `prove` raises an error if the file must be discarded. Otherwise it returns
+the check results, the findings and the members that could not be compared. The etcd members compute their hashes while
+the file is being read.
 """
 
 import dataclasses
@@ -32,7 +33,9 @@ _SHOWN = 10
 
 @dataclass(frozen=True, slots=True)
 class SaveProof:
-    """The inspection, its checks, and the comparisons with members, beginning with the copied member if it was asked."""
+    """The result of verifying a new snapshot: the inspection, the checks and the hash comparisons with etcd members. If
+    the source member was queried, its comparison is listed first.
+    """
 
     inspection: Inspection
     reached: Level
@@ -53,12 +56,13 @@ def prove(
     asks_source: bool = True,
     refuses_differences: bool = True,
 ) -> SaveProof:
-    """Verify the file at `path`, whose SHA-256 has been compared already. `classifies` is passed to `inspect`.
+    """Verify the snapshot at `path`, whose SHA-256 checksum has already been checked.
 
-    Without `asks_source`, only the `others` compute their hashes.
+    `classifies` is passed to `inspect`. If `asks_source` is false, only the members in `others` are asked for their
+    hashes.
 
-    Raises `SnapshotInvalid` if the file is damaged or its hash differs from the hash of the copied member, and
-    `MembersDisagree` if another member has different keys and it `refuses_differences`.
+    Raises `SnapshotInvalid` if the file is corrupt or its hash differs from the source member's hash. Raises
+    `MembersDisagree` if another member has different keys and `refuses_differences` is true.
     """
     try:
         with open_file(path) as store:

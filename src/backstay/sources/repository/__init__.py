@@ -1,4 +1,4 @@
-"""A point of a repository as a source: it is read from its runs, at any revision in them, without a restore."""
+"""Reads keys from a backup in a repository without restoring it. Any revision in the backup's data files can be read."""
 
 lazy from backstay.sources.repository.open import open_point
 lazy from backstay.sources.repository.source import RepositorySource

@@ -1,4 +1,4 @@
-"""Opens a point of an open repository as a source."""
+"""Opens a backup in a repository as a source of keys."""
 
 import os
 from collections.abc import Callable
@@ -17,9 +17,9 @@ from backstay.sources.repository.source import RepositorySource
 def open_point(
     repository: Repository, *, at: str = LATEST, cluster: str = "", close: Callable[[], None] | None = None
 ) -> RepositorySource:
-    """Open the state that `at` names. Raises the errors of `choose` and of reading.
+    """Open the backup or restore point specified by `at`. Errors from `choose` and read errors are propagated.
 
-    The value of a user's --at, which may be missing, goes to `resolve.chosen_state.choose_state` instead.
+    To resolve a user's optional `--at` argument, use `resolve.chosen_state.choose_state` instead.
     """
     points = read_candidates(repository, at, cluster).require_intact().of_cluster(cluster)
     return open_state(repository, choose(repository, points, at), close)
@@ -32,7 +32,9 @@ def open_state(
     *,
     omissions: tuple[Omission, ...] = (),
 ) -> RepositorySource:
-    """A backup, a revision in its history, or a moment in the archive. Raises the errors of reading."""
+    """Open the chosen restore point: a backup, a revision in its history or a point in time in the change archive. Read
+    errors are propagated.
+    """
     reader = open_chosen(repository, chosen)
     return RepositorySource(
         PointView(reader),

@@ -1,6 +1,8 @@
-"""Finds the versions of some keys that were replaced or deleted between two backups, for a search through many backups.
+"""Finds the versions of selected keys that were overwritten or deleted between two backups, for searches that span many
+backups.
 
-Consecutive backups share most of their runs, so each run is read only once. The records of the chosen keys stay in memory.
+Consecutive backups share most of their data files, so each file is read only once. The records of the selected keys are
+kept in memory.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -28,7 +30,9 @@ class _Backup(NamedTuple):
 
 
 class ReplacedVersions:
-    """Compares the keys for which `is_chosen` is true; `seek` skips only other keys. Raises the errors of `PointReader`."""
+    """Compares backups to find overwritten and deleted versions of the keys for which `is_chosen` returns true. `seek`
+    must not skip any of those keys. Errors from `PointReader` are propagated.
+    """
 
     def __init__(self, repository: Repository, is_chosen: Callable[[bytes], bool], seek: Seek) -> None:
         self._repository = repository
@@ -38,7 +42,9 @@ class ReplacedVersions:
         self._last: dict[str, _Backup] = {}
 
     def between(self, older: Manifest, newer: Manifest) -> Iterator[tuple[KeyValue, KeyValue | None]]:
-        """Each version since `older` that is not current in `newer`, with the current one. Ask for the newest pair first."""
+        """Yield each key version since backup `older` that is no longer current in backup `newer`, paired with the
+        current version, if any. Call this for the newest pair of backups first.
+        """
         after, before = self._backup(newer), self._backup(older)
         since = (record for record in after.records if record.main > before.revision and not record.tombstone)
         for record in (*before.alive.values(), *since):
@@ -57,7 +63,8 @@ class ReplacedVersions:
             if reference.name in self._runs:
                 runs[reference.name] = self._runs[reference.name]
             elif reference.kind not in (ObjectClass.ENTRIES, ObjectClass.COMPANIONS):
-                # Only a base is so large that linking its footer to the manifest costs less than hashing it.
+                # Only a base data file is large enough that checking its footer against the manifest is cheaper than
+                # hashing the whole file.
                 reader = point.chain()[0] if reference.kind is ObjectClass.BASE else point.run(reference)
                 reader.authenticate()
                 chosen = [record for record in reader.within(b"", b"", seek=self._seek) if self._is_chosen(record.key)]

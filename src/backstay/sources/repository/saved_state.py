@@ -1,4 +1,4 @@
-"""The description of the state that was read from a repository, for messages, the console and the library."""
+"""Describes the restore point that was read from a repository, for use in messages, the console and the library API."""
 
 from dataclasses import dataclass
 from datetime import datetime
@@ -8,34 +8,38 @@ from backstay.repository.archive.timeline import State
 
 
 class Omission(NamedTuple):
-    """A reason why a state may not be the newest saved one."""
+    """A reason why the selected restore point may not contain the most recent backed-up data."""
 
     reason: str
     is_known: bool = True
-    """Whether newer changes are known to exist. False if a repository could not be checked."""
+    """Whether newer changes are known to exist. This is False if a repository could not be checked."""
     code: str = ""
-    """The code of the error or finding behind the reason, if it has one."""
+    """The code of the underlying error or finding, if there is one."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SavedState:
-    """A backup, a revision in its history, or a revision in the change archive after it."""
+    """A restore point: a backup, a revision in the backup's history or a later revision from the change archive."""
 
     at: str
-    """The value of --at that selects this state again, even after later backups."""
+    """The `--at` value that selects this restore point again, even after newer backups have been taken."""
     revision: int
     time: datetime | None
-    """When etcd was in this state. None for a revision in the history of a backup, which records no times."""
+    """The time that this restore point corresponds to. None for a revision in a backup's history, because the history
+    does not record timestamps.
+    """
     backup: str
-    """The ID of the backup that the state is based on."""
+    """The ID of the backup on which the restore point is based."""
     backup_time: datetime
     is_archived: bool
-    """Whether the state includes archived changes that are newer than the backup."""
+    """Whether the restore point includes archived changes that are newer than the backup."""
     omissions: tuple[Omission, ...] = ()
 
     @classmethod
     def of(cls, state: State, backup_revision: int, omissions: tuple[Omission, ...] = ()) -> SavedState:
-        """Describe `state`, whose backup has the revision `backup_revision`."""
+        """Create a description of the restore point `state`. `backup_revision` is the revision of the backup on which
+        it is based.
+        """
         point = state.point
         revision = backup_revision if state.revision is None else state.revision
         is_in_history = revision < backup_revision

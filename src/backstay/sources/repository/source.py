@@ -1,8 +1,9 @@
-"""Reads a point (a backup in a repository) as a source, at its newest revision or at an older one that the user has selected.
+"""Reads keys from a backup in a repository, at its latest revision or at an older revision selected by the user.
 
-A repository stores the records of a point in several objects, called runs. A run consists of frames that can be read separately,
-and its footer has the first key of each frame. So reading a key takes one frame of each run, and reading a prefix takes only the
-frames that can contain keys with this prefix. `Selection.seek` narrows that to many small ranges. No value is written to a disk.
+A backup's records are stored in several sorted data files. Each file consists of independently readable frames, and its
+footer lists the first key of each frame. Looking up a key therefore reads one frame per file, and a prefix scan reads
+only the frames that can contain the prefix. `Selection.seek` can narrow the scan further to many small ranges. Values
+are not written to disk in plaintext.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -25,11 +26,13 @@ from backstay.text.values import Revision, after_prefix
 _SIZE: Final = 5
 _MAIN: Final = 6
 _TOMBSTONE: Final = 7
-"""Positions in `RecordFields`. Those before `_MAIN` are the fields of an `Entry`."""
+"""Indexes into the `RecordFields` tuple. The fields before `_MAIN` are the fields of an `Entry`."""
 
 
 class RepositorySource(Closing):
-    """An opened point. `spill` is a directory for encrypted temporary files. `close` is called when the source is closed."""
+    """A source that reads from a backup in a repository. `spill` is the directory for encrypted temporary files, and
+    the `close` callback is invoked when the source is closed.
+    """
 
     def __init__(
         self,
@@ -121,7 +124,9 @@ class RepositorySource(Closing):
     def differing_items(
         self, revision: Revision, other: RepositorySource, other_revision: Revision, seek: Seek | None = None
     ) -> Iterator[tuple[bytes, KeyValue | None, KeyValue | None]] | None:
-        """The keys that differ between two backups, with both records, in order. None unless they are whole and share runs."""
+        """Return the keys that differ between two backups, with both records, sorted by key. Return None unless both
+        backups are read at their latest revisions and share a base data file.
+        """
         is_whole = (self._checked(revision), other._checked(other_revision)) == (
             self._view.revision,
             other._view.revision,
@@ -151,17 +156,21 @@ class RepositorySource(Closing):
             yield from (_record(record) for record in found)
 
     def deleted_keys(self, first: Revision, seek: Seek) -> set[bytes]:
-        """The keys with a deletion from `first` on, unless `seek` skips them. Unlike `records`, this merges and sorts nothing."""
+        """Return the keys that were deleted at or after revision `first`, except keys that `seek` skips. Unlike
+        `records`, this method does not merge or sort records.
+        """
         return set(self._view.deleted_keys(range(max(first, 1), self._revision + 1), seek))
 
     def stored_entries(self, revision: Revision = NEWEST) -> Iterator[tuple[Entry, int, bool]]:
-        """Every stored record up to a revision, in the order of keys: its entry, its revision, and whether it is a deletion."""
+        """Iterate over all stored records up to `revision`, sorted by key. Each item contains the entry, its revision
+        and whether it is a deletion.
+        """
         at = self._checked(revision)
         found = (fields for fields in self._view.all_fields() if 1 <= fields[_MAIN] <= at)
         return ((_entry(fields, True), fields[_MAIN], fields[_TOMBSTONE]) for fields in found)
 
     def require_unchanged(self) -> None:
-        """Does nothing: the digests of a backup prove every object that was read."""
+        """Do nothing, because every object read from a backup is verified against the backup's digests."""
 
     def close(self) -> None:
         self._view.forget_frames()
@@ -173,19 +182,21 @@ class RepositorySource(Closing):
         return hashkv.check_revision(revision, self.revision, self.compact_revision)
 
     def _alive(self, selection: Selection, at: Revision) -> Iterator[StoredRecord]:
-        """The records of the selected keys that exist at `at`, in the order of keys."""
+        """Yield the records of the selected keys that exist at revision `at`, sorted by key."""
         matches = selection.matches
         for record in self._view.alive(at, selection.prefix, after_prefix(selection.prefix), selection.seek):
             if self._shows(record) and matches(record.key):
                 yield record
 
     def _shows(self, record: StoredRecord) -> bool:
-        # A record without a key is the mark that a restore with a revision bump leaves. No release indexes records of revision 0.
+        # Hide records without a key, which are markers left by a restore with a revision bump, and records at revision
+        # 0, which no etcd release indexes.
         return bool(record.key) and 1 <= record.main <= self._revision
 
 
 def _entry(fields: RecordFields, sizes: bool) -> Entry:
-    return tuple.__new__(Entry, fields[:_MAIN] if sizes else (*fields[:_SIZE], None))  # faster than `Entry()`
+    # This is faster than calling `Entry()`.
+    return tuple.__new__(Entry, fields[:_MAIN] if sizes else (*fields[:_SIZE], None))
 
 
 def _record(record: StoredRecord) -> Record:

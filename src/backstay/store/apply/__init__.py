@@ -1,11 +1,12 @@
-"""Applies log entries to a store's state (etcd-files section 12). Pure: no files, no clock.
+"""Applies WAL entries to the MVCC state (see etcd-files section 12). This package does not access files or the clock.
 
-    entry, type 0, no data        nothing: a new leader's first entry
-    entry, type 0                 a request: check alarms and permissions, then apply the whole request or nothing
-    entry, type 1 or 2            a change of membership
+    entry, type 0, no data        no-op (a new leader's first entry)
+    entry, type 0                 a request, applied atomically after alarms and permissions are checked
+    entry, type 1 or 2            a membership change
 
-A request that changes at least one key takes exactly one revision. A refused request changes nothing, and gets etcd's error
-message. `apply_entry` is for replaying a log, and the engine uses `apply_request`.
+A request that modifies at least one key increments the revision by exactly one. A rejected request does not change the
+state and produces the same error message as in etcd. `apply_entry` is used to replay a WAL, while the server engine
+calls `apply_request`.
 """
 
 from collections.abc import Callable
@@ -31,25 +32,32 @@ __all__ = ["Applied", "apply_entry", "apply_request", "check_alarms"]
 
 
 class Applied(NamedTuple):
-    """The result of an entry: the store's revision after it, the records it wrote, its answer, or why it was refused."""
+    """The result of applying a WAL entry: the new revision, the records written, and either the response or the reason
+    for rejection.
+    """
 
     revision: Revision
     records: tuple[Record, ...] = ()
     answer: Answer | None = None
     refused: Refusal | None = None
     sealed: Message | None = None
-    """For an encrypted store: the request to write to the log instead of the original request (`WriteBatch.sealed`)."""
+    """If encryption at rest is enabled, the encrypted request to write to the WAL in place of the original (see
+    `WriteBatch.sealed`).
+    """
 
 
 def apply_entry(state: StoreState, entry: LogEntry) -> Applied:
-    """Apply the next entry and note its index. Raises `FormatError` for data that etcd cannot apply."""
+    """Apply the next WAL entry and update the consistent index and term. Raises `FormatError` if the entry contains
+    data that etcd could not apply.
+    """
     if entry.kind is EntryType.NORMAL:
         applied = apply_request(state, decode_request(entry.data)) if entry.data else Applied(state.revision)
     elif entry.kind is EntryType.CONF_CHANGE:
         applied = _apply_membership(state, raft.decode_conf_change(entry.data))
     else:
         changes = raft.decode_conf_change_v2(entry.data)
-        # etcd writes no entries of this kind. They do not describe new members, so only removals can be applied.
+        # etcd does not write ConfChangeV2 entries. They contain no details about new members, so only removals can be
+        # applied.
         applied = Applied(state.revision)
         for step in changes.steps:
             if step.kind is raft.ConfChangeType.REMOVE_NODE:
@@ -59,7 +67,7 @@ def apply_entry(state: StoreState, entry: LogEntry) -> Applied:
 
 
 def apply_request(state: StoreState, request: Request, budget: ReadBudget | None = None) -> Applied:
-    """Apply one request."""
+    """Check alarms and permissions, then apply the request to `state`."""
     batch = WriteBatch(state, budget)
     body = request.body
     try:
@@ -94,7 +102,7 @@ _STOPPED_BY_CORRUPTION = (
 
 
 def check_alarms(state: StoreState, body: Message) -> None:
-    """Raise `Refused` if an active alarm forbids `body`."""
+    """Raise `Refused` if an active alarm blocks the request `body`."""
     if not state.alarms:
         return
     if state.has_alarm(AlarmType.CORRUPT) and isinstance(body, _STOPPED_BY_CORRUPTION):
@@ -104,7 +112,9 @@ def check_alarms(state: StoreState, body: Message) -> None:
 
 
 def _takes_space(body: Message) -> bool:
-    """Whether a request costs quota. Every transaction with a put does, even if the put is in the branch that is not taken."""
+    """Check whether a request counts against the storage quota. Any transaction that contains a put counts, even if the
+    put is in the branch that is not taken.
+    """
     if isinstance(body, requests.Txn):
         return any(operation.put is not None for operation in operations_of(body))
     return isinstance(body, requests.Put | requests.LeaseGrant)
@@ -141,7 +151,9 @@ def _change(state: StoreState, body: Message, batch: WriteBatch) -> Answer | Non
 
 
 def _compact(state: StoreState, request: requests.Compaction) -> None:
-    """Mark the history below a revision as compacted. Nobody can read it then; `StoreState.compact_in_steps` removes it later."""
+    """Mark the history before the requested revision as compacted. It becomes unreadable immediately and is removed
+    later by `StoreState.compact_in_steps`.
+    """
     if request.revision <= state.compact_revision:
         raise Refused(request_errors.COMPACTED)
     if request.revision > state.revision:

@@ -1,7 +1,7 @@
-"""Changes of users, roles and permissions.
+"""Applies changes to users, roles and permissions.
 
-Every change that has an effect increments the auth revision, except for switching access control on. The caller's permission
-has already been checked (`permissions`).
+Every effective change increments the auth revision, except for enabling authentication. The caller's permissions have
+already been checked by the `permissions` module.
 """
 
 import base64
@@ -21,7 +21,7 @@ _EVERYTHING = Permission(PermissionType.READWRITE, b"", FROM_KEY_ON)
 
 
 def enable(access: AccessRules, _: requests.AuthEnable) -> None:
-    """Switch access control on; needs the user root with the role root."""
+    """Enable authentication. The `root` user must exist and have the `root` role."""
     if access.enabled:
         return
     root = access.users.get(ROOT)
@@ -33,14 +33,14 @@ def enable(access: AccessRules, _: requests.AuthEnable) -> None:
 
 
 def disable(access: AccessRules, _: requests.AuthDisable) -> None:
-    """Switch access control off."""
+    """Disable authentication."""
     if access.enabled:
         access.enabled = False
         access.revision += 1
 
 
 def status(access: AccessRules, _: requests.AuthStatus) -> AuthStatusAnswer:
-    """Whether access control is on."""
+    """Return whether authentication is enabled, and the current auth revision."""
     return AuthStatusAnswer(access.enabled, access.revision)
 
 
@@ -57,7 +57,7 @@ def add_user(access: AccessRules, request: requests.UserAdd) -> None:
 
 
 def delete_user(access: AccessRules, request: requests.UserDelete) -> None:
-    """Delete a user. While access control is on, root cannot be deleted."""
+    """Delete a user. The `root` user cannot be deleted while authentication is enabled."""
     if access.enabled and request.name == ROOT:
         raise Refused(request_errors.INVALID_AUTH_MANAGEMENT)
     del access.users[_user(access, request.name).name]
@@ -65,7 +65,7 @@ def delete_user(access: AccessRules, request: requests.UserDelete) -> None:
 
 
 def change_password(access: AccessRules, request: requests.UserChangePassword) -> None:
-    """Give a user another password."""
+    """Change a user's password."""
     user = _user(access, request.name)
     password = b""
     if not user.no_password:
@@ -75,7 +75,7 @@ def change_password(access: AccessRules, request: requests.UserChangePassword) -
 
 
 def grant_role(access: AccessRules, request: requests.UserGrantRole) -> None:
-    """Give a role to a user. Nothing changes if the user already has it."""
+    """Grant a role to a user. This has no effect if the user already has the role."""
     user = _user(access, request.user)
     if request.role != ROOT and request.role not in access.roles:
         raise Refused(request_errors.ROLE_NOT_FOUND)
@@ -86,7 +86,7 @@ def grant_role(access: AccessRules, request: requests.UserGrantRole) -> None:
 
 
 def revoke_role(access: AccessRules, request: requests.UserRevokeRole) -> None:
-    """Take a role from a user."""
+    """Revoke a role from a user."""
     if access.enabled and request.name == ROOT and request.role == ROOT:
         raise Refused(request_errors.INVALID_AUTH_MANAGEMENT)
     user = _user(access, request.name)
@@ -97,17 +97,17 @@ def revoke_role(access: AccessRules, request: requests.UserRevokeRole) -> None:
 
 
 def get_user(access: AccessRules, request: requests.UserGet) -> NamesAnswer:
-    """The roles of one user."""
+    """Return the roles granted to a user."""
     return NamesAnswer(_user(access, request.name).roles)
 
 
 def list_users(access: AccessRules, _: requests.UserList) -> NamesAnswer:
-    """All users."""
+    """Return the names of all users in sorted order."""
     return NamesAnswer(tuple(sorted(access.users, key=str.encode)))
 
 
 def list_roles(access: AccessRules, _: requests.RoleList) -> NamesAnswer:
-    """All roles that were created. The built-in role root is listed only if somebody has created it too."""
+    """Return the names of all roles. The built-in `root` role is listed only if it has been created explicitly."""
     return NamesAnswer(tuple(sorted(access.roles, key=str.encode)))
 
 
@@ -122,7 +122,7 @@ def add_role(access: AccessRules, request: requests.RoleAdd) -> None:
 
 
 def delete_role(access: AccessRules, request: requests.RoleDelete) -> None:
-    """Delete a role and take it from every user. While access control is on, the role root cannot be deleted."""
+    """Delete a role and revoke it from all users. The `root` role cannot be deleted while authentication is enabled."""
     if access.enabled and request.role == ROOT:
         raise Refused(request_errors.INVALID_AUTH_MANAGEMENT)
     del access.roles[_role(access, request.role).name]
@@ -133,13 +133,13 @@ def delete_role(access: AccessRules, request: requests.RoleDelete) -> None:
 
 
 def get_role(access: AccessRules, request: requests.RoleGet) -> PermissionsAnswer:
-    """The permissions of one role."""
+    """Return the permissions granted to a role."""
     role = _role(access, request.role)
     return PermissionsAnswer((_EVERYTHING,) if role.name == ROOT else role.permissions)
 
 
 def grant_permission(access: AccessRules, request: requests.RoleGrantPermission) -> None:
-    """Add a permission to a role, or change the type of the permission for the same range."""
+    """Grant a permission to a role, or update the permission type if the role already has a permission for the same key range."""
     given = request.permission
     if given is None:
         raise Refused(request_errors.PERMISSION_NOT_GIVEN)
@@ -148,7 +148,8 @@ def grant_permission(access: AccessRules, request: requests.RoleGrantPermission)
         raise Refused(request_errors.INVALID_AUTH_MANAGEMENT)
     role = _role(access, request.name)
     permission = Permission(permission_type(given.kind), given.key, given.range_end)
-    # As in etcd, only the first permission with this key is compared. If it has another range, a second permission is added.
+    # As in etcd, only the first permission with the same key is compared. If its range end differs, a new permission is
+    # added.
     same_key = [at for at, granted in enumerate(role.permissions) if granted.key == given.key]
     permissions = list(role.permissions)
     if same_key and permissions[same_key[0]].range_end == given.range_end:
@@ -161,7 +162,7 @@ def grant_permission(access: AccessRules, request: requests.RoleGrantPermission)
 
 
 def revoke_permission(access: AccessRules, request: requests.RoleRevokePermission) -> None:
-    """Remove the permissions over exactly this range from a role."""
+    """Revoke a role's permissions for exactly the given key range."""
     role = _role(access, request.role)
     wanted = (request.key, request.range_end)
     kept = tuple(permission for permission in role.permissions if (permission.key, permission.range_end) != wanted)
@@ -190,10 +191,10 @@ def _without_role(user: User, role: str) -> User:
 
 
 def _password(access: AccessRules, name: str, plain: str, hashed: str) -> bytes:
-    """The bcrypt text to store.
+    """Return the bcrypt hash to store for a user.
 
-    Logs of etcd 3.4 contain the plain password, which each member hashed with its own salt. Such a password is not stored.
-    The user is added to `access.unhashed`, so that the caller can report it.
+    etcd 3.4 writes plaintext passwords to the WAL, and each member hashes them with its own salt. These passwords are
+    not stored. Instead, the user is added to `access.unhashed` so that the caller can report the missing password.
     """
     if plain and not hashed:
         access.unhashed.append(name)

@@ -1,4 +1,6 @@
-"""Changes of the cluster: members, the raft configuration, versions, alarms, and the two v2 requests that affect them."""
+"""Applies cluster-level changes: membership, Raft configuration, versions, alarms and the two v2 requests that affect
+cluster metadata.
+"""
 
 import json
 import re
@@ -56,7 +58,7 @@ def change_membership(cluster: Membership, change: ConfChange) -> None:
 
 
 def set_version(cluster: Membership, request: requests.ClusterVersionSet) -> None:
-    """Store the version that all members have agreed on."""
+    """Store the cluster version that all members have agreed on."""
     cluster.version = request.version
 
 
@@ -70,7 +72,7 @@ def set_attributes(cluster: Membership, request: requests.MemberAttributesSet) -
 
 
 def set_downgrade(cluster: Membership, request: requests.DowngradeInfoSet) -> None:
-    """Store that a downgrade has begun or ended."""
+    """Record that a cluster downgrade has started or finished."""
     fields = {"target-version": request.version if request.enabled else "", "enabled": request.enabled}
     cluster.downgrade = json.dumps(fields, separators=(",", ":")).encode()
 
@@ -90,7 +92,7 @@ def apply_v2(cluster: Membership, request: requests.V2Request) -> None:
 
 
 def change_alarm(state: StoreState, request: requests.Alarm) -> AlarmAnswer:
-    """Raise, lower or list alarms."""
+    """Activate, deactivate or list alarms."""
     alarm = Alarm(MemberId(request.member_id), request.kind)
     if request.action == AlarmAction.GET:
         return AlarmAnswer(
@@ -120,7 +122,9 @@ def _refuse_used_urls(cluster: Membership, member: Member) -> None:
 
 
 def _configure(cluster: Membership, identifier: MemberId, *, votes: bool | None) -> None:
-    """Change the raft configuration: make the member a voter (True) or a learner (False), or remove it (None)."""
+    """Update the Raft configuration. The member becomes a voter if `votes` is True or a learner if it is False, and is
+    removed if it is None.
+    """
     before = cluster.conf_state or ConfState(
         tuple(sorted(cluster.voters)),
         tuple(sorted(member.id for member in cluster.members.values() if member.is_learner)),

@@ -1,4 +1,4 @@
-"""Granting, revoking and checkpointing leases."""
+"""Applies requests to grant, revoke and checkpoint leases."""
 
 import re
 from dataclasses import replace
@@ -15,7 +15,7 @@ from backstay.text.values import LeaseId
 
 
 def grant(state: StoreState, request: requests.LeaseGrant) -> LeaseAnswer:
-    """Create a lease. Raises `Refused`."""
+    """Create a lease. Raises `Refused` if the ID is 0 or already in use, or if the TTL is too large."""
     if request.id == 0:
         raise Refused(request_errors.LEASE_NOT_FOUND)
     if request.ttl > MAXIMUM_TTL:
@@ -28,7 +28,7 @@ def grant(state: StoreState, request: requests.LeaseGrant) -> LeaseAnswer:
 
 
 def revoke(state: StoreState, request: requests.LeaseRevoke, batch: WriteBatch) -> None:
-    """Delete a lease and, in key order, every key attached to it. Raises `Refused`."""
+    """Revoke a lease and delete its attached keys in key order. Raises `Refused` if the lease does not exist."""
     lease = LeaseId(request.id)
     if lease not in state.leases.granted:
         raise Refused(request_errors.LEASE_NOT_FOUND)
@@ -38,7 +38,9 @@ def revoke(state: StoreState, request: requests.LeaseRevoke, batch: WriteBatch) 
 
 
 def checkpoint(state: StoreState, request: requests.LeaseCheckpoint) -> None:
-    """Store the remaining times of some leases. Before cluster version 3.6, etcd keeps these times only in memory by default."""
+    """Store the remaining TTLs of the given leases. This is skipped for cluster versions before 3.6, where etcd keeps
+    them only in memory by default.
+    """
     if not _persists_checkpoints(state.cluster.version):
         return
     for time in request.checkpoints:

@@ -1,8 +1,8 @@
-"""Checks whether an identity may make a request, while access control is on.
+"""Checks whether a user is authorised to make a request when authentication is enabled.
 
-The check runs when an entry is applied, because permissions may have changed since the request was proposed. It uses the user
-name and the auth revision in the request's header. These are the rules of the newest releases. Up to 3.5.27 and 3.6.8, etcd did
-not check nested transactions, so backstay may refuse an entry of an old log although etcd has applied it.
+The check runs when an entry is applied, because permissions may have changed since the request was proposed. It uses
+the user name and auth revision from the request header, and follows the rules of the latest etcd releases. Up to 3.5.27
+and 3.6.8, etcd did not check nested transactions, so backstay may reject an entry in an old WAL that etcd applied.
 """
 
 from collections.abc import Iterable
@@ -18,11 +18,13 @@ from backstay.store.state import AccessRules, StoreState
 from backstay.text.values import LeaseId
 
 ROOT = "root"
-"""The name of the administrator, and of the role with all permissions. The role exists even if nobody has created it."""
+"""The name of the administrator user and of the role that has all permissions. The role exists implicitly even if it
+has not been created.
+"""
 
 
 class Login(NamedTuple):
-    """The user of a request, and the auth revision of the token; 0 if the caller has not logged in."""
+    """The user who made a request and the auth revision of their token. The revision is 0 if the caller is not authenticated."""
 
     username: str
     auth_revision: int
@@ -46,7 +48,7 @@ _ADMIN_ONLY = (
 
 
 def check_permission(state: StoreState, identity: Login, body: Message) -> None:
-    """Raise `Refused` if `identity` has no permission for `body`."""
+    """Raise `Refused` if `identity` is not authorised to make the request `body`."""
     access = state.access
     if not access.enabled:
         return
@@ -72,13 +74,13 @@ def check_permission(state: StoreState, identity: Login, body: Message) -> None:
 
 
 def is_admin(access: AccessRules, identity: Login) -> bool:
-    """Whether the identity has the role root."""
+    """Check whether the user has the `root` role."""
     user = access.users.get(identity.username)
     return user is not None and ROOT in user.roles
 
 
 def require_admin(access: AccessRules, identity: Login) -> None:
-    """Raise `Refused` if `identity` does not have the role root."""
+    """Raise `Refused` if the user does not have the `root` role."""
     if not identity.username:
         raise Refused(request_errors.USER_EMPTY)
     if identity.username not in access.users:
@@ -140,7 +142,7 @@ def _require(access: AccessRules, identity: Login, wanted: KeyRange, kinds: Iter
 
 
 def _granted(access: AccessRules, user: User, kinds: Iterable[PermissionType]) -> RangeSet:
-    """The ranges for which the user's roles have a permission of one of these types."""
+    """Return the key ranges for which the user's roles grant one of the given permission types."""
     wanted = tuple(kinds)
     return RangeSet(
         key_range(permission.key, permission.range_end)

@@ -1,8 +1,9 @@
-"""Runs transactions, also nested ones, in three steps.
+"""Executes transactions, including nested transactions, in three steps.
 
-1. All compares, at every depth, are evaluated against the state *before* the transaction. This selects the branches.
-2. Every operation in the selected branches is checked, so that a transaction is applied completely or not at all.
-3. The operations run in order.
+1. All comparisons, at every nesting level, are evaluated against the state *before* the transaction to select the
+   branches.
+2. Every operation in the selected branches is validated so that the transaction is applied atomically.
+3. The operations are executed in order.
 """
 
 from collections.abc import Iterator
@@ -24,7 +25,7 @@ _ABSENT = KeyValue(b"")
 
 @dataclass(frozen=True, slots=True)
 class _Path:
-    """A transaction and its selected branch. `nested` has one path for each nested transaction in `operations`."""
+    """The selected branch of a transaction. `nested` contains the selected branch of each nested transaction in `operations`."""
 
     succeeded: bool
     operations: tuple[requests.Operation, ...]
@@ -32,14 +33,14 @@ class _Path:
 
 
 def run_txn(state: StoreState, txn: requests.Txn, batch: WriteBatch) -> TxnAnswer:
-    """Run `txn` on `batch`. Raises `Refused`; the caller must then drop the batch."""
+    """Execute `txn` in `batch`. If `Refused` is raised, the caller must discard the batch."""
     path = _choose(state, txn)
     _check(state, path)
     return _run(batch, path)
 
 
 def operations_of(txn: requests.Txn) -> Iterator[requests.Operation]:
-    """Every operation in every branch at every depth."""
+    """Yield every operation in both branches of the transaction, including nested transactions."""
     pending = [*txn.success, *txn.failure]
     while pending:
         operation = pending.pop()
@@ -59,7 +60,7 @@ def _choose(state: StoreState, txn: requests.Txn) -> _Path:
 
 
 def _holds(state: StoreState, compare: requests.Compare) -> bool:
-    """Whether a compare is true for every key of its range."""
+    """Check whether a transaction comparison is true for every key in its range."""
     found = False
     for key in state.keys(key_range(compare.key, compare.range_end)):
         found = True
@@ -70,7 +71,7 @@ def _holds(state: StoreState, compare: requests.Compare) -> bool:
             return False
     if found:
         return True
-    # For a key that does not exist, a comparison of values is always false. Its version and revisions count as 0.
+    # If the key does not exist, a value comparison is always false, and the version and revisions are treated as 0.
     return compare.target != CompareTarget.VALUE and _compare(compare, _ABSENT)
 
 
@@ -85,7 +86,7 @@ def _compare(compare: requests.Compare, item: KeyValue) -> bool:
             CompareTarget.MOD: (item.mod_revision, compare.mod_revision),
             CompareTarget.LEASE: (item.lease, compare.lease),
         }
-        stored, given = numbers.get(compare.target, (0, 0))  # an unknown target counts as equal
+        stored, given = numbers.get(compare.target, (0, 0))  # An unknown comparison target compares as equal.
         order = (stored > (given or 0)) - (stored < (given or 0))
     verdicts: dict[int, bool] = {
         CompareResult.EQUAL: order == 0,
@@ -93,11 +94,11 @@ def _compare(compare: requests.Compare, item: KeyValue) -> bool:
         CompareResult.GREATER: order > 0,
         CompareResult.LESS: order < 0,
     }
-    return verdicts.get(compare.result, True)  # an unknown result counts as true
+    return verdicts.get(compare.result, True)  # An unknown comparison operator evaluates to true.
 
 
 def _check(state: StoreState, path: _Path) -> None:
-    """Raise `Refused` if an operation in the selected branches cannot run on the state before the transaction."""
+    """Raise `Refused` if any operation in the selected branches is invalid for the state before the transaction."""
     nested = iter(path.nested)
     for operation in path.operations:
         if operation.range is not None:

@@ -1,7 +1,8 @@
-"""The store on disk: creates, opens and writes a data directory in etcd's own format.
+"""Persistence for the embedded server: creates, opens and writes a data directory in etcd's on-disk format.
 
-Start with `open`: it returns a `DurableStore` with the state, the journal and the locks. `checkpoint` shortens the log.
-The process may be killed at any moment. Afterwards, backstay and every etcd from 3.4 to 3.7 can start on the directory.
+The entry point is the `open` module, which returns a `DurableStore` containing the state, the journal and the file
+locks. `checkpoint` truncates the WAL. The process can be killed at any time, and both backstay and etcd 3.4 to 3.7 can
+still start from the directory.
 """
 
 from backstay.store.durable.checkpoint import adopt, checkpoint, plan_checkpoint, run_checkpoint, snapshot_file

@@ -1,4 +1,4 @@
-"""Extends the base file of a store: writes all data that the file does not have yet as new pages at the end of the file."""
+"""Extends the embedded server's base database file by appending new pages for the data that it does not contain yet."""
 
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
@@ -12,21 +12,21 @@ from backstay.store.state import StoreState
 
 @dataclass(frozen=True, slots=True)
 class Addition:
-    """The data to add to the base.
+    """The data to append to the base database file.
 
-    `plan_addition` must run on the store's thread, between two batches of requests. `write` may run on any thread.
+    `plan_addition` must run on the server's storage thread, between request batches. `write` can run on any thread.
     """
 
     rows: Collection[Row]
     other_buckets: Callable[[], Mapping[bytes, list[tuple[bytes, bytes]]]]
-    """All buckets except `key`."""
+    """A function that returns the contents of all buckets except `key`."""
 
     def write(self, database: Database, sink: Sink) -> Extension:
-        """Write the pages at the end of `database`, the base. Raises `FormatError`."""
+        """Write the new pages that extend `database` to `sink`. Raises `FormatError` if the database is corrupt."""
         return bbolt.extend(database, schema.KEY, partial(write_records, rows=self.rows), self.other_buckets(), sink)
 
 
 def plan_addition(state: StoreState, base: Database) -> Addition:
-    """Everything in `state` that is newer than `base`, the database file from which `state` reads older records."""
+    """Collect the data in `state` that is newer than `base`, the database file from which `state` reads its older records."""
     names = {*schema.BUCKETS, *base.buckets()} - {schema.KEY}
     return Addition(state.frozen_rows(), state.frozen_buckets(names))

@@ -1,22 +1,21 @@
-"""Checkpoints move the log into the base file, so that the log can be shortened.
+"""Checkpoints write the contents of the WAL to the base database file so that the WAL can be truncated.
 
-Some checkpoints run in a child process, which also defragments the base file.
+A full checkpoint runs in a child process and also defragments the database. After each of its steps, backstay and etcd
+3.4 or later can start from the directory (see etcd-files section 11.3):
 
-After each step, backstay and every etcd since 3.4 can start on the directory (etcd-files section 11.3):
+    step                                                         if the process is killed after this step
+    1  a child builds db.tmp.checkpoint from entries up to N     readers ignore the file
+    2  rename db.tmp.checkpoint to db                            the WAL still starts before N, so startup is normal
+    3  write TERM-N.snap, for etcd releases up to 3.6            the file is not referenced yet
+    4  append the snapshot record {N, term} to the WAL           etcd starts at N and applies the later entries
+    5  delete old segments (oldest first) and old .snap files    the remaining WAL starts at or before N
 
-    step                                                                if the process is killed after it
-    1  a child builds db.tmp.checkpoint: everything up to entry N       every reader ignores the file
-    2  db.tmp.checkpoint is renamed to db                               the log still begins before N: a normal start
-    3  write TERM-N.snap, for releases up to 3.6                        nothing refers to the file yet
-    4  append the snapshot record {N, term} to the log                  etcd starts at N and applies the entries after it
-    5  delete old segments, oldest first, and older .snap files         the remaining log begins at or before N
+Most checkpoints are incremental and do not need a child process. They append the contents of the WAL to the database
+(see `incremental_checkpoint`) and skip steps 3 to 5 until there are old segments to delete.
 
-Most checkpoints need no child: they add the content of the log to the base (`incremental_checkpoint`), and skip steps 3 to 5 until
-there are old segments to delete.
-
-A database that is newer than its log would make the directory unusable. This cannot occur: N is durable in the log before the
-child starts, and the end of the log is never cut off later. Run a checkpoint on its own thread, but call `adopt` on the thread of
-the store.
+A database that is newer than its WAL would make the directory unusable. This cannot happen, because entry N is durable
+in the WAL before the child starts and the end of the WAL is never removed afterwards. Run a checkpoint on a separate
+thread, but call `adopt` on the storage thread.
 """
 
 import os
@@ -51,21 +50,23 @@ from backstay.text.values import NO_COMPACTION, Revision
 
 TEMPORARY_DATABASE = "db.tmp.checkpoint"
 TEMPORARY_SNAPSHOT = "db.tmp.snapshot"
-"""The names of unfinished files.
+"""Name prefixes for temporary database files.
 
-Each gets a random suffix, so that a leftover child cannot write into the file of the next child. etcd deletes such files in `snap`
-when it starts.
+A random suffix is appended so that an orphaned child process cannot write to the file of a later one. etcd deletes
+these files from the `snap` directory on startup.
 """
 
 _SNAP_MODE = 0o644
 
 Builder = Callable[[Path, int, Path, StoreDisk], None]
-"""Builds a database from a member directory, up to a log index, at a target path. Tests use a builder without a new process."""
+"""A function that builds a database at a target path from a member directory, up to a given WAL index. Tests use a
+builder that runs in-process.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class CheckpointPlan:
-    """The content of a checkpoint, planned on the store's thread between two batches."""
+    """The contents of a planned checkpoint, captured on the storage thread between request batches."""
 
     index: int
     term: int
@@ -74,13 +75,14 @@ class CheckpointPlan:
     conf_state: ConfState
     v2_store: V2Store
     addition: Addition | None
-    """The pages to append to the base; None to write a new file without the compacted history."""
+    """The data to append to the existing database file, or None to write a new file without the compacted history."""
 
 
 def plan_checkpoint(state: StoreState, *, base: Database | None = None) -> CheckpointPlan:
-    """Plan a checkpoint of the present `state`. With `base`, the checkpoint extends this file; otherwise, it writes a new file.
+    """Plan a checkpoint of the current `state`. If `base` is given, the checkpoint appends to that file; otherwise it
+    writes a new file.
 
-    Call this function on the store's thread. The checkpoint itself may run on another thread.
+    This function must be called on the storage thread. The checkpoint itself can run on another thread.
     """
     cluster = state.cluster
     return CheckpointPlan(
@@ -95,9 +97,10 @@ def plan_checkpoint(state: StoreState, *, base: Database | None = None) -> Check
 
 
 class ChildBuilder:
-    """Builds databases in a new process, never a fork. `stop` ends a running build, and makes later builds fail.
+    """Builds databases in a newly spawned (not forked) child process. `stop` terminates a running build and causes
+    later builds to fail.
 
-    While `sealing` is set, the new process seals all values again.
+    If `sealing` is set, the child process re-encrypts the values with those keys.
     """
 
     def __init__(self) -> None:
@@ -107,14 +110,14 @@ class ChildBuilder:
         self._is_stopped = False
 
     def __call__(self, member: Path, index: int, target: Path, disk: StoreDisk) -> None:
-        """Build a database. Raises `CheckpointFailed` with the last line of the child's errors."""
+        """Build a database in a child process. If the child fails, raise `CheckpointFailed` with the last line of its stderr."""
         sealing = self.sealing
         words = (str(member), str(index), str(target), *((sealing.reader,) if sealing is not None else ()))
         command = python_command("backstay.store.durable.checkpoint_child", *words)
         with self._lock:
             if self._is_stopped:
                 raise _failed(target, "the checkpoint was cancelled")
-            # The child reads its standard input, which closes when this process ends for any reason; then the child exits.
+            # The child exits when its stdin pipe closes, which happens whenever this process exits for any reason.
             child = self._child = subprocess.Popen(
                 command, env=python_environment(),
                 stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE,
@@ -122,7 +125,7 @@ class ChildBuilder:
         with child:
             assert child.stderr is not None and child.stdin is not None
             if sealing is not None:
-                with suppress(BrokenPipeError):  # the child has ended; its error is read below
+                with suppress(BrokenPipeError):  # The child has already exited, and its error output is read below.
                     child.stdin.write(sealing.source.encode() + b"\0")
                     child.stdin.flush()
             output = child.stderr.read()
@@ -135,7 +138,7 @@ class ChildBuilder:
             )
 
     def stop(self) -> None:
-        """End the child, if there is one."""
+        """Terminate the child process if one is running, and reject further builds."""
         with self._lock:
             self._is_stopped = True
             if self._child is not None:
@@ -147,18 +150,20 @@ def _failed(target: Path, why: str) -> errors.BackstayError:
 
 
 def build_in_child(member: Path, index: int, target: Path, disk: StoreDisk) -> None:
-    """Build a database in a new process. Raises `CheckpointFailed` with the last line of the child's errors."""
+    """Build a database in a child process. If the child fails, raise `CheckpointFailed` with the last line of its stderr."""
     ChildBuilder()(member, index, target, disk)
 
 
 def run_checkpoint(store: DurableStore, plan: CheckpointPlan, *, build: Builder = build_in_child) -> BuiltBase:
-    """Carry out `plan`, on any thread. The store reads from its old base until `adopt` is called.
+    """Execute a checkpoint plan. This can run on any thread; the server keeps reading from the old database until
+    `adopt` is called.
 
-    Raises `CheckpointFailed`, `JournalStopped`, and errors of writing. The directory can be opened after each of these errors.
+    Raises `CheckpointFailed`, `JournalStopped` or a write error. The data directory remains usable after any of these
+    errors.
     """
     snap = store.member_directory / SNAP
     with store.checkpointing, translated(snap):
-        store.journal.append([])  # everything up to plan.index is durable
+        store.journal.append([])  # Wait until all entries up to `plan.index` are durable.
         if plan.addition is not None:
             built = grow_base(store, plan.addition)
             if _old_segments(store, plan.index):
@@ -180,44 +185,53 @@ def run_checkpoint(store: DurableStore, plan: CheckpointPlan, *, build: Builder 
 
 
 def _shorten_log(store: DurableStore, plan: CheckpointPlan, snap: Path) -> None:
-    """Record in the log that only entries after `plan.index` are needed, and delete older segments and raft snapshots."""
+    """Record in the WAL that only the entries after `plan.index` are still needed, then delete older WAL segments and
+    Raft snapshots.
+    """
     if plan.index <= FOUNDING_ENTRY:
-        return  # a snapshot record at this entry is the sign of a restore, whose log lacks keys (`wal.follows_a_restore`)
+        # Do not write a snapshot record at the first entry, because that would mark the WAL as following a restore and
+        # not containing all keys (see `wal.follows_a_restore`).
+        return
     name = RaftSnapshotName(plan.term, plan.index)
     if not file_status.exists(snap / str(name)):
         content = RaftSnapshot(plan.term, plan.index, plan.conf_state, raft_snapshot.encode_v2_store(plan.v2_store))
         write_durable(store.disk, snap / str(name), raft_snapshot.encode_file(content), mode=_SNAP_MODE)
-    # Do this even if the file exists: an earlier process may have been killed between the two steps.
+    # Append the snapshot record even if the .snap file already exists, because a previous process may have been killed
+    # between the two steps.
     store.journal.note_snapshot(SnapshotRecord(plan.index, plan.term, plan.conf_state))
     _drop_old_segments(store, plan.index)
     _drop_old_snapshots(store.disk, snap, name)
 
 
 def adopt(store: DurableStore, plan: CheckpointPlan, built: BuiltBase) -> dict[int, KeyValue]:
-    """Make the store read from the base that `run_checkpoint` has written. Call it on the store's thread, between batches.
+    """Switch the server to the database that `run_checkpoint` has written. Must be called on the storage thread,
+    between request batches.
 
-    Returns the records that were in memory so far, for the caller to free in steps (`StoreState.adopt_base`).
+    Returns the records that were previously held in memory, so that the caller can free them incrementally (see
+    `StoreState.adopt_base`).
     """
     store.database, store.base_index = built.database, plan.index
     if plan.addition is None:
         store.state.superseded.rewrote_base(plan.compact_revision)
         if plan.compact_revision != NO_COMPACTION:
             store.state.finished_compaction = plan.compact_revision
-    # Do not close the old mapping: another thread may still compute a hash from it. Python frees it after its last use.
+    # Leave the old memory map open because another thread may still be computing a hash from it. Python frees it once
+    # it is no longer referenced.
     return store.state.adopt_base(built.base, plan.revision)
 
 
 def checkpoint(store: DurableStore, *, build: Builder = build_in_child, grows: bool = False) -> None:
-    """Plan, run and adopt a checkpoint on one thread, to defragment the store."""
+    """Plan, run and adopt a checkpoint on the current thread. Unless `grows` is true, this also defragments the database."""
     plan = plan_checkpoint(store.state, base=store.database if grows else None)
     adopt(store, plan, run_checkpoint(store, plan, build=build))
 
 
 @contextmanager
 def snapshot_file(store: DurableStore, *, build: Builder = build_in_child) -> Iterator[Path]:
-    """A database file with the present content of the store, for Maintenance.Snapshot. The end of the `with` block deletes it.
+    """Yield the path of a temporary database file with the server's current data, for the Maintenance.Snapshot RPC. The
+    file is deleted when the `with` block exits.
 
-    May be called on any thread. Entries that are submitted in the meantime may or may not be in the file.
+    This can be called from any thread. Entries submitted concurrently may or may not be included in the file.
     """
     snap = store.member_directory / SNAP
     target = _unique_path(snap, TEMPORARY_SNAPSHOT)
@@ -236,13 +250,13 @@ def _unique_path(snap: Path, name: str) -> Path:
 
 
 def _remove_left_over(snap: Path, name: str) -> None:
-    """Delete the files of builds that were killed."""
+    """Delete temporary files left behind by interrupted builds."""
     for path in file_status.glob(snap, f"{name}*"):
         path.unlink(missing_ok=True)
 
 
 def _old_segments(store: DurableStore, index: int) -> list[SegmentName]:
-    """The segments that no reader needs: those before the last segment that begins at or before `index`."""
+    """Return the WAL segments that are no longer needed because they precede the last segment that starts at or before `index`."""
     names = store.journal.segments()
     needed = max((name for name in names if name.first_index <= index), default=names[0])
     return [name for name in names if name < needed]

@@ -1,13 +1,17 @@
-"""The process that builds a database: `python -m backstay.store.durable.checkpoint_child MEMBER INDEX TARGET [READER]`.
+"""The child process that builds a checkpoint database: `python -m backstay.store.durable.checkpoint_child MEMBER INDEX
+TARGET [READER]`.
 
-The base, and the log up to INDEX, are on disk and never change. So the child needs no data from the store's process, and does not
-slow it down. The child writes TARGET durably, without the records that the newest compaction removes. After an error, it prints the
-error on standard error and ends with status 1. It also ends when the store's process ends.
+The base database and the WAL up to INDEX are on disk and immutable, so the child does not need data from the server
+process and does not slow it down. It writes TARGET durably, omitting the records removed by the latest compaction. On
+error, it prints a message to stderr and exits with status 1. It also exits when the server process exits.
 
-With READER, the child also changes the encryption of all values (see `reencryption`). READER is the name of the function that
-parses the keys. The child reads the keys from its standard input, up to a zero byte.
+If READER is given, the child also re-encrypts the values (see `reencryption`). It reads the encryption keys from stdin,
+up to a NUL byte, and READER is the name of the function that parses them.
 
-    bucket key     the records of base and log       bucket meta    consistent_index INDEX, and the term of that entry
+The output contains these buckets, among others:
+
+    key     the records from the base database and the WAL
+    meta    consistent_index set to INDEX, and the term of that entry
 """
 
 import gc
@@ -48,18 +52,22 @@ Item = tuple[bytes, bytes]
 
 END_OF_KEYS = b"\0"
 _NICENESS = 5
-"""The store has priority over this process, but not by much: clients may wait for a snapshot that this process makes."""
+"""The checkpoint process runs at only slightly lower priority than the server, because clients may be waiting for a
+snapshot that it is building.
+"""
 
 
 def build_database(member: Path, index: int, target: Path, disk: StoreDisk, *, sealing: Sealing | None = None) -> None:
-    """Write `target`: the store of the directory `member` as it was after entry `index`. With `sealing`, values are sealed again.
+    """Write a database to `target` that contains the data in the directory `member` as of WAL entry `index`. If
+    `sealing` is given, values are re-encrypted.
 
-    Raises `DirectoryInconsistent` if neither base nor log has that entry, `LogInvalid`, `FormatError`, and errors of writing.
+    Raises `DirectoryInconsistent` if neither the database nor the WAL contains that entry. May also raise `LogInvalid`,
+    `FormatError` or a write error.
     """
     database = open_base(member / SNAP / DATABASE)
     try:
         known = consistent_index(database)
-        # The store's process still appends to this log. Only the entries up to INDEX must be complete.
+        # The server is still appending to this WAL, so only the entries up to `index` are required to be complete.
         log = read_segments(member / WAL, known, newest=map_written)
         entries = [entry for entry in log.entries if entry.index <= index]
         log.entries.clear()
@@ -86,7 +94,7 @@ def build_database(member: Path, index: int, target: Path, disk: StoreDisk, *, s
 
 
 def _taken_from(entries: list[LogEntry]) -> Iterator[LogEntry]:
-    """Yield each entry, and remove it from `entries` to free memory, because the state has its own copy."""
+    """Yield each entry and remove it from `entries` to free memory. The state keeps its own copy of the data."""
     entries.reverse()
     while entries:
         yield entries.pop()
@@ -109,14 +117,16 @@ def _sealed_again(records: Iterable[Item], sealing: Sealing) -> Iterator[Item]:
             item = mvcc.decode_key_value(encoded)
             value = sealing.renewed(item.key, item.value)
             if not item.key:
-                encoded = b""  # the record of a raised revision is valid only while it is empty
+                encoded = b""  # The marker record left by a revision bump is only valid if it is empty.
             elif value is not item.value:
                 _, encoded = mvcc.encode_record(Record(mvcc.decode_revision(name), item._replace(value=value)))
         yield name, encoded
 
 
 def _records(database: Database, state: StoreState, compacted: Revision) -> Iterable[Item]:
-    """All records that remain after the newest compaction. The base contains no history below `compacted` any more."""
+    """Return the records that survive the latest compaction. The history before revision `compacted` has already been
+    removed from `database`.
+    """
     newer = map(mvcc.encode_record, state.records())
     if (records := database.bucket(schema.KEY)) is None:
         return newer
@@ -126,13 +136,13 @@ def _records(database: Database, state: StoreState, compacted: Revision) -> Iter
 
 
 def end_with_parent() -> None:
-    """Exit when standard input closes, which means that the store's process has ended."""
+    """Exit when stdin is closed, which indicates that the parent server process has exited."""
     os.read(sys.stdin.fileno(), 1)
     os._exit(1)
 
 
 def read_sealing(reader: str) -> Sealing:
-    """Read the keys from standard input. `reader` is the name of the function that parses them."""
+    """Read the encryption keys from stdin. `reader` is the name of the function that parses them."""
     text = bytearray()
     while (byte := os.read(sys.stdin.fileno(), 1)) not in (b"", END_OF_KEYS):
         text += byte
@@ -141,7 +151,7 @@ def read_sealing(reader: str) -> Sealing:
 
 
 def main(member: str, index: str, target: str, sealing: Sealing | None) -> int:
-    """Build one database, and return the exit status."""
+    """Build a database and return the process exit status."""
     os.nice(_NICENESS)
     try:
         build_database(Path(member), int(index), Path(target), LocalStoreDisk(), sealing=sealing)
@@ -152,7 +162,7 @@ def main(member: str, index: str, target: str, sealing: Sealing | None) -> int:
 
 
 if __name__ == "__main__":
-    gc.disable()  # records have no cycles, and the collector would search them again and again
+    gc.disable()  # Records do not form reference cycles, so garbage collection would only waste time rescanning them.
     keys = read_sealing(sys.argv[4]) if len(sys.argv) > 4 else None
     threading.Thread(target=end_with_parent, daemon=True).start()
     sys.exit(main(sys.argv[1], sys.argv[2], sys.argv[3], keys))

@@ -1,10 +1,11 @@
-"""Creates a new store: the smallest data directory that backstay and every etcd since 3.4 start on (etcd-files section 11).
+"""Creates a minimal data directory from which backstay and etcd 3.4 or later can start (see etcd-files section 11).
 
-    DATA/member/                    0700, created complete, in one rename
-      snap/db                       0600, ten buckets: the member, the raft configuration, consistent_index 1, term 1
-      wal/0000000000000000-0000000000000000.wal    checksum, metadata, snapshot {0, 0}, entry 1 adding the member, state
+    DATA/member/                    0700, created atomically with a single rename
+      snap/db                       0600, ten buckets: the member, Raft configuration, consistent_index 1, term 1
+      wal/0000000000000000-0000000000000000.wal    checksum, metadata, snapshot {0, 0}, entry 1 (add member), state
 
-DATA may exist already, and a mount point cannot be replaced by a rename. So only `member` is created in one step.
+Only `member` is created atomically, because DATA may already exist and may be a mount point, which a rename cannot
+replace.
 """
 
 from collections.abc import Iterable, Iterator
@@ -30,7 +31,9 @@ Buckets = Iterator[tuple[bytes, Iterable[tuple[bytes, bytes]]]]
 
 @dataclass(frozen=True, slots=True)
 class Founder:
-    """The first member. etcd computes its ids from --initial-advertise-peer-urls and --initial-cluster-token."""
+    """The first member of a new cluster. As in etcd, the member and cluster IDs are derived from
+    `--initial-advertise-peer-urls` and `--initial-cluster-token`.
+    """
 
     name: str = "default"
     peer_urls: tuple[str, ...] = ("http://localhost:2380",)
@@ -38,22 +41,24 @@ class Founder:
 
     @property
     def member(self) -> Member:
-        """The only member."""
+        """The membership record of the new cluster's only member."""
         return Member(membership.member_id(self.peer_urls, self.token), tuple(sorted(self.peer_urls)), self.name)
 
     @property
     def cluster_id(self) -> ClusterId:
-        """The id of the cluster."""
+        """The cluster ID, derived from the member ID."""
         return membership.cluster_id([self.member.id])
 
 
 def found_store(directory: Path, founder: Founder, disk: StoreDisk) -> None:
-    """Make `directory` a data directory; it must not contain `member` yet. Raises the errors of `durable_directory`."""
+    """Initialise `directory` as a data directory. It must not contain a `member` subdirectory yet. Errors from
+    `durable_directory` are propagated.
+    """
     with translated(directory):
         for missing in reversed(
             [ancestor for ancestor in (directory, *directory.parents) if not file_status.exists(ancestor)]
         ):
-            disk.make_directory(missing, DIRECTORY_MODE)  # etcd also creates missing parent directories
+            disk.make_directory(missing, DIRECTORY_MODE)  # Create missing parent directories, as etcd does.
             disk.sync_directory(missing.parent)
         with durable_directory(disk, directory / MEMBER, mode=DIRECTORY_MODE) as temporary:
             for name in (SNAP, WAL):
@@ -63,7 +68,7 @@ def found_store(directory: Path, founder: Founder, disk: StoreDisk) -> None:
 
 
 def write_database(path: Path, buckets: Buckets, disk: StoreDisk, *, replaces: bool = False) -> None:
-    """Write a database. With `replaces`, it takes the place of the file at `path`."""
+    """Write a bbolt database to `path`. If `replaces` is true, an existing file is replaced."""
     with durable_file(disk, path, mode=FILE_MODE, replaces=replaces) as file:
         file.write([bytes(2 * layout.DEFAULT_PAGE_SIZE)])
         built = bbolt.build(buckets, file.write)
@@ -72,7 +77,7 @@ def write_database(path: Path, buckets: Buckets, disk: StoreDisk, *, replaces: b
 
 
 def first_log(founder: Founder) -> bytes:
-    """The five records of a new log."""
+    """Return the five encoded records that a new WAL starts with."""
     log, member = LogEncoder(), founder.member
     change = raft.encode_conf_change(ConfChange(ConfChangeType.ADD_NODE, member.id, member))
     return b"".join(
@@ -87,7 +92,7 @@ def first_log(founder: Founder) -> bytes:
 
 
 def empty_buckets() -> Buckets:
-    """The buckets of an empty database, to which a log from entry 1 on can be applied."""
+    """Return the buckets of an empty database, onto which a WAL can be replayed from entry 1."""
     return ((name, []) for name in schema.BUCKETS)
 
 

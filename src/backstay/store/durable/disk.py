@@ -1,7 +1,8 @@
-"""The disk operations of a running store: those of `backstay.durable`, and a few that change a directory in place.
+"""Disk operations for the embedded server. These extend `backstay.durable` with a few operations that modify a
+directory in place.
 
-Only the store's own files are ever replaced or deleted. All such operations go through `StoreDisk`, so that tests can
-simulate a power cut at every step.
+Only the server's own files are replaced or deleted. All of these operations go through `StoreDisk` so that tests can
+simulate a power failure at every step.
 """
 
 import os
@@ -13,10 +14,12 @@ from backstay.durable.disk import Buffers, write_at_once
 
 
 class StoreDisk(Disk, Protocol):
-    """The operations that create, append to, rotate and checkpoint a store. Any of them can fail."""
+    """The file system operations needed to create a data directory, append to and rotate its WAL, and write
+    checkpoints. Any operation can fail.
+    """
 
     def open(self, path: Path) -> int:
-        """Open an existing file for reading and writing; returns a file descriptor."""
+        """Open an existing file for reading and writing and return its file descriptor."""
         ...
 
     def allocate(self, descriptor: int, size: int) -> None:
@@ -24,24 +27,26 @@ class StoreDisk(Disk, Protocol):
         ...
 
     def truncate(self, descriptor: int, size: int) -> None:
-        """Cut the file to `size` bytes."""
+        """Truncate the file to `size` bytes."""
         ...
 
     def sync_data(self, descriptor: int) -> None:
-        """Return when the file's bytes, and its length if that changed, are on stable storage."""
+        """Block until the file's data and any change to its length are on stable storage."""
         ...
 
     def replace(self, temporary: Path, final: Path) -> None:
-        """Rename `temporary` to `final` in one step, and replace a file of that name."""
+        """Atomically rename `temporary` to `final`, replacing any existing file."""
         ...
 
     def remove(self, path: Path) -> None:
-        """Remove one file."""
+        """Delete the file at `path`."""
         ...
 
 
 class LocalStoreDisk(LocalDisk):
-    """The file systems of this machine. Without `waits`, nothing is synced: a power cut can lose acknowledged writes."""
+    """A `StoreDisk` backed by the local file system. If `waits` is false, fsync is skipped, so a power failure can lose
+    acknowledged writes.
+    """
 
     waits = True
 
@@ -67,7 +72,7 @@ class LocalStoreDisk(LocalDisk):
             return
         if hasattr(os, "posix_fallocate"):
             os.posix_fallocate(descriptor, 0, size)
-        else:  # macOS can set the length, but not reserve the blocks
+        else:  # macOS has no `posix_fallocate`, so set the length without reserving blocks.
             os.ftruncate(descriptor, size)
 
     def truncate(self, descriptor: int, size: int) -> None:

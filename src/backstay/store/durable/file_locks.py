@@ -1,6 +1,7 @@
-"""Takes the same file locks as etcd, so that only one process, backstay or etcd, can use a data directory.
+"""Acquires the same file locks as etcd so that only one backstay or etcd process can use a data directory at a time.
 
-etcd locks `db` and every open segment. The kernel releases a lock when its file is closed, also if the process is killed.
+etcd locks `db` and every open WAL segment. The kernel releases a lock when its file is closed, even if the process is
+killed.
 """
 
 import errno
@@ -12,13 +13,13 @@ from backstay import errors
 
 
 class DirectoryLocks:
-    """The locks of one store, by path. Closing releases all of them."""
+    """The file locks held on a data directory, indexed by path. `close` releases all of them."""
 
     def __init__(self) -> None:
         self._held: dict[Path, int] = {}
 
     def take(self, path: Path) -> None:
-        """Lock a file or directory. Raises `DirectoryInUse` if another process has the lock."""
+        """Lock a file or directory. Raises `DirectoryInUse` if another process holds the lock."""
         descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
         try:
             lock_exclusively(descriptor, path)
@@ -28,23 +29,23 @@ class DirectoryLocks:
         self._held[path] = descriptor
 
     def moved(self, before: Path, after: Path) -> None:
-        """Note that the locked file `before` was renamed to `after`, and release the lock of the file that it replaced."""
+        """Record that the locked file `before` was renamed to `after`, and release the lock on the file that it replaced."""
         self.release(after)
         self._held[after] = self._held.pop(before)
 
     def release(self, path: Path) -> None:
-        """Release a lock, if it is held."""
+        """Release the lock on `path` if it is held."""
         if (descriptor := self._held.pop(path, None)) is not None:
             os.close(descriptor)
 
     def close(self) -> None:
-        """Release every lock."""
+        """Release all locks."""
         for path in list(self._held):
             self.release(path)
 
 
 def lock_exclusively(descriptor: int, path: Path) -> None:
-    """Lock an open file. Raises `DirectoryInUse` if another process has the lock."""
+    """Acquire an exclusive lock on an open file. Raises `DirectoryInUse` if another process holds the lock."""
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except OSError as problem:

@@ -1,11 +1,11 @@
-"""Adds new records to the file of the base, so that a checkpoint writes only what is new.
+"""Appends new records to the base database file so that a checkpoint only has to write new data.
 
-    1  append new pages             the meta pages do not refer to them yet, so no reader uses them
-    2  sync                         in small steps, because the log on the same disk must also sync
-    3  overwrite the older of       this meta page then describes the new content. If it is half-written, it is invalid, and
-       the two meta pages           readers use the other meta page, which still describes the old content
+    1  append new pages             readers ignore them because the meta pages do not reference them yet
+    2  fsync                        in small increments, to avoid delaying WAL fsyncs on the same disk
+    3  overwrite the older of       this meta page now describes the new contents. After a torn write it is invalid,
+       the two meta pages           and readers use the other meta page, which still describes the old contents
 
-No page in use changes, so the store and other readers can read the file in the meantime.
+Pages in use are not modified, so the server and other readers can keep reading the file during a checkpoint.
 """
 
 import os
@@ -21,19 +21,19 @@ from backstay.store.durable.wal_replay import open_base, release_pages
 
 
 class BuiltBase(NamedTuple):
-    """The new base: the mapped file, and its records."""
+    """The database produced by a checkpoint: the memory-mapped file and a view of its records."""
 
     database: Database
     base: Base
     soon_free_bytes: int = 0
-    """The size of the pages that will become free when the file grows again."""
+    """The total size in bytes of the pages that will be freed the next time the file is extended."""
 
 
 def grow_base(store: DurableStore, addition: Addition) -> BuiltBase:
-    """Write `addition` into the file of the base. The added data must already be durable in the log.
+    """Append `addition` to the base database file. The data must already be durable in the WAL.
 
-    After a failure, the file can be opened, but it may or may not include the addition. So the next checkpoint must write a
-    new file.
+    After a failure, the file is still valid but may or may not include the new data, so the next checkpoint must write
+    a new file.
     """
     path, database = store.member_directory / SNAP / DATABASE, store.database
     descriptor = store.disk.open(path)

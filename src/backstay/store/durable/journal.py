@@ -1,13 +1,13 @@
-"""The journal appends entries to etcd's write-ahead log, and reports in order which of them are on stable storage.
+"""The journal appends entries to etcd's write-ahead log (WAL) and reports, in order, when they become durable.
 
-The engine applies requests first, then submits them. The entries that arrive during a sync form the next group: one write, one
-sync. After a failed write or sync, the state in memory has changes that may not be on the disk. The journal then
-refuses all calls, and the process must end. It never retries a write, because after a failed sync the kernel may report success
-for data that it has lost.
+The engine applies requests before submitting them. Entries that arrive during an fsync are committed as the next group,
+with one write and one fsync. If a write or fsync fails, the in-memory state contains changes that may not be on disk,
+so the journal rejects all further calls and the process must exit. Writes are never retried, because after a failed
+fsync the kernel may report success for data that it has lost.
 
-    Journal            the interface between the store and its log
-    log_writer         encodes and writes groups of entries: in the Rust extension, or in Python
-    segments           the files of the log, allocated in advance and replaced when they are full
+    Journal            the server's interface to the WAL
+    wal_writer         encodes and writes groups of entries, in the Rust extension or in Python
+    wal_segments       manages the WAL files, which are preallocated and rotated when full
 """
 
 from collections.abc import Sequence
@@ -31,7 +31,9 @@ from backstay.telemetry.histograms import Durations
 
 @dataclass(frozen=True, slots=True)
 class JournalStart:
-    """Where a journal continues an existing log: its end, the ids of member and cluster, the raft state, the last entry."""
+    """The information needed to resume an existing WAL: the end position, the member and cluster IDs, the Raft hard
+    state and the last index.
+    """
 
     end: LogEnd
     metadata: Metadata
@@ -40,7 +42,9 @@ class JournalStart:
 
 
 class Journal:
-    """Appends to the log in `directory`. Call `submit` from one thread only; another thread writes and syncs."""
+    """Appends entries to the WAL in `directory`. `submit` must be called from a single thread; a background thread
+    performs the writes and fsyncs.
+    """
 
     def __init__(
         self,
@@ -68,57 +72,61 @@ class Journal:
 
     @property
     def failure(self) -> BackstayError | None:
-        """Why the journal has stopped; None while it works."""
+        """The error that stopped the journal, or None if no error has occurred."""
         return self._writer.failure
 
     @property
     def last_index(self) -> int:
-        """The index of the newest entry that was submitted."""
+        """The index of the most recently submitted entry."""
         return self._writer.last_index
 
     @property
     def timings(self) -> LogTimings:
-        """Histograms of the duration of writes and syncs."""
+        """Histograms of WAL write and fsync latency."""
         return self._writer.timings
 
     @property
     def watermark(self) -> native.extension.Watermark | None:
-        """Tells the extension which submissions are durable; None if the journal runs in Python."""
+        """The durability watermark, which the native extension uses to determine which submissions are durable. None if
+        the journal uses the Python writer.
+        """
         return self._writer.watermark if isinstance(self._writer, NativeLogWriter) else None
 
     def submit(self, entries: Sequence[bytes], done: Done | None = None) -> int:
-        """Append encoded requests and `MembershipEntry`s, in order; returns the index of the last.
+        """Append encoded requests and `MembershipEntry` values in order, and return the index of the last entry.
 
-        `done` is called when they are durable. Raises `JournalStopped` after a failure.
+        `done` is called once the entries are durable. Raises `JournalStopped` if an earlier write has failed.
         """
         self._refuse_when_closed()
         return self._writer.submit(entries, done)
 
     def append(self, entries: Sequence[bytes]) -> int:
-        """Like `submit`, but waits until the entries, and all earlier ones, are durable."""
+        """Submit entries and block until they and all earlier entries are durable."""
         last = self.submit(entries)
         self._writer.flush()
         return last
 
     def note_snapshot(self, snapshot: SnapshotRecord) -> None:
-        """Append the record of a raft snapshot, and wait until it is durable."""
+        """Append a Raft snapshot record and wait until it is durable."""
         self._refuse_when_closed()
         self._writer.note_snapshot(snapshot)
         self._writer.flush()
 
     def begin_segment(self) -> None:
-        """Continue in a new segment, so that a checkpoint can delete everything that was submitted so far."""
+        """Start a new WAL segment so that a checkpoint can delete the segments that contain all earlier entries."""
         self._refuse_when_closed()
         self._writer.begin_segment()
         self._writer.flush()
 
     def segments(self) -> list[SegmentName]:
-        """The segments of the log, in order."""
+        """Return the names of the WAL segments in order."""
         names = (parse_segment_name(path.name) for path in self._directory.iterdir())
         return sorted(name for name in names if name is not None)
 
     def close(self) -> None:
-        """Write what was submitted, stop the thread, and close the segment, which stays locked by `DirectoryLocks`."""
+        """Flush pending entries, stop the writer thread and close the current segment. The segment remains locked by
+        `DirectoryLocks`.
+        """
         if not self._is_closed:
             self._is_closed = True
             self._writer.close()
@@ -130,7 +138,7 @@ class Journal:
 
 
 def _explain(segments: Segments, problem: Exception) -> BackstayError:
-    """The error for all later calls after `problem` has stopped the journal."""
+    """Convert `problem`, which stopped the journal, into the error that all later calls raise."""
     if isinstance(problem, OSError):
         problem = target_error(problem, segments.path)
     if isinstance(problem, BackstayError):
@@ -144,11 +152,13 @@ def _stopped(where: str, why: str) -> BackstayError:
 
 # --- the native writer ---
 #
-# Makes the log writer of the Rust extension (`native/src/journal`) available as a `LogWriter`.
+# Adapts the Rust extension's WAL writer (`native/src/journal`) to the `LogWriter` interface.
 
 
 class NativeLogWriter:
-    """Encodes, writes and syncs without Python's global lock. In tests, it calls the test's `StoreDisk` for every operation."""
+    """A WAL writer that encodes, writes and syncs without holding the GIL. In tests, it performs every operation
+    through the test's `StoreDisk`.
+    """
 
     def __init__(self, segments: Segments, start: LogStart, explain: Explain) -> None:
         term, vote, commit = start.hard_state

@@ -1,14 +1,16 @@
-"""Opens a store: creates a new store, or continues a store that backstay or an etcd with a single member has written.
+"""Opens the embedded server's data directory, creating it if necessary. An existing directory may have been written by
+backstay or by a single-member etcd.
 
-    1  lock DATA, db and every segment
-    2  read the database, and the log entries after its consistent_index
-    3  apply these entries
-    4  close the version gaps of earlier releases (`version_gaps`)
-    5  cut off an incomplete record at the end of the log, and start the journal there
+    1  lock DATA, db and every WAL segment
+    2  read the database and the WAL entries after its consistent_index
+    3  apply those entries
+    4  repair version gaps left by earlier releases (see `version_gaps`)
+    5  truncate any incomplete record at the end of the WAL and start the journal there
 
-An incomplete last record was never acknowledged, so it is removed and reported. Before anything is changed, `open_store` refuses
-any other damage, a database that is newer than its log, and a member of a larger cluster. In a cluster of one member, all
-complete entries are committed, even if the commit index in the log is lower (etcd-files section 12).
+An incomplete final record was never acknowledged, so it is removed and reported. Before modifying anything,
+`open_store` rejects any other corruption, a database that is newer than its WAL, and a directory from a multi-member
+cluster. In a single-member cluster, all complete entries are committed, even if the commit index in the WAL is lower
+(see etcd-files section 12).
 """
 
 import contextlib
@@ -53,17 +55,21 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class StoreOptions:
-    """The identity of a newly created store, the size of a log segment in bytes, and the keys of an encrypted store."""
+    """Options for opening a data directory: the member identity to use for a new directory, the WAL segment size in
+    bytes and the encryption keys.
+    """
 
     founder: Founder = field(default_factory=Founder)
     segment_size: int = SEGMENT_SIZE
     sealing: Sealing | None = None
     given_up: tuple[str, ...] = ()
-    """The names of lost encryption keys. The store opens without these keys."""
+    """The names of encryption keys that have been lost. The database can be opened without them."""
 
 
 class DurableStore:
-    """A store that owns its directory. The engine changes `state`, and passes the applied entries to `submit`."""
+    """An open, exclusively locked data directory. The engine applies changes to `state` and then passes the entries to
+    `submit`.
+    """
 
     def __init__(
         self,
@@ -80,45 +86,47 @@ class DurableStore:
     ) -> None:
         self.directory = directory
         self.database = database
-        """The database file that `state` reads its older records from."""
+        """The database file from which `state` reads its older records."""
         self.base_index = consistent_index(database)
-        """The index of the last log entry whose effect is in `database`."""
+        """The index of the last WAL entry that has been applied to `database`."""
         self.state = state
         self.journal = journal
         self.metadata = metadata
-        """The ids of member and cluster."""
+        """The member ID and cluster ID."""
         self.findings = findings
-        """The problems that were found and repaired when the store was opened."""
+        """The problems that were detected or repaired when the data directory was opened."""
         self.has_foreign_entries = has_foreign_entries
-        """Whether a real etcd has written to the log since the last checkpoint."""
+        """Whether etcd itself has written to the WAL since the last checkpoint."""
         self.disk = disk
         self.locks = locks
         self.checkpointing = threading.Lock()
-        """Held while a checkpoint or a snapshot file is made, because only one may be made at a time."""
+        """A lock that ensures that only one checkpoint or snapshot file is built at a time."""
 
     @property
     def member_directory(self) -> Path:
-        """Where `snap` and `wal` are."""
+        """The directory that contains `snap` and `wal`."""
         return self.directory / MEMBER
 
     def submit(self, entries: Sequence[bytes], done: Done | None) -> None:
-        """Journal requests that `state` has applied. `done` is called when they are durable. Raises `JournalStopped`."""
+        """Append requests that have already been applied to `state` to the WAL. `done` is called once they are durable.
+        Raises `JournalStopped` if an earlier write has failed.
+        """
         self.state.consistent_index = self.journal.submit(entries, done)
         if entries:
             self.state.term = self.journal.term
 
     def close(self) -> None:
-        """Write what was submitted, and release the directory."""
+        """Flush pending WAL entries and unlock the data directory."""
         self.journal.close()
         self.locks.close()
         unmap(self.database.buffer)
 
 
 def open_store(directory: Path, *, disk: StoreDisk | None = None, options: StoreOptions | None = None) -> DurableStore:
-    """Open the store in `directory`, or create a new store if the directory has none.
+    """Open the data directory `directory`, initialising it if it does not contain a database yet.
 
-    Raises `DirectoryInUse`, `DirectorySeveralMembers`, `DirectoryInconsistent`, `StoreKeyMissing`, errors of writing, and
-    for damage `LogInvalid` or `FormatError` with the file and the offset.
+    Raises `DirectoryInUse`, `DirectorySeveralMembers`, `DirectoryInconsistent`, `StoreKeyMissing` or a write error.
+    Corruption raises `LogInvalid` or `FormatError`, which include the file name and offset.
     """
     _refuse_file(directory)
     disk, options = disk or LocalStoreDisk(), options or StoreOptions()
@@ -135,7 +143,8 @@ def open_store(directory: Path, *, disk: StoreDisk | None = None, options: Store
         _rebuild_missing_database(directory / MEMBER, disk)
         path, wal_dir = directory / MEMBER / SNAP / DATABASE, directory / MEMBER / WAL
         _lock_files(locks, path, wal_dir)
-        # A killed process may have renamed a file without a sync. Sync the directories before anything is acknowledged.
+        # A previous process may have been killed after renaming a file but before syncing the directory, so sync the
+        # directories before acknowledging any writes.
         for folder in (wal_dir, path.parent, directory / MEMBER, directory):
             disk.sync_directory(folder)
         database, state, log = _read(directory, opened)
@@ -149,7 +158,7 @@ def open_store(directory: Path, *, disk: StoreDisk | None = None, options: Store
         found = [finding for finding in log.findings if finding.severity is not Severity.ERROR] + gaps
         is_foreign = any(
             entry.kind is EntryType.NORMAL and not entry.data for entry in log.entries
-        )  # a new leader's entry
+        )  # etcd appends an empty entry whenever it elects a leader.
         store = DurableStore(
             directory, database, state, journal, start.metadata, locks, disk, found, has_foreign_entries=is_foreign
         )
@@ -158,7 +167,7 @@ def open_store(directory: Path, *, disk: StoreDisk | None = None, options: Store
 
 
 def check_store(directory: Path, options: StoreOptions | None = None) -> None:
-    """Raise the errors that `open_store` would raise for an existing store, without changing anything."""
+    """Check that an existing data directory can be opened, without modifying it. Raises the same errors as `open_store`."""
     _refuse_file(directory)
     options = options or StoreOptions()
     with contextlib.ExitStack() as opened, translated(directory):
@@ -191,9 +200,10 @@ def _refuse_file(directory: Path) -> None:
 
 
 def repair_directory(directory: Path, disk: StoreDisk) -> None:
-    """Close the version gaps in the database of a stopped store, for a real etcd. Needs no encryption keys.
+    """Repair version gaps in the database of a stopped server so that etcd can use it. Encryption keys are not
+    required.
 
-    Raises `DirectoryInUse`, `FormatError`, and errors of writing.
+    Raises `DirectoryInUse`, `FormatError` or a write error.
     """
     path = directory / MEMBER / SNAP / DATABASE
     with contextlib.ExitStack() as opened, translated(directory), _errors_name(path):
@@ -208,9 +218,10 @@ def repair_directory(directory: Path, disk: StoreDisk) -> None:
 def _without_version_gaps(
     database: Database, path: Path, state: StoreState, locks: DirectoryLocks, disk: StoreDisk
 ) -> tuple[Database, list[Finding]]:
-    """Close the version gaps of `database`, and make `state` read from the new file. Returns that file.
+    """Repair version gaps in `database`, switch `state` to the repaired file and return that file.
 
-    If gaps remain, for example because the disk is full, it also returns a finding. The store does not count records, so it serves.
+    If the gaps cannot be repaired, for example because the disk is full, a finding is also returned. The embedded
+    server can still run, because it does not derive versions by counting records.
     """
     with _errors_name(path):
         gap = last_version_gap(database)
@@ -224,7 +235,8 @@ def _without_version_gaps(
     except (errors.TargetFull, errors.TargetUnwritable) as problem:
         return database, [GAPS_LEFT.at(DATABASE, f"the file could not be rewritten: {problem.what}")]
     _log.info("repaired non-consecutive key version numbers that an earlier release had written to %s", path)
-    state.index.compact(stored_compact_revision(database))  # the index must not name records that the new file lacks
+    # The index must not reference records that are missing from the new file.
+    state.index.compact(stored_compact_revision(database))
     repaired = open_base(path)
     state.base = Base(repaired)
     state.base.load_versions()
@@ -240,7 +252,9 @@ def _lock_files(locks: DirectoryLocks, database: Path, wal_dir: Path) -> None:
 
 
 def _read(directory: Path, opened: contextlib.ExitStack) -> tuple[Database, StoreState, Log]:
-    """Read the database and the log, and apply the whole log to the state. The database stays mapped until `opened` closes."""
+    """Read the database and replay the WAL onto the in-memory state. The database remains memory-mapped until `opened`
+    is closed.
+    """
     path, wal_dir = directory / MEMBER / SNAP / DATABASE, directory / MEMBER / WAL
     database = open_base(path)
     opened.callback(unmap, database.buffer)
@@ -261,7 +275,7 @@ def _read(directory: Path, opened: contextlib.ExitStack) -> tuple[Database, Stor
 
 @contextlib.contextmanager
 def _errors_name(path: Path) -> Iterator[None]:
-    """Add `path` to a `FormatError` that the block raises."""
+    """Add `path` to any `FormatError` raised in the `with` block."""
     try:
         yield
     except FormatError as problem:
@@ -286,7 +300,7 @@ def _refuse_lost_log(directory: Path) -> None:
 
 
 def _rebuild_missing_database(member: Path, disk: StoreDisk) -> None:
-    """Create an empty database if the log contains every entry since the first. etcd does the same."""
+    """If the database is missing but the WAL is complete from the first entry, create an empty database, as etcd does."""
     path = member / SNAP / DATABASE
     if not file_status.exists(path):
         _refuse_lost_database(member)
@@ -305,7 +319,7 @@ def _refuse_lost_database(member: Path) -> None:
 
 
 def _refuse_damage(directory: Path, database: Database, log: Log) -> None:
-    """Raise if the log is damaged, or if entries are missing between the database and the log."""
+    """Raise an error if the WAL is corrupt or if there is a gap between the database and the WAL."""
     for finding in log.findings:
         if finding.severity is Severity.ERROR:
             where = f"{directory / MEMBER / WAL / finding.subject}"
@@ -333,14 +347,15 @@ def _mismatch(directory: Path, why: str, next_step: str) -> errors.BackstayError
 
 
 def _without_log(directory: Path) -> str:
-    """The next step if the database is usable, but not together with the log."""
+    """Return the suggested fix for a database that is usable but does not match the WAL."""
     database = directory / MEMBER / SNAP / DATABASE
     command = suggest(OWN, "backstay snapshot restore {} --skip-hash-check --data-dir NEW/", database)
     return f"restore the database into a new directory without the WAL: `{command}`"
 
 
 def _journal_start(directory: Path, state: StoreState, log: Log) -> JournalStart:
-    assert log.metadata is not None and log.end is not None  # otherwise, `_refuse_damage` has raised an error
+    # `_refuse_damage` would have raised an error if either were missing.
+    assert log.metadata is not None and log.end is not None
     members = state.cluster.members
     if not state.cluster.is_single:
         names = ", ".join(member.name or hex_id(member.id) for member in members.values())
@@ -359,9 +374,11 @@ def _journal_start(directory: Path, state: StoreState, log: Log) -> JournalStart
         )
     if log.hard_state is not None and log.hard_state.term >= state.term:
         hard_state = log.hard_state
-    else:  # the log has no raft state. In a cluster of one, the entries are enough; etcd 3.7 accepts this too
+    else:
+        # The WAL has no current Raft hard state. In a single-member cluster the entries are sufficient, and etcd 3.7
+        # also accepts this.
         hard_state = HardState(state.term, log.metadata.node_id, 0)
-    # Every start of a real etcd is an election, which increases the term. This member is the only voter, and votes for itself.
+    # etcd holds an election on every start, which increments the term. As the only voter, this member votes for itself.
     hard_state = hard_state._replace(term=hard_state.term + 1, vote=log.metadata.node_id)
     return JournalStart(log.end, log.metadata, hard_state, log.last_index)
 
@@ -379,11 +396,13 @@ def _cut_torn_tail(wal_dir: Path, log: Log, disk: StoreDisk) -> None:
 
 # --- encryption keys ---
 #
-# Checks the keys of an encrypted store before anything in its directory changes.
+# The encryption keys are validated before anything in the data directory is modified.
 
 
 def check_keys(directory: Path, state: StoreState, sealing: Sealing | None, given_up: tuple[str, ...]) -> None:
-    """Raise `StoreKeyMissing` if `sealing` lacks a key that the store needs. The keys in `given_up` may be missing."""
+    """Raise `StoreKeyMissing` if an encryption key that the database needs is missing from `sealing`, unless the key is
+    listed in `given_up`.
+    """
     note = state.sealing_note
     if note is None:
         return

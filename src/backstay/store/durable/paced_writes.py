@@ -1,4 +1,4 @@
-"""Writes a large file in small steps with a sync after each. One large sync would delay the syncs of the log on the same disk."""
+"""Writes large files with frequent small fsyncs, because one large fsync would delay WAL fsyncs on the same disk."""
 
 from backstay.durable import Buffers
 from backstay.store.durable.disk import StoreDisk
@@ -7,7 +7,7 @@ _SYNC_EVERY_BYTES = 1 << 20
 
 
 class PacedWriter:
-    """Writes to an open file, starting at `offset`."""
+    """Writes sequentially to an open file starting at `offset`, and syncs after about every 1 MiB."""
 
     def __init__(self, disk: StoreDisk, descriptor: int, offset: int) -> None:
         self._disk = disk
@@ -16,7 +16,7 @@ class PacedWriter:
         self._synced = offset
 
     def write(self, buffers: Buffers) -> None:
-        """Append `buffers`."""
+        """Append `buffers` to the file, and sync if enough unsynced data has accumulated."""
         data = b"".join(buffers)
         self._disk.write_at(self._descriptor, data, self._offset)
         self._offset += len(data)

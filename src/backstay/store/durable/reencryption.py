@@ -1,15 +1,17 @@
-"""Makes the stored values follow the key file: turns encryption on or off, or changes the key. Revisions do not change.
+"""Re-encrypts stored values to match the key file: enables or disables encryption, or rotates the key. Revisions are
+unchanged.
 
-The note of a store (`SealingNote`) identifies the keys that encrypt its values, without containing these keys. It also has the rule
-that all values follow.
+The database's encryption metadata (`SealingNote`) identifies the keys in use without containing them. It also records
+the encryption rule that all values conform to.
 
-    step                                                     if the process is killed after it
-    1  write a note with both keys, without a rule           the next start begins again
-    2  continue in a new log segment, with the new key       the next start begins again; the note has both keys
-    3  rewrite the base, and delete the old segments         the next start begins again, and finds little to do
-    4  write a note with the new keys and their rule         finished: the old keys may be removed from the key file
+    step                                                     if the process is killed after this step
+    1  write metadata with both keys and no rule             the procedure restarts on the next startup
+    2  start a new WAL segment that uses the new key         the procedure restarts; the metadata lists both keys
+    3  rewrite the database and delete the old segments      the procedure restarts, with little left to do
+    4  write metadata with the new keys and their rule       done; the old keys can be removed from the key file
 
-`seal_at_start` does all steps before the store serves clients. `server/runner/key_rotation.py` does them while it serves clients.
+`seal_at_start` performs all steps before the server accepts clients. `server/runner/key_rotation.py` performs them
+while the server is running.
 """
 
 from functools import partial
@@ -24,18 +26,19 @@ from backstay.store.encryption import Sealing
 from backstay.store.state import EMPTY_STORE, StoreState
 
 _FOUNDING = 1
-"""The index of the only entry in the log of a new store."""
+"""The index of the only WAL entry in a newly created data directory."""
 NOTHING = encode_request(Request(requests.Txn(), 1))
-"""A log entry that changes nothing. It is the first in the new segment, so that a checkpoint can delete all older segments."""
+"""A no-op WAL entry. It is written first in the new segment so that a checkpoint can delete all older segments."""
 
 
 def seal_at_start(store: DurableStore, sealing: Sealing) -> bool:
-    """Seal all values as `sealing` demands, and use it from now on. Returns whether something had to be changed."""
+    """Re-encrypt all values as `sealing` specifies and use it for future writes. Return True if any change was needed."""
     state = store.state
     if is_sealed(store, sealing):
         state.sealing = sealing
         return False
-    if state.revision > EMPTY_STORE or state.consistent_index > _FOUNDING:  # the log may have values even at revision 1
+    # The WAL may contain values even at revision 1.
+    if state.revision > EMPTY_STORE or state.consistent_index > _FOUNDING:
         state.sealing_note = both_keys(state, sealing)
         checkpoint(store, grows=True)
         store.journal.begin_segment()
@@ -47,7 +50,7 @@ def seal_at_start(store: DurableStore, sealing: Sealing) -> bool:
 
 
 def is_sealed(store: DurableStore, sealing: Sealing) -> bool:
-    """Whether all values on disk already follow the rule of `sealing`."""
+    """Check whether all values on disk are already encrypted as `sealing` specifies."""
     note, wanted = store.state.sealing_note, sealing.note()
     if note is None or wanted is None:
         return note is wanted
@@ -60,6 +63,6 @@ def is_sealed(store: DurableStore, sealing: Sealing) -> bool:
 
 
 def both_keys(state: StoreState, sealing: Sealing) -> SealingNote:
-    """The note during a change of keys: it identifies the old and the new keys."""
+    """Return the encryption metadata to use during key rotation, which identifies both the old and the new keys."""
     before, after = state.sealing_note, sealing.note()
     return SealingNote((*(before.probes if before else ()), *(after.probes if after else ())))

@@ -1,10 +1,11 @@
-"""Streams the content of a running store as one database file: the file of the base, then pages with the newer records.
+"""Streams the running server's data as a single database file, consisting of the base file followed by pages with the
+newer records.
 
-    new meta pages | unchanged pages of the base | leaves with newer records | branches over all leaves | the other buckets
+    new meta pages | unchanged base pages | leaves with newer records | branches over all leaves | other buckets
 
-A file that bbolt writes grows in the same way, so every etcd can read the result. Pages that nothing refers to are free pages.
-The file may still contain compacted history, with etcd's marker of an unfinished compaction. The next server that opens the file
-finishes the compaction.
+bbolt extends its files in the same way, so every etcd release can read the result. Unreferenced pages are free pages.
+The file may still contain compacted history, together with etcd's marker for an unfinished compaction. The next server
+to open the file completes the compaction.
 """
 
 import mmap
@@ -22,7 +23,7 @@ _READ_BYTES = 1 << 20
 
 
 class BaseFile:
-    """The open file of a base. It can be read even after a checkpoint has replaced the file at its path."""
+    """An open handle to the base database file. It remains readable even after a checkpoint has replaced the file on disk."""
 
     def __init__(self, path: Path) -> None:
         self._descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
@@ -31,23 +32,27 @@ class BaseFile:
         os.close(self._descriptor)
 
     def pieces(self, start: int, end: int) -> Iterator[bytes]:
-        """The bytes from `start` to `end`. They are read, not mapped, because a page fault on a slow disk would block Python."""
+        """Yield the bytes from `start` to `end` in chunks. This uses `pread` instead of a memory map because a page
+        fault on a slow disk would block the interpreter.
+        """
         while start < end and (piece := os.pread(self._descriptor, min(_READ_BYTES, end - start), start)):
             yield piece
             start += len(piece)
 
 
 class WholeFile(NamedTuple):
-    """A database file to send: its size in bytes, and its content in pieces."""
+    """A database file to stream to a client: its size in bytes and an iterator over its chunks."""
 
     size: int
     pieces: Iterator[bytes]
 
 
 class _PageQueue:
-    """Pages that wait for a client, in memory that the system gets back as soon as they are sent.
+    """A queue of pages waiting to be sent to a client. It uses anonymous memory maps, which are returned to the OS as
+    soon as the pages are sent.
 
-    On the heap, they would stay for good with the thread that has made them: glibc does not shrink the heap of an idle thread.
+    Heap memory would remain allocated to the thread that created the pages, because glibc does not shrink the heap of
+    an idle thread.
     """
 
     def __init__(self) -> None:
@@ -66,16 +71,17 @@ class _PageQueue:
 
 
 def plan_whole_file(store: DurableStore, base: BaseFile) -> Callable[[], WholeFile]:
-    """Plan a file with the present content of the store; `base` is the file of `store.database`.
+    """Prepare a snapshot of the server's current data. `base` is the open file behind `store.database`.
 
-    Call it on the store's thread, between two batches. The returned function makes the file, on any thread; it raises
-    `JournalStopped` and `FormatError`.
+    This must be called on the storage thread, between request batches. The returned function builds the snapshot and
+    can run on any thread. It may raise `JournalStopped` or `FormatError`.
     """
     state, database = store.state, store.database
     addition = plan_addition(state, database)
 
     def make() -> WholeFile:
-        # Wait until everything in the file is durable: a power cut must not undo writes that are in a client's snapshot.
+        # Wait until everything in the snapshot is durable, so that a power failure cannot roll back writes that a
+        # client has already received in a snapshot.
         store.journal.append([])
         new_pages = _PageQueue()
         grown = addition.write(database, new_pages.add)

@@ -1,8 +1,9 @@
-"""Closes the version gaps that backstay up to 0.5.0 left in the database of a data directory (`formats.record_scan`).
+"""Repairs gaps in key version numbers that backstay 0.5.0 and earlier left in a data directory's database (see
+`formats.record_scan`).
 
-These releases appended only the records that a compaction had kept, to a file that still had older records of the same keys. So
-the gaps end below the compact revision, and a file without its compacted records has none. The log is not touched, and no client
-can read the records that are removed.
+Those releases appended only the records that survived a compaction to a file that still contained older records of the
+same keys. The gaps therefore lie below the compact revision, and removing the compacted records eliminates them. The
+WAL is not modified, and the removed records were already inaccessible to clients.
 """
 
 from collections.abc import Iterable, Iterator
@@ -23,36 +24,42 @@ from backstay.text.values import NO_COMPACTION, Revision
 
 
 def last_version_gap(database: Database) -> int:
-    """`KeyspaceTotals.last_version_gap` of a database. Raises `FormatError`."""
+    """Return the revision of the last version gap in the database, or 0 if there is none (see
+    `KeyspaceTotals.last_version_gap`). Raises `FormatError` if the database is corrupt.
+    """
     compacted = stored_compact_revision(database)
     if compacted == NO_COMPACTION:
         return 0
     if native.absent is None and survey_natively(database, compacted, Revision(mvcc.MAX_REVISION)) is not None:
-        return 0  # the extension gives up at the first gap
+        return 0  # The native scan aborts at the first gap, so a successful scan means that there are no gaps.
     survey = KeyspaceSurvey(compacted)
     survey.feed_pages(Base(database).pages())
     return survey.totals.last_version_gap
 
 
 def is_miscounted(database: Database, last_gap: int) -> bool:
-    """Whether real etcd has stored a wrong version above the compact revision. Closing that gap would delete history."""
+    """Check whether etcd has stored an incorrect key version above the compact revision. Repairing that gap would
+    delete history.
+    """
     return last_gap > max(stored_compact_revision(database), 0)
 
 
 def close_version_gaps(database: Database, path: Path, locks: DirectoryLocks, disk: StoreDisk) -> None:
-    """Replace `database`, the file at `path`, by a file without its compacted records. `locks` must have the file and the log.
+    """Rewrite `database`, the file at `path`, without its compacted records. `locks` must hold the locks on the file
+    and the WAL.
 
-    Raises `FormatError`, and errors of writing. After an error or a crash, `path` is the whole old file or the whole new one.
+    Raises `FormatError` or a write error. The replacement is atomic: after an error or crash, `path` is either the
+    complete old file or the complete new one.
     """
     try:
         write_database(path, compacted_buckets(database), disk, replaces=True)
     finally:
-        locks.release(path)  # meanwhile, the locks of the log keep other servers out
+        locks.release(path)  # While the database is unlocked, the WAL locks prevent other servers from starting.
         locks.take(path)
 
 
 def compacted_buckets(database: Database) -> Iterator[tuple[bytes, Iterable[Item]]]:
-    """The buckets of `database` without its compacted records."""
+    """Yield the buckets of `database`, omitting compacted records."""
     base = Base(database)
     for name in sorted(database.buckets()):
         yield name, surviving(base, stored_compact_revision(database)) if name == schema.KEY else base.items(name)

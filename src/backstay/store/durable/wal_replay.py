@@ -1,4 +1,4 @@
-"""Reads the base and the log of a store on disk, for the store's own process and for the process that builds checkpoints."""
+"""Reads the base database and the WAL from disk. Used by both the server process and the checkpoint child process."""
 
 import errno
 import mmap
@@ -31,19 +31,21 @@ def map_file(path: Path) -> Buffer:
 
 
 def unmap(buffer: Buffer) -> None:
-    """Close a mapping."""
+    """Close `buffer` if it is a memory map."""
     if isinstance(buffer, mmap.mmap):
         buffer.close()
 
 
 def release_pages(buffer: Buffer) -> None:
-    """Call this after reading a whole file: its pages stay in the page cache, but no longer count as memory of this process."""
+    """Release the pages of a memory-mapped file after a full scan. They stay in the page cache but no longer count
+    towards the process's memory usage.
+    """
     if isinstance(buffer, mmap.mmap) and hasattr(mmap, "MADV_DONTNEED"):
         buffer.madvise(mmap.MADV_DONTNEED)
 
 
 def open_base(path: Path) -> Database:
-    """Open the database file at `path`. Raises `FormatError` with the path."""
+    """Open the database file at `path`. Raises a `FormatError` that includes the path if the file is invalid."""
     buffer = map_file(path)
     try:
         return bbolt.open_database(buffer)
@@ -53,17 +55,18 @@ def open_base(path: Path) -> Database:
 
 
 def consistent_index(database: Database) -> int:
-    """The index of the last log entry whose effect is in the database."""
+    """Return the index of the last WAL entry that has been applied to the database."""
     meta = database.bucket(schema.META)
     value = meta.get(schema.CONSISTENT_INDEX) if meta is not None else None
     return schema.decode_u64(value, "consistent_index") if value is not None else 0
 
 
 def read_segments(directory: Path, from_index: int, *, newest: Callable[[Path], Buffer] = map_file) -> Log:
-    """The entries after `from_index` of the log in `directory`, and the problems that were found in it.
+    """Read the WAL in `directory` and return the entries after `from_index`, along with any problems found.
 
-    `newest` opens the last segment, which another process may truncate at any time: use `map_written` for a log that our own server
-    writes, and `copied` for the log of any other server. Raises `SourceChanged` if an older segment is cut short while it is read.
+    `newest` opens the last segment, which another process may truncate at any time. Pass `map_written` for a WAL
+    written by backstay's own server, and `copied` for any other server's WAL. Raises `SourceChanged` if an older
+    segment is truncated while it is being read.
     """
     names = sorted(path.name for path in directory.iterdir() if wal.parse_segment_name(path.name) is not None)
     segments: list[Segment] = []
@@ -88,12 +91,12 @@ def read_segments(directory: Path, from_index: int, *, newest: Callable[[Path], 
 
 
 def copied(path: Path) -> Buffer:
-    """A copy of a segment, for a log that another server may change: when etcd starts, it truncates its last segment."""
+    """Return an in-memory copy of a WAL segment that another server may modify. etcd truncates its last segment on startup."""
     with path.open("rb") as file:
         size, zeros = os.fstat(file.fileno()).st_size, bytes(_BLOCK_BYTES)
         if not size:
             return b""
-        # Pages that are not written take no memory.
+        # Pages that are never written do not consume memory.
         copy = SparseCopy(-1, size, flags=mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS)
         start = 0
         while (start := _next_data(file.fileno(), start, size)) < size:
@@ -106,7 +109,9 @@ def copied(path: Path) -> Buffer:
 
 
 def _next_data(descriptor: int, start: int, size: int) -> int:
-    """The first offset from `start` on that may not be zero. etcd reserves 64 MB for each segment, which need not be read."""
+    """Return the first offset at or after `start` that may contain data. This skips the unused part of the 64 MB that
+    etcd preallocates for each segment.
+    """
     try:
         return os.lseek(descriptor, start, os.SEEK_DATA)
     except OSError as problem:
@@ -114,16 +119,17 @@ def _next_data(descriptor: int, start: int, size: int) -> int:
 
 
 def map_written(path: Path) -> Buffer:
-    """Map a segment without the zeros that were allocated at its end.
+    """Memory-map a WAL segment, excluding the preallocated zeros at its end.
 
-    Every group of records ends with a raft state, whose only zeros at the end are padding. So no durable record is cut.
+    This does not cut off durable records, because every group of records ends with a Raft state record, in which any
+    trailing zeros are padding.
     """
     with path.open("rb") as file:
         end, zeros = os.fstat(file.fileno()).st_size, bytes(_BLOCK_BYTES)
         while end > 0:
             start = max(0, end - _BLOCK_BYTES)
             block = os.pread(file.fileno(), end - start, start)
-            if block != zeros[: len(block)]:  # a hundred times faster than `rstrip`
+            if block != zeros[: len(block)]:  # This comparison is 100 times faster than `rstrip`.
                 written = len(block.rstrip(b"\0"))
                 size = -(-(start + written) // FRAME_ALIGNMENT) * FRAME_ALIGNMENT
                 return mmap.mmap(file.fileno(), size, access=mmap.ACCESS_READ)
@@ -132,7 +138,7 @@ def map_written(path: Path) -> Buffer:
 
 
 def replay(state: StoreState, entries: Iterable[LogEntry], where: Path) -> None:
-    """Apply `entries`. Raises `LogInvalid` with the index of an entry that cannot be applied."""
+    """Apply WAL entries to `state`. If an entry cannot be applied, raise `LogInvalid` with its index."""
     for entry in entries:
         if entry.kind is EntryType.NORMAL and _put_plainly(state, entry):
             continue
@@ -150,7 +156,9 @@ def replay(state: StoreState, entries: Iterable[LogEntry], where: Path) -> None:
 
 
 def _put_plainly(state: StoreState, entry: LogEntry) -> bool:
-    """Apply a put that needs no checks, faster than `apply_entry`. For any other entry, do nothing and return False."""
+    """Apply a put that requires no checks, bypassing the slower `apply_entry`. Return False without applying the entry
+    if it is anything else.
+    """
     plain = decode_plain_put(entry.data)
     if plain is None or state.access.enabled or state.alarms or state.leases.is_attached(plain[0]):
         return False

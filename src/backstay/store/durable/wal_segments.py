@@ -1,8 +1,8 @@
-"""The files of a log that is being written: the segment in use, and the next one, which is prepared in advance.
+"""Manages the segment files of an open WAL: the current segment and the next one, which is prepared in advance.
 
-A segment is allocated at its full size, so a sync need not update the file's length. A separate thread prepares the next
-segment under a temporary name that etcd ignores. When a segment is full, it is truncated to the bytes used, and the next segment
-gets its final name.
+Segments are preallocated at full size so that an fsync does not have to update the file length. A background thread
+prepares the next segment under a temporary name that etcd ignores. When the current segment is full, it is truncated to
+the bytes used and the next segment is renamed to its final name.
 """
 
 import contextlib
@@ -17,15 +17,15 @@ from backstay.store.durable.disk import LocalStoreDisk, StoreDisk
 from backstay.store.durable.file_locks import DirectoryLocks
 
 SPARE_NAME = "0.tmp"
-"""etcd's name for a segment that is being prepared. Every reader ignores it."""
+"""The file name that etcd uses for a WAL segment that is being preallocated. Readers ignore this file."""
 
 
 class Segments:
-    """The segments of one log. Only the thread of its `LogWriter` may use this object."""
+    """The segment files of a WAL. This object must only be used from the `LogWriter` thread."""
 
     def __init__(self, directory: Path, end: LogEnd, disk: StoreDisk, locks: DirectoryLocks, size: int) -> None:
         name = parse_segment_name(end.segment)
-        assert name is not None  # the log was read from it
+        assert name is not None  # The name is valid because the WAL was read from this segment.
         self._directory = directory
         self._disk = disk
         self._locks = locks
@@ -43,29 +43,29 @@ class Segments:
 
     @property
     def is_local(self) -> bool:  # used by: native/src/python/journal.rs
-        """Whether the extension may write to the files directly. In tests, it must call the test's `StoreDisk` instead."""
+        """Whether the native extension can write to the files directly. In tests, it must use the test's `StoreDisk` instead."""
         return type(self._disk) is LocalStoreDisk
 
     @property
     def waits(self) -> bool:
-        """Whether `sync` waits for the disk (see `LocalStoreDisk`)."""
+        """Whether `sync` actually flushes data to disk (see `LocalStoreDisk`)."""
         return getattr(self._disk, "waits", True)
 
     @property
     def path(self) -> Path:
-        """The segment in use."""
+        """The path of the current WAL segment."""
         return self._directory / str(self._name)
 
     def write(self, data: bytes, offset: int) -> None:
-        """Write to the segment in use."""
+        """Write `data` to the current WAL segment at `offset`."""
         self._disk.write_at(self._descriptor, data, offset)
 
     def sync(self) -> None:
-        """Wait until everything written is on stable storage."""
+        """Wait until all written data is on stable storage."""
         self._disk.sync_data(self._descriptor)
 
     def prepare(self) -> None:
-        """Start to prepare the next segment. If that fails, `cut` tries again and raises the error."""
+        """Start preallocating the next segment in the background. If this fails, `cut` retries and raises any error."""
 
         def work() -> None:
             with contextlib.suppress(OSError):
@@ -75,7 +75,7 @@ class Segments:
         self._preparing.start()
 
     def cut(self, head: bytes, first_index: int, used: int) -> None:
-        """Truncate the segment in use to `used` bytes, and continue in a new segment that begins with `head`."""
+        """Truncate the current segment to `used` bytes and switch to a new segment that starts with `head`."""
         self._join()
         descriptor, self._spare = self._spare if self._spare is not None else self._make_spare(), None
         name = SegmentName(self._name.sequence + 1, first_index)
@@ -83,7 +83,8 @@ class Segments:
         try:
             self._disk.write_at(descriptor, head, 0)
             self._disk.sync(descriptor)
-            # Do this before the new segment appears: only the last segment may end in zeros.
+            # Truncate the old segment before publishing the new one, because only the last segment is allowed to end in
+            # zeros.
             self._disk.truncate(self._descriptor, used)
             self._disk.sync(self._descriptor)
             self._disk.publish(spare, final)
@@ -96,7 +97,7 @@ class Segments:
         self._descriptor, self._name = descriptor, name
 
     def close(self) -> None:
-        """Close the files. The segment in use stays locked by `DirectoryLocks`."""
+        """Close the segment files. The current segment remains locked by `DirectoryLocks`."""
         self._join()
         if self._spare is not None:
             os.close(self._spare)
@@ -110,7 +111,7 @@ class Segments:
 
     def _make_spare(self) -> int:
         spare = self._directory / SPARE_NAME
-        spare.unlink(missing_ok=True)  # a process that was killed may have left one
+        spare.unlink(missing_ok=True)  # Remove any spare segment left behind by a killed process.
         descriptor = self._disk.create(spare, FILE_MODE)
         try:
             self._locks.take(spare)
@@ -123,7 +124,7 @@ class Segments:
         return descriptor
 
     def _drop_spare(self) -> None:
-        """Delete the prepared segment, which frees its space on a full disk."""
+        """Delete the preallocated spare segment to free its disk space."""
         spare = self._directory / SPARE_NAME
         self._locks.release(spare)
         spare.unlink(missing_ok=True)

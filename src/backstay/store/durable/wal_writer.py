@@ -1,11 +1,12 @@
-"""`LogWriter`, the interface between the journal and its writer thread, and `PythonLogWriter`.
+"""Defines `LogWriter`, the interface between the journal and its writer thread, and its Python implementation
+`PythonLogWriter`.
 
-The Rust extension has a faster writer (`native/src/journal`) that writes the same bytes. A writer collects the entries that
-arrive while it syncs, and then writes them as one group, followed by the new raft state:
+The Rust extension provides a faster writer (`native/src/journal`) with byte-identical output. A writer collects the
+entries that arrive during an fsync and writes them as one group, followed by the new Raft state:
 
     entry n, entry n+1, ..., state {term, vote, commit: index of the last entry}
 
-Once a segment has reached its full size, the writer begins the next one with the running checksum, the metadata and the state.
+When a segment is full, the writer starts a new one with the running checksum, the metadata and the Raft state.
 """
 
 import contextlib
@@ -24,19 +25,20 @@ from backstay.store.membership_entry import MembershipEntry
 from backstay.telemetry.histograms import Durations, doubling
 
 BOUNDS = doubling(0.001, 14)
-"""The histogram buckets in seconds, the same as etcd's."""
+"""The histogram bucket boundaries in seconds, which match etcd's."""
 
 Done = Callable[[BackstayError | None], None]
-"""Called on a thread of the writer: with None when the submitted entries are durable, or with the error that stopped the writer.
+"""A completion callback, invoked on a writer thread with None once the submitted entries are durable, or with the error
+that stopped the writer.
 
-It must not raise, and must not wait for the journal.
+The callback must not raise an exception or block on the journal.
 """
 Explain = Callable[[Exception], BackstayError]
-"""Converts the exception that stopped the writer into the error that all later callers get."""
+"""A function that converts the exception that stopped the writer into the error reported to all later callers."""
 
 
 class LogTimings(NamedTuple):
-    """The bytes written so far, and histograms of the duration of writes and syncs."""
+    """WAL metrics: the total bytes written and histograms of write and fsync latency."""
 
     written_bytes: int
     writes: Durations
@@ -45,7 +47,9 @@ class LogTimings(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class LogStart:
-    """Where a writer continues: at `offset` of the newest segment. `checksum` covers the log up to this offset."""
+    """The position at which a WAL writer resumes. `offset` is within the last segment, and `checksum` covers the WAL up
+    to that offset.
+    """
 
     offset: int
     checksum: int
@@ -56,57 +60,59 @@ class LogStart:
 
 
 class LogWriter(Protocol):
-    """Writes groups of entries on its own thread. After a failure it stops for good: every call except `close` raises the error."""
+    """Writes groups of WAL entries on a dedicated thread. After a failure, the writer stops permanently and every call
+    except `close` raises the error.
+    """
 
     @property
     def failure(self) -> BackstayError | None:
-        """The error that stopped the writer; None while it works."""
+        """The error that stopped the writer, or None if no error has occurred."""
         ...
 
     @property
     def last_index(self) -> int:
-        """The index of the newest entry that was submitted."""
+        """The index of the most recently submitted entry."""
         ...
 
     @property
     def timings(self) -> LogTimings:
-        """The amount and the duration of writes so far, for metrics."""
+        """Metrics for the volume and latency of WAL writes so far."""
         ...
 
     def submit(self, entries: Sequence[bytes], done: Done | None) -> int:
-        """Append entries; returns the index of the last."""
+        """Append entries and return the index of the last entry."""
         ...
 
     def note_snapshot(self, snapshot: SnapshotRecord) -> None:
-        """Append the record of a raft snapshot."""
+        """Append a Raft snapshot record."""
         ...
 
     def begin_segment(self) -> None:
-        """Begin a new segment after everything that was submitted so far, even if the current one is not full."""
+        """Start a new segment after the entries submitted so far, even if the current segment is not full."""
         ...
 
     def flush(self) -> None:
-        """Wait until everything that was submitted so far is durable."""
+        """Wait until all entries submitted so far are durable."""
         ...
 
     def close(self) -> None:
-        """Write what was submitted and stop the thread."""
+        """Flush pending entries and stop the writer thread."""
         ...
 
 
 @dataclass(slots=True)
 class _Group:
-    """The records to write next, in order, and the callbacks to call when they are durable."""
+    """A batch of WAL records to write together, and the callbacks to invoke once they are durable."""
 
     records: list[LogEntry | SnapshotRecord] = field(default_factory=list)
     dones: deque[Done] = field(default_factory=deque)
     submission: int = 0
-    """The number of the last call of `submit`, `note_snapshot` or `begin_segment` that is part of this group."""
+    """The sequence number of the last `submit`, `note_snapshot` or `begin_segment` call included in this group."""
     ends_segment: bool = False
 
 
 class PythonLogWriter:
-    """The writer that works without the Rust extension."""
+    """The pure Python WAL writer, used when the Rust extension is not available."""
 
     def __init__(self, segments: Segments, start: LogStart, explain: Explain) -> None:
         self._segments = segments
@@ -199,7 +205,9 @@ class PythonLogWriter:
                 raise
 
     def _next(self, group: _Group) -> bool:
-        """Wait for records and move them into `group`, which is empty. Returns False after `close`, when no records are left."""
+        """Wait for pending records and move them into the empty `group`. Return False once the writer has been closed
+        and no records remain.
+        """
         with self._condition:
             while self._group.submission == group.submission and not self._is_closing:
                 self._condition.wait()
@@ -255,5 +263,5 @@ class PythonLogWriter:
             dones = group.dones + self._group.dones
             self._condition.notify_all()
         for done in dones:
-            with contextlib.suppress(Exception):  # the other callbacks must be called even if one raises
+            with contextlib.suppress(Exception):  # Call the remaining callbacks even if one raises an exception.
                 done(self._failure)

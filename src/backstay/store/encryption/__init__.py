@@ -1,7 +1,8 @@
-"""Encryption at rest: values are sealed (encrypted) in memory, in the log and in the database, in the format of kube-apiserver.
+"""Encryption at rest. Values are encrypted in memory, in the WAL and in the database, using the same format as
+kube-apiserver.
 
-`keyring` decides which key seals a value, and opens values. `ciphers` implements AES-GCM. `key_file` reads and creates key files in
-backstay's own format. docs/formats/sealing.md describes what is stored.
+`keyring` selects the encryption key for each value and decrypts values. `ciphers` implements AES-GCM. `key_file` reads
+and creates key files in backstay's own format. The stored format is described in docs/formats/sealing.md.
 """
 
 from backstay.store.encryption.ciphers import ValueCipher, new_cipher

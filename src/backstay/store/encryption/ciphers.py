@@ -1,10 +1,12 @@
-"""Seals one value with AES-GCM. The extension does the same faster (`native/src/value_cipher.rs`).
+"""Encrypts individual values with AES-GCM. The native extension has a faster implementation
+(`native/src/value_cipher.rs`).
 
     aesgcm    LABEL | nonce 12 | ciphertext | tag 16
-    KMS v2    LABEL | 0a LENGTH {info 32 | nonce 12 | ciphertext | tag 16} | TAIL      TAIL: the other fields of EncryptedObject
+    KMS v2    LABEL | 0a LENGTH {info 32 | nonce 12 | ciphertext | tag 16} | TAIL
 
-The associated data is the etcd key of the value, so a sealed value cannot be moved to another etcd key. A nonce is 8 random bytes
-and a counter of 4 bytes: it never repeats in a process, and two processes have different random bytes.
+TAIL contains the remaining fields of the EncryptedObject. The etcd key is used as associated data, so an encrypted
+value cannot be moved to another key. A nonce consists of 8 random bytes and a 4-byte counter. The counter prevents
+reuse within a process, and the random bytes differ between processes.
 """
 
 import os
@@ -25,29 +27,35 @@ _LONGEST_FRAME = 6
 
 
 class ValueCipher(Protocol):
-    """Seals and opens values with one key. Every value that it has sealed begins with `label`."""
+    """Encrypts and decrypts values with a single encryption key. Every encrypted value starts with `label`."""
 
     @property
     def label(self) -> bytes: ...
 
     def seal(self, key: bytes, value: bytes) -> bytes:
-        """Encrypt the value of `key`."""
+        """Encrypt `value`, using the etcd key `key` as associated data."""
         ...
 
     def open(self, key: bytes, sealed: bytes) -> bytes:
-        """The plain value. Raises `ValueError` if it was changed, moved to another key, or sealed with another secret."""
+        """Decrypt a value. Raises `ValueError` if the value was modified, moved to another etcd key or encrypted with a
+        different secret.
+        """
         ...
 
 
 def new_cipher(label: bytes, secret: bytes, info: bytes = b"", tail: bytes = b"") -> ValueCipher:
-    """Create a cipher in the extension if possible, otherwise a `PythonCipher`. `info` and `tail` are for KMS."""
+    """Create a cipher, using the native extension if possible and `PythonCipher` otherwise. `info` and `tail` are used
+    for the KMS format.
+    """
     if native.absent is None and len(secret) in _NATIVE_SIZES:
         return native.extension.ValueCipher(label, secret, info, tail)
     return PythonCipher(label, secret, info, tail)
 
 
 class PythonCipher:
-    """The `ValueCipher` in Python, for hosts without the extension."""
+    """The Python implementation of `ValueCipher`, used when the native extension is unavailable or does not support the
+    key size.
+    """
 
     def __init__(self, label: bytes, secret: bytes, info: bytes = b"", tail: bytes = b"") -> None:
         self.label = label
@@ -79,7 +87,9 @@ class PythonCipher:
         raise ValueError("the key does not open the value")
 
     def _body(self, sealed: bytes) -> bytes:
-        """The info, nonce, ciphertext and tag of a sealed value; empty if another key has sealed the value."""
+        """Extract the info, nonce, ciphertext and tag from an encrypted value. Return empty bytes if the value was
+        encrypted with a different key.
+        """
         if not sealed.startswith(self.label) or not sealed.endswith(self._tail):
             return b""
         body = sealed[len(self.label) : len(sealed) - len(self._tail)]

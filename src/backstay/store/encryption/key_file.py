@@ -1,11 +1,11 @@
-"""Reads and creates key files in backstay's own format.
+"""Reads and creates encryption key files in backstay's own format.
 
     # comment
-    HzDNhrsW2Kq6cNFAmDvUeeLuHmbpfBm9wVsLQoPT8e4=       32 bytes in base64; the first line seals new values
-    4zgN0ZJv2Xk4Wb3mW1sdZkzVtMNAfyS2D3gmYBb3Q8k=       the other keys only open older values
-    plain                                              as the first line: nothing is sealed any more
+    HzDNhrsW2Kq6cNFAmDvUeeLuHmbpfBm9wVsLQoPT8e4=       32 bytes in base64; the first key encrypts new values
+    4zgN0ZJv2Xk4Wb3mW1sdZkzVtMNAfyS2D3gmYBb3Q8k=       other keys are only used to decrypt older values
+    plain                                              disables encryption if it is the first entry
 
-The name of a key comes from its SHA-256, so the same key always has the same name, for example store-630dcd29.
+A key's name, such as store-630dcd29, is derived from its SHA-256, so the same key always has the same name.
 """
 
 import base64
@@ -24,18 +24,22 @@ _HEAD = "# The keys of a backstay store. Anyone with this file and the data can 
 
 
 def label_for(secret: bytes) -> bytes:
-    """The beginning of all values that a key seals."""
+    """Return the prefix of all values that are encrypted with `secret`."""
     return f"k8s:enc:aesgcm:v1:{KEY_PREFIX}{sha256(secret).hexdigest()[:8]}:".encode()
 
 
 def new_key_file(secret: bytes, older: str = "") -> str:
-    """The text of a key file with a new key, followed by the keys in `older`, the text of the previous key file."""
+    """Return the contents of a key file that lists `secret` first, followed by the keys from `older`, the contents of
+    the previous key file.
+    """
     lines = [line for line in older.splitlines() if line.strip() and not line.startswith("#") and line.strip() != PLAIN]
     return _HEAD + "\n".join((base64.b64encode(secret).decode(), *lines)) + "\n"
 
 
 def read_keys(text: str, where: str) -> list[bytes | None]:
-    """The keys in `text`, in order; None for `plain`. Raises `EncryptionConfigInvalid`, without quoting any key."""
+    """Parse a key file and return its keys in order, with None for `plain`. Raises `EncryptionConfigInvalid` if the
+    file is invalid; the message does not include key material.
+    """
     keys = list[bytes | None]()
     for number, line in enumerate(text.splitlines(), 1):
         content = line.partition("#")[0].strip()
@@ -59,7 +63,7 @@ def read_keys(text: str, where: str) -> list[bytes | None]:
 
 
 def read_key_file(text: str, where: str) -> Sealing:
-    """The keys of a store. Raises `EncryptionConfigInvalid`."""
+    """Parse a key file and return the keyring for the embedded server. Raises `EncryptionConfigInvalid` if the file is invalid."""
     keys = read_keys(text, where)
     ciphers = [new_cipher(label_for(key), key) for key in keys if key is not None]
     writer = ciphers[0] if keys[0] is not None else None

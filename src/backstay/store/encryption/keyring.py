@@ -1,7 +1,8 @@
-"""Decides which key seals the value of an etcd key, and opens sealed values.
+"""Selects the encryption key for the value of each etcd key, and decrypts stored values.
 
-A value that begins with the label of one of the keys is sealed; every other value is plain. So a client may not write a value with
-such a label, because the store would try to decrypt it. A client that tries this is usually an API server with the same key.
+A value is treated as encrypted if it starts with the prefix of one of the configured encryption keys, and as plaintext
+otherwise. Clients are therefore not allowed to write values with such a prefix, because the server would try to decrypt
+them. This usually happens when an API server is configured with the same encryption key.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -16,23 +17,28 @@ from backstay.store.encryption.ciphers import ValueCipher
 from backstay.store.request_errors import Refused
 
 _PROBE_KEY, _PROBE = b"backstay_sealing", b"backstay"
-"""A store contains one probe for each of its keys: `_PROBE`, sealed with this key. A key file must open all probes."""
+"""A known plaintext used to validate encryption keys. The database stores `_PROBE` encrypted with each of its keys, and
+a key file must be able to decrypt all of these test values.
+"""
 _RULE_SIZE = 8
 
 Choose = Callable[[bytes], ValueCipher | None]
-"""The cipher for the value of an etcd key; None if the value stays plain."""
+"""A function that returns the cipher for an etcd key's value, or None if the value is stored unencrypted."""
 
 
 class Sealing:
-    """The keys of a store. All `ciphers` open values. Only the `writers` seal new values: `choose` selects one for each etcd key.
+    """The embedded server's encryption keyring.
 
-    `rule` describes how `choose` selects. If `rule` changes, all stored values are sealed again. With `seals_all`, the first writer
-    seals every value. With `wraps`, a value that a client has already sealed with its own key is sealed once more; otherwise, it is
-    stored unchanged. `is_outdated` returns true for values that an older key of a KMS plugin has sealed. `ask_plugins` raises
-    `KmsPluginFailed` if a plugin does not answer; it is None if the keys need no plugin.
+    All `ciphers` can decrypt values, but only the `writers` encrypt new values. `choose` selects a writer for each etcd
+    key, and `rule` describes the selection policy. If `rule` changes, the stored values are re-encrypted.
 
-    The function `reader` (MODULE:NAME) has made this object from the text `source`. A process that rewrites the
-    database uses both to make an equal object.
+    * `seals_all`: if true, the first writer encrypts every value.
+    * `wraps`: if true, a value that a client has already encrypted with its own key is encrypted again. Otherwise it is
+      stored unchanged.
+    * `is_outdated`: returns true for values that were encrypted with an older KMS plugin key.
+    * `ask_plugins`: raises `KmsPluginFailed` if a KMS plugin does not respond. None if no plugin is needed.
+    * `reader` and `source`: the function (MODULE:NAME) and the text from which this keyring was created. The process
+      that rewrites the database uses them to recreate the keyring.
     """
 
     def __init__(
@@ -64,22 +70,24 @@ class Sealing:
         )
         self._seal_all = newest.seal if newest is not None and seals_all else None
         self.native_ciphers = _native(self.ciphers)
-        """The ciphers for the extension; None if it cannot open every value."""
+        """The ciphers to pass to the native extension, or None if the extension cannot decrypt every value."""
         self._lost: tuple[bytes, ...] = ()
         self._lost_probes: tuple[bytes, ...] = ()
 
     @property
     def writer_names(self) -> list[str]:
-        """The names of the keys that seal new values."""
+        """The names of the keys that encrypt new values."""
         return [name_of(writer.label) for writer in self.writers]
 
     @property
     def lost_names(self) -> tuple[str, ...]:
-        """The names of the keys that were given up."""
+        """The names of the encryption keys that have been declared lost."""
         return tuple(map(name_of, self._lost))
 
     def seal(self, key: bytes, value: bytes) -> bytes:
-        """Seal a value that a client writes, if the rule demands it. Raises `Refused`."""
+        """Encrypt a value written by a client, if the encryption policy requires it. Raises `Refused` if the value
+        already has the prefix of one of the server's own keys.
+        """
         if not value.startswith(MARK):
             if self._seal_all is not None:
                 return self._seal_all(key, value)
@@ -92,13 +100,15 @@ class Sealing:
         return cipher.seal(key, value) if cipher is not None else value
 
     def encode(self, item: KeyValue) -> bytes:
-        """A record as a row of the answer to a range, with the value as the client has written it. Raises the errors of `open`."""
+        """Encode a record for a range response, with its value decrypted. Raises the same errors as `open`."""
         if self._encode is not None and (row := self._encode(item)) is not None:
             return row
         return encode_rows((item._replace(value=self.open(item.key, item.value)),))
 
     def open(self, key: bytes, value: bytes) -> bytes:
-        """The value as the client has written it. Raises `Refused` if its key is lost, and `FormatError` if it was changed."""
+        """Decrypt a stored value and return it as the client wrote it. Raises `Refused` if its encryption key has been
+        lost, and `FormatError` if the value has been modified.
+        """
         if not value.startswith(MARK):
             return value
         for cipher in self.ciphers:
@@ -115,14 +125,16 @@ class Sealing:
         return value
 
     def is_current(self, key: bytes, value: bytes) -> bool:
-        """Whether a stored value is sealed, or plain, as the rule demands."""
+        """Check whether a stored value conforms to the current encryption policy."""
         cipher = self._choose(key)
         if value.startswith(self._labels):
             return cipher is not None and value.startswith(cipher.label) and not self._is_outdated(value)
         return cipher is None or value.startswith(self._lost if self._wraps else MARK)
 
     def renewed(self, key: bytes, value: bytes) -> bytes:
-        """A stored value, sealed as the rule demands now. A value whose key is lost stays as it is. Raises `FormatError`."""
+        """Re-encrypt a stored value according to the current policy. A value whose encryption key has been lost is
+        returned unchanged. Raises `FormatError` if decryption fails.
+        """
         if self.is_current(key, value):
             return value
         try:
@@ -131,18 +143,22 @@ class Sealing:
             return value
 
     def give_up(self, probes: Iterable[bytes]) -> None:
-        """Accept that the keys of these probes are lost. Values that these keys have sealed cannot be read any more."""
+        """Declare the encryption keys that produced the given test values as lost. Values encrypted with these keys can
+        no longer be read.
+        """
         self._lost_probes = tuple(probes)
         self._lost = tuple(map(label_of, self._lost_probes))
         self.native_ciphers = None if self._lost else _native(self.ciphers)
 
     def note(self) -> SealingNote | None:
-        """The note for a store whose values are all sealed as the rule demands; None if all are plain."""
+        """Return the encryption metadata for a database whose values all conform to the current policy, or None if all
+        values are unencrypted.
+        """
         probes = (*(writer.seal(_PROBE_KEY, _PROBE) for writer in self.writers), *self._lost_probes)
         return SealingNote(probes, self.rule) if probes else None
 
     def unopened(self, note: SealingNote) -> list[bytes]:
-        """The probes in `note` that none of `ciphers` can open, because their key is missing or has another secret."""
+        """Return the test values in `note` that cannot be decrypted, because their key is missing or has a different secret."""
         return [probe for probe in note.probes if not self._opens(probe)]
 
     def _opens(self, probe: bytes) -> bool:

@@ -1,7 +1,8 @@
-"""The store's engine: requests in, answers and log entries out. No files, no sockets, no threads.
+"""The embedded server's request engine, which turns requests into responses and WAL entries. It does not use files,
+sockets or threads.
 
-Begin with `engine.Engine`. Call it from one thread, journal the returned entries in order, and send no answer before they are
-durable.
+The entry point is `engine.Engine`. Call it from a single thread, append the returned entries to the WAL in order, and
+do not send a response until its entries are durable.
 """
 
 from backstay.store.engine.engine import Engine

@@ -1,12 +1,12 @@
-"""The engine processes the requests of one store, one after the other, on one thread.
+"""Processes the embedded server's requests sequentially on a single thread.
 
-    execute(body, identity)    checks the request's form, the quota and permissions, applies it, and returns the log entry
-    put, get, update           the same for the most frequent requests, on a faster path
-    tick()                     revokes expired leases, and returns their log entries
-    drop_history()             removes some compacted records from memory
-    progress_notes()           progress notifications for watch streams
+    execute(body, identity)    validates a request, checks quota and permissions, applies it and returns the WAL entry
+    put, get, update           fast paths for the most frequent requests
+    tick()                     revokes expired leases and returns the WAL entries
+    drop_history()             removes a batch of compacted records from memory
+    progress_notes()           returns progress notifications for watch streams
 
-A refused request changes nothing and has no log entry.
+A rejected request is not applied and is not written to the WAL.
 """
 
 import base64
@@ -50,7 +50,7 @@ NOBODY = Login("", 0)
 
 
 class RemainingLease(NamedTuple):
-    """The remaining time of a lease (`ttl`) and its granted TTL, in seconds. `ttl` is -1 if the lease does not exist."""
+    """The remaining and granted TTL of a lease, in seconds. `ttl` is -1 if the lease does not exist."""
 
     ttl: int
     granted_ttl: int = 0
@@ -58,7 +58,9 @@ class RemainingLease(NamedTuple):
 
 
 class Engine:
-    """A running store. For the quota, the caller must keep `size`, the size of the store's file, up to date."""
+    """The engine that executes the embedded server's requests. The caller must keep `size`, the size of the database
+    file, up to date so that the quota can be enforced.
+    """
 
     def __init__(
         self,
@@ -75,7 +77,9 @@ class Engine:
         self.size = 0
         self.hub = WatchHub(state)
         self.before_compaction: Callable[[int], None] = lambda _: None
-        """Is called with the revision of each compaction, so that the server can read the unread rows and events below it."""
+        """A callback that receives the revision of each compaction before it is applied, so that the server can first
+        read any pending range results and watch events below that revision.
+        """
         self.tokens = tokens or NoTokens()
         self.passwords = passwords
         self._clock = clock
@@ -83,10 +87,11 @@ class Engine:
         self._lessor = Lessor(clock, state.leases.granted.values(), extension=self.options.election_timeout)
         self._lists = RepeatedLists(state)
         self._quota = effective_quota(self.options.quota_bytes)
-        # etcd's request ids begin with the lowest 16 bits of the member id. Here, they only have to be unique and never 0.
+        # As in etcd, request IDs start with the low 16 bits of the member ID. The embedded server only requires them to
+        # be unique and non-zero.
         self._entries = LogEntries((self.options.member_id & 0xFFFF) << 48 | random.getrandbits(40) << 8 | 1 << 47)
         self._compacting: Iterator[None] | None = None
-        # The previous process began this compaction, but did not finish it.
+        # Resume a compaction that the previous process did not finish.
         if state.scheduled_compaction != state.finished_compaction and not options.read_only:
             self._compacting = state.compact_in_steps(options.compaction_step_keys)
         self._next_scan = clock.monotonic()
@@ -94,7 +99,7 @@ class Engine:
 
     @property
     def quota(self) -> int:
-        """The quota in bytes; 0 means no quota."""
+        """The storage quota in bytes, or 0 if there is no quota."""
         return self._quota
 
     # Requests.
@@ -102,10 +107,11 @@ class Engine:
     def execute(
         self, body: Message, identity: Login = NOBODY, encoded: bytes | None = None, budget: ReadBudget | None = None
     ) -> RequestResult:
-        """Execute a request. Raises `Refused`. If the refusal raises an alarm, `take_raised` returns the log entry of the alarm.
+        """Execute a request, or raise `Refused` if it is rejected. If the rejection activates an alarm, the alarm's WAL
+        entry is available from `take_raised`.
 
-        If `body` is a transaction, `encoded` may contain its protobuf encoding, so that it is not encoded again. With a
-        `budget`, the answer may have unread rows.
+        For a transaction, the caller can pass its protobuf encoding as `encoded` to avoid re-encoding it. If `budget`
+        is given, some rows of the response may be read lazily.
         """
         if self.options.read_only:
             refuse_writes(body)
@@ -140,19 +146,23 @@ class Engine:
         return RequestResult(self.state.revision, applied.answer, entry)
 
     def new_learner(self, peer_urls: tuple[str, ...]) -> Member:
-        """A learner to be added now. Its id is computed from its URLs and the present time."""
+        """Return a new learner member whose ID is derived from its peer URLs and the current time."""
         identifier = member_id(peer_urls, "", int(self._clock.now().timestamp()))
         return Member(identifier, peer_urls, is_learner=True)
 
     def change_membership(self, change: ConfChange) -> MembershipEntry:
-        """Change the list of members. No data is sent to a new member. Raises `Refused`; the caller checks permissions."""
+        """Apply a membership change and return its WAL entry. Data is not replicated to new members. Raises `Refused`
+        if the change is rejected. The caller is responsible for checking permissions.
+        """
         if self.options.read_only:
             raise Refused(request_errors.READ_ONLY)
         cluster.change_membership(self.state.cluster, change)
         return MembershipEntry(encode_conf_change(change))
 
     def put(self, key: bytes, value: bytes) -> tuple[Revision, bytes]:
-        """A put without lease or options, from a caller without identity. Returns revision and log entry. Raises `Refused`."""
+        """Execute an unauthenticated put with no lease or options, and return the new revision and the WAL entry.
+        Raises `Refused` if the request is rejected.
+        """
         state = self.state
         if not self._is_plain(key, len(key) + len(value)):
             outcome = self.execute(requests.Put(key, value))
@@ -165,7 +175,7 @@ class Engine:
         return state.revision, self._entries.put(key, value)
 
     def get(self, key: bytes) -> tuple[Revision, KeyValue | None]:
-        """Read one key at the newest revision, for a caller without identity. Raises `Refused`."""
+        """Read a single key at the latest revision for an unauthenticated caller. Raises `Refused` if the request is rejected."""
         if not key or self.state.access.enabled:
             answer = self.execute(requests.Range(key)).answer
             assert isinstance(answer, RangeAnswer)
@@ -174,7 +184,9 @@ class Engine:
         return self.state.revision, self.state.opened(item) if item is not None else None
 
     def page(self, asked: requests.Range, identity: Login = NOBODY) -> tuple[Revision, bytes, bool, int]:
-        """Check the permission, and do the same as `store.range_request.read_encoded`. Raises `Refused`."""
+        """Validate and authorise a range request, then return the encoded result as `store.range_request.read_encoded`
+        does. Raises `Refused` if the request is rejected.
+        """
         check_shape(asked, self.options.max_operations)
         check_permission(self.state, identity, asked)
         return self._lists.read(asked)
@@ -182,10 +194,12 @@ class Engine:
     def update(
         self, key: bytes, mod_revision: int, value: bytes, encoded: bytes = b""
     ) -> tuple[bool, Revision, KeyValue | None, bytes | None]:
-        """The transaction with which Kubernetes updates a key: put if its mod revision is `mod_revision`, otherwise read the key.
+        """Execute the compare-and-swap transaction that Kubernetes uses for updates: put the key if its mod revision
+        equals `mod_revision`, otherwise read it.
 
-        Returns whether the put was done, the revision, the record that was read instead of the put, and the log entry. `encoded` is
-        the transaction as protobuf, for callers that already have it. Raises `Refused`.
+        Returns whether the put succeeded, the current revision, the record that was read if the comparison failed, and
+        the WAL entry. Callers that already have the transaction's protobuf encoding can pass it as `encoded`. Raises
+        `Refused` if the request is rejected.
         """
         state = self.state
         if not self._is_plain(key, len(key) + len(value)):
@@ -201,7 +215,7 @@ class Engine:
         return True, state.revision, None, self._entries.txn(encoded or encode_update(key, mod_revision, value))
 
     def _is_plain(self, key: bytes, size: int) -> bool:
-        """Whether a put may skip the checks in `execute`."""
+        """Check whether a put can take the fast path and skip the checks in `execute`."""
         state = self.state
         return bool(
             key
@@ -225,9 +239,10 @@ class Engine:
         return outcome.answer.succeeded, outcome.revision, item, outcome.entry
 
     def take_raised(self) -> list[bytes]:
-        """Log entries that the engine made itself.
+        """Return and clear the WAL entries that the engine has generated itself.
 
-        They are for alarms after refused requests, and for changes to leases that were kept alive. Journal them like other entries.
+        These entries record alarms activated by rejected requests and updates to renewed leases. The caller must append
+        them to the WAL like any other entry.
         """
         raised, self._raised = self._raised, []
         return raised
@@ -235,9 +250,11 @@ class Engine:
     # Leases.
 
     def keep_alive(self, lease: LeaseId, identity: Login = NOBODY, delay: float = 0.0) -> int:
-        """Renew a lease; returns its TTL, or 0 if it has expired. Raises `Refused`. Call `take_raised` afterwards.
+        """Renew a lease and return its TTL, or 0 if it has expired. Raises `Refused` if the caller is not authorised.
+        Call `take_raised` afterwards.
 
-        The renewal may have waited for `delay` seconds. It counts if the lease had not expired by then.
+        `delay` is the number of seconds that the request may have been queued. The renewal succeeds if the lease was
+        still valid that long ago.
         """
         granted = self.state.leases.granted.get(lease)
         check_attached(self.state, identity, lease, writes=True)
@@ -249,15 +266,18 @@ class Engine:
         return granted.ttl
 
     def _forget_remaining(self, lease: LeaseId) -> None:
-        """Delete the remaining time that a real etcd has stored for a lease, because the lease was renewed."""
+        """Clear the remaining TTL that etcd checkpointed for a lease, because the lease has been renewed."""
         request = Request(requests.LeaseCheckpoint((requests.RemainingTime(lease, 0),)), self._entries.take_number())
         apply_request(self.state, request)
-        # Before cluster version 3.6, the remaining time is not stored. Then the request changes nothing and needs no log entry.
+        # Before cluster version 3.6, the remaining TTL is not persisted, so the request has no effect and does not need
+        # a WAL entry.
         if not self.state.leases.granted[lease].remaining_ttl:
             self._raised.append(encode_request(request))
 
     def time_to_live(self, lease: LeaseId, identity: Login = NOBODY, *, keys: bool = False) -> RemainingLease:
-        """The remaining time of a lease and, with `keys`, the keys attached to it. Raises `Refused`."""
+        """Return the remaining TTL of a lease and, if `keys` is true, its attached keys. Raises `Refused` if the caller
+        is not authorised.
+        """
         require_identity(self.state, identity)
         if keys:
             check_attached(self.state, identity, lease, writes=False)
@@ -268,16 +288,18 @@ class Engine:
         return RemainingLease(int(self._lessor.remaining(lease)), granted.ttl, attached)
 
     def leases(self, identity: Login = NOBODY) -> list[LeaseId]:
-        """All leases, in the order in which they will expire. Raises `Refused`."""
+        """Return all lease IDs in order of expiry. Raises `Refused` if the caller is not authorised."""
         require_identity(self.state, identity)
         for lease in self.state.leases.granted:
             check_attached(self.state, identity, lease, writes=False)
         return self._lessor.by_expiry()
 
-    # Identities.
+    # Authentication.
 
     def identify(self, token: str | None, common_name: str | None = None) -> Login:
-        """The user of a token, or of a client certificate. Raises `Refused` for an invalid token."""
+        """Return the user identified by a token or by a client certificate's common name. Raises `Refused` if the token
+        is invalid.
+        """
         if not self.state.access.enabled:
             return NOBODY
         revision = self.state.access.revision
@@ -289,7 +311,9 @@ class Engine:
         return NOBODY if common_name is None else Login(common_name, revision)
 
     def password_hash(self, username: str) -> bytes:
-        """The stored hash of a user's password. Comparing it is slow, so callers use another thread. Raises `Refused`."""
+        """Return a user's stored password hash. Callers verify the password on another thread because the comparison is
+        slow. Raises `Refused` if the user cannot log in with a password.
+        """
         if not self.state.access.enabled:
             raise Refused(request_errors.AUTH_NOT_ENABLED)
         user = self.state.access.users.get(username)
@@ -300,15 +324,17 @@ class Engine:
         return user.password
 
     def log_in(self, username: str, checked: bytes) -> str:
-        """A token for a user whose password matched the hash `checked`. Raises `Refused` if the hash has changed since."""
+        """Issue a token for a user whose password has been verified against the hash `checked`. Raises `Refused` if the
+        password has changed in the meantime.
+        """
         if self.password_hash(username) != checked:
             raise Refused(request_errors.AUTH_FAILED)
         return self.tokens.issue(username, self.state.access.revision, self.state.consistent_index)
 
-    # Watching.
+    # Watches.
 
     def watch(self, stream: WatchStream, spec: WatchSpec, identity: Login = NOBODY) -> Created:
-        """Create a watcher. A refusal is not raised, but returned in the answer, as etcd does."""
+        """Create a watcher. As in etcd, a rejection is reported in the response instead of being raised as an error."""
         if spec.start_revision < 0:
             return Created(-1, self.state.revision, request_errors.COMPACTED.text)
         wanted = requests.Range(spec.key or b"\0", spec.range_end)
@@ -322,11 +348,15 @@ class Engine:
     # Maintenance.
 
     def hash_kv(self, at: int, identity: Login = NOBODY) -> HashKV:
-        """Compute HashKV at a revision (0: the newest) from the whole store. Raises `Refused`."""
+        """Compute the HashKV of the entire keyspace at revision `at`, where 0 means the latest revision. Raises
+        `Refused` if the request is rejected.
+        """
         return self.plan_hash_kv(at, identity)()
 
     def plan_hash_kv(self, at: int, identity: Login = NOBODY) -> Callable[[], HashKV]:
-        """Return a function that computes `hash_kv` of the present store on any thread. This method raises `Refused`."""
+        """Capture the current data and return a function that computes its HashKV and can be called from any thread.
+        Permissions and the revision are checked immediately and may raise `Refused`.
+        """
         require_administrator(self.state, identity)
         compacted = self.state.compact_revision
         if at < 0:
@@ -338,11 +368,11 @@ class Engine:
 
     @property
     def is_dropping_history(self) -> bool:
-        """Whether `drop_history` has something to do."""
+        """Whether a compaction is still in progress, in which case `drop_history` has more records to remove."""
         return self._compacting is not None
 
     def drop_history(self) -> None:
-        """Remove some compacted records from memory. `tick` calls this too, but less often."""
+        """Remove the next batch of compacted records from memory. `tick` also calls this method, but less frequently."""
         if self._compacting is not None:
             if next(self._compacting, True) is None:
                 self.hub.forget_backlogs()
@@ -350,7 +380,9 @@ class Engine:
                 self._compacting = None
 
     def tick(self, delay: float = 0.0) -> list[bytes]:
-        """Revoke expired leases; returns the log entries. Call it about every 100 ms. See `keep_alive` for `delay`."""
+        """Revoke expired leases and return the resulting WAL entries. Call this about every 100 ms. `delay` has the
+        same meaning as in `keep_alive`.
+        """
         self.drop_history()
         now = self._clock.monotonic()
         if now < self._next_scan or self.options.read_only:
@@ -359,20 +391,23 @@ class Engine:
         return [entry for lease in self._lessor.due(delay) if (entry := self._expire(lease))]
 
     def progress_notes(self) -> list[Delivery]:
-        """The progress notifications that are due. Send everything from `hub.collect` before them."""
+        """Return the watch progress notifications that are due. The caller must send all events from `hub.collect`
+        before these notifications.
+        """
         now = self._clock.monotonic()
         notes: list[Delivery] = []
         for stream in self.hub.streams:
             if now >= stream.next_notes:
                 if stream.next_notes:
                     notes += self.hub.progress_notes(stream)
-                # Count from the time that was due. Otherwise each late tick would make the interval longer.
+                # Schedule the next notification relative to the due time so that late ticks do not lengthen the
+                # interval.
                 interval = self.options.progress_interval * (1 + self._random.random() / 10)
                 stream.next_notes = max((stream.next_notes or now) + interval, now + interval / 2)
         return notes
 
     def _expire(self, lease: LeaseId) -> bytes | None:
-        """Revoke an expired lease. This fails while there is a CORRUPT alarm; then the next scan tries again."""
+        """Revoke an expired lease. This fails while a CORRUPT alarm is active, in which case the next scan retries."""
         body = requests.LeaseRevoke(lease)
         enabled = self.state.access.enabled
         identity = Login("root", self.state.access.revision) if enabled else NOBODY
@@ -396,7 +431,7 @@ class Engine:
         raise Refused(request_errors.NO_SPACE)
 
     def _notify(self, body: Message, lease: LeaseAnswer | None, records: tuple[Record, ...]) -> None:
-        """Pass an applied request on to the watchers, the timers of leases, and the tokens."""
+        """Notify watchers and update lease timers and auth tokens after a request has been applied."""
         if records:
             self.hub.publish(records)
         if lease is not None:
@@ -413,11 +448,11 @@ class Engine:
 
 # --- lease ids and password hashes ---
 #
-# Completes a request before it is applied and logged: adds the id of a new lease, and the hash of a password.
+# New lease IDs and password hashes are filled in before a request is applied and written to the WAL.
 
 
 def completed(body: Message, state: StoreState, random: Random, passwords: PasswordHashes | None) -> Message:
-    """`body` with an unused lease id if it has none, and with a hash instead of a plain password."""
+    """Return `body` with a generated lease ID if none was given, and with any plaintext password replaced by its hash."""
     if isinstance(body, requests.LeaseGrant) and not body.id:
         lease = 0
         while not lease or lease in state.leases.granted:

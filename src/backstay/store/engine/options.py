@@ -1,4 +1,4 @@
-"""The options of an engine, and the result of each request."""
+"""Defines the engine's configuration options and the result type of a request."""
 
 from dataclasses import dataclass
 from typing import NamedTuple
@@ -10,26 +10,26 @@ from backstay.text.values import ClusterId, MemberId, Revision
 
 @dataclass(frozen=True, slots=True)
 class EngineOptions:
-    """The limits and the ids of an engine. Sizes are in bytes, and times in seconds."""
+    """The engine's limits and its member and cluster IDs. Sizes are in bytes and durations are in seconds."""
 
     member_id: MemberId
     cluster_id: ClusterId
     max_request_bytes: int = MAX_REQUEST_BYTES
     max_operations: int = MAX_OPERATIONS
     quota_bytes: int = 0
-    """0 means etcd's default of 2 GiB; a negative number means no quota."""
+    """The storage quota in bytes. 0 selects etcd's default of 2 GiB, and a negative value disables the quota."""
     election_timeout: float = ELECTION_TIMEOUT
     lease_scan_interval: float = 0.5
     progress_interval: float = PROGRESS_INTERVAL
-    """The time between two rounds of progress notifications on a watch stream. A random part of up to 10% is added."""
+    """The interval between progress notifications on a watch stream. Up to 10% of random jitter is added."""
     compaction_step_keys: int = 2_000
-    """How many keys one call of `drop_history` processes, which takes a few milliseconds."""
+    """The number of keys processed per `drop_history` call. With the default, a call takes a few milliseconds."""
     read_only: bool = False
-    """For serving a backup: every change is refused, and no lease expires."""
+    """If true, all writes are rejected and leases do not expire. This mode is used to serve a backup."""
 
 
 class RequestResult(NamedTuple):
-    """The result of a request: the revision for the header, the answer, and the entry to journal, if there is one."""
+    """The result of a request: the revision for the response header, the response itself and the WAL entry to write, if any."""
 
     revision: Revision
     answer: Answer | None = None

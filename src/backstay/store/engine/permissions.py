@@ -1,6 +1,7 @@
-"""Checks permissions for calls that have no log entry, and for requests that etcd does not check when it applies them.
+"""Checks permissions for calls that do not produce a WAL entry, and for requests that etcd does not check at apply
+time.
 
-The rules are those of the newest releases. `apply.permissions` checks all other requests when they are applied.
+The rules match the latest etcd releases. All other requests are checked by `apply.permissions` when they are applied.
 """
 
 from backstay.formats import requests
@@ -13,7 +14,9 @@ from backstay.text.values import LeaseId
 
 
 def check_rights(state: StoreState, identity: Login, body: Message) -> None:
-    """Check the requests that `apply.permissions` does not check. Raises `Refused` if `identity` has no permission for `body`."""
+    """Raise `Refused` if `identity` is not authorised to make the request `body`. This covers the request types that
+    `apply.permissions` does not check.
+    """
     if not state.access.enabled:
         return
     if isinstance(body, requests.Compaction) or (isinstance(body, requests.Alarm) and body.action != AlarmAction.GET):
@@ -23,19 +26,21 @@ def check_rights(state: StoreState, identity: Login, body: Message) -> None:
 
 
 def require_identity(state: StoreState, identity: Login) -> None:
-    """Raise `Refused` if access control is on and the caller has not logged in."""
+    """Raise `Refused` if authentication is enabled and the caller is not authenticated."""
     if state.access.enabled and not identity.username:
         raise Refused(request_errors.USER_EMPTY)
 
 
 def require_administrator(state: StoreState, identity: Login) -> None:
-    """Raise `Refused` if access control is on and the caller does not have the role root."""
+    """Raise `Refused` if authentication is enabled and the caller does not have the `root` role."""
     if state.access.enabled:
         require_admin(state.access, identity)
 
 
 def check_attached(state: StoreState, identity: Login, lease: LeaseId, *, writes: bool) -> None:
-    """Raise `Refused` unless the caller may write every key attached to `lease`. Without `writes`, read permission is enough."""
+    """Raise `Refused` unless the caller has write permission for every key attached to `lease`. If `writes` is false,
+    read permission is required instead.
+    """
     require_identity(state, identity)
     for key in state.leases.keys(lease) if state.access.enabled else ():
         check_permission(state, identity, requests.Put(key) if writes else requests.Range(key))

@@ -1,6 +1,8 @@
-"""Checks the form of a request, without the store: empty keys, options that exclude each other, duplicate keys in transactions.
+"""Validates requests independently of the stored data, checking for empty keys, mutually exclusive options and
+duplicate keys in transactions.
 
-All branches of a transaction are checked, not only those that will run. The messages, and the order of the checks, are etcd's.
+All branches of a transaction are validated, including branches that will not run. The error messages and the order of
+the checks match etcd.
 """
 
 from backstay.formats import requests
@@ -10,16 +12,17 @@ from backstay.store.key_ranges import FROM_KEY_ON, RangeSet, key_range
 from backstay.store.request_errors import Refused
 
 LONGEST_NAME = 32_768
-"""The longest name of a user or role, in bytes.
+"""The maximum length of a user or role name, in bytes.
 
-The name is a key in bbolt. etcd crashes when it applies a log entry with a longer name, and again at every start.
+The name is used as a bbolt key. etcd crashes when it applies a WAL entry with a longer name, and crashes again on every
+restart.
 """
 _ORDERS = frozenset(SortOrder)
 _TARGETS = frozenset(SortTarget)
 
 
 def check_shape(body: Message, max_operations: int) -> None:
-    """Raise `Refused` for a request that is invalid for every store."""
+    """Raise `Refused` if the request is invalid regardless of the stored data."""
     if isinstance(body, requests.Txn):
         _check_txn(body, max_operations)
         for branch in (body.success, body.failure):
@@ -30,7 +33,7 @@ def check_shape(body: Message, max_operations: int) -> None:
 
 
 def is_read_only(txn: requests.Txn) -> bool:
-    """Whether a transaction contains only ranges. A nested transaction counts as a write, as in etcd."""
+    """Check whether a transaction contains only range requests. As in etcd, a nested transaction is treated as a write."""
     return all(operation.range is not None for operation in (*txn.success, *txn.failure))
 
 
@@ -38,14 +41,14 @@ _READS = (requests.UserGet, requests.UserList, requests.RoleGet, requests.RoleLi
 
 
 def changes_nothing(body: Message) -> bool:
-    """Whether `body` only reads, and so needs no log entry."""
+    """Check whether the request is read-only and therefore does not need a WAL entry."""
     if isinstance(body, requests.Alarm):
         return body.action == AlarmAction.GET
     return isinstance(body, _READS) or (isinstance(body, requests.Txn) and is_read_only(body))
 
 
 def refuse_writes(body: Message) -> None:
-    """Raise `Refused` for every request that would change the store."""
+    """Raise `Refused` unless the request is read-only."""
     if not changes_nothing(body):
         raise Refused(request_errors.READ_ONLY)
 
@@ -87,7 +90,9 @@ def _check_txn(txn: requests.Txn, limit: int) -> None:
 
 
 def _cannot_collide(operations: tuple[Operation, ...]) -> bool:
-    """Whether a quick check shows that the branch writes no key twice. This is true for most transactions."""
+    """Return True if a quick check shows that the branch cannot write the same key twice, which is the case for most
+    transactions.
+    """
     if len(operations) <= 1:
         return not operations or operations[0].txn is None
     puts = [operation.put.key for operation in operations if operation.put is not None]
@@ -96,11 +101,12 @@ def _cannot_collide(operations: tuple[Operation, ...]) -> bool:
 
 
 def _written(operations: tuple[Operation, ...]) -> tuple[set[bytes], RangeSet]:
-    """The keys that a branch puts, and the ranges that it deletes. Raises `Refused` if a key would be written twice.
+    """Return the keys that a transaction branch puts and the ranges that it deletes. Raises `Refused` if a key would be
+    written twice.
 
-    etcd does not find every such key, and clients may rely on these gaps, so this check has the same gaps: the puts of a nested
-    transaction are not compared with the deletes of later nested transactions, and no put is compared with a delete that has no
-    upper bound.
+    etcd misses some duplicates and clients may rely on that, so this check deliberately misses the same cases. Puts in
+    a nested transaction are not compared with deletes in later nested transactions, and puts are not compared with
+    deletes that have no upper bound.
     """
     deleted = [RangeSet(key_range(*_deleted(request)) for request in operations if _deleted(request)[0])]
     puts: set[bytes] = set()

@@ -1,6 +1,8 @@
-"""Tokens identify the user of a request. Simple tokens are kept in memory; signed tokens (JWT) are verified by their signature.
+"""Auth tokens that identify the user of a request. Simple tokens are stored in memory, and JWTs are verified by their
+signature.
 
-Import `jwt` only where it is needed: loading its cryptography takes a tenth of a server's start time.
+Import `jwt` only where it is needed, because loading its cryptography library accounts for a tenth of the server's
+startup time.
 """
 
 from backstay.store.tokens.passwords import PasswordHashes

@@ -1,9 +1,11 @@
-"""Signed tokens (JWT): header.claims.signature, each in base64url. The server does not store them.
+"""JSON Web Tokens (JWT) for authentication. A token has the form header.claims.signature, each part in base64url, and
+is not stored by the server.
 
     claims   {"username": "alice", "revision": 17, "exp": 1764000000}
 
-The claim `revision` is the auth revision when the token was issued. After any change of users or roles, clients need a new token.
-PyJWT signs and verifies. Only the configured signing method is accepted, whatever the token's header contains.
+The `revision` claim is the auth revision at which the token was issued, so clients need a new token after any change to
+users or roles. Tokens are signed and verified with PyJWT. Only the configured signing method is accepted, regardless of
+the token's header.
 """
 
 import json
@@ -26,17 +28,18 @@ _DIGESTS = {"HS256": HMACAlgorithm.SHA256, "HS384": HMACAlgorithm.SHA384, "HS512
 
 
 class _AnySecret(HMACAlgorithm):
-    """The HS methods with a secret of any length, as in etcd. PyJWT itself warns of a short one."""
+    """An HMAC algorithm that accepts secrets of any length, as etcd does. By default, PyJWT warns about short secrets."""
 
     def check_key_length(self, key: bytes) -> str | None:
         return None
 
 
 class SignedTokens:
-    """JWT with one signing method. Raises `ValueError` if the method is unknown, or if the keys do not match it.
+    """A JWT token provider for a single signing method. Raises `ValueError` if the method is unknown or the keys do not
+    match it.
 
-    Keys are PEM, but the HS methods take the shared secret itself. As in etcd, `public_key` may be a certificate. Without
-    `private_key`, tokens can be verified but not issued.
+    Keys are PEM-encoded, except for the HS methods, which take the raw shared secret. As in etcd, `public_key` may be a
+    certificate. Without `private_key`, tokens can be verified but not issued.
     """
 
     def __init__(
@@ -72,7 +75,7 @@ class SignedTokens:
             raise ValueError(f"the key cannot be used with signing method `{method}`") from problem
 
     def issue(self, username: str, auth_revision: int, index: int) -> str:
-        """A token of the user. Raises `Refused` when there is only a public key."""
+        """Issue a signed token for the user. Raises `Refused` if only a public key is configured."""
         if self._private is None:
             raise Refused(request_errors.INVALID_TOKEN)
         expiry = int(self._clock.now().timestamp() + self._ttl)
@@ -80,7 +83,7 @@ class SignedTokens:
         return self._tokens.encode(json.dumps(claims, separators=(",", ":")).encode(), self._private, self._method)
 
     def identify(self, token: str, auth_revision: int) -> Login | None:
-        """The user of a token, and the auth revision when it was issued."""
+        """Return the token's user and the auth revision at which it was issued, or None if the token is invalid or has expired."""
         try:
             claims = json.loads(self._tokens.decode(token, self._public, algorithms=[self._method]))
             if not float(claims["exp"]) > self._clock.now().timestamp():
@@ -91,16 +94,16 @@ class SignedTokens:
         return Login(username, revision) if isinstance(username, str) else None
 
     def forget_user(self, username: str) -> None:
-        """Do nothing: the auth revision has increased, which invalidates the tokens."""
+        """Do nothing. The user's JWTs are invalidated by the increase in the auth revision."""
 
     def forget_all(self) -> None:
-        """Do nothing: the auth revision has increased, which invalidates the tokens."""
+        """Do nothing. Existing JWTs are invalidated by the increase in the auth revision."""
 
 
 def _private_key(pem: bytes) -> Any:
     try:
         return serialization.load_pem_private_key(pem, None)
-    except TypeError as problem:  # it is encrypted
+    except TypeError as problem:  # The private key is encrypted with a password.
         raise ValueError(str(problem)) from problem
 
 

@@ -1,19 +1,19 @@
-"""The interface for bcrypt, the hash in which etcd stores passwords.
+"""Defines the interface for bcrypt, which etcd uses to hash passwords.
 
-bcrypt is slow on purpose, so the server computes it on other threads than the store's. The code that creates the server chooses
-the library.
+bcrypt is deliberately slow, so the server runs it outside the storage thread. The implementation is supplied by the
+code that creates the server.
 """
 
 from typing import Protocol
 
 
 class PasswordHashes(Protocol):
-    """Makes and checks bcrypt hashes."""
+    """Creates and verifies bcrypt password hashes."""
 
     def hash(self, password: str) -> bytes:
-        """A new hash: the bcrypt text."""
+        """Return a new bcrypt hash of `password`."""
         ...
 
     def matches(self, password: str, hashed: bytes) -> bool:
-        """Whether `hashed` is the bcrypt text of `password`; False if it is not a bcrypt text at all."""
+        """Check whether `password` matches the bcrypt hash `hashed`. Return False if `hashed` is not a valid bcrypt hash."""
         ...

@@ -1,4 +1,4 @@
-"""The engine's interface to the two kinds of tokens."""
+"""Defines the interface through which the engine uses simple tokens and JWTs."""
 
 from typing import Protocol
 
@@ -6,27 +6,31 @@ from backstay.store.apply.permissions import Login
 
 
 class TokenProvider(Protocol):
-    """One kind of token."""
+    """Issues and validates auth tokens of one type."""
 
     def issue(self, username: str, auth_revision: int, index: int) -> str:
-        """A new token. `index` is the present log index, which is part of a simple token. Raises `Refused`."""
+        """Issue a new token. `index` is the current WAL index, which simple tokens include. Raises `Refused` if the
+        provider cannot issue tokens.
+        """
         ...
 
     def identify(self, token: str, auth_revision: int) -> Login | None:
-        """The user of a valid token; None for any other token. `auth_revision` is the current auth revision of the store."""
+        """Return the user that a token belongs to, or None if the token is invalid. `auth_revision` is the server's
+        current auth revision.
+        """
         ...
 
     def forget_user(self, username: str) -> None:
-        """Invalidate the tokens of a user who was deleted, or whose password has changed."""
+        """Invalidate the tokens of a user who has been deleted or whose password has changed."""
         ...
 
     def forget_all(self) -> None:
-        """Invalidate all tokens, because access control was switched off."""
+        """Invalidate all tokens. This is called when authentication is disabled."""
         ...
 
 
 class NoTokens:
-    """Issues no tokens, and accepts none."""
+    """A token provider that neither issues nor accepts tokens."""
 
     def issue(self, username: str, auth_revision: int, index: int) -> str:
         return ""

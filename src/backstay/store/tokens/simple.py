@@ -1,6 +1,8 @@
-"""Simple tokens: sixteen random letters, a dot, and the log index. They are kept in memory, and lost after a restart.
+"""Simple auth tokens, which consist of 16 random letters, a dot and the WAL index. They are stored in memory and do not
+survive a restart.
 
-A token expires `ttl_seconds` after its last use. It stays valid when users or roles change.
+A token expires `ttl_seconds` after it was last used. Unlike a JWT, it is not invalidated by a change in the auth
+revision.
 """
 
 import string
@@ -14,7 +16,7 @@ _LETTERS = 16
 
 
 class SimpleTokens:
-    """The simple tokens in use. `random` must be one that nobody can predict (`random.SystemRandom`)."""
+    """A provider of simple auth tokens. `random` must be cryptographically secure, such as `random.SystemRandom`."""
 
     def __init__(self, clock: Clock, random: Random, *, ttl_seconds: float = DEFAULT_TTL_SECONDS) -> None:
         self._clock = clock
@@ -23,7 +25,7 @@ class SimpleTokens:
         self._owners: dict[str, tuple[str, float]] = {}
 
     def issue(self, username: str, auth_revision: int, index: int) -> str:
-        """A new token of the user."""
+        """Issue a new token for the user."""
         now = self._clock.monotonic()
         self._owners = {token: owner for token, owner in self._owners.items() if owner[1] > now}
         letters = "".join(self._random.choices(string.ascii_letters, k=_LETTERS))
@@ -32,7 +34,9 @@ class SimpleTokens:
         return token
 
     def identify(self, token: str, auth_revision: int) -> Login | None:
-        """The user of a token. Each use extends its life."""
+        """Return the user that a token belongs to and reset the token's TTL. Return None if the token is unknown or has
+        expired.
+        """
         owner = self._owners.get(token)
         now = self._clock.monotonic()
         if owner is None or owner[1] <= now:

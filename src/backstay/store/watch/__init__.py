@@ -1,4 +1,4 @@
-"""Watching: the hub gives each watcher its events in order and exactly once, both new ones and those from history."""
+"""Implements etcd watches. The hub delivers both new and historical events to each watcher, in order and exactly once."""
 
 from backstay.store.watch.events import Created, WatchBatch, WatchEvent, WatchSpec
 from backstay.store.watch.hub import WatchHub

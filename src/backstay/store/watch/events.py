@@ -1,4 +1,4 @@
-"""The requests and responses of watchers."""
+"""Request and response types for watches."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -10,9 +10,11 @@ from backstay.text.values import Revision
 
 
 class WatchSpec(NamedTuple):
-    """A request to watch. `start_revision` 0 means from now on; with `watch_id` 0 the stream chooses the id.
+    """The parameters of a watch request. A `start_revision` of 0 watches for new events only, and a `watch_id` of 0
+    lets the stream assign an ID.
 
-    With `sealed`, the events have the values as they are stored, also if they are encrypted. They end when the keys change.
+    If `sealed` is true, events contain the values as stored, without decryption, and the watch ends when the encryption
+    keys change.
     """
 
     key: bytes = b""
@@ -28,14 +30,15 @@ class WatchSpec(NamedTuple):
 
     @property
     def within(self) -> KeyRange:
-        """The watched keys. As in etcd, an empty key means the key 00."""
+        """The watched key range. As in etcd, an empty key is treated as a single zero byte."""
         return key_range(self.key or b"\0", self.range_end)
 
 
 class WatchEvent(NamedTuple):
-    """One change. For a deletion, `item` has only the key and the revision.
+    """A change to a single key. For a deletion, `item` contains only the key and the revision.
 
-    `previous` is None if the watcher did not ask for it, or if it has been compacted or cannot be decrypted.
+    `previous` is None if the watcher did not request the previous value, or if that value has been compacted or cannot
+    be decrypted.
     """
 
     is_deletion: bool
@@ -45,41 +48,46 @@ class WatchEvent(NamedTuple):
 
 @dataclass(frozen=True, slots=True, eq=False)
 class UnreadEvents:
-    """Many events, from the revision `first` on. Read them before the next compaction that reaches `first`."""
+    """A large batch of events, starting at revision `first`, that is read lazily. It must be read before a compaction
+    reaches `first`.
+    """
 
     first: int
     records: Sequence[Any]
-    """One item for each event."""
+    """The underlying records, one per event."""
     events_of: Callable[[Sequence[Any]], tuple[WatchEvent, ...]]
-    """Makes the events of some of the `records`."""
+    """A function that builds the events for a subset of `records`."""
 
     def read(self) -> tuple[WatchEvent, ...]:
-        """All events at once."""
+        """Build and return all events at once."""
         return self.events_of(self.records)
 
 
 class WatchBatch(NamedTuple):
-    """One response; `revision` is for its header. Without events, it is a progress notification.
+    """A watch response. `revision` is used for the response header. A response without events is a progress
+    notification.
 
-    With `compact_revision`, the response ends a watcher whose next events have been compacted.
+    If `compact_revision` is set, the response ends the watch because its next events have been compacted.
     """
 
     revision: Revision
     events: tuple[WatchEvent, ...] = ()
     compact_revision: Revision | None = None
     unread: UnreadEvents | None = None
-    """Stands for `events` if making them at once would hold up the store."""
+    """The deferred events that replace `events` if building them all at once would block the server."""
 
     @property
     def first_revision(self) -> int:
-        """The revision of the first event; 0 if there is none."""
+        """The revision of the first event, or 0 if there are no events."""
         if self.unread is not None:
             return self.unread.first
         return self.events[0].item.mod_revision if self.events else 0
 
 
 class Created(NamedTuple):
-    """The answer to a request to create a watcher. If it was refused, `refusal` has the reason, and `watch_id` is -1."""
+    """The response to a request to create a watcher. If the request was rejected, `refusal` contains the reason and
+    `watch_id` is -1.
+    """
 
     watch_id: int
     revision: Revision

@@ -1,15 +1,16 @@
-"""The watchers of a store. The engine passes the records of each revision to the hub. The server collects the events to send.
+"""Manages the server's watchers. The engine publishes the records of each revision to the hub, and the server collects
+the events to send.
 
 A watcher is in one of these states:
 
-    synced       it has got all events so far, and gets those of each new revision
-    behind       it gets older events from history, at most 1,000 revisions per batch, until it is synced
-    future       its start revision does not exist yet
-    resting      it has got all events so far, and gets new ones from history, because it wants them as stored (`WatchSpec.sealed`)
-    ended        the events that it needs next have been compacted, or the keys of the store changed while it was resting
+    synced       has received all events so far and receives the events of each new revision
+    behind       receives historical events, at most 1,000 revisions per batch, until it is synced
+    future       is waiting for a start revision that does not exist yet
+    resting      is up to date, but reads new events from history because it needs stored values (`WatchSpec.sealed`)
+    ended        its next events have been compacted, or the encryption keys changed while it was resting
 
-A revision is never split into two batches, and never sent twice to a watcher. A watcher is cancelled if the value of its next
-put cannot be decrypted: a client that copies the events must get neither a wrong value nor a gap.
+A revision is never split across batches or sent to a watcher twice. A watcher is cancelled if the value of its next put
+cannot be decrypted, because a client that replicates the events must not receive an incorrect value or miss an event.
 """
 
 from bisect import bisect_left
@@ -31,19 +32,19 @@ from backstay.text.values import Revision
 
 REVISIONS_PER_BATCH = 1_000
 MANY_EVENTS = 1_000
-"""A batch with more events than this has `UnreadEvents`."""
+"""Batches with more events than this are built lazily as `UnreadEvents`."""
 CATCHING_UP_AT_ONCE = 16
-"""How many watchers get events from history in one call of `collect`."""
+"""The maximum number of lagging watchers that receive historical events per `collect` call."""
 EMPTY_RANGE = "mvcc: watcher range is empty"
 DUPLICATE_ID = "mvcc: duplicate watch ID provided on the WatchStream"
 
 _UNREADABLE = (Refused, FormatError)
 _new_event = tuple.__new__
-"""Creates a named tuple in half the time that a call of its class takes."""
+"""Creates a named tuple in half the time of calling its class."""
 
 
 class WatchHub:
-    """All watchers of a store."""
+    """Tracks the server's watchers and distributes events to them."""
 
     def __init__(self, state: StoreState) -> None:
         self._state = state
@@ -51,30 +52,36 @@ class WatchHub:
         self._index = WatcherIndex()
         self._behind: dict[Watcher, None] = {}
         self._future: dict[Watcher, None] = {}
-        """Watchers that start at a future revision."""
+        """Watchers whose start revision has not been reached yet."""
         self._resting: dict[Watcher, object] = {}
-        """Resting watchers, each with the keys that the store had when it began to rest."""
+        """Up-to-date watchers that requested stored (still encrypted) values, each mapped to the keyring that was in
+        use when it caught up.
+        """
         self._count = 0
-        """The number of the last event. It shows which watchers got no event since the last round of progress notifications."""
+        """The sequence number of the latest event, used to find watchers that have not received an event since the last
+        progress notification.
+        """
         self._ready: list[Delivery] = []
         self._puts: list[Put] = []
-        """The puts whose batches are not in `_ready` yet."""
+        """Published puts whose event batches have not been added to `_ready` yet."""
         self._refused: list[tuple[Watcher, str]] = []
 
     def open_stream(self) -> WatchStream:
-        """Open a stream, which has no watchers yet."""
+        """Open a new watch stream with no watchers."""
         stream = WatchStream()
         self._streams.add(stream)
         return stream
 
     def close_stream(self, stream: WatchStream) -> None:
-        """End all watchers of a stream, and drop their undelivered events."""
+        """Cancel all watchers on a stream and discard their undelivered events."""
         for watch_id in list(stream.watchers):
             self.cancel(stream, watch_id)
         self._streams.discard(stream)
 
     def create(self, stream: WatchStream, spec: WatchSpec) -> Created:
-        """Create a watcher. The caller has checked permissions, and sends the answer before any event of this watcher."""
+        """Create a watcher. The caller must check permissions first, and must send the response before any of the
+        watcher's events.
+        """
         self._prepare_puts()
         current = self._state.revision
         within = spec.within
@@ -97,7 +104,9 @@ class WatchHub:
         return Created(watch_id, current)
 
     def cancel(self, stream: WatchStream, watch_id: int) -> bool:
-        """End a watcher. Returns False if the stream has no watcher with this id. As in etcd, the client then gets no answer."""
+        """Cancel a watcher. Return False if the stream has no watcher with this ID, in which case the client does not
+        get a response, as in etcd.
+        """
         watcher = stream.watchers.pop(watch_id, None)
         if watcher is None:
             return False
@@ -109,7 +118,7 @@ class WatchHub:
         return True
 
     def take_refused(self) -> list[tuple[Watcher, str]]:
-        """The watchers that the hub has cancelled since the last call, each with the reason for its client."""
+        """Return the watchers that the hub has cancelled since the last call, each with the reason to report to its client."""
         refused, self._refused = self._refused, []
         return refused
 
@@ -120,7 +129,9 @@ class WatchHub:
             self._refused.append((watcher, reason))
 
     def fall_behind(self, watcher: Watcher, next_revision: int) -> None:
-        """Send no new events to a watcher whose client is too slow. It gets the events since `next_revision` from history."""
+        """Stop sending new events to a watcher whose client is too slow. The watcher later catches up from history,
+        starting at `next_revision`.
+        """
         self._index.remove(watcher)
         self._resting.pop(watcher, None)
         self._drop_ready(watcher)
@@ -129,18 +140,20 @@ class WatchHub:
         self._behind[watcher] = None
 
     def progress(self, stream: WatchStream) -> Revision | None:
-        """The present revision, if every watcher of the stream has got all events up to it; None if any watcher is behind.
+        """Return the current revision if every watcher on the stream has received all events up to it. Return None if
+        any watcher is behind or the stream has no watchers.
 
-        Send everything from `collect` before the answer.
+        The caller must send all events from `collect` before the progress response.
         """
         if not stream.watchers or not all(map(self._is_caught_up, stream.watchers.values())):
             return None
         return self._state.revision
 
     def publish_put(self, item: KeyValue, before: KeyValue | None) -> None:
-        """The same as `publish`, for a revision with a single put. `before` is the previous record of the key.
+        """Publish a revision that consists of a single put. `before` is the key's previous record.
 
-        Its events are made later, together with those of the next puts: the server collects them while the journal syncs.
+        The events are built later, together with the events for subsequent puts, because the server collects them while
+        the WAL is being synced.
         """
         if self._future:
             self._prepare_puts()
@@ -149,7 +162,9 @@ class WatchHub:
             self._puts.append((item, before))
 
     def _prepare_puts(self) -> None:
-        """Make the batches for `_puts`. Call this before a watcher is added to the index, and before a newer batch is made."""
+        """Build the event batches for the pending puts. This must be called before adding a watcher to the index and
+        before building a newer batch.
+        """
         if not self._puts:
             return
         puts, self._puts = self._puts, []
@@ -173,7 +188,7 @@ class WatchHub:
                     self._ready.append((with_previous, WatchBatch(main, tuple(events))))
 
     def publish(self, records: Sequence[Record]) -> None:
-        """Prepare the events for the records of a new revision, which the state must already contain."""
+        """Prepare the events for the records of a new revision. The records must already have been applied to the state."""
         if not records or not (self._index.count or self._future):
             return
         self._prepare_puts()
@@ -185,7 +200,7 @@ class WatchHub:
             self._publish_many(records, main)
             return
         for revision, item in records:
-            event: dict[bool, WatchEvent] = {}  # the event with the previous value, and without it
+            event: dict[bool, WatchEvent] = {}  # Cache the event in two forms, with and without the previous value.
             for watcher in [one for watchers in self._index.matching(item.key) for one in watchers.watchers]:
                 if watcher.wants(is_deletion=revision.tombstone):
                     previous = watcher.spec.previous
@@ -196,14 +211,16 @@ class WatchHub:
                     except _UNREADABLE as problem:
                         chosen.pop(watcher, None)
                         self._refuse((watcher,), problem)
-        same: dict[tuple[int, ...], list[Watcher]] = {}  # the watchers that get exactly the same events
+        same: dict[tuple[int, ...], list[Watcher]] = {}  # Group the watchers that receive exactly the same events.
         for watcher, events in chosen.items():
             watcher.last_event = self._count
             same.setdefault(tuple(map(id, events)), []).append(watcher)
         self._ready += [(watchers, WatchBatch(main, tuple(chosen[watchers[0]]))) for watchers in same.values()]
 
     def _publish_many(self, records: Sequence[Record], main: Revision) -> None:
-        """Find the records of each watched range by bisection, instead of the watchers of each record."""
+        """Publish a large revision by using binary search to find the records in each watched range, instead of looking
+        up the watchers for each record.
+        """
         alike: dict[tuple[object, ...], list[Watcher]] = {}
         for watcher in self._index:
             spec = watcher.spec
@@ -225,19 +242,23 @@ class WatchHub:
             self._ready.append((watchers, WatchBatch(main, unread=unread)))
 
     def _start_future(self, main: int) -> None:
-        """Change the state of watchers from future to synced if they start at revision `main`."""
+        """Activate the waiting watchers whose start revision is at or before `main`."""
         if self._future:
             for watcher in [waiting for waiting in self._future if waiting.next_revision <= main]:
                 del self._future[watcher]
                 self._index.add(watcher)
 
     def forget_backlogs(self) -> None:
-        """Make all watchers that are behind read their history again, because a compaction has removed records from memory."""
+        """Clear the backlog of each lagging watcher so that it rereads its history after a compaction has removed
+        records from memory.
+        """
         for watcher in self._behind:
             watcher.backlog.clear()
 
     def collect(self) -> list[Delivery]:
-        """The batches to send now, in order. Some of the watchers that are behind get one batch each, in turns."""
+        """Return the event batches that are ready to send, in order. A limited number of lagging watchers also get one
+        batch each, in round-robin order.
+        """
         self._prepare_puts()
         if self._resting:
             self.wake_resting()
@@ -246,14 +267,15 @@ class WatchHub:
             waiting = (watcher for watcher in self._behind if watcher.stream.is_ready)
             for watcher in list(islice(waiting, CATCHING_UP_AT_ONCE)):
                 del self._behind[watcher]
-                self._behind[watcher] = None  # put it at the end of the queue
+                self._behind[watcher] = None  # Move the watcher to the end of the queue.
                 ready += self._catch_up(watcher)
         return ready
 
     def wake_resting(self) -> None:
-        """Prepare the events of new revisions for resting watchers. A change of keys changes every stored value, so it ends them.
+        """Prepare new events for the up-to-date watchers that requested stored values. If the encryption keys have
+        changed, these watchers are ended because every stored value has changed.
 
-        Call this before a compaction: it must not overtake a watcher that had caught up.
+        Call this before a compaction so that it does not remove events that an up-to-date watcher has not received yet.
         """
         for watcher in [watcher for watcher in self._resting if watcher.next_revision <= self._state.revision]:
             if self._resting.pop(watcher) is not self._state.sealing:
@@ -265,30 +287,31 @@ class WatchHub:
 
     @property
     def has_more(self) -> bool:
-        """Whether `collect` should be called again soon."""
+        """Whether events are pending, in which case `collect` should be called again soon."""
         if self._ready or self._puts:
             return True
         return bool(self._behind) and any(watcher.stream.is_ready for watcher in self._behind)
 
     @property
     def streams(self) -> Collection[WatchStream]:
-        """Every open stream."""
+        """The open watch streams."""
         return self._streams
 
     @property
     def watcher_count(self) -> int:
-        """The number of watchers of all streams."""
+        """The total number of watchers across all streams."""
         return sum(len(stream.watchers) for stream in self._streams)
 
     @property
     def slow_count(self) -> int:
-        """The number of watchers that are behind."""
+        """The number of watchers that are still catching up on historical events."""
         return len(self._behind)
 
     def progress_notes(self, stream: WatchStream) -> list[Delivery]:
-        """Progress notifications for a stream's watchers that requested them, are synced, and got no event since the last round.
+        """Return progress notifications for the stream's watchers that requested them, are synced and have not received
+        an event since the previous round.
 
-        Send everything from `collect` before them.
+        The caller must send all events from `collect` before these notifications.
         """
         self._prepare_puts()
         notes: list[Delivery] = []
@@ -299,13 +322,13 @@ class WatchHub:
         return notes
 
     def _is_quiet(self, watcher: Watcher) -> bool:
-        """Whether the watcher got no event since the last round of progress notifications."""
+        """Check whether the watcher has been idle since the last round of progress notifications."""
         group = self._index.same_range(watcher)
         last_event = group.last_event if group is not None and watcher.spec.wants_puts else 0
         return max(watcher.last_event, last_event) <= watcher.last_round
 
     def _drop_ready(self, watcher: Watcher) -> None:
-        """Remove the watcher from all batches that are ready to be sent."""
+        """Remove the watcher from the recipients of all pending batches."""
         if any(watcher in watchers for watchers, _ in self._ready):
             kept = (([other for other in watchers if other is not watcher], batch) for watchers, batch in self._ready)
             self._ready = [delivery for delivery in kept if delivery[0]]
@@ -327,7 +350,7 @@ class WatchHub:
         rows = self._take_backlog(watcher)
         if (
             len(rows) > MANY_EVENTS and rows[0][0] >> MAIN_SHIFT == compacted
-        ):  # the compaction goes on while they are read
+        ):  # Filter out compacted records now, because the compaction continues while the events are read lazily.
             rows = [
                 (packed, key) for packed, key in rows if packed & 1 or _is_kept(self._state, key, packed, compacted)
             ]
@@ -344,14 +367,16 @@ class WatchHub:
         self._count += 1
         watcher.last_event = self._count
         unread = UnreadEvents(rows[0][0] >> MAIN_SHIFT, rows, partial(self._events_for, (watcher,), self._past_events))
-        # A change of keys replaces the sealed values, and one batch must not mix them.
+        # Key rotation replaces the stored ciphertexts, so read them all at once to avoid mixing old and new values in
+        # one batch.
         if len(rows) > MANY_EVENTS and not (watcher.spec.sealed and self._state.sealing is not None):
             return [((watcher,), WatchBatch(current, unread=unread))]
-        events = unread.read()  # a batch without events would be a progress notification
+        # Do not send an empty batch, because it would be interpreted as a progress notification.
+        events = unread.read()
         return [((watcher,), WatchBatch(current, events))] if events else ()
 
     def _take_backlog(self, watcher: Watcher) -> list[tuple[int, bytes]]:
-        """Remove the next revisions from the backlog; returns those of their records that the watcher wants."""
+        """Remove the next revisions from the watcher's backlog and return the records that pass its filters."""
         rows: list[tuple[int, bytes]] = []
         revisions, backlog = 0, watcher.backlog
         is_wanted = watcher.spec.wants_puts, watcher.spec.wants_deletes
@@ -371,7 +396,9 @@ class WatchHub:
         make: Callable[[Records, WatchSpec], tuple[WatchEvent, ...]],
         records: Records,
     ) -> tuple[WatchEvent, ...]:
-        """The events of `records` for watchers that want the same. If one is unreadable, cancel the watchers, and return none."""
+        """Build the events for `records` for a group of watchers with identical options. If a record cannot be read,
+        cancel the watchers and return no events.
+        """
         try:
             return make(records, watchers[0].spec)
         except _UNREADABLE as problem:
@@ -379,9 +406,12 @@ class WatchHub:
             return ()
 
     def _past_events(self, rows: Sequence[tuple[int, bytes]], spec: WatchSpec) -> tuple[WatchEvent, ...]:
-        """The events of (packed revision, key) rows of history. The extension reads all their puts in one call."""
+        """Build events from historical (packed revision, key) rows. The native extension reads all of the puts in a
+        single call.
+        """
         puts = self._state.puts([packed for packed, _ in rows if not packed & 1])
-        if len(puts) == len(rows) and not spec.previous and self._state.sealing is None:  # nothing to add or to decrypt
+        # Fast path when there are no deletions, previous values or encrypted values.
+        if len(puts) == len(rows) and not spec.previous and self._state.sealing is None:
             return tuple([_new_event(WatchEvent, (False, item, None)) for item in puts])
         next_put = iter(puts).__next__
         return self._events(
@@ -403,7 +433,9 @@ class WatchHub:
         return WatchEvent(revision.tombstone, shown, before if sealed else self._previous(before))
 
     def _previous(self, item: KeyValue | None) -> KeyValue | None:
-        """A previous record as clients see it. It is left out if it cannot be decrypted, as after a compaction."""
+        """Return the previous record with its value decrypted. If it cannot be decrypted, return None, as if it had
+        been compacted.
+        """
         try:
             return item and self._state.opened(item)
         except _UNREADABLE:
@@ -416,27 +448,31 @@ def _as_stored(item: KeyValue) -> KeyValue:
 
 # --- missed events ---
 #
-# Finds the events that a watcher has missed, for the hub.
+# Finds the events that a lagging watcher has missed, using one of two strategies:
 #
-#     few keys in the range         read the history of each key in the index
-#     many keys                     read all records since the watcher's revision, in order
+#     few keys in the range         read each key's history from the index
+#     many keys                     scan all records since the watcher's revision, in order
 #
-# Each call stops after a few thousand keys or records, so that the store can serve other calls in between.
+# Each call stops after a few thousand keys or records so that the server can handle other requests in between.
 
 
 MAX_SCANNED = 5_000
-"""Keys or records to read in one call, which takes a few milliseconds."""
+"""The maximum number of keys or records to scan per call, which takes a few milliseconds."""
 
 
 class Missed(NamedTuple):
-    """The records of a range in order, as (packed revision, key). They are complete up to revision `until`."""
+    """The missed records in a key range, as (packed revision, key) pairs in revision order. The list is complete up to
+    revision `until`.
+    """
 
     records: list[tuple[int, bytes]]
     until: int
 
 
 def missed(state: StoreState, within: KeyRange, first: int) -> Missed:
-    """The next records inside `within`, from revision `first` on. `first` must not be compacted. Raises `FormatError`."""
+    """Return the next records in the range `within`, starting at revision `first`, which must not have been compacted.
+    Raises `FormatError` if the database is corrupt.
+    """
     newest, compacted = state.revision, state.compact_revision
     found = state.index.between(within, first, newest, min(newest - first + 1, MAX_SCANNED))
     if found is not None:
@@ -445,7 +481,7 @@ def missed(state: StoreState, within: KeyRange, first: int) -> Missed:
     main = first - 1
     for looked_at, (packed, key) in enumerate(state.records_since(first)):
         before, main = main, packed >> MAIN_SHIFT
-        if main > newest:  # the state is a view of an older revision
+        if main > newest:  # The state is a view of an older revision, so ignore later records.
             break
         if looked_at >= MAX_SCANNED and main != before:
             return Missed(found, before)
@@ -455,28 +491,33 @@ def missed(state: StoreState, within: KeyRange, first: int) -> Missed:
 
 
 def _is_kept(state: StoreState, key: bytes, packed: int, compacted: int) -> bool:
-    """A compaction keeps only one record per key. If a transaction wrote a key twice at the compact revision, the first is gone."""
+    """Check whether a record survives compaction. Only one record per key is kept, so if a transaction wrote a key
+    twice at the compact revision, the first record is removed.
+    """
     return packed >> MAIN_SHIFT > compacted or state.index.has(key, packed)
 
 
 # --- batches of events ---
 #
-# Joins the events of consecutive revisions into one batch, because a message costs more than an event.
+# Merges the events of consecutive revisions into one batch, because the overhead per message is higher than the cost
+# per event.
 #
-# So a message may contain several revisions. etcd also sends such messages, to watchers that are behind.
+# A message can therefore contain several revisions. etcd does the same for watchers that are catching up.
 
 
 JOINED_BYTES = 256 << 10
-"""Joined events have at most this many bytes of keys and values, because some clients accept no more than 4 MiB in a message."""
+"""The maximum total size of the keys and values in a merged batch. It is limited because some clients reject messages
+larger than 4 MiB.
+"""
 
 Delivery = tuple[Sequence[Watcher], WatchBatch]
-"""The watchers that get a batch, and the batch."""
+"""A pair of the receiving watchers and the batch to send to them."""
 Put = tuple[KeyValue, KeyValue | None]
-"""The only record of a revision, and the previous record of its key."""
+"""The record of a single-put revision, paired with the key's previous record."""
 
 
 def joined_puts(puts: Sequence[Put], index: WatcherIndex) -> Iterator[tuple[list[RangeWatchers], list[Put]]]:
-    """Group consecutive puts whose keys have the same watchers. Puts without watchers are left out."""
+    """Group consecutive puts whose keys have the same watchers. Puts without watchers are skipped."""
     ranges: list[RangeWatchers] = []
     group: list[Put] = []
     size = 0
@@ -496,7 +537,7 @@ def joined_puts(puts: Sequence[Put], index: WatcherIndex) -> Iterator[tuple[list
 
 
 def joined(deliveries: Sequence[Delivery]) -> Sequence[Delivery]:
-    """Join consecutive batches for the same watchers. Batches without events stay alone."""
+    """Merge consecutive batches for the same watchers. Batches without events are not merged."""
     if len(deliveries) < 2:
         return deliveries
     groups: list[tuple[Sequence[Watcher], list[WatchBatch]]] = []

@@ -1,4 +1,4 @@
-"""A client's watch stream, and the progress of each watcher on it."""
+"""Defines a client's watch stream and the state of each watcher on it."""
 
 from dataclasses import dataclass, field
 
@@ -8,7 +8,7 @@ from backstay.store.watch.events import WatchSpec
 
 @dataclass(slots=True, eq=False)
 class Watcher:
-    """One watcher. `next_revision` is the first revision whose events it still needs."""
+    """The state of a single watcher. `next_revision` is the first revision whose events it has not received yet."""
 
     stream: WatchStream
     watch_id: int
@@ -16,46 +16,56 @@ class Watcher:
     within: KeyRange
     next_revision: int
     is_ended: bool = False
-    """Its next events were compacted. The id stays in use until the client cancels the watcher."""
+    """Whether the watch has ended, for example because its next events were compacted. The ID remains in use until the
+    client cancels the watcher.
+    """
     last_event: int = 0
-    """The hub's number of the last event for this watcher. `RangeWatchers.last_event` may have a newer one, from a single put."""
+    """The sequence number of the last event for this watcher. Single puts are tracked in `RangeWatchers.last_event`
+    instead, which may be more recent.
+    """
     last_round: int = 0
-    """The hub's event number at the last round of progress notifications."""
+    """The event sequence number at the last round of progress notifications."""
     backlog: list[tuple[int, bytes]] = field(default_factory=list)
-    """The next records from history, as (packed revision, key), newest first, so that `pop` returns the oldest."""
+    """Pending historical records as (packed revision, key) pairs. They are stored newest first so that `pop` returns
+    the oldest.
+    """
     backlog_end: int = 0
-    """The revision up to which `backlog` reaches."""
+    """The last revision covered by `backlog`."""
 
     @property
     def is_open(self) -> bool:
-        """Whether it has not been cancelled."""
+        """Whether the watcher is still registered, meaning that it has not been cancelled."""
         return self.stream.watchers.get(self.watch_id) is self
 
     def wants(self, *, is_deletion: bool) -> bool:
-        """Whether the watcher's filters allow such an event."""
+        """Check whether the watcher's filters allow this type of event."""
         return self.spec.wants_deletes if is_deletion else self.spec.wants_puts
 
 
 @dataclass(slots=True, eq=False)
 class WatchStream:
-    """The watchers of one stream by id. Ids count up from 0 and are not used again."""
+    """A watch stream and its watchers, indexed by ID. Assigned IDs start at 0 and are not reused."""
 
     watchers: dict[int, Watcher] = field(default_factory=dict)
     next_id: int = 0
     is_stalled: bool = False
-    """Set by the server while the client reads too slowly. Then the hub reads no history for the watchers of this stream."""
+    """Set by the server while the client is reading too slowly. While it is set, the hub does not read history for this
+    stream's watchers.
+    """
     is_busy: bool = False
-    """Set by the server while it reads `UnreadEvents` for this stream. The hub then reads more history only if it must."""
+    """Set by the server while it is reading `UnreadEvents` for this stream. While it is set, the hub reads more history
+    only when necessary.
+    """
     next_notes: float = 0.0
-    """When the next round of progress notifications is due, on the engine's monotonic clock."""
+    """The time at which the next progress notifications are due, on the engine's monotonic clock."""
 
     @property
     def is_ready(self) -> bool:
-        """Whether further messages would be sent at once."""
+        """Whether the stream can send more messages immediately."""
         return not (self.is_stalled or self.is_busy)
 
     def free_id(self) -> int:
-        """The next number that is not in use."""
+        """Allocate the next unused watch ID."""
         while self.next_id in self.watchers:
             self.next_id += 1
         self.next_id += 1

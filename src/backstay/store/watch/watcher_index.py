@@ -1,9 +1,9 @@
-"""Finds the watchers of a key without comparing the key with every watcher.
+"""Finds the watchers of a key without checking every watcher.
 
-a watcher of     is found by
-one key          the key
-a prefix         the prefix: one lookup for each length that a watched prefix has, usually a few dozen
-another range    comparing each such range; they are rare
+watch type       lookup
+single key       one dictionary lookup by key
+prefix           one lookup per distinct prefix length, of which there are usually a few dozen
+other range      a linear scan, because these watches are rare
 """
 
 from collections.abc import Iterator
@@ -15,23 +15,27 @@ from backstay.store.watch.streams import Watcher
 
 
 class WatcherGroup(tuple[Watcher, ...]):
-    """Watchers that get the same events. The group is never changed: a new one is made when a watcher starts or ends."""
+    """An immutable group of watchers that receive the same events. A new group is created whenever a watcher is added
+    or removed.
+    """
 
     routes: Any = None
-    """Where the server caches the streams of these watchers (`server/handler/watch.py`)."""
+    """A slot in which the server caches the streams of these watchers (see `server/handler/watch.py`)."""
 
 
 @dataclass(slots=True, eq=False)
 class RangeWatchers:
-    """The watchers of one range."""
+    """The watchers that watch the same key range."""
 
     watchers: dict[Watcher, None] = field(default_factory=dict)
     last_event: int = 0
-    """The hub's number of the last put that was sent to all watchers of the range."""
+    """The event sequence number of the last put that was sent to all watchers of the range."""
     _for_puts: tuple[WatcherGroup, WatcherGroup] | None = None
 
     def for_puts(self) -> tuple[WatcherGroup, WatcherGroup]:
-        """The watchers that want puts, in two groups: first those that did not request the previous value, then those that did."""
+        """Return the watchers that receive put events as two groups: watchers that did not request the previous value,
+        and watchers that did.
+        """
         if self._for_puts is None:
             watchers = [watcher for watcher in self.watchers if watcher.spec.wants_puts]
             self._for_puts = (
@@ -50,19 +54,19 @@ class RangeWatchers:
 
 
 class WatcherIndex:
-    """All watchers that get new events, by their ranges."""
+    """An index of the synced watchers by key range."""
 
     def __init__(self) -> None:
         self._points: dict[bytes, RangeWatchers] = {}
         self._prefixes: dict[bytes, RangeWatchers] = {}
         self._ranges: dict[KeyRange, RangeWatchers] = {}
         self._lengths: dict[int, int] = {}
-        """The number of watched prefixes by their length."""
+        """The number of watched prefixes for each prefix length."""
         self.count = 0
-        """The number of watched ranges."""
+        """The number of distinct watched ranges."""
 
     def add(self, watcher: Watcher) -> None:
-        """Add a watcher, which gets events from now on."""
+        """Add a watcher so that it receives new events."""
         table, name = self._table_and_key(watcher)
         if name not in table:
             table[name] = RangeWatchers()
@@ -92,12 +96,12 @@ class WatcherIndex:
                 yield from found.watchers
 
     def same_range(self, watcher: Watcher) -> RangeWatchers | None:
-        """All watchers of the same range as `watcher`."""
+        """Return the group of watchers that watch the same range as `watcher`, or None if there is none."""
         table, name = self._table_and_key(watcher)
         return table.get(name)
 
     def matching(self, key: bytes) -> list[RangeWatchers]:
-        """The watchers whose range contains `key`, each of them once."""
+        """Return the groups of watchers whose range contains `key`. Each watcher appears only once."""
         found = [self._points[key]] if key in self._points else []
         prefixes, size = self._prefixes, len(key)
         for length in self._lengths:
@@ -108,7 +112,7 @@ class WatcherIndex:
         return found
 
     def _table_and_key(self, watcher: Watcher) -> tuple[dict[Any, RangeWatchers], Any]:
-        """The table that has the watchers of this range, and the range's key in this table."""
+        """Return the lookup table for the watcher's type of range, and the range's key in that table."""
         within = watcher.within
         if not watcher.spec.range_end:
             return self._points, within.start
@@ -118,6 +122,6 @@ class WatcherIndex:
 
 
 def is_prefix(within: KeyRange) -> bool:
-    """Whether the range contains exactly the keys that begin with `start`."""
+    """Check whether the range is a prefix range, containing exactly the keys that start with `start`."""
     start, end = within
     return bool(start) and end is not None and start[-1] < 0xFF and end == start[:-1] + bytes((start[-1] + 1,))

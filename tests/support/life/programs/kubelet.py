@@ -1,4 +1,4 @@
-"""The kubelet of the labs, on the manifests of this machine."""
+"""Runs the labs' simulated kubelet on this machine's static pod manifests."""
 
 import signal
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Gives every process of the installed backstay the clock of the site, also while it runs."""
+"""Makes every process of the installed backstay use the simulated clock, including changes made while the process is running."""
 
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

@@ -1,4 +1,6 @@
-"""Stands in for `systemctl`, `journalctl` and `ssh`: hands its arguments and its streams to `Site`, which answers with a status."""
+"""A mock `systemctl`, `journalctl` and `ssh`. It passes its arguments and standard streams to the test's `Site`, which
+returns the exit status.
+"""
 
 import json
 import os

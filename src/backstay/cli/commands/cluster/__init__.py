@@ -1,3 +1,3 @@
-"""`backstay cluster`: a real etcd cluster on this machine."""
+"""`backstay cluster`: run a real etcd cluster on this machine."""
 
 __all__: list[str] = []

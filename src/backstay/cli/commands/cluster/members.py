@@ -1,4 +1,4 @@
-"""`backstay cluster status`, `kill`, `empty` and `down`: show, break and stop the members of a cluster on this machine."""
+"""`backstay cluster status`, `kill`, `empty` and `down`: inspect, simulate failures in, and stop a local etcd cluster."""
 
 from pathlib import Path
 
@@ -32,7 +32,7 @@ from backstay.text.values import size_text
 
 
 def directory_options(function: CommandBody) -> CommandBody:
-    """Add --directory and --name; the function gets `directory` and `name`, which are None if they are not given."""
+    """Add the `--directory` and `--name` options to a command. Both default to None."""
     directory = Option(
         ["--directory"],
         type=click.Path(path_type=Path, file_okay=False),
@@ -44,7 +44,7 @@ def directory_options(function: CommandBody) -> CommandBody:
 
 
 def cluster_directory(directory: Path | None, name: str | None) -> Path:
-    """The directory of the cluster."""
+    """Return the cluster's directory, which defaults to `NAME.cluster`."""
     return directory if directory is not None else Path(f"{name or DEFAULT_NAME}.cluster")
 
 
@@ -76,7 +76,7 @@ def status(call: Call, *, directory: Path | None, name: str | None, connection: 
 
 
 def status_text(status: ClusterStatus) -> str:
-    """The table of members, and the problems below it."""
+    """Format the cluster status as a table of members followed by any problems."""
     table = columns(
         ("MEMBER", "ROLE", "HEALTHY", "REVISION", "INDEX", "LAG", "SIZE", "VERSION", "PID", "ENDPOINT"),
         [
@@ -132,7 +132,7 @@ def kill(call: Call, *, member: str, directory: Path | None, name: str | None) -
 
 
 def _broken_text(report: BreakReport, *, is_done: bool) -> str:
-    """The change or the plan, the effect on the other members, and the next step."""
+    """Describe the planned or completed member failure, its effect on quorum, and the next step."""
     lines = [] if is_done else ["Plan (nothing was changed)", ""]
     if report.pid is not None:
         lines.append(f"{'killed' if is_done else 'would kill'} {report.member}, process {report.pid}")
@@ -205,7 +205,9 @@ def down(call: Call, *, directory: Path | None, name: str | None, purge: bool) -
 
 
 def _ended_text(report: DownReport, ended: str, removed: str) -> str:
-    """The stopped members, and the removed and remaining files, as a plan or as a report."""
+    """Describe the stopped members and the removed and retained files. The verbs `ended` and `removed` distinguish a
+    plan from a result.
+    """
     lines = [
         f"{ended} {member.name}, process {member.pid}{' (killed because it did not exit)' if member.was_killed else ''}"
         for member in report.stopped

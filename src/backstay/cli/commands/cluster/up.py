@@ -1,4 +1,4 @@
-"""`backstay cluster up`: start a real etcd cluster on this machine: new, from a backup, or from the directory of a store."""
+"""`backstay cluster up`: start a real etcd cluster on this machine, either empty or from a backup or data directory."""
 
 import os
 import random
@@ -114,7 +114,9 @@ def command(
 
 
 def _program(named: Path | None, environment: Mapping[str, str]) -> EtcdProgram | None:
-    """The named etcd program, else the first in PATH, else the newest etcd that `tools/peers` has installed for tests."""
+    """Find the etcd binary. Use `named` if given, then the first etcd on PATH, then the newest one installed by
+    `tools/peers` for tests.
+    """
     cache = environment.get("BACKSTAY_PEERS")
     base = environment.get("XDG_CACHE_HOME") or f"{environment.get('HOME') or '~'}/.cache"
     peers = Path(cache) if cache else Path(base) / "backstay" / "peers"
@@ -122,7 +124,7 @@ def _program(named: Path | None, environment: Mapping[str, str]) -> EtcdProgram 
 
 
 def plan_text(plan: UpPlan) -> str:
-    """The plan for a person."""
+    """Format the plan as human-readable text."""
     cluster = plan.cluster
     head = pairs(
         [
@@ -143,7 +145,7 @@ def plan_text(plan: UpPlan) -> str:
 
 
 def report_text(report: UpReport) -> str:
-    """The running cluster, and commands to paste."""
+    """Format a summary of the running cluster, followed by commands that the user can copy."""
     cluster = report.cluster
     count = len(cluster.members)
     agreement = "not checked, because authentication is enabled and --user was not specified"

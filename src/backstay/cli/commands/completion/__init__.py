@@ -1,1 +1,1 @@
-"""`backstay completion`: the script for a shell, and the names that it completes."""
+"""`backstay completion`: shell completion scripts and dynamic completion of names."""

@@ -30,8 +30,9 @@ def completion(call: Call, *, shell: str) -> None:
     """
     completion_class = get_completion_class(shell)
     assert completion_class is not None  # click supports every shell in SHELLS
-    # Do not use the `source` method of `completion_class`: for bash, the method starts a shell only to check the version of bash.
+    # Bypass the subclass's `source` method, which for bash starts a shell just to check the bash version.
     root = click.Command(NAME)
     script = ShellComplete.source(completion_class(root, {}, NAME, COMPLETION_VARIABLE))
-    # Python prints a traceback for a Ctrl-C during its own start, which would land in the middle of the typed line.
+    # Discard stderr, because Ctrl-C during Python's startup would print a traceback in the middle of the user's command
+    # line.
     click.echo(re.sub(rf"({COMPLETION_VARIABLE}=.* (?:\$1|{NAME}))\)", r"\1 2>/dev/null)", script))

@@ -1,6 +1,7 @@
-"""The command line that a shell completes.
+"""Parse the command line that the shell is completing.
 
-Its words come from the shell's variable and not from click, which does not parse a line whose last option has no value yet.
+The words are read from the shell's environment variables, because click cannot parse a line whose last option has no
+value yet.
 """
 
 from collections.abc import Mapping, Sequence
@@ -17,7 +18,9 @@ lazy from backstay.config.model import Configuration
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """The parts of the line. `words` has all words; `arguments` and `options` have only what precedes the incomplete word."""
+    """A partially typed command line. `words` contains every word, while `arguments` and `options` contain only those
+    before the word being completed.
+    """
 
     environment: Mapping[str, str]
     words: Sequence[str]
@@ -26,18 +29,19 @@ class Line:
     incomplete: str = ""
 
     def option(self, *names: str) -> str:
-        """The value of an option by one of its names; empty if it was not given."""
+        """Return the value of the option with any of these names, or an empty string if it was not given."""
         return next((self.options[name] for name in names if name in self.options), "")
 
     def configuration(self) -> Configuration:
-        """The configuration that the command would read. Raises the errors of reading it."""
+        """Load the configuration file that the command would use. Errors are propagated."""
         return load(find(self.option("--config"), self.environment, Path()))
 
 
 def read_line(command: click.Command, ctx: click.Context, environment: Mapping[str, str], incomplete: str) -> Line:
-    """Split the line into the arguments and options of `command`."""
+    """Parse the command line being completed into the arguments and options of `command`."""
     words, word_index = split_arg_string(environment.get("COMP_WORDS", "")), environment.get("COMP_CWORD", "")
-    # bash and zsh pass the position of the word that is completed. fish passes the word itself, which is always the last word.
+    # bash and zsh pass the index of the word being completed. fish passes the word itself, which is always the last
+    # one.
     end = int(word_index) if word_index.isdecimal() else len(words) - bool(incomplete)
     before = words[1:end]
     typed = list(read_words(before, options_by_name(command.params)))

@@ -1,4 +1,6 @@
-"""Completes kinds, namespaces and names of Kubernetes objects from the source in the line, as kubectl does from its cluster."""
+"""Complete Kubernetes resource types, namespaces and object names from the source given on the command line, as kubectl
+does from its cluster.
+"""
 
 import itertools
 from collections.abc import Iterator
@@ -14,7 +16,7 @@ lazy from backstay.resolve.sources import Sources
 lazy from backstay.telemetry import SilentReporter
 
 _MOST = 500
-"""The largest number of names to offer."""
+"""The maximum number of completions to offer."""
 _CONNECTION = (
     "endpoints",
     "cacert",
@@ -28,13 +30,15 @@ _CONNECTION = (
 
 
 def namespaces(line: Line) -> list[str]:
-    """The namespaces in the source."""
+    """Return the namespaces in the source given on the command line."""
     with _opened(line) as objects:
         return [head.identity.name for head in objects.heads(Choice(objects.find("namespaces")))]
 
 
 def kinds_and_names(line: Line) -> list[str]:
-    """The kinds for the first word, and the names of objects for the next words. Also completes TYPE/NAME and TYPE,TYPE."""
+    """Complete resource types for the first argument and object names for later arguments. The TYPE/NAME and TYPE,TYPE
+    forms are also supported.
+    """
     words = line.arguments if line.option("--from") else line.arguments[1:]
     kind, slash, _ = line.incomplete.partition("/")
     if slash:
@@ -46,7 +50,7 @@ def kinds_and_names(line: Line) -> list[str]:
 
 
 def kinds(line: Line) -> list[str]:
-    """The kinds that the source has, or the built-in kinds if the source cannot be opened."""
+    """Return the resource types in the source, or the built-in types if the source cannot be opened."""
     resources = BUILT_IN
     try:
         with _opened(line) as objects:
@@ -67,7 +71,7 @@ def _names(line: Line, kind: str) -> list[str]:
 
 @contextmanager
 def _opened(line: Line) -> Iterator[Objects]:
-    """The objects of the source in `line`. Raises an error if the source cannot be opened."""
+    """Open the source given on the command line and yield its Kubernetes objects. Raise an error if it cannot be opened."""
     flags = {name: line.options.get(f"--{name.replace('_', '-')}") for name in _CONNECTION}
     connection = resolve({name: (value,) for name, value in flags.items() if value}, line.environment)
     identity = line.option("-i", "--identity")

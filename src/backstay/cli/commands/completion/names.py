@@ -1,7 +1,8 @@
-"""Completes names in the shell: files, repositories, `live`, clusters, backups, and what is in a source (`kube_objects`).
+"""Provide shell completion for files, repositories, `live`, clusters, backups and Kubernetes objects (see
+`kube_objects`).
 
-Completion must be fast and silent: after an error, or after two seconds, it offers nothing, and the command itself will report the
-error.
+Completion must be fast and silent, so it returns no suggestions after an error or a two-second timeout. The command
+itself reports the error when it is run.
 """
 
 from collections.abc import Callable, Sequence
@@ -35,7 +36,7 @@ Offer = Callable[[Line], Sequence[str]]
 
 
 def offer_names(command: click.Command) -> None:
-    """Add completion to the parameters of `command` whose values are names."""
+    """Add shell completion to the parameters of `command` that take names or paths."""
     for parameter in command.params:
         offer, has_paths = _offer_for(parameter)
         if offer is not None or has_paths:
@@ -43,7 +44,7 @@ def offer_names(command: click.Command) -> None:
 
 
 def _offer_for(parameter: click.Parameter) -> tuple[Offer | None, bool]:
-    """The function that finds the names for a parameter, and whether the value can also be a path."""
+    """Return the completion function for a parameter, and whether its value can also be a path."""
     shown = parameter.metavar or parameter.name or ""
     if "--cluster" in parameter.opts or "CLUSTER" in shown:
         return _clusters, False
@@ -78,7 +79,7 @@ def _completing(
     def complete(ctx: click.Context, incomplete: str) -> list[CompletionItem]:
         found = _found(command, offer, ctx, incomplete) if offer is not None else []
         if has_paths and not found:
-            return [CompletionItem(incomplete, type="file")]  # the shell completes paths itself
+            return [CompletionItem(incomplete, type="file")]  # Let the shell complete the path.
         paths = _paths(incomplete) if has_paths else []
         return [CompletionItem(word) for word in dict.fromkeys([*found, *paths])]
 
@@ -93,7 +94,9 @@ def _found(command: click.Command, offer: Offer, ctx: click.Context, incomplete:
 
 
 def _paths(incomplete: str) -> list[str]:
-    """Matching files in the current directory. bash does not complete paths itself if it gets names."""
+    """Return the matching files in the current directory, because bash does not complete paths itself when it is given
+    other suggestions.
+    """
     hidden = incomplete.startswith(".")
     found = sorted(path for path in Path().iterdir() if path.name.startswith(incomplete))
     return [
@@ -127,7 +130,7 @@ def _sources(line: Line) -> list[str]:
 
 
 def _compared(line: Line) -> list[str]:
-    """The sources and kinds for the arguments of `kube diff A [B] [TYPE]...`."""
+    """Complete the sources and resource types in `kube diff A [B] [TYPE]...`."""
     return [*(_sources(line) if len(line.arguments) < 2 else ()), *(kube_objects.kinds(line) if line.arguments else ())]
 
 

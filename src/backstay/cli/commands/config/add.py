@@ -1,4 +1,4 @@
-"""`backstay config add`: create a further repository for the existing keys, and add it to backstay.toml."""
+"""`backstay config add`: create an additional repository that uses the existing keys, and add it to backstay.toml."""
 
 import os
 from pathlib import Path
@@ -121,8 +121,10 @@ def command(
         make_repository(
             location, existing.applied_to(options), access, call.reporting, save_kit, served=existing.served
         )
-        credentials.save(call.reporting)  # first, because the timer uses the new repository at once
-        with locked_directory(file.parent):  # an editor or `copy --switch` may have changed the file in the meantime
+        # Save the credentials first, because the timer starts using the new repository as soon as it is configured.
+        credentials.save(call.reporting)
+        # Read the file again, because an editor or `copy --switch` may have changed it in the meantime.
+        with locked_directory(file.parent):
             rewrite(LocalDisk(), file, _extended_text(file, chosen.name, name, location, model.identity).encode())
         warn_shared_disk({name: location}, host_root(call.environment), call.reporting)
         rows.append(("Move off host", f"{kit} is your emergency recovery kit: print it and store it securely"))
@@ -139,7 +141,9 @@ def command(
 
 
 def _extended_text(file: Path, cluster: str, name: str, location: str, identity: Path | None) -> str:
-    """The new text of `file`. Raises `Usage` now, while no repository has been created."""
+    """Return the contents of `file` with the new repository added. Raise `Usage` if the file cannot be edited, so that
+    the caller can fail before creating the repository.
+    """
     if not os.access(file.parent, os.W_OK):
         raise errors.Usage(f"you do not have permission to modify `{file}`", next_step="run the command with sudo")
     try:

@@ -1,4 +1,4 @@
-"""`backstay config check`: find the mistakes in backstay.toml."""
+"""`backstay config check`: validate backstay.toml."""
 
 import stat
 from collections.abc import Iterator
@@ -94,7 +94,9 @@ def _checked(path: Path, call: Call) -> Reading:
 
 
 def _wrong_references(path: Path, configuration: Configuration, call: Call) -> Iterator[Mistake]:
-    """Yield the references in `alert` that cannot be resolved. Warn about secrets that other users can read."""
+    """Yield an error for each file reference in `alert` that cannot be resolved, and warn about secrets that other
+    users can read.
+    """
     if any(map(is_secret, configuration.receivers)) and path.stat().st_mode & (stat.S_IRGRP | stat.S_IROTH):
         deploy = suggest(OWN, "sudo backstay deploy systemd --start")
         call.reporting.warn(
@@ -119,7 +121,9 @@ def _wrong_references(path: Path, configuration: Configuration, call: Call) -> I
 
 
 def _wrong_keys(path: Path, configuration: Configuration, call: Call) -> Iterator[Mistake]:
-    """The settings `identity` whose key does not open its repository. Warns of those that could not be checked."""
+    """Yield an error for each `identity` setting whose private key cannot decrypt its repository, and warn about keys
+    that could not be checked.
+    """
     entries = [entry for entry in configuration.repositories.values() if entry.identity is not None]
     if not entries:
         return
@@ -144,7 +148,7 @@ def _wrong_keys(path: Path, configuration: Configuration, call: Call) -> Iterato
 
 
 def _wrong_codes(path: Path, configuration: Configuration) -> Iterator[Mistake]:
-    """The codes in `accept_warnings` that have no effect."""
+    """Yield an error for each code in `accept_warnings` that cannot be suppressed."""
     codes = [(cluster.name, code) for cluster in configuration.clusters.values() for code in cluster.accept_warnings]
     if not codes:
         return
@@ -163,7 +167,9 @@ def _wrong_codes(path: Path, configuration: Configuration) -> Iterator[Mistake]:
 
 
 def _test_alert(configuration: Configuration, call: Call) -> ExitStatus:
-    """Send a test message, also with the variables that were saved for the units. Raises `USAGE` without a receiver."""
+    """Send a test alert to each receiver, including the environment variables saved for the systemd units. Raise
+    `Usage` if no receiver is configured.
+    """
     access = Access.from_arguments((), call.environment).of(configuration)
     access = access.for_recovery(access.root)
     receivers = chosen_receivers(configuration, access.environment)
@@ -179,7 +185,7 @@ def _test_alert(configuration: Configuration, call: Call) -> ExitStatus:
 
 
 def _reading_plain(path: Path, reading: Reading) -> dict[str, Plain]:
-    """The result for JSON and YAML. The lists of names are empty if there are mistakes."""
+    """Return the validation result for JSON and YAML output. The lists of names are empty if there are errors."""
     found = reading.configuration
     return {
         "file": str(path),
@@ -200,7 +206,7 @@ def _reading_plain(path: Path, reading: Reading) -> dict[str, Plain]:
 
 
 def _reading_text(path: Path, reading: Reading) -> str:
-    """The result for people."""
+    """Format the validation result as human-readable text."""
     found = reading.configuration
     if found is None:
         return "\n".join(printable(mistake.text(str(path))) for mistake in reading.mistakes)

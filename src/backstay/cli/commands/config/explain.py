@@ -1,4 +1,4 @@
-"""`backstay config explain`: show what backstay.toml promises to each cluster."""
+"""`backstay config explain`: show each cluster's schedule, objectives and repositories as configured in backstay.toml."""
 
 from collections.abc import Sequence
 from datetime import UTC, datetime
@@ -63,7 +63,7 @@ def explain(call: Call, *, cluster: str, config: str) -> None:
 
 
 def _promise_plain(cluster: Cluster, promise: Promise, now: datetime) -> dict[str, Plain]:
-    """A promise for JSON and YAML."""
+    """Describe a cluster's backup policy for JSON and YAML output."""
     tier = promise.tier
     return {
         "cluster": cluster.name,
@@ -104,7 +104,7 @@ def _promise_plain(cluster: Cluster, promise: Promise, now: datetime) -> dict[st
 
 
 def _promise_text(cluster: Cluster, promise: Promise, now: datetime) -> str:
-    """A promise for people."""
+    """Format a cluster's backup policy as human-readable text."""
     tier = promise.tier
     rows: list[tuple[str, object]] = [
         ("Cluster", cluster.name),
@@ -136,7 +136,7 @@ def _promise_text(cluster: Cluster, promise: Promise, now: datetime) -> str:
 
 
 def _rules(copy: Copy, promise: Promise) -> str:
-    """The rules for this copy that differ from the tier of the cluster, or are not in the tier."""
+    """Describe the settings of one destination that override or extend the cluster's tier."""
     tier, rules = promise.tier, []
     if copy.every is not None or copy.keep is not None:
         rules.append(f"one backup every {copy.every or tier.every}, kept {copy.keep or tier.kept}")
@@ -148,7 +148,9 @@ def _rules(copy: Copy, promise: Promise) -> str:
 
 
 def _starts(promise: Promise) -> str:
-    """When runs start. The interval is shorter than the tier's `every` if a run could otherwise end after the RPO."""
+    """Describe when backups start. The interval is shorter than the tier's `every` if a backup could otherwise finish
+    too late to meet the RPO.
+    """
     if promise.tier.schedule is not None:
         return str(promise.tier.schedule)
     wanted, interval = promise.tier.every, promise.interval

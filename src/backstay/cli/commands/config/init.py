@@ -1,4 +1,4 @@
-"""`backstay config init`: write a first backstay.toml for the etcd of this host, and create its repositories."""
+"""`backstay config init`: write an initial backstay.toml for the etcd on this host and create its repositories."""
 
 import os
 import sys
@@ -53,12 +53,14 @@ from backstay.text.plural import enumerated, plural
 from backstay.text.time_zones import local_zone_name
 
 PLACES = ("near", "far")
-"""The default names of the first and the second repository."""
+"""The default names of the first two repositories."""
 _CLUSTER, _TIER = "etcd", "production"
 
 
 def _count_options(function: CommandBody) -> CommandBody:
-    """Add --keep-last, --keep-daily and the others; the body gets those that were given as `counts`."""
+    """Add `--keep-last`, `--keep-daily` and the other retention count options. The command receives the given values as
+    `counts`.
+    """
     periods = ("", "hours", "days", "weeks", "months", "years")
     parameters = [
         Option([f"--{key.replace('_', '-')}"], type=click.IntRange(0), metavar="N", section="Retention",
@@ -218,7 +220,9 @@ def command(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Setup:
-    """What the command creates. `text` is the content of `file`, and `lacking` is what the backups will not have."""
+    """The configuration, keys and credentials that `config init` will create. `text` is the contents of `file`, and
+    `lacking` describes what the backups will omit.
+    """
 
     file: Path
     text: str
@@ -244,7 +248,7 @@ def _check_file(file: Path, places: Sequence[str]) -> None:
 def _checked_recipients(texts: tuple[str, ...]) -> list[tuple[str, str]]:
     recipients = labelled_recipients(texts)
     for label, public in recipients:
-        new_recipient(label, public)  # refuse a mistake before anything is created
+        new_recipient(label, public)  # Reject an invalid recipient before anything is created.
     return recipients
 
 
@@ -269,7 +273,9 @@ def _with_host_settings(
 
 
 def _plan(call: Call, file: Path, settings: ClusterSettings, keys: Keys, password: str | None) -> _Setup:
-    """Raises `ConfigurationInvalid` if the settings give no valid file."""
+    """Plan the setup without writing anything. Raise `ConfigurationInvalid` if the settings do not produce a valid
+    configuration.
+    """
     settings, lacking = _with_companions(settings, host_root(call.environment))
     inline = text_of(settings)
     access = Access.from_arguments((), call.environment).of(read(inline.encode()).require(str(file)))
@@ -293,7 +299,9 @@ def _plan(call: Call, file: Path, settings: ClusterSettings, keys: Keys, passwor
 
 
 def _confirm_repetition(call: Call, setup: _Setup, recipients: Sequence[tuple[str, str]]) -> None:
-    """Say that everything exists already. Raises `TargetExists` if it does not, or has other settings."""
+    """Report that the configuration and repositories already exist. Raise `TargetExists` if they are incomplete or have
+    different settings.
+    """
     publics = (public for _, public in recipients)
     locations = setup.settings.repositories.values()
     if not _has_same_settings(setup) or not has_repositories(locations, publics, setup.access):
@@ -325,9 +333,12 @@ def _refuse_existing_keys(keys: Keys) -> None:
 
 
 def _create(call: Call, setup: _Setup, recipients: Sequence[tuple[str, str]], *, single_writer: bool) -> list[str]:
-    """Create the keys, the repositories and the file. Returns the repositories whose storage refuses to delete."""
+    """Create the keys, the repositories and the configuration file. Return the repositories whose storage does not
+    allow deletion.
+    """
     repositories = setup.settings.repositories
-    # Any other missing directory may be a typing error, or a disk that is not mounted.
+    # Create only the system configuration directory. Any other missing directory may indicate a typo or an unmounted
+    # disk.
     if setup.file == machine.system_configuration():
         with translated(setup.file):
             setup.file.parent.mkdir(exist_ok=True)
@@ -339,7 +350,8 @@ def _create(call: Call, setup: _Setup, recipients: Sequence[tuple[str, str]], *,
     )
     warn_shared_disk(repositories, host_root(call.environment), call.reporting)
     setup.alerts.save(setup.access.state_directory, call.reporting)
-    write_durable(LocalDisk(), setup.file, setup.text.encode(), mode=0o644)  # other users may read it: it has no secret
+    # The file can be world-readable because it does not contain secrets.
+    write_durable(LocalDisk(), setup.file, setup.text.encode(), mode=0o644)
     setup.credentials.save(call.reporting)
     for receiver in resolve_receivers(setup.settings.receivers).receivers:
         send_test(receiver, setup.settings.cluster, setup.access, call.reporting)
@@ -385,7 +397,9 @@ def _changes(
     counts: Mapping[str, int],
     environment: Mapping[str, str],
 ) -> dict[str, str | int]:
-    """The keys of an own tier; none if the options change nothing. Raises `Usage`."""
+    """Return the tier settings that the command-line options override, which may be none. Raise `Usage` if an option is
+    invalid.
+    """
     if archive and no_archive:
         raise errors.Usage(
             "--archive and --no-archive are mutually exclusive", next_step="remove one of the two options"
@@ -403,7 +417,7 @@ def _changes(
 
 
 def _asked(cluster: str, tier: str, alert: tuple[str, ...]) -> tuple[tuple[str, ...], str, str, tuple[str, ...]]:
-    """Ask for places, cluster, tier and alert. Raises `Usage` without a terminal."""
+    """Prompt for the backup location, cluster name, tier and alert receiver. Raise `Usage` if stdin is not a terminal."""
     if not sys.stdin.isatty():
         raise errors.Usage(
             "--to is required",
@@ -426,9 +440,11 @@ def _asked(cluster: str, tier: str, alert: tuple[str, ...]) -> tuple[tuple[str, 
 
 
 def named_locations(locations: Sequence[str], taken: Collection[str] = ()) -> dict[str, str]:
-    """The values of --to by name, directories as absolute paths. Other repositories already have the names in `taken`."""
+    """Map repository names to the locations given with `--to`, making directory paths absolute. `taken` lists the names
+    that are already in use.
+    """
     found: dict[str, str] = {}
-    stem = "repository" if taken else "place"  # scripts rely on the names that `config init` gives
+    stem = "repository" if taken else "place"  # Scripts depend on the default names that `config init` assigns.
     for number, written in enumerate(locations, start=len(taken)):
         name, separator, location = written.partition("=")
         if not separator or "/" in name:
@@ -463,7 +479,9 @@ def _cluster_settings(
 
 
 def _with_companions(settings: ClusterSettings, root: Path) -> tuple[ClusterSettings, tuple[Finding, ...]]:
-    """`settings` with the layout of this host if the cluster is that of this host, and what its backups will still lack."""
+    """Add this host's control-plane file layout to `settings` if the cluster runs on this host. Also return findings
+    about files that the backups will still omit.
+    """
     cacert = Path(settings.cacert) if settings.cacert else None
     layout = layout_for(root, settings.endpoints, cacert)
     if layout is None:
@@ -477,7 +495,7 @@ def _absolute(path: str) -> str:
 
 
 def warn_shared_disk(repositories: Mapping[str, str], root: Path, reporting: Reporting) -> None:
-    """Name the directories that are on the disk of the system. Often another disk should be mounted there."""
+    """Print a note about repositories that are on the system disk, which often means that the intended disk is not mounted."""
     directories = [
         Path(parsed.path) for parsed in map(parse_location, repositories.values()) if parsed.scheme == "file"
     ]
@@ -495,7 +513,7 @@ def warn_shared_disk(repositories: Mapping[str, str], root: Path, reporting: Rep
 
 
 def _as_data(setup: _Setup, *, is_written: bool) -> dict[str, Plain]:
-    """The result for JSON and YAML, without secrets."""
+    """Return the result for JSON and YAML output, excluding secrets."""
     return {
         "file": str(setup.file),
         "text": setup.text,
@@ -507,7 +525,7 @@ def _as_data(setup: _Setup, *, is_written: bool) -> dict[str, Plain]:
 
 
 def _as_text(call: Call, setup: _Setup, following: Sequence[Command], undeletable: Sequence[str]) -> str:
-    """The result for people: the files, the keys to move away, and the next commands."""
+    """Format the result for the user, listing the files written, the keys to move off this host and the next commands to run."""
     tier = setup.tier
     repositories = setup.settings.repositories
     changes = "" if tier.changes is None else f" and {describe_changes(tier.changes)}"

@@ -1,1 +1,1 @@
-"""`backstay console`: the command, and the site that it serves."""
+"""The `backstay console` command and the web site that it serves."""

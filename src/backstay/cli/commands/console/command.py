@@ -1,4 +1,4 @@
-"""`backstay console`: a cluster's past in the browser."""
+"""`backstay console`: browse a cluster's backups and history in a web browser."""
 
 import asyncio
 import gc
@@ -72,7 +72,7 @@ def command(
     access = kube.sources.access
     access = replace(access, identity_files=held_identities(access.identity_files, access.environment))
     sources = replace(kube.sources, access=access)
-    if needs_choice(source):  # once, because each page opens the source anew
+    if needs_choice(source):  # Choose the snapshot once here, because each page reopens the source.
         source = chosen_snapshot(
             source, sources.access.unpacking(), call.reporting, at=sources.at, cluster=sources.cluster
         )
@@ -89,11 +89,12 @@ def command(
     first = next(iter(site.datasets.values()))
     if not first.is_repository:
         with site.objects(first, "", 0):
-            pass  # an unreadable file causes an error now, and not later in the browser
+            pass  # Open the source now so that an unreadable file is reported here instead of in the browser.
     environment = {**call.environment, **secret_variables(access)}
-    if len(site.datasets) == 1:  # the list of clusters needs only a few of them
+    if len(site.datasets) == 1:  # With several clusters, the first page needs only a few templates.
         compile_templates()
-    gc.freeze()  # otherwise the collector walks all modules and templates again and again while an index is made
+    # Stop the garbage collector from repeatedly scanning all modules and templates while an index is built.
+    gc.freeze()
     asyncio.run(_serve(site, call, environment, port, page=page, opens=not no_browser))
 
 
@@ -153,16 +154,20 @@ async def _until_interrupted() -> None:
 
 
 def _instructions_text(ways: list[tuple[str, str]]) -> str:
-    """On a terminal, the link and the command get lines of their own: beside a label, they would be broken."""
+    """Format the instructions for opening the console. In a terminal, the link and the command each get their own line
+    so that they are not wrapped.
+    """
     lines = [f"{label}\n  {way}" if is_screen() else f"{label:<25}{way}" for label, way in ways]
     return "\n".join([*lines, "The console is read-only. Press Ctrl-C to stop it."])
 
 
 def _tunnel(call: Call, port: int) -> Command:
-    """The command that opens the console's port on another computer. Nobody can log in to a Pod with ssh."""
+    """Return the command that forwards the console's port to the user's workstation. Inside a pod, it uses
+    `kubectl port-forward` instead of ssh.
+    """
     if call.environment.get("KUBERNETES_SERVICE_HOST"):
         return suggest(READ_ONLY, "kubectl port-forward -n NAMESPACE {} {}", socket.gethostname(), port)
-    connection = call.environment.get("SSH_CONNECTION", "").split()  # its last word is the port of this host's sshd
+    connection = call.environment.get("SSH_CONNECTION", "").split()  # The last field is the port of this host's sshd.
     option = fragment("-p {} ", connection[-1]) if connection and connection[-1] != "22" else Command("")
     user = call.environment.get("SUDO_USER") or call.environment.get("USER") or getpass.getuser()
     return suggest(READ_ONLY, "ssh -N -L {} {}{}", f"{port}:127.0.0.1:{port}", option, f"{user}@{socket.gethostname()}")

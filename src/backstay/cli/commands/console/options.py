@@ -1,6 +1,7 @@
-"""Collects the options of `backstay console` for the commands that the console shows on its pages or starts.
+"""Collect the options of `backstay console` so that they can be passed to the commands that the console displays or
+runs.
 
-Secrets appear neither on a page nor in the arguments of a process: commands get them in their environment.
+Secrets are passed in environment variables, so they do not appear on a page or in process arguments.
 """
 
 import os
@@ -24,7 +25,7 @@ _SECRET_FLAGS = frozenset(("user", "password", "auth_jwt_token"))
 
 
 def given_options() -> Options:
-    """The options of the running command, without secrets."""
+    """Return the options of the current command, excluding secrets."""
     ctx = click.get_current_context()
     given = {
         parameter.name or "": tuple(_words(parameter, ctx.meta[TYPED].get(parameter.name or "")))
@@ -45,7 +46,7 @@ def given_options() -> Options:
 
 
 def secret_variables(access: Access) -> dict[str, str]:
-    """The secrets of the running command as variables for other commands."""
+    """Return the current command's secrets as environment variables for child commands."""
     flags = given_flags(click.get_current_context())
     found = {f"ETCDCTL_{name.upper()}": flags[name][-1] for name in _SECRET_FLAGS & flags.keys()}
     if access.passphrase:

@@ -1,4 +1,6 @@
-"""Makes the `Site` of the console from the options of a command: `console` serves it, `status --html` writes its first page."""
+"""Build the console's `Site` from command-line options. `console` serves the site, and `status --html` writes its front
+page to a file.
+"""
 
 import os
 from collections.abc import Sequence
@@ -37,15 +39,16 @@ def made_site(
     keys: Sequence[Path] = (),
     show_secrets: bool = False,
 ) -> Site:
-    """The site of `source`, or of all clusters in backstay.toml if `source` is empty.
+    """Build the site for `source`, or for all clusters in backstay.toml if `source` is empty.
 
-    Raises the errors of opening a repository or the configuration.
+    Errors from opening a repository or the configuration are propagated.
     """
     access, cluster = sources.access, sources.cluster
     config = other_terminal(access).config
     if config and (access.config or not os.path.exists(source)) and source != LIVE:
         options = options._replace(repository=_with_config(options.repository, Path(config)))
-    if os.path.exists(source):  # its commands are pasted in another directory
+    # Use an absolute path, because the displayed commands may be run from another directory.
+    if os.path.exists(source):
         source = os.path.abspath(source)
     datasets = datasets_of(source, access, cluster, options) if source else _configured(access, cluster, options)
     status = _status_of(source, access, replace(reporting, quiet=True))
@@ -61,14 +64,18 @@ def write_status(
     reporting: Reporting,
     words: Words,
 ) -> None:
-    """Write `statuses`, and the first pages of their clusters, as one file. Raises `TargetExists`."""
+    """Write `statuses` and the front page of each cluster to a single HTML file. Raise `TargetExists` if `target`
+    already exists.
+    """
     sources = Sources(resolve({}, {}), access, cluster=cluster, cache=NO_CACHE)
     page = status_page(made_site(source, sources, Settings(), reporting), statuses, words)
     write_durable(LocalDisk(), target, filled(page.template, page.values), mode=0o644)
 
 
 def _configured(access: Access, cluster: str, options: Options) -> Sequence[Dataset]:
-    """The clusters of backstay.toml, or of all configurations in a directory. Each begins with its first repository."""
+    """Return a dataset for each cluster in backstay.toml, or in a directory of configuration files. Each dataset
+    initially uses the cluster's first repository.
+    """
     files = chosen_files(access.config)
     found: dict[str, Dataset] = {}
     for file in files:
@@ -93,13 +100,13 @@ def _configured(access: Access, cluster: str, options: Options) -> Sequence[Data
 
 
 def _with_config(options: Words, file: Path) -> Words:
-    """`options`, with `file` as the value of --config. The user may have given a directory of configurations instead."""
+    """Return `options` with `--config` set to `file`, replacing any directory of configuration files that the user specified."""
     index = options.index("--config") if "--config" in options else len(options)
     return (*options[:index], *options[index + 2 :], "--config", str(file))
 
 
 def _status_of(source: str, access: Access, reporting: Reporting) -> Status:
-    """The function that compares the backups of a cluster with its promise, as `backstay status` does."""
+    """Return a function that checks a cluster's backups against its objectives, as `backstay status` does."""
 
     def status(dataset: Dataset) -> ClusterStatus | None:
         if not source:
@@ -110,7 +117,8 @@ def _status_of(source: str, access: Access, reporting: Reporting) -> Status:
             return None
         try:
             return next(iter(repository_statuses(found[0], dataset.cluster, found[2], reporting)), None)
-        except errors.BackstayError as problem:  # the page reports it, beside the backups that can still be read
+        except errors.BackstayError as problem:
+            # The page shows the error alongside the backups that can still be read.
             return judge(dataset.name, None, [unconfigured_copy(found[0], problem)], SystemClock().now())
 
     return status

@@ -1,8 +1,10 @@
-"""`backstay ctl`: etcdctl's daily commands over our own client, so that no etcdctl binary is needed.
+"""`backstay ctl`: the common etcdctl commands, implemented with backstay's own client so that no etcdctl binary is
+needed.
 
-Names, flags, output, exit statuses and the split between stdout and stderr are those of etcdctl 3.7; scripts may replace
-`etcdctl` by `backstay ctl`. Additions: `--dry-run` for every change, `-w yaml`, and an explanation
-where etcdctl only reports a passed deadline. `command_table.py` lists the commands, and `decorator.py` has their common part.
+Command names, flags, output, exit statuses and the use of stdout and stderr match etcdctl 3.7, so scripts can replace
+`etcdctl` with `backstay ctl`. It adds `--dry-run` for commands that make changes, `-w yaml`, and an explanation where
+etcdctl only reports an exceeded deadline. `command_table.py` lists the commands, and `decorator.py` contains their
+shared code.
 """
 
 __all__: list[str] = []

@@ -1,4 +1,4 @@
-"""etcd's Auth service: `backstay ctl auth`, `ctl user` and `ctl role`."""
+"""Commands for etcd's Auth service: `backstay ctl auth`, `ctl user` and `ctl role`."""
 
 import sys
 
@@ -226,7 +226,7 @@ def revoke_role(*, ctl: Ctl, words: tuple[str, ...]) -> None:
 
 
 def _password(name: str, *, interactive: bool) -> str:
-    """Read a new password: one word of standard input, or, on a terminal, the same text typed twice."""
+    """Read a new password. Prompt twice on the terminal if `interactive` is set, otherwise read one word from standard input."""
     if not interactive:
         return (sys.stdin.readline().split() or [""])[0]
     if not sys.stdin.isatty():
@@ -340,7 +340,7 @@ def _role(words: tuple[str, ...], refusal: str) -> str:
 
 
 def _range(words: list[str], *, prefix: bool, from_key: bool) -> tuple[bytes, bytes]:
-    """Key and range end of a permission. With --prefix or --from-key, an empty key means all keys."""
+    """Return the key and range end of a permission. With `--prefix` or `--from-key`, an empty key matches all keys."""
     key = golang.bytes_of(words[0])
     if prefix and from_key and (not key or len(words) == 1):
         bad_arguments(_BOTH)

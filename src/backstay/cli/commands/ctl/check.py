@@ -1,6 +1,6 @@
-"""`ctl check perf` and `ctl check datascale`: etcdctl's two performance tests of a cluster.
+"""`ctl check perf` and `ctl check datascale`: etcdctl's two cluster performance tests.
 
-Both write keys below a prefix that has no keys yet, and delete them afterwards. The limits are those of etcdctl.
+Both tests write keys under an unused prefix and delete them afterwards. The pass thresholds are the same as in etcdctl.
 """
 
 import asyncio
@@ -40,7 +40,7 @@ _COMPACT_HELP, _DEFRAG_HELP = (
 
 
 class _Size(NamedTuple):
-    """The number of clients, and the number of puts. For `perf`, these are the puts per second; for `datascale`, all puts."""
+    """The size of a workload. `puts` is the number of puts per second for `perf`, and the total number of puts for `datascale`."""
 
     clients: int
     puts: int
@@ -186,7 +186,9 @@ def _memory(client: Client, when: str) -> float:
 def _clean_up(
     ctl: Ctl, client: Client, prefix: str, *, auto_compact: bool, auto_defrag: bool, allow_unsaved: bool
 ) -> bool:
-    """Delete the keys. Returns False if that fails."""
+    """Delete the test keys, then compact and defragment if requested. Return False if the deletion fails or the
+    compaction is refused.
+    """
     request = rpc.DeleteRangeRequest(key=prefix.encode(), range_end=prefix_end(prefix.encode()))
     try:
         deleted = client.exchange(methods.DELETE_RANGE, request)
@@ -197,7 +199,7 @@ def _clean_up(
         revision = deleted.header.revision
         try:
             ctl.save_history(client, revision, allow_unsaved=allow_unsaved)
-        except CompactionRefused as problem:  # the results of the test are still printed
+        except CompactionRefused as problem:  # Catch the error so that the test results are still printed.
             print_line(f"FAIL: {problem}; {problem.next_step}")
             return False
         print_line(f"Compacting with revision {revision}")

@@ -1,7 +1,7 @@
-"""The table of the commands of `backstay ctl`, their click group, and the options that every command of the group accepts.
+"""The command table, click group and shared options of `backstay ctl`.
 
-The names are those of etcdctl. As with `cli/command_table.py`, a module is imported only when its command runs, so that help and
-completion do not load gRPC.
+Command names match etcdctl. As in `cli/command_table.py`, a module is imported only when its command runs, so that help
+and completion do not load gRPC.
 """
 
 from typing import Any
@@ -19,7 +19,7 @@ FORMATS = "simple|json|table|fields|protobuf|yaml"
 
 
 class Integer(click.ParamType[int]):
-    """A 64-bit number in the spelling of Go's flags."""
+    """A click parameter type for 64-bit integers in the syntax of Go's flag parser."""
 
     name = "int"
 
@@ -33,7 +33,7 @@ class Integer(click.ParamType[int]):
 
 
 class CtlGroup(LazyGroup):
-    """The group `ctl`. As in etcdctl, a unique beginning of a command's name is enough."""
+    """The `ctl` command group. As in etcdctl, a command can be abbreviated to any unique prefix."""
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         found = super().get_command(ctx, cmd_name)
@@ -54,7 +54,7 @@ class CtlGroup(LazyGroup):
 
 
 def ctl_parameters(*, hidden: bool = False) -> list[click.Parameter]:
-    """The options that etcdctl accepts anywhere, except the connection options."""
+    """Return etcdctl's global options, excluding the connection options."""
     form = collecting(
         ["--write-out", "-w", "output"], "output", section=OUTPUT, hidden=hidden, metavar=FORMATS,
         help="The output format. Default: simple.",
@@ -68,7 +68,8 @@ def ctl_parameters(*, hidden: bool = False) -> list[click.Parameter]:
         hidden=hidden,
         help="Print keys, values and IDs in hexadecimal, in the output formats for which etcdctl supports --hex.",
     )
-    # These options are accepted because scripts use them. They have no effect, because our client has no such limits.
+    # These options are accepted for compatibility with existing scripts. They have no effect because backstay's client
+    # has no such limits.
     limits = [
         collecting([f"--{name}"], name, hidden=True, type=Integer()) for name in ("max-request-bytes", "max-recv-bytes")
     ]
@@ -76,7 +77,7 @@ def ctl_parameters(*, hidden: bool = False) -> list[click.Parameter]:
 
 
 def shared_ctl_parameters() -> list[click.Parameter]:
-    """The hidden options of every group in `ctl`."""
+    """Return the hidden options that every `ctl` group accepts."""
     names = {name for parameter in shared_parameters() for name in parameter.opts}
     return [
         *shared_parameters(),

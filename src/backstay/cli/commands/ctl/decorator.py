@@ -1,12 +1,14 @@
-"""The common part of the commands of `backstay ctl`: their decorator, Go's messages for wrong flags, and the `Ctl` that they get.
+"""Shared code for the `backstay ctl` commands: the command decorator, Go-style flag errors, and the `Ctl` context
+object.
 
     @ctl_command(examples=...)
     @flag("--prefix", help=...)
     @number("--limit", help=...)
     def command(*, ctl: Ctl, words: tuple[str, ...], prefix: bool, limit: int) -> int | None: ...
 
-`words` are the arguments. Each command checks their number itself, because etcdctl's commands have different error texts. Commands
-keep etcd's answers as protobuf messages, because the formats `json` and `protobuf` print these messages.
+`words` contains the positional arguments. Each command checks the argument count itself, because etcdctl's error
+messages differ between commands. Responses are kept as protobuf messages because the `json` and `protobuf` formats
+print them directly.
 """
 
 import contextlib
@@ -54,7 +56,7 @@ BAD_CONNECTION, INVALID_INPUT, BAD_FEATURE, INTERRUPTED, BAD_ARGUMENTS = 2, 3, 4
 """etcdctl's exit statuses other than 0 and 1."""
 
 CHANGE_FORMS = (EtcdFormat.SIMPLE, EtcdFormat.JSON, EtcdFormat.FIELDS, EtcdFormat.PROTOBUF, EtcdFormat.YAML)
-"""The formats for answers to changes: all but a table."""
+"""The output formats supported by commands that make changes, which is every format except `table`."""
 
 ALLOW_UNSAVED_HELP = "Compact even if the latest changes cannot be saved to any repository in backstay.toml."
 
@@ -65,7 +67,7 @@ _COMPACTED = "etcdserver: mvcc: required revision has been compacted"
 
 @dataclass(frozen=True, slots=True)
 class Ctl:
-    """One running command."""
+    """The connection and output settings of a running `ctl` command."""
 
     connection: ConnectionSettings
     reporting: Reporting
@@ -75,7 +77,7 @@ class Ctl:
 
     @classmethod
     def of_running_command(cls, connection: ConnectionSettings, reporting: Reporting, *, dry_run: bool) -> Ctl:
-        """Create a `Ctl` from the flags and variables of the running command."""
+        """Create a `Ctl` from the flags and environment variables of the current command."""
         flags = given_flags(click.get_current_context())
         environment = invocation.current().environment
 
@@ -96,20 +98,22 @@ class Ctl:
 
     @contextlib.contextmanager
     def client(self, *, requires_leader: bool = False) -> Iterator[Client]:
-        """A client of all endpoints, which has logged in. It is closed at the end of the `with` block."""
-        _ = self.form  # refuse a wrong format before sending anything
+        """Yield an authenticated client for all endpoints, and close it when the `with` block exits."""
+        _ = self.form  # Reject an invalid output format before sending any request.
         with Client(replace(self._options(), requires_leader=requires_leader)) as client:
             log_in(client)
             yield client
 
     @property
     def asks_cluster(self) -> bool:
-        """Whether ETCDCTL_CLUSTER asks for the endpoints of all members. etcdctl reads it only for its `endpoint` commands."""
+        """Whether ETCDCTL_CLUSTER requests the endpoints of all members. etcdctl reads it only for the `endpoint` commands."""
         return invocation.current().environment.get("ETCDCTL_CLUSTER") in TRUE_WORDS
 
     @contextlib.contextmanager
     def endpoint_clients(self, *, of_cluster: bool) -> Iterator[list[tuple[str, Client]]]:
-        """One client for each endpoint, together with its address. With `of_cluster`, the endpoints of all members are used."""
+        """Yield a list of (address, client) pairs, one per endpoint. If `of_cluster` is set, the endpoints of all
+        members are used.
+        """
         _ = self.form
         options = self._options()
         texts = self.connection.endpoints or tuple(str(endpoint) for endpoint in options.endpoints)
@@ -124,14 +128,18 @@ class Ctl:
             ]
 
     def save_history(self, client: Client, revision: int, *, allow_unsaved: bool) -> None:
-        """Save the changes that the archive lacks, because a compaction at `revision` follows. Raises `CompactionRefused`."""
+        """Archive any changes that have not been saved yet, before a compaction at `revision`. Raise
+        `CompactionRefused` if they cannot be saved.
+        """
         if not self.dry_run:
             override = ALLOWED_BY_OPTION if allow_unsaved else ""
             environment = invocation.current().environment
             save_before_compaction(client.options, revision, environment, self.reporting, override=override)
 
     def defragment(self, member: Client) -> None:
-        """Defragment the member of one of `endpoint_clients`. Unlike etcdctl, this raises `TargetFull` for a lack of room."""
+        """Defragment one member, using a client from `endpoint_clients`. Unlike etcdctl, raise `TargetFull` if there is
+        not enough disk space.
+        """
         member.log_in()
         require_room_for_copy(member, host_root(invocation.current().environment))
         member.exchange(DEFRAGMENT, rpc.DefragmentRequest())
@@ -145,9 +153,9 @@ class Ctl:
         *,
         forms: tuple[EtcdFormat, ...] = CHANGE_FORMS,
     ) -> Response | None:
-        """Send a request that changes something. With --dry-run, print the plan instead and return None.
+        """Send a request that modifies the cluster. With `--dry-run`, print the plan instead and return None.
 
-        An unsupported format is refused before sending anything.
+        An unsupported output format is rejected before the request is sent.
         """
         self.require(*forms)
         if self.dry_run:
@@ -156,18 +164,18 @@ class Ctl:
         return client.exchange(method, request)
 
     def plan(self, sentence: str) -> None:
-        """Print the plan of --dry-run."""
+        """Print what the command would do, for `--dry-run`."""
         data = Printable(lambda: f"Would {sentence}.", json=lambda: {"dry_run": True, "would": sentence})
         machine = (EtcdFormat.JSON, EtcdFormat.YAML)
         print_line(data.text(self.form if self.form in machine else EtcdFormat.SIMPLE) or "")
 
     def require(self, *forms: EtcdFormat) -> None:
-        """Refuse a format that the answer does not support, before sending anything."""
+        """Raise an error if the output format is not one of `forms`. Call this before sending a request."""
         if self.form not in forms:
             raise _unsupported(self.form)
 
     def show(self, answer: Printable) -> None:
-        """Print an answer in the chosen format."""
+        """Print a response in the selected output format."""
         if self.form is EtcdFormat.PROTOBUF and answer.message is not None:
             sys.stdout.buffer.write(answer.message.SerializeToString())
             return
@@ -193,13 +201,15 @@ class Ctl:
 
 
 def print_line(text: str, *, err: bool = False) -> None:
-    """Print lines; an empty text prints nothing. Errors are escaped; in other output, surrogates become their original bytes."""
+    """Print `text` unless it is empty. Text for stderr is escaped, while on stdout surrogates are converted back to
+    their original bytes.
+    """
     if text:
         click.echo(golang.bytes_of(escape(text) if err else text), err=err)
 
 
 def etcd_message(problem: errors.BackstayError) -> str | None:
-    """The message of etcd in the form of etcdctl; None if the error does not come from etcd."""
+    """Return etcd's error message as etcdctl would print it, or None if the error did not come from etcd."""
     if isinstance(problem, WatchCompacted):
         return _COMPACTED
     reason = problem.why
@@ -209,12 +219,12 @@ def etcd_message(problem: errors.BackstayError) -> str | None:
 
 
 def error_message(problem: errors.BackstayError) -> str:
-    """The error in one line: the message of etcd or, if the error does not come from etcd, our own message."""
+    """Return a one-line error message, using etcd's message if the error came from etcd."""
     return etcd_message(problem) or str(problem)
 
 
 def log_in(client: Client) -> None:
-    """Log in before the first request, because a refused login has its own exit status."""
+    """Authenticate before the first request, because a failed login has its own exit status."""
     try:
         client.log_in()
     except errors.BackstayError as problem:
@@ -232,7 +242,7 @@ flag = switch_option
 
 
 class CtlCommand(EtcdCommand):
-    """A command of etcdctl, with etcdctl's messages for wrong flags, and etcd's messages for refusals."""
+    """A `ctl` command that reports invalid flags and etcd errors with the same messages as etcdctl."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         given = list(args)
@@ -257,18 +267,20 @@ class CtlCommand(EtcdCommand):
                 raise
             raise EtcdctlFailure(reason, self.failure_status) from problem
         except KeyboardInterrupt:
-            ctx.exit(ExitStatus.INTERRUPTED)  # without a message, because this is the usual end of a watch
+            ctx.exit(ExitStatus.INTERRUPTED)  # Exit silently because Ctrl-C is the normal way to stop a watch.
 
     @property
     def failure_status(self) -> int:
-        """The exit status of a refusal by etcd."""
+        """The exit status to use when etcd rejects a request."""
         return self.statuses.other if self.statuses is not None else 1
 
 
 def ctl_command(
     *, examples: str, changes: bool = False, failure: int = 1, cls: type[CtlCommand] = CtlCommand
 ) -> Callable[[CommandBody], CtlCommand]:
-    """Make a function a command of `ctl`. `changes` adds --dry-run. `failure` is the exit status if etcd refuses the request."""
+    """Return a decorator that turns a function into a `ctl` command. `changes` adds the `--dry-run` option, and
+    `failure` is the exit status if etcd rejects the request.
+    """
 
     def decorate(function: CommandBody) -> CtlCommand:
         words = click.Argument(["words"], nargs=-1, metavar=_metavar(function))
@@ -286,12 +298,12 @@ def _ctl(*, connection: ConnectionSettings, reporting: Reporting, dry_run: bool 
 
 
 def number(*names: str, help: str, default: int = 0) -> Callable[[CommandBody], CommandBody]:
-    """Add an option that takes a number."""
+    """Add an integer option to a command."""
     return _option(*names, help=help, default=default, type=Integer(), metavar="INT")
 
 
 def text(*names: str, help: str, default: str = "", metavar: str = "TEXT") -> Callable[[CommandBody], CommandBody]:
-    """Add an option that takes a text."""
+    """Add a string option to a command."""
     return _option(*names, help=help, default=default, metavar=metavar)
 
 
@@ -303,10 +315,10 @@ def _option(*names: str, **attributes: Any) -> Callable[[CommandBody], CommandBo
 
 
 def arguments(metavar: str) -> Callable[[CommandBody], CommandBody]:
-    """Set the text for the arguments in the usage line."""
+    """Set the argument synopsis shown in the command's usage line."""
 
     def decorate(function: CommandBody) -> CommandBody:
-        # The text is stored on the function, like click's own data, and `ctl_command` reads it.
+        # Store the synopsis on the function, as click does with its own data, for `ctl_command` to read.
         function.__ctl_arguments__ = metavar  # type: ignore[attr-defined] # functions take any
         return function
 
@@ -314,7 +326,7 @@ def arguments(metavar: str) -> Callable[[CommandBody], CommandBody]:
 
 
 def bad_arguments(sentence: str) -> NoReturn:
-    """Raise the message of etcdctl for wrong arguments."""
+    """Raise an etcdctl-style error for invalid arguments."""
     raise EtcdctlFailure(sentence, BAD_ARGUMENTS)
 
 
@@ -350,7 +362,7 @@ def _bad_value(problem: click.BadParameter, option: click.Option, given: list[st
 
 
 def _value_of(option: click.Option, given: list[str]) -> str:
-    """The value of `option` in the arguments `given`; empty if the option is not found."""
+    """Return the value of `option` in the argument list `given`, or an empty string if it is not present."""
     for word, following in zip(given, [*given[1:], ""], strict=True):
         name, equals, value = word.partition("=")
         if name in option.opts:

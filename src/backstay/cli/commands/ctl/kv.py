@@ -1,7 +1,7 @@
-"""`ctl get`, `put`, `del` and `compaction`: etcdctl's commands about keys.
+"""`ctl get`, `put`, `del` and `compaction`: etcdctl's key-value commands.
 
-`get_request`, `put_request_of` and `del_request` build etcd's request from the words and flags of a command. `txn` uses these
-functions too.
+`get_request`, `put_request_of` and `del_request` build etcd requests from a command's arguments and flags. They are
+also used by `txn`.
 """
 
 import sys
@@ -194,7 +194,7 @@ def get_request(
     max_create_rev: int,
     **_others: Any,
 ) -> rpc.RangeRequest:
-    """The request of `get`. Raises the errors of etcdctl."""
+    """Build the range request for `get`. Invalid arguments raise the same errors as in etcdctl."""
     if not words:
         bad_arguments("get command needs one argument as key and an optional argument as range_end")
     if prefix and from_key:
@@ -211,7 +211,8 @@ def get_request(
     sort_order = _chosen(_ORDERS, order, "bad sort order")
     sort_target = _chosen(_TARGETS, sort_by, "bad sort target")
     if sort_target is SortTarget.KEY and sort_order is SortOrder.ASCEND:
-        sort_order = SortOrder.NONE  # keys are sorted anyway, and the server would sort them again
+        # Keys are already returned in ascending order, so avoid a redundant sort on the server.
+        sort_order = SortOrder.NONE
     return range_request(
         key,
         {
@@ -241,7 +242,7 @@ def put_request_of(
     ignore_lease: bool,
     **_others: Any,
 ) -> rpc.PutRequest:
-    """The request of `put`. If `words` has only the key, `read_input` returns the value."""
+    """Build the request for `put`. If `words` contains only the key, the value is read with `read_input`."""
     if not words:
         bad_arguments("put command needs 1 argument and input from stdin or 2 arguments")
     if ignore_value and len(words) > 1:
@@ -266,7 +267,7 @@ def put_request_of(
 def del_request(
     words: tuple[str, ...], *, prefix: bool, from_key: bool, prev_kv: bool, **_others: Any
 ) -> rpc.DeleteRangeRequest:
-    """The request of `del`. Raises the errors of etcdctl."""
+    """Build the delete request for `del`. Invalid arguments raise the same errors as in etcdctl."""
     if not 1 <= len(words) <= 2:
         bad_arguments("del command needs one argument as key and an optional argument as range_end")
     if prefix and from_key:
@@ -278,14 +279,14 @@ def del_request(
 
 
 def is_serializable(consistency: str) -> bool:
-    """Whether --consistency means a serializable read."""
+    """Check whether the `--consistency` value requests a serializable read."""
     if consistency not in ("l", "s"):
         raise EtcdctlFailure(f"unknown consistency flag {golang.quoted(consistency)}", BAD_FEATURE)
     return consistency == "s"
 
 
 def hex_argument(text: str, what: str) -> int:
-    """Parse a lease id in hex. `what` is the beginning of the error."""
+    """Parse a hexadecimal lease ID. `what` is the prefix of the error message if the ID is invalid."""
     try:
         return golang.integer(text, 16)
     except ValueError as problem:
@@ -293,7 +294,7 @@ def hex_argument(text: str, what: str) -> int:
 
 
 def _range(words: tuple[str, ...], *, prefix: bool, from_key: bool) -> tuple[bytes, bytes]:
-    """The first key and the range end for a command. With --prefix or --from-key, an empty key means the first key of the store."""
+    """Return the start key and range end for a command. With `--prefix` or `--from-key`, an empty key matches all keys."""
     key = golang.bytes_of(words[0])
     if prefix or from_key:
         range_end = FROM_KEY if from_key or not key else prefix_end(key)

@@ -1,6 +1,6 @@
-"""etcd's Lease service, and the locks and elections that use it: `backstay ctl lease`, `ctl lock` and `ctl elect`.
+"""Commands for etcd's leases, locks and elections: `backstay ctl lease`, `ctl lock` and `ctl elect`.
 
-Ids are written in hex.
+Lease IDs are hexadecimal.
 """
 
 import contextlib
@@ -130,7 +130,7 @@ def keep_alive(*, ctl: Ctl, words: tuple[str, ...], once: bool) -> None:
 
 
 def _renew_later(client: Client, last: rpc.LeaseKeepAliveResponse) -> rpc.LeaseKeepAliveResponse:
-    """Renew a lease after a third of its time. Failures of members are retried until the lease may have expired."""
+    """Wait for a third of the lease's TTL and then renew it. Transient errors are retried until the lease may have expired."""
     pause(last.TTL / 3)
     for _ in poll(SystemClock(), timeout=last.TTL * 2 / 3, interval=RETRY_SECONDS):
         try:
@@ -143,7 +143,7 @@ def _renew_later(client: Client, last: rpc.LeaseKeepAliveResponse) -> rpc.LeaseK
 
 @contextlib.contextmanager
 def _failing(what: str) -> Iterator[None]:
-    """Put `what` before the message of an error from etcd, as etcdctl does."""
+    """Prefix etcd's error messages with `what`, as etcdctl does."""
     try:
         yield
     except errors.BackstayError as problem:
@@ -230,7 +230,9 @@ def _listen(ctl: Ctl, client: Client, election: str) -> None:
 
 @contextlib.contextmanager
 def _elected(client: Client, name: str, value: bytes, ttl_seconds: int) -> Iterator[tuple[Candidate, Header]]:
-    """Hold a lock or a leadership in the block. A signal before that is a failure: status 0 would say that it was held."""
+    """Hold a lock or leadership for the duration of the `with` block. A signal received while waiting is treated as a
+    failure, because exit status 0 would imply that the lock was acquired.
+    """
     with terminable(), Session(client, ttl_seconds=ttl_seconds) as session:
         candidate = Candidate(session, golang.bytes_of(name))
         try:
@@ -241,7 +243,7 @@ def _elected(client: Client, name: str, value: bytes, ttl_seconds: int) -> Itera
 
 
 def _hold(ctl: Ctl, candidate: Candidate, lost: str) -> None:
-    """Print the candidate's key, and wait for a signal. Raises the error `lost` if the session is lost before."""
+    """Print the candidate's key and wait for a signal. If the session is lost first, raise an error with the message `lost`."""
     with contextlib.suppress(KeyboardInterrupt):
         response = candidate.session.client.exchange(methods.RANGE, rpc.RangeRequest(key=candidate.key))
         if not response.kvs:

@@ -1,4 +1,6 @@
-"""etcd's Maintenance service: `backstay ctl endpoint`, `ctl alarm`, `ctl downgrade`, `ctl defrag`; and `ctl version`."""
+"""Commands for etcd's Maintenance service (`backstay ctl endpoint`, `ctl alarm`, `ctl downgrade` and `ctl defrag`),
+plus `ctl version`.
+"""
 
 import time
 from collections.abc import Callable
@@ -139,7 +141,7 @@ def defrag(*, ctl: Ctl, words: tuple[str, ...], cluster: bool) -> int:
 def _of_each[Response](
     ctl: Ctl, of_cluster: bool, what: str, ask: Callable[[Client], Response]
 ) -> tuple[list[tuple[str, Response]], errors.BackstayError | None]:
-    """The answers of all endpoints, and the last error. Errors are printed at once."""
+    """Query each endpoint and return the responses and the last error. Errors are printed as they occur."""
     answers: list[tuple[str, Response]] = []
     failed = None
     with ctl.endpoint_clients(of_cluster=of_cluster) as clients:
@@ -161,7 +163,8 @@ def _health(endpoint_client: tuple[str, Client]) -> Health:
         begun = time.monotonic()
         client.exchange(methods.RANGE, rpc.RangeRequest(key=_HEALTH_KEY))
     except errors.BackstayError as problem:
-        if not isinstance(problem, errors.PermissionDenied):  # etcd can only deny permission if it has a quorum
+        # A permission error counts as healthy, because etcd can only deny permission if it has quorum.
+        if not isinstance(problem, errors.PermissionDenied):
             return Health(text, time.monotonic() - begun, error_message(problem))
     took = time.monotonic() - begun
     try:
@@ -175,7 +178,7 @@ def _health(endpoint_client: tuple[str, Client]) -> Health:
 
 
 SPOKEN_RELEASE, API_VERSION = "3.7.3", "3.7"
-"""`backstay ctl` has the commands and the output of this release of etcdctl."""
+"""The etcdctl release and API version whose commands and output `backstay ctl` reproduces."""
 
 _FORMS = (EtcdFormat.SIMPLE, EtcdFormat.JSON, EtcdFormat.PROTOBUF, EtcdFormat.YAML)
 

@@ -1,4 +1,4 @@
-"""`ctl make-mirror`: copy the keys of this etcd, and every later change, to another etcd, until interrupted."""
+"""`ctl make-mirror`: copy keys to another etcd and keep replicating changes until interrupted."""
 
 import threading
 from collections.abc import Iterator
@@ -109,7 +109,9 @@ def _run(mirror: Mirror, since: Revision) -> None:
 
 @contextmanager
 def _destination(address: str, given: dict[str, str]) -> Iterator[Client]:
-    """A client of the destination. The variables for the connection apply only to the source."""
+    """Yield a client for the destination cluster. Connection environment variables are ignored because they apply only
+    to the source.
+    """
     flags = {name.removeprefix("dest_"): (value,) for name, value in given.items() if value}
     with Client(reach(ask_password(resolve({**flags, "endpoints": (address,)}, {}))).options) as client:
         yield client

@@ -1,4 +1,4 @@
-"""`ctl member`: list, add, remove, update and promote members; and `ctl move-leader`. Ids are written in hex."""
+"""`ctl member` and `ctl move-leader`: manage cluster membership and leadership. Member IDs are hexadecimal."""
 
 from urllib.parse import urlsplit
 
@@ -156,7 +156,7 @@ def _member(words: tuple[str, ...]) -> int:
 
 
 def _urls(given: str) -> list[str]:
-    """Parse a list of addresses. Like etcd's client, this refuses an invalid address before anything is sent."""
+    """Parse a comma-separated list of peer URLs. Like etcd's client, reject invalid URLs before sending a request."""
     if not given:
         bad_arguments("member peer urls not provided")
     urls = given.split(",")

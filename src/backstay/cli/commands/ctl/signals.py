@@ -1,4 +1,6 @@
-"""Signals while `ctl` waits: SIGTERM releases a lock like Ctrl-C does, and Ctrl-C always ends a watch."""
+"""Signal handling for long-running `ctl` commands, so that SIGTERM releases a lock as Ctrl-C does and Ctrl-C always
+stops a watch.
+"""
 
 import contextlib
 import os
@@ -9,31 +11,35 @@ from collections.abc import Callable, Iterator
 from backstay.errors import ExitStatus
 
 LEAVE_SECONDS = 2.0
-"""How long an interrupted command may take to end."""
+"""How long an interrupted command may take to exit before the process is terminated."""
 
 
 @contextlib.contextmanager
 def terminable() -> Iterator[None]:
-    """SIGTERM ends the block like Ctrl-C."""
+    """Treat SIGTERM like Ctrl-C within the `with` block."""
     with _handling(signal.SIGTERM, _interrupt):
         yield
 
 
 @contextlib.contextmanager
 def uninterrupted() -> Iterator[None]:
-    """No signal that asks this process to end interrupts the block. A program that the block starts still gets its signals."""
+    """Ignore SIGINT, SIGTERM and SIGHUP within the `with` block. Child processes started in the block still receive
+    their signals.
+    """
     with contextlib.ExitStack() as handlers:
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-            if signal.getsignal(number) is not signal.SIG_IGN:  # the program must inherit that, as under nohup
+            # Leave an ignored signal ignored so that the child process inherits that setting, as under nohup.
+            if signal.getsignal(number) is not signal.SIG_IGN:
                 handlers.enter_context(_handling(number, lambda: None))
         yield
 
 
 @contextlib.contextmanager
 def interruptible(seconds: float = LEAVE_SECONDS) -> Iterator[None]:
-    """Ctrl-C ends the block. If the block still runs `seconds` later, the whole process ends.
+    """Exit the `with` block on Ctrl-C, and terminate the process if the block is still running `seconds` later.
 
-    The destructor of a gRPC channel can wait for an interrupted call. Use this only for commands that need no cleanup.
+    This is needed because a gRPC channel's destructor can wait for an interrupted call. Use it only for commands that
+    do not need cleanup.
     """
     timers: list[threading.Timer] = []
 
@@ -57,7 +63,9 @@ def _interrupt() -> None:
 
 @contextlib.contextmanager
 def _handling(number: signal.Signals, act: Callable[[], None]) -> Iterator[None]:
-    """In the block, a signal calls `act`. Only the main thread runs the handlers of signals."""
+    """Call `act` when the signal arrives within the `with` block. This has no effect outside the main thread, which is
+    the only thread that handles signals.
+    """
     if threading.current_thread() is not threading.main_thread():
         yield
         return

@@ -1,11 +1,12 @@
-"""`backstay ctl txn`: one transaction from standard input, in the format of etcdctl.
+"""`backstay ctl txn`: run a transaction read from standard input in etcdctl's format.
 
-    mod("key") > "0"            target(quoted key) sign quoted value; targets ver, create, mod, value, lease
+    mod("key") > "0"            a comparison; the targets are ver, create, mod, value and lease
                                 (an empty line ends the comparisons)
-    put key "a value"           get, put or del, with its flags; a word with spaces must be in quotes
-                                (an empty line ends the requests for success; the requests for failure follow in the same way)
+    put key "a value"           get, put or del with its flags; arguments with spaces must be quoted
+                                (an empty line ends the success requests; the failure requests follow)
 
-Lease ids are in hex, as everywhere on the command line. etcdctl 3.7 panics on a comparison of leases, and on an unknown sign.
+Lease IDs are hexadecimal, as elsewhere on the command line. etcdctl 3.7 panics on a lease comparison or an unknown
+operator, whereas this command does not.
 """
 
 import re
@@ -47,7 +48,7 @@ _NUMBERS: dict[str, Callable[[bytes, str, int], Compare]] = {
 
 
 def comparison(line: str) -> Compare:
-    """Parse one comparison. Raises the errors of etcdctl."""
+    """Parse one transaction comparison. Invalid input raises the same errors as in etcdctl."""
     target, parenthesis, rest = line.partition("(")
     if not parenthesis:
         raise _invalid(f"malformed comparison: {line}")
@@ -70,7 +71,7 @@ def comparison(line: str) -> Compare:
 
 
 def operation(line: str) -> Operation:
-    """Parse one request. Raises the errors of etcdctl."""
+    """Parse one get, put or del request of a transaction. Invalid input raises the same errors as in etcdctl."""
     words = list(arguments_of(line))
     if len(words) < 2:
         raise _invalid(f"invalid txn compare request: {line}")
@@ -91,7 +92,7 @@ def operation(line: str) -> Operation:
 
 
 def arguments_of(line: str) -> Iterator[str]:
-    """The words of a line: bare, between single quotes, or between double quotes with Go's escapes."""
+    """Split a line into arguments, which may be unquoted, single-quoted, or double-quoted with Go escape sequences."""
     for word in _WORD.findall(line):
         if word.startswith("'"):
             yield word[1:-1]
@@ -105,7 +106,7 @@ def arguments_of(line: str) -> Iterator[str]:
 
 
 def _parts(rest: str) -> tuple[bytes | None, str, bytes | None]:
-    """Key, sign and value, up to the first part that cannot be read."""
+    """Parse the key, operator and value of a comparison, stopping at the first part that is malformed."""
     found = _COMPARISON.match(rest)
     if found is None:
         return None, "", None
@@ -171,7 +172,7 @@ def command(*, ctl: Ctl, words: tuple[str, ...], interactive: bool) -> None:
 
 
 def _block() -> Iterator[str]:
-    """The lines up to the next empty line. Raises an error if the input ends without an empty line."""
+    """Yield lines from standard input up to the next empty line. Raise an error if the input ends first."""
     while True:
         line = golang.text_of(sys.stdin.buffer.readline())
         if not line.endswith("\n"):

@@ -1,6 +1,8 @@
-"""`backstay ctl watch`: print every change of a key or a range, run a program for each change, or read several watches from stdin.
+"""`backstay ctl watch`: print changes to a key or range, optionally running a command for each change, or read several
+watch requests from stdin.
 
-The key and the range end may come from ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END instead; the program follows `--`.
+The key and range end can also be set with ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END. The command to run follows
+`--`.
 """
 
 import os
@@ -46,7 +48,7 @@ KEY_VARIABLE, RANGE_END_VARIABLE = "ETCDCTL_WATCH_KEY", "ETCDCTL_WATCH_RANGE_END
 
 @dataclass(frozen=True, slots=True)
 class Watched:
-    """The range to watch, and the program to run with its arguments. `program` is empty if there is nothing to run."""
+    """The key range to watch and the command to run for each event. `program` is empty if there is no command."""
 
     key: bytes
     range_end: bytes
@@ -61,7 +63,9 @@ def watched(
     variable_range_end: str,
     prefix: bool,
 ) -> Watched:
-    """Combine the words and the variables. `program` is None without `--`. Raises the errors of etcdctl."""
+    """Determine what to watch from the arguments and environment variables. `program` is None if `--` was not given.
+    Invalid arguments raise the same errors as in etcdctl.
+    """
     if program is not None and not program:
         raise _refused(f"{BAD_NUMBER} (found separator --, but no commands)")
     if variable_key:
@@ -87,7 +91,7 @@ _PROGRAM = "backstay.watch.program"
 
 
 class WatchCommand(CtlCommand):
-    """Keeps the words before and after `--` separate. click alone would join them."""
+    """A command that keeps the arguments before and after `--` separate, which click would otherwise merge."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         if "--" in args:
@@ -99,13 +103,15 @@ class WatchCommand(CtlCommand):
 
 @dataclass(slots=True)
 class Screen:
-    """Prints the responses of all watches of a command, one after the other, and runs the program for each event."""
+    """Prints the responses from all of a command's watches without interleaving them, and runs the user's command for
+    each event.
+    """
 
     ctl: Ctl
     lock: threading.Lock = field(default_factory=threading.Lock)
 
     def follow(self, watcher: Watcher, program: tuple[str, ...]) -> None:
-        """Print the responses until the watch ends. If etcd cancels it, the reason goes to stderr."""
+        """Print watch responses until the watch finishes. If etcd cancels the watch, print the reason to stderr."""
         try:
             for batch in watcher:
                 with self.lock:
@@ -137,7 +143,7 @@ class Screen:
 
 
 class ProgramFailed(Exception):
-    """The program of a watch has failed, which ends the watch."""
+    """Raised to stop a watch when the command run for an event fails."""
 
 
 @ctl_command(
@@ -170,7 +176,7 @@ def command(*, ctl: Ctl, words: tuple[str, ...], interactive: bool, **flags: Any
         with ctl.client(requires_leader=True) as client:
             _interactive(ctl, client, (key, range_end))
     program = click.get_current_context().meta.get(_PROGRAM)
-    # This checks the words before the command connects.
+    # Validate the arguments before connecting.
     wanted = watched(words, program, variable_key=key, variable_range_end=range_end, prefix=flags["prefix"])
     with interruptible(), ctl.client(requires_leader=True) as client, _watcher(client, wanted, **flags) as watcher:
         try:
@@ -181,14 +187,16 @@ def command(*, ctl: Ctl, words: tuple[str, ...], interactive: bool, **flags: Any
 
 
 class ProgramFailure(NamedTuple):
-    """Why a program has failed, in Go's words, and the exit status that etcdctl makes of it."""
+    """The reason a child process failed, worded as in Go, and the exit status that etcdctl uses for it."""
 
     why: str
     status: int = 1
 
 
 def run_program(program: tuple[str, ...], variables: dict[str, str]) -> ProgramFailure | None:
-    """Run a program with additional variables. None if it has succeeded. An interruption leaves it running, as in etcdctl."""
+    """Run a command with additional environment variables, and return the failure or None on success. As in etcdctl, an
+    interruption leaves the command running.
+    """
     try:
         child = subprocess.Popen(program, env={**os.environ, **variables})
     except FileNotFoundError:
@@ -202,7 +210,7 @@ def run_program(program: tuple[str, ...], variables: dict[str, str]) -> ProgramF
 
 
 def _read_line() -> str:
-    """The next line of standard input. Another thread waits for it, so that this one notices a signal."""
+    """Read the next line from standard input on another thread, so that the calling thread can still handle signals."""
     lines: list[bytes] = []
     Worker(lambda: lines.append(sys.stdin.buffer.readline()), "backstay-input").wait()
     return golang.text_of(b"".join(lines))
@@ -217,7 +225,9 @@ def _watcher(
 
 
 def _interactive(ctl: Ctl, client: Client, variables: tuple[str, str]) -> NoReturn:
-    """Start a watch for every line `watch ...`. The end of the input raises an error, as in etcdctl."""
+    """Read commands from standard input and start a watch for each `watch ...` line. End of input raises an error, as
+    in etcdctl.
+    """
     screen = Screen(ctl)
     watchers: list[Watcher] = []
     threads: list[threading.Thread] = []
@@ -264,4 +274,4 @@ def _follow(screen: Screen, watcher: Watcher, program: tuple[str, ...]) -> None:
     try:
         screen.follow(watcher, program)
     except ProgramFailed:
-        os._exit(1)  # like etcdctl; no cleanup is needed
+        os._exit(1)  # Exit immediately, as etcdctl does. No cleanup is needed.

@@ -1,1 +1,1 @@
-"""`backstay delete`: the command, and what it prints."""
+"""The `backstay delete` command and its output formatting."""

@@ -1,4 +1,4 @@
-"""`backstay delete`: delete single backups in every copy, after a day of grace."""
+"""`backstay delete`: delete individual backups from every destination after a one-day grace period."""
 
 from collections.abc import Sequence
 from datetime import datetime
@@ -70,7 +70,7 @@ def command(call: RepositoryCall, *, backups: tuple[str, ...], cluster: str) -> 
 
 
 def _choose(copies: AllCopies, words: Sequence[str], now: datetime) -> list[Backup]:
-    """The backups that `words` name, oldest first. Raises `PointNotFound` unless each word names exactly one."""
+    """Return the backups selected by `words`, oldest first. Raise `PointNotFound` unless each word matches exactly one backup."""
     ids = {_only_match(copies, word, now).first.id for word in words}
     chosen = [backup for backup in copies.backups if any(map(backup.has_id, ids))]
     if len({backup.first.cluster for backup in chosen}) > 1:

@@ -1,4 +1,4 @@
-"""The plan, the result and the refusal of `backstay delete`."""
+"""Format the plan, result and errors of `backstay delete`."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -23,9 +23,10 @@ _MOST_IDS = 5
 
 @dataclass(frozen=True, slots=True)
 class DeletionReport:
-    """The `plans` for deleting `backups`, by place. `repository` is the one that the user has typed, or empty.
+    """Formats the plans for deleting `backups`, with one plan per destination. `repository` is the repository that the
+    user specified, if any.
 
-    `marked` has the places that were changed, each with the end of its grace.
+    The `marked` argument of its methods maps each changed destination to the end of its grace period.
     """
 
     copies: AllCopies
@@ -35,11 +36,11 @@ class DeletionReport:
 
     @property
     def repetition(self) -> Command:
-        """The same deletion, for a later time or another host."""
+        """The command that repeats this deletion later or on another host."""
         return suggest(OWN, "backstay delete {}", self._arguments)
 
     def as_data(self, marked: Mapping[str, datetime]) -> dict[str, Plain]:
-        """For JSON and YAML; keys are stable."""
+        """Return the report for JSON and YAML output, using stable field names."""
         return {
             "backups": [{"id": one.first.id, "time": time_plain(one.first.time)} for one in self.backups],
             "copies": [
@@ -57,13 +58,13 @@ class DeletionReport:
         }
 
     def plan_text(self) -> str:
-        """What would be deleted, and what would remain."""
+        """Describe what would be deleted and where the same data would remain."""
         lines = [f"This will delete {self._subject} from {enumerated(self.plans)}. You can undo this within one day."]
         lines += [f"{name} cannot be modified at the moment." for name in self.copies.failures]
         return "\n\n".join([wrapped_lines("\n".join(lines)), self._remainders_text()]) + "\n"
 
     def result_text(self, marked: Mapping[str, datetime], *, with_remainders: bool) -> str:
-        """What was deleted, the way back, and what is left to do."""
+        """Describe what was deleted, how to undo the deletion, and any remaining steps."""
         lines = [
             f"Deleted {self._subject} from {enumerated(marked)}.",
             *self._sweep_lines(marked),
@@ -99,7 +100,9 @@ class DeletionReport:
             yield f"To remove the files in {name}, run `{sweep}` on this host after {after}."
 
     def _remainders_text(self) -> str:
-        """Places with the same remainders share a sentence."""
+        """Describe where the deleted data remains stored. Destinations with the same remaining data are combined into
+        one sentence.
+        """
         places: dict[str, list[str]] = {}
         for holder in Holder:
             for name, plan in self.plans.items():
@@ -181,7 +184,7 @@ def _remainder_text(remainder: Remainder) -> str:
 
 
 def _backup_command(copies: AllCopies, repository: str, cluster: str) -> Command:
-    """The command that makes a new backup of `cluster` in the same places."""
+    """Return the command that takes a new backup of `cluster` to the same destinations."""
     configuration = copies.access_to(copies.names[0]).configuration
     implied = [USUAL_CLUSTER] if configuration is None else list(configuration.clusters)
     choice = options("--cluster", [] if implied == [cluster] else [cluster])
@@ -191,7 +194,7 @@ def _backup_command(copies: AllCopies, repository: str, cluster: str) -> Command
 
 
 def refusal(copies: AllCopies, plans: Mapping[str, DeletionPlan], repository: str) -> errors.BackstayError:
-    """The error about the first obstacle in `plans`, with the step that removes it."""
+    """Build the error for the first obstacle that blocks the deletion, including how to resolve it."""
     obstacles = [obstacle for plan in plans.values() for obstacle in plan.obstacles]
     first = obstacles[0]
     places = dict.fromkeys(one.copy.place for one in obstacles if one.protection is first.protection)

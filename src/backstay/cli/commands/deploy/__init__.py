@@ -1,1 +1,1 @@
-"""`backstay deploy`: manifests and units that start `backstay run`."""
+"""`backstay deploy`: generate Kubernetes manifests and systemd units that start `backstay run`."""

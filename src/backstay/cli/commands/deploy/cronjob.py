@@ -34,7 +34,7 @@ IMAGE = "backstay:latest"
 
 
 def secret_key(text: str, option: str) -> SecretKey | None:
-    """The value of an option of the form SECRET/KEY; None if it is empty. Raises `Usage`."""
+    """Parse an option value of the form SECRET/KEY, or return None if it is empty. Raise `Usage` if it is malformed."""
     if not text:
         return None
     name, _, key = text.partition("/")
@@ -44,7 +44,10 @@ def secret_key(text: str, option: str) -> SecretKey | None:
 
 
 def checked_service(deployment: Deployment, service: ServiceOptions) -> ServiceOptions | None:
-    """`service` if etcd is behind a Service. Raises `Usage` if the pods would lack a file, or if an option has no effect."""
+    """Validate the options for an etcd behind a Service. Return `service`, or None if etcd is not behind a Service.
+
+    Raise `Usage` if a required file would be missing from the pods or an option would have no effect.
+    """
     if not deployment.service_namespace:
         if service != ServiceOptions():
             raise errors.Usage(
@@ -393,7 +396,9 @@ def _pairs(texts: tuple[str, ...], option: str) -> dict[str, str]:
 
 
 def _schedule(text: str) -> str:
-    """A schedule that Kubernetes accepts; empty for the schedule of the tier. Raises `Usage`."""
+    """Convert `--schedule` to a cron expression that Kubernetes accepts. An empty value selects the default schedule.
+    Raise `Usage` if the value is invalid.
+    """
     try:
         return read_schedule(text) if text else ""
     except ValueError as problem:
@@ -406,7 +411,7 @@ def _schedule(text: str) -> str:
 
 
 def _report_changes_at_risk(options: PodOptions, deployment: Deployment, reporting: Reporting) -> None:
-    """Say so if the pods cannot do what `keep_changes` asks for."""
+    """Warn if the pods cannot archive every change even though `keep_changes` is set."""
     if deployment.unkept_changes:
         reporting.warn(deployment.unkept_changes)
     if not deployment.keeps_changes:
@@ -427,7 +432,9 @@ def _report_changes_at_risk(options: PodOptions, deployment: Deployment, reporti
 
 
 def _report_schedule(schedule: str, deployment: Deployment, reporting: Reporting) -> None:
-    """Say what a schedule means: many read `*/35` as every 35 minutes, or expect a backup at every start."""
+    """Explain the effect of `--schedule`, because users often read `*/35` as every 35 minutes or expect every Job to
+    take a backup.
+    """
     if deployment.schedule and longest_pause(schedule) <= timedelta(minutes=deployment.minutes):
         return
     if deployment.schedule:
@@ -451,7 +458,7 @@ def _report_schedule(schedule: str, deployment: Deployment, reporting: Reporting
 
 
 def _cpu_limit(text: str) -> str:
-    """Kubernetes refuses a limit below the request, which is 100m."""
+    """Validate the `--cpu` value. Kubernetes rejects a limit below the CPU request, which is 100m."""
     if text and not re.fullmatch(r"[1-9]\d{2,}m|[1-9]\d*(\.\d{1,3})?|0\.[1-9]\d{0,2}", text, re.ASCII):
         raise errors.Usage(
             f"`{text}` is not a valid CPU limit; the minimum is 100m",

@@ -1,4 +1,6 @@
-"""The output of `backstay deploy cronjob` for people: Kubernetes objects as YAML, and the steps before `kubectl apply`."""
+"""Format the output of `backstay deploy cronjob`: the Kubernetes objects as YAML, and the steps to complete before
+`kubectl apply`.
+"""
 
 from collections.abc import Mapping
 
@@ -11,16 +13,18 @@ from backstay.text.file_references import POD_SECRETS, referenced_file
 
 
 def manifest_name(manifest: KubernetesObject, deployment: Deployment) -> str:
-    """`cronjob.yaml` for the agent, and `cronjob-maint.yaml` for the maintainer."""
+    """Return the file name for a manifest, such as `cronjob.yaml` for the backup CronJob or `cronjob-maint.yaml` for
+    the maintenance CronJob.
+    """
     ending = manifest["metadata"]["name"].removeprefix(deployment.name) if manifest["kind"] == "CronJob" else ""
     return f"{manifest['kind'].lower()}{ending}.yaml"
 
 
 def manifest_text(manifest: KubernetesObject) -> str:
-    """An object as YAML for people, with texts of several lines as blocks."""
+    """Format a Kubernetes object as readable YAML, using block scalars for multi-line strings."""
 
     class Dumper(yaml.SafeDumper):
-        """A separate class, so that other YAML output does not change."""
+        """A local subclass, so that the custom string representer does not affect other YAML output."""
 
     def text(dumper: yaml.SafeDumper, value: str) -> yaml.ScalarNode:
         return dumper.represent_scalar("tag:yaml.org,2002:str", value, style="|" if "\n" in value else None)
@@ -30,7 +34,7 @@ def manifest_text(manifest: KubernetesObject) -> str:
 
 
 def manifests_heading(deployment: Deployment, options: PodOptions, alert_keys: Mapping[str, str]) -> str:
-    """The steps before `kubectl apply`, as comments."""
+    """Return YAML comments that list the steps to complete before `kubectl apply`."""
     where = fragment("-n {}", options.namespace)
     lines = [
         f"Written by `backstay deploy cronjob` for {deployment.cluster}. Checks whether a backup is due "
@@ -86,7 +90,9 @@ def manifests_heading(deployment: Deployment, options: PodOptions, alert_keys: M
 
 
 def create_alerts_secret(options: PodOptions, keys: Mapping[str, str]) -> Command:
-    """Return the command that creates the Secret with the alert receivers. It contains paths, but no secret value."""
+    """Return the kubectl command that creates the Secret for the alert receivers. The command contains file paths but
+    no secret values.
+    """
     sources = []
     for key, setting in keys.items():
         file = referenced_file(setting)

@@ -1,4 +1,4 @@
-"""`backstay deploy rules` and `deploy dashboard`: print the files for Prometheus and Grafana that come with this release."""
+"""`backstay deploy rules` and `deploy dashboard`: print the bundled Prometheus alerting rules and Grafana dashboard."""
 
 import json
 from importlib.resources import files

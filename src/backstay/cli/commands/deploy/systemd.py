@@ -1,4 +1,4 @@
-"""`backstay deploy systemd`: print or write the units that start `backstay run`."""
+"""`backstay deploy systemd`: print or install the systemd units that start `backstay run`."""
 
 import os
 import shlex
@@ -224,7 +224,7 @@ def _units(call: Call, target: Target, options: UnitOptions) -> Mapping[str, str
 def _local_rollout(
     call: Call, host: ThisMachine, target: Target, wanted: UnitOptions, keys: GivenKeys, directory: Path | None
 ) -> Rollout:
-    """Return the rollout for this machine, which keeps the options of the installed units."""
+    """Return the rollout for the local host, preserving the options of any installed units."""
     directory = directory or host_root(call.environment) / UNITS
     file = _installed_file(target, wanted)
     installed = installed_options(target.cluster, directory)
@@ -250,7 +250,8 @@ def _local_rollout(
 
 def _require_systemd(command: Sequence[str]) -> None:
     if host_systemd.running_systemd() is None:
-        line = f"* * * * * {shlex.join(command)} --quiet".replace("%", "\\%")  # cron ends a command at `%`
+        # Cron treats an unescaped `%` as the end of the command.
+        line = f"* * * * * {shlex.join(command)} --quiet".replace("%", "\\%")
         whose = " as root" if os.geteuid() == 0 else ""
         raise errors.HostRefused(
             "systemd is not running on this host", next_step=f"run `crontab -e`{whose} and add this line: {line}"

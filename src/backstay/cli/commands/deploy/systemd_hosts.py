@@ -1,4 +1,4 @@
-"""`backstay deploy systemd --hosts`: starts the backups on all hosts of one or more clusters."""
+"""`backstay deploy systemd --hosts`: set up scheduled backups on the hosts of one or more clusters."""
 
 import os
 from collections.abc import Mapping, Sequence
@@ -36,7 +36,7 @@ def start_hosts(
     start: bool,
     is_directory: bool,
 ) -> ExitStatus:
-    """Check all hosts, and then set up one after the other. Raises the errors of `converge`."""
+    """Check all hosts and then set them up one at a time. Errors from `converge` are propagated."""
     refuse_other_options(("cluster", "--config", "--metrics-dir", "--root-key", "--recipient", "--start"))
     if not start and not call.dry_run:
         raise errors.Usage("--hosts needs --start", next_step="add --start, or --dry-run to see the plan")
@@ -85,13 +85,13 @@ def _setup(target: Target, metrics_dir: str | None, environment: Mapping[str, st
     )
     if not installed_options(target.cluster, host_root(environment) / UNITS).config:
         return setup
-    # This machine takes backups itself, so its file is current, and the other hosts follow it.
+    # This host takes backups itself, so its saved credentials are up to date and are applied to the other hosts.
     own = {name: text for name, text in saved.items() if OWN_VARIABLE in name}
     return replace(setup, variables={**own, **environment})
 
 
 def _referenced_receivers(settings: Sequence[str]) -> dict[str, str]:
-    """Read the files that `alert` refers to. If this machine does not have such a file, each host must have its own."""
+    """Read the files that `alert` refers to. If a file does not exist on this machine, each target host must have its own."""
     values = referenced_values(settings)
     for file in filter(None, map(referenced_file, settings)):
         text = read_with_sudo(file)
@@ -101,7 +101,7 @@ def _referenced_receivers(settings: Sequence[str]) -> dict[str, str]:
 
 
 def _saved_variables(cluster: str, environment: Mapping[str, str]) -> Mapping[str, str]:
-    """Return what `config init`, `config add` and `copy --switch` have saved on this machine."""
+    """Return the environment variables that `config init`, `config add` and `copy --switch` have saved on this machine."""
     file = VariablesFile(host_root(environment), cluster).path
     text = read_with_sudo(file)
     return with_saved_variables({}, [file]) if text is None else systemd_syntax.variables(text.encode())

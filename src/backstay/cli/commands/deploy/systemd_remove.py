@@ -1,4 +1,4 @@
-"""`backstay deploy systemd --remove`: ends the scheduled backups of this host, and lists what stays."""
+"""`backstay deploy systemd --remove`: stop scheduled backups on this host and list the files that are kept."""
 
 from pathlib import Path
 
@@ -22,7 +22,9 @@ _WITH_SECRETS = ("recover", "repair", "hosts", "snapshots")
 
 
 def remove_units(call: Call, deployment: Deployment, directory: Path | None, config: Path) -> None:
-    """Disable the units of `deployment`, and move them aside. Raises `HostRefused`."""
+    """Disable the systemd units of `deployment` and move them aside. Raise `HostRefused` if systemd is not running or
+    rejects a command.
+    """
     manager = systemd.running_systemd()
     if manager is None:
         raise errors.HostRefused(
@@ -86,7 +88,7 @@ def remove_units(call: Call, deployment: Deployment, directory: Path | None, con
 
 
 def _metrics_files(deployment: Deployment, units: Path) -> list[str]:
-    """The existing files in `metrics_dir`, and in the directory that the units name."""
+    """Return the existing metrics files in `metrics_dir` and in the directory specified by the installed units."""
     directories = {str(deployment.metrics or ""), installed_options(deployment.cluster, units).metrics_dir}
     names = [metrics_name(deployment.cluster, is_maintainer=is_maintainer) for is_maintainer in (False, True)]
     files = (Path(directory, name) for directory in directories if directory for name in names)
@@ -94,7 +96,7 @@ def _metrics_files(deployment: Deployment, units: Path) -> list[str]:
 
 
 def _old_data(root: Path, call: Call) -> list[str]:
-    """The data directories that recoveries and rollbacks have moved aside."""
+    """Return the old data directories that recoveries and rollbacks have moved aside."""
     try:
         recoveries = journal.since(root / DIRECTORY.lstrip("/"), "", LocalDisk(), call.clock)
     except (errors.BackstayError, OSError) as problem:

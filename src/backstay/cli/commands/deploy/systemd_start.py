@@ -1,4 +1,6 @@
-"""`backstay deploy systemd --start`: runs the rollouts of one or more clusters, and prints their plans or results."""
+"""The `backstay deploy systemd --start` command, which deploys scheduled backups for one or more clusters and prints
+the plans or results.
+"""
 
 import os
 import textwrap
@@ -33,14 +35,18 @@ from backstay.text.plural import enumerated
 
 
 class GivenKeys:
-    """The values of --root-key and --recipient. They are read only once, because a kit may come from a pipe."""
+    """The keys passed with --root-key and --recipient. They are read only once because a recovery kit may be supplied
+    through a pipe.
+    """
 
     def __init__(self, kit_files: Sequence[Path], recipients: tuple[str, ...]) -> None:
         self.kits: list[KitFile] = [read_kit_file(file) for file in kit_files]
         self._recipients = [new_recipient(label, public) for label, public in labelled_recipients(recipients)]
 
     def with_kits_beside(self, file: Path, environment: Mapping[str, str]) -> FleetKeys:
-        """Return these keys, and the kits that `config init` has saved for the configuration `file`."""
+        """Return the keys from the command line together with the recovery kits that `config init` saved for the
+        configuration `file`.
+        """
         configuration = load(file)
         access = Access.from_arguments((), environment).of(configuration)
         beside = kit_files_in(secret_directories(file, access.state_directory), configuration.repositories)
@@ -62,7 +68,10 @@ class _Result:
 def converge(
     call: Call, rollouts: Sequence[Rollout], keys: GivenKeys, progress: Progress, *, is_directory: bool
 ) -> ExitStatus:
-    """Plan and test all rollouts before the first one changes anything. Raises the errors of `Rollout`."""
+    """Plan, test and apply the rollouts, and return the exit status.
+
+    All rollouts are planned and tested before any changes are made. Errors raised by `Rollout` are propagated.
+    """
     try:
         plans = [rollout.plan() for rollout in rollouts]
         for plan in plans:
@@ -84,7 +93,11 @@ def converge(
 
 
 def read_with_sudo(file: Path) -> str | None:
-    """Return the text of a file that only root can read, because `config init` runs with sudo. Returns None for other files."""
+    """Read a file with sudo if the current user cannot read it, as is the case for files created by
+    `sudo backstay config init`.
+
+    Return None if the file is missing or directly readable, or if sudo fails.
+    """
     if not os.path.exists(file) or os.access(file, os.R_OK):
         return None
     read = run_command(["sudo", "cat", "--", str(file)], variables=("SUDO_ASKPASS",), timeout=None)
@@ -93,7 +106,7 @@ def read_with_sudo(file: Path) -> str | None:
 
 def _readable_kits(files: Sequence[Path]) -> Iterator[RecoveryKit]:
     for file in filter(os.path.exists, files):
-        with suppress(errors.SigningKeyInvalid):  # most deployments do not need a kit
+        with suppress(errors.SigningKeyInvalid):  # Most deployments do not need a recovery kit.
             text = read_with_sudo(file)
             yield read_kit_file(file).keys if text is None else read_kit(text, str(file))
 

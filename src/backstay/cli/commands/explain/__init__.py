@@ -1,3 +1,3 @@
-"""`backstay explain`: the meaning of an error, a finding, or a message of etcd."""
+"""The `backstay explain` command, which describes error codes, finding codes and etcd messages."""
 
 __all__: list[str] = []

@@ -1,4 +1,4 @@
-"""`backstay explain`: explain the code of an error or a finding, or a message of etcd."""
+"""The `backstay explain` command, which looks up an error code, finding code or etcd message and prints its explanation."""
 
 from dataclasses import dataclass
 lazy import difflib
@@ -18,12 +18,12 @@ _TERMS = {
     "quorum": "A quorum is a majority of etcd's voting members: two out of three, or three out of five. Without quorum, "
     "etcd cannot elect a leader or accept writes.",
 }
-"""Words in etcd's messages that a learner asks about."""
+"""Definitions of terms that appear in etcd's messages and may be unfamiliar to new users."""
 
 
 @dataclass(frozen=True, slots=True)
 class Explanation:
-    """One code, as `-o json` prints it. Errors have `exit`, `side` and `retryable`; findings have a severity."""
+    """The explanation of a code, as printed by `-o json`. Errors set `exit`, `side` and `retryable`; findings set `severity`."""
 
     code: str
     kind: str
@@ -73,7 +73,7 @@ def command(call: Call, *, code: str | None) -> None:
 
 
 def explanations() -> list[Explanation]:
-    """Every error in the order of its declaration, then every finding by code."""
+    """Return the explanations of all errors in declaration order, followed by all findings sorted by code."""
     of_errors = [
         Explanation(
             code=kind.code,
@@ -94,14 +94,14 @@ def explanations() -> list[Explanation]:
 
 
 def message_in_words(message: Message) -> str:
-    """The explanation of a message, with its page in the guide."""
+    """Format the explanation of an etcd message, including the path of its troubleshooting page."""
     rows = (("proof", message.proof), ("fix", message.fix), ("page", f"docs/guide/failures/{message.page}.md"))
     paragraphs = (paragraph(f"  {label + ':':<7}{text}", indent=" " * 9) for label, text in rows)
     return "\n".join([paragraph(message.means), *paragraphs])
 
 
 def overview(known: list[Explanation]) -> str:
-    """All codes in columns."""
+    """Format the codes as a table."""
     rows = [
         (explanation.code, explanation.severity or f"exit {explanation.exit}", explanation.meaning)
         for explanation in known
@@ -110,7 +110,7 @@ def overview(known: list[Explanation]) -> str:
 
 
 def in_words(explanation: Explanation) -> str:
-    """One code as a paragraph of labelled lines."""
+    """Format the explanation of a code as labelled lines."""
     lines = [f"{explanation.code}: {explanation.meaning}"]
     if explanation.kind == "error":
         lines.append(f"  exit status: {explanation.exit} (differs for commands that use etcd's exit statuses)")

@@ -1,8 +1,9 @@
-"""Finds the explanation of a pasted message, for `backstay explain "context deadline exceeded"`.
+"""Looks up the explanation for a pasted error message, as in `backstay explain "context deadline exceeded"`.
 
-The messages with which etcd refuses to start are in doctor's table of signatures. This module adds those that doctor never reads
-in a log: the messages of clients, of tools and of Kubernetes. People paste whole log lines, JSON with escapes, or half a line. So
-quotes and escapes are ignored, and a part of a message is enough. The first match counts, so causes come before timeouts.
+etcd's startup errors are listed in doctor's table of log signatures. This module adds messages from clients, tools and
+Kubernetes, which doctor does not encounter in logs. Users may paste a whole log line, escaped JSON or a fragment, so
+matching ignores quotes and escapes and accepts partial messages. The first match wins, so specific causes are listed
+before generic timeouts.
 """
 
 from typing import NamedTuple
@@ -17,7 +18,9 @@ from backstay.text.phrases import contains_phrase, normalized
 
 
 class Message(NamedTuple):
-    """A message. `says` has its words without quotes; `...` matches any text."""
+    """A known error message and its explanation. `says` lists the phrases to match, without quotes; `...` in a phrase
+    matches any text.
+    """
 
     contains_phrase: tuple[str, ...]
     means: str
@@ -243,11 +246,13 @@ MESSAGES: tuple[Message, ...] = (
 )
 
 _LEAST_CELLS, _LONG_CELLS = 7, 12
-"""A part of a message is recognised if it has at least 7 characters and contains a space, or if it has at least 12 characters."""
+"""The minimum length for matching a truncated message: 7 characters if the fragment contains a space, otherwise 12."""
 
 
 def find_message(text: str) -> Message | None:
-    """The message in a pasted text, or None. A meaning that depends on the host counts only if there is no general one."""
+    """Return the known message that matches the pasted text, or None. General explanations take precedence over
+    host-specific ones.
+    """
     pasted = normalized(text)
     if signatures.is_harmless(pasted):
         return None
@@ -255,7 +260,7 @@ def find_message(text: str) -> Message | None:
         kind = HEAVY_REQUESTS
         return Message((), kind.meaning, "sudo backstay doctor", kind.remedy, stalls.heavy_requests.cause)
     rows = sorted(signatures.ALL, key=lambda row: not row.is_general)
-    # `permission denied` is more often about the person than about etcd.
+    # `permission denied` usually refers to the user's permissions rather than etcd's.
     sure = (row for row in rows if row.proves is not CLOSED_TO_ETCD)
     known = [
         *(_message(row) for row in sure if not row.beside or contains_phrase(row.beside, pasted)),
@@ -273,7 +278,7 @@ def _message(row: Signature) -> Message:
 
 
 def _is_cut(words: str, message: str) -> bool:
-    """Whether `message` ends with the beginning of `words`, or begins with the end of `words`."""
+    """Check whether `message` ends with a prefix of `words` or starts with a suffix of `words`."""
     first, last = words.split(" ... ")[0], words.split(" ... ")[-1]
     begins = (first[:length] for length in range(_LEAST_CELLS, len(first)))
     ends = (last[-length:] for length in range(_LEAST_CELLS, len(last)))

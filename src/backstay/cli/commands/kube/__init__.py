@@ -1,1 +1,3 @@
-"""`backstay kube`: Kubernetes objects in any source, shown like in kubectl. `options` opens them."""
+"""The `backstay kube` commands, which display Kubernetes objects from any source in the style of kubectl. The `options`
+module opens the sources.
+"""

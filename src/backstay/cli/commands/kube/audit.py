@@ -1,7 +1,7 @@
-"""`backstay kube audit`: find problems in the stored data of a cluster, and how to solve them.
+"""The `backstay kube audit` command, which finds problems in a cluster's stored data and suggests fixes.
 
-The command reports unencrypted values. With --encryption-config, it also reports values that do not match the configuration.
-`--remedy FILE` writes a configuration with a new key, and prints the steps to use it.
+The command reports unencrypted values. With --encryption-config, it also reports values that do not match the
+configuration. `--remedy FILE` writes an EncryptionConfiguration with a new key and prints the steps to apply it.
 """
 
 from datetime import datetime
@@ -109,7 +109,7 @@ def _remedy(
     now: datetime,
     kube: KubeSettings,
 ) -> int | None:
-    kube.decryption()  # refuses an invalid configuration before using it
+    kube.decryption()  # Reject an invalid EncryptionConfiguration before using it.
     present = kube.configuration()
     made = encryption_remedy(resources, provider, now, secrets.token_bytes, present=present)
     refuse_lost_keys(objects, read_configuration(made.configuration, str(file)))

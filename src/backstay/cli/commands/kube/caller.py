@@ -1,4 +1,6 @@
-"""Describes a call of `kube lost` or `kube restore` to the package `undelete`, which does not use the terminal."""
+"""Passes the context of a `kube lost` or `kube restore` invocation to the `undelete` package, which does not access the
+terminal.
+"""
 
 import sys
 from collections.abc import Sequence
@@ -16,7 +18,9 @@ _CONNECTING = ("endpoints", "cacert", "cert", "key")
 
 
 def caller_of(call: Call) -> Caller:
-    """The present call. Only a person at a terminal is asked, and only without --yes."""
+    """Return a `Caller` for the current invocation. Prompts are enabled only if stdin is a terminal and --yes was not
+    specified.
+    """
     context = click.get_current_context()
     return Caller(
         reporter=call.reporting,

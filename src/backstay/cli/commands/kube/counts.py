@@ -1,4 +1,4 @@
-"""`backstay kube counts`: the number of objects by kind and by category."""
+"""The `backstay kube counts` command, which counts objects by kind and category."""
 
 from collections.abc import Sequence
 from typing import Any, NamedTuple
@@ -20,7 +20,7 @@ lazy from backstay.text.values import size_text
 
 
 class Count(NamedTuple):
-    """The number of objects of one resource, of their namespaces, and of the bytes of their values."""
+    """The totals for one resource type: the number of objects, the number of namespaces and the size of the values in bytes."""
 
     category: Category
     resource: str
@@ -78,7 +78,7 @@ def counts(call: Call, *, source: str, namespace: str | None, kube: KubeSettings
 
 
 def count(objects: Objects, namespace: str | None) -> list[Count]:
-    """The counts of all resources, sorted by the name of the resource."""
+    """Return the totals for each resource type, sorted by resource name."""
     custom = {resource.group_resource for resource in objects.resources.custom}
     found: dict[tuple[Category, str], list[Any]] = {}
     for directory in directories(objects.source.keys(Selection(), objects.settings.at)):

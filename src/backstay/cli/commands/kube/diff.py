@@ -1,4 +1,4 @@
-"""`backstay kube diff`: compare two states of a cluster."""
+"""The `backstay kube diff` command, which compares a cluster's objects between two sources or revisions."""
 
 import os
 from collections import Counter
@@ -152,7 +152,7 @@ def diff(
 
 
 def _lacks_source(words: tuple[str, ...], kube: KubeSettings) -> bool:
-    """Check whether backstay.toml supplies the sources, because the arguments are only types and objects."""
+    """Check whether the arguments specify only types and objects, in which case the sources are taken from backstay.toml."""
     access = kube.sources.access
     names = [named.entry.name for named in configured_repositories(access.config, access.environment)]
     if not names or any(word == LIVE or word in names or os.path.lexists(word) for word in words):

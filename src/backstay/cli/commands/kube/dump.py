@@ -1,9 +1,9 @@
-"""`backstay kube dump`: every key as one line of JSON, for jq and scripts.
+"""The `backstay kube dump` command, which prints each key as one line of JSON for use with jq and scripts.
 
     {"key": "/registry/pods/default/web", "modRevision": 12, "createRevision": 9, "version": 2, "apiVersion": "v1",
      "kind": "Pod", "encoding": "protobuf", "encrypted": "", "size": 904, "json": {...}}
 
-`problem`, `notes`, `lease` and `text` appear only if they have a value. Scripts rely on the names of the fields.
+`problem`, `notes`, `lease` and `text` are omitted when empty. Scripts depend on these field names.
 """
 
 import contextlib
@@ -56,7 +56,7 @@ def command(
     encode = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
     count = problems = read_bytes = 0
     lines: list[str] = []
-    # On a terminal, the progress display would appear between the printed lines.
+    # Disable the progress display on a terminal, where it would be interleaved with the output.
     progress: Progress = SilentProgress() if sys.stdout.isatty() else call.reporting.watch()
     with kube.open(source, call.reporting) as objects, contextlib.ExitStack() as at_the_end:
         secrets = at_the_end.enter_context(HiddenSecrets(call.reporting, show_secrets=show_secrets))

@@ -1,4 +1,4 @@
-"""The options --exclude and --patch of `kube restore` and `kube export`."""
+"""The --exclude and --patch options shared by `kube restore` and `kube export`."""
 
 from collections.abc import Sequence
 from pathlib import Path
@@ -25,5 +25,5 @@ patch_option = click.option(
 
 
 def patches_of(files: Sequence[Path]) -> tuple[Patch, ...]:
-    """The patches of all files. Raises `PatchInvalid`."""
+    """Read the patches from all of the given files. Raise `PatchInvalid` if a patch is invalid."""
     return tuple(patch for file in files for patch in read_patches(file))

@@ -1,7 +1,11 @@
-"""`backstay kube export`: write objects of a backup as YAML for `kubectl apply`, in the order of their dependencies.
+"""The `backstay kube export` command, which writes the objects in a backup as YAML for `kubectl apply`, in dependency
+order.
 
-backup.db -> 10-namespaces/... 20-definitions/... 85-controllers/01-deployments.apps/shop/web.yaml
-          -> one stream of documents (-o -)
+The output is either a single YAML stream (`-o -`) or a directory tree:
+
+    10-namespaces/...
+    20-definitions/...
+    85-controllers/01-deployments.apps/shop/web.yaml
 """
 
 import functools
@@ -47,7 +51,7 @@ _STREAM = "-"
 _NAMED = 10
 _FREE_VOLUME = "; to bind a volume to its new PVC and keep its data, remove the uid from its spec.claimRef"
 _LONGEST = 220
-"""A longer file name is shortened to this number of characters and a hash, because file systems allow only 255 bytes."""
+"""The length at which a file name is truncated and suffixed with a hash, because file systems limit names to 255 bytes."""
 
 
 @own_command(
@@ -137,7 +141,9 @@ def command(
             patches=patches,
         )
         if patches:
-            deque(new_export(), maxlen=0)  # a wrong patch must fail before `kubectl apply` gets the first object
+            # Run the export once without output so that an invalid patch fails before `kubectl apply` receives any
+            # objects.
+            deque(new_export(), maxlen=0)
         export, advice = new_export(), _Advice()
         if call.dry_run:
             _plan(advice.watched(export))
@@ -168,7 +174,9 @@ def command(
 
 
 def _report_omitted(export: Export, reporting: Reporting, *, names_all: bool) -> None:
-    """Without `names_all`, the objects that Kubernetes creates again are only counted."""
+    """Report the objects that were not exported. Unless `names_all` is set, objects that Kubernetes recreates
+    automatically are counted rather than listed.
+    """
     for why, number in export.left.most_common():
         names = export.names[why] if names_all or not why.comes_back or why in (Left.OVER, Left.DATA) else []
         more = f" and {number - len(names)} more" if number > len(names) else ""
@@ -224,18 +232,18 @@ def _plan(export: Iterator[Ready]) -> None:
 
 
 class _Advice:
-    """Collects hints for applying the objects, while they are written."""
+    """Collects hints on how to apply the exported objects as they are written."""
 
     def __init__(self) -> None:
         self.count = 0
         self.needs_stages = False
-        """Whether the export has custom resources and their definitions. The definitions must be applied first."""
+        """Whether the export contains both custom resources and their CRDs, in which case the CRDs must be applied first."""
         self._defined: set[str] = set()
         self._large: list[str] = []
         self._with_nulls: list[str] = []
 
     def watched(self, export: Export) -> Iterator[Ready]:
-        """Pass on the objects of `export`, and collect hints."""
+        """Yield the objects in `export` while collecting hints on how to apply them."""
         for ready in export:
             self.count += 1
             if ready.identity.resource == "customresourcedefinitions":
@@ -248,7 +256,7 @@ class _Advice:
             yield ready
 
     def warn_of_plain_apply(self, reporting: Reporting) -> None:
-        """Warn about objects that a plain apply refuses or changes."""
+        """Warn about objects that a client-side `kubectl apply` would reject or alter."""
         for names, what in (
             (
                 self._large,
@@ -295,10 +303,11 @@ def _path(ready: Ready) -> Iterator[str]:
 
 
 def _file_name(text: str) -> str:
-    """A name in Kubernetes as a safe and short file name."""
+    """Convert a Kubernetes name to a safe file name of limited length."""
     name = quote(text, safe=":~+=@,").replace("..", "%2E%2E") or "%"
     if len(name) > _LONGEST:
         name = (
-            f"{name[:_LONGEST]}-{sha256(name.encode()).hexdigest()[:16]}"  # two long names may have the same beginning
+            # The hash distinguishes long names that share a prefix.
+            f"{name[:_LONGEST]}-{sha256(name.encode()).hexdigest()[:16]}"
         )
     return name

@@ -1,7 +1,7 @@
-"""Sorts and prints lists that do not fit into memory, with the help of an encrypted temporary file.
+"""Sorts and prints lists that do not fit in memory by spilling them to an encrypted temporary file.
 
-No row of a table can be printed before all rows are known: the last row that is read may be the widest, or may come first after
-sorting. Until then, the texts of the rows are kept, but not the objects. A short list stays in memory.
+A table cannot be printed until all of its rows have been read, because the last row may be the widest or may sort
+first. Only the rendered text of each row is buffered, not the object. Short lists stay in memory.
 """
 
 import itertools
@@ -23,15 +23,15 @@ type _Piece = tuple[SortKey, int, list[str]]
 _FIRST: SortKey = (0, 0, "")
 _HELD_BYTES = 16 << 20
 _COST = 200
-"""The bytes of memory that Python needs for each piece, besides those of its text."""
+"""Python's memory overhead per buffered entry in bytes, excluding the entry's text."""
 
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """Prints a list, sorted by `order`. If `order` is None, the list is not sorted.
+    """Arranges a list for printing, sorted by `order` unless `order` is None.
 
-    At most `held_bytes` of text stay in memory. The rest goes to a temporary file in the directory that `spill` returns. Raises
-    `TargetFull` if the disk of that directory is full.
+    At most `held_bytes` of text is kept in memory. The rest is written to a temporary file in the directory returned by
+    `spill`. Raises `TargetFull` if that directory runs out of disk space.
     """
 
     order: Callable[[JsonObject], SortKey] | None
@@ -39,7 +39,7 @@ class Listing:
     held_bytes: int = _HELD_BYTES
 
     def rows(self, heading: Sequence[Row], rows: Iterable[tuple[JsonObject, Row]]) -> Iterator[str]:
-        """The lines of a table. Callers pass this method as a `kube.printers.tables.Arrange`."""
+        """Yield the sorted and aligned lines of a table. Callers pass this method as a `kube.printers.tables.Arrange` callback."""
         widths = Widths()
         for row in heading:
             widths.learn(row)
@@ -50,25 +50,27 @@ class Listing:
                 yield self._sort_key_of(item), row
 
         arranged = in_order(measured(), self.spill, self.held_bytes)
-        first = next(arranged, None)  # sorting reads all rows, so `widths` is complete after this line
+        first = next(arranged, None)  # Sorting consumes all rows, so the column widths are final after this call.
         yield from map(widths.line, itertools.chain(heading, (first,) if first is not None else (), arranged))
 
     def items(self, items: Iterable[JsonObject]) -> Iterable[JsonObject]:
-        """The objects, sorted."""
+        """Return the objects in sorted order."""
         if self.order is None:
             return items
         pieces = ((self._sort_key_of(item), [json.dumps(item)]) for item in items)
         return (json.loads(text) for (text,) in in_order(pieces, self.spill, self.held_bytes))
 
     def texts(self, texts: Iterable[tuple[JsonObject | None, str]]) -> Iterable[str]:
-        """The texts, sorted by their objects. The object is None if it could not be decoded."""
+        """Return the texts, sorted by their associated objects. An object is None if it could not be decoded."""
         if self.order is None:
             return (text for _, text in texts)
         pieces = ((self._sort_key_of(item), [text]) for item, text in texts)
         return (text for (text,) in in_order(pieces, self.spill, self.held_bytes))
 
     def numbered(self, texts: Iterable[tuple[int, list[str]]]) -> Iterator[list[str]]:
-        """The texts, sorted by their numbers. Callers pass this method as a `kube.printers.jsonpath.list_stream.Arrange`."""
+        """Return the texts, sorted by their associated numbers. Callers pass this method as a
+        `kube.printers.jsonpath.list_stream.Arrange` callback.
+        """
         return in_order((((number, 0, ""), lines) for number, lines in texts), self.spill, self.held_bytes)
 
     def _sort_key_of(self, item: JsonObject | None) -> SortKey:
@@ -78,7 +80,7 @@ class Listing:
 def in_order(
     pieces: Iterable[tuple[SortKey, list[str]]], spill: Callable[[], Path], held_bytes: int = _HELD_BYTES
 ) -> Iterator[list[str]]:
-    """The texts of the pieces, sorted by `SortKey`. Pieces with the same `SortKey` keep their order. Raises `TargetFull`."""
+    """Yield the texts in `pieces`, stably sorted by `SortKey`. Raise `TargetFull` if the temporary file runs out of disk space."""
     numbered = ((sort_key, number, piece) for number, (sort_key, piece) in enumerate(pieces))
     held: list[_Piece] = []
     size = 0

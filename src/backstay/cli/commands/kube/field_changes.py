@@ -1,4 +1,4 @@
-"""The changed fields of an object in the plans of `kube restore` and `kube export`."""
+"""Formats an object's changed fields for the plans printed by `kube restore` and `kube export`."""
 
 from collections.abc import Iterator, Sequence
 
@@ -16,7 +16,7 @@ _MOST_FIELDS = 10
 def without_secrets(
     identity: Identity, fields: Sequence[FieldChange], *versions: JsonObject | None
 ) -> Sequence[FieldChange]:
-    """The differences between some `versions` of an object, without the values of a Secret."""
+    """Return the field changes between `versions` of an object, with the values redacted if the object is a Secret."""
     if not fields or not any(is_secret(identity, version) for version in versions):
         return fields
     values = SecretValues(*versions)
@@ -24,7 +24,7 @@ def without_secrets(
 
 
 def field_lines(fields: Sequence[FieldChange]) -> Iterator[str]:
-    """An indented line for each of the first fields."""
+    """Yield an indented line for each changed field, up to `_MOST_FIELDS`, followed by the number of omitted fields."""
     for field in fields[:_MOST_FIELDS]:
         yield f"    {printable(field.path)}: {value_text(field.before)} -> {value_text(field.after)}"
     if len(fields) > _MOST_FIELDS:

@@ -1,8 +1,10 @@
-"""`backstay kube get`: objects of any source, printed as kubectl does.
+"""The `backstay kube get` command, which prints objects from any source in kubectl's formats.
 
-ask          finds the objects that the arguments name       (`resource_arguments`)
-_Reading     reads them, and applies the selectors           (`choice`)
-output       prints them while they are read                 (`output`)
+The command has three stages:
+
+* `ask` (in `resource_arguments`) resolves the arguments to objects.
+* `_Reading` reads the objects and applies the selectors in `choice`.
+* `output` prints the objects as they are read.
 """
 
 import itertools
@@ -39,7 +41,7 @@ _WARNINGS = 3
 
 @dataclass(frozen=True, slots=True)
 class Choice:
-    """The given options. `namespace` is None if the user gave no namespace."""
+    """The command-line options that select objects. `namespace` is None if the user did not specify one."""
 
     namespace: str | None
     everywhere: bool
@@ -48,17 +50,17 @@ class Choice:
 
     @property
     def has_selector(self) -> bool:
-        """Whether objects are chosen by a label or a field."""
+        """Whether a label or field selector was specified."""
         return not self.selectors.is_empty
 
     def shown(self, obj: KubernetesObject) -> KubernetesObject | None:
-        """The object as it may be shown; None if the selectors leave it out."""
+        """Return the object, redacted unless --show-secrets is set, or None if it does not match the selectors."""
         shown = obj if self.show_secrets else redact(obj)
         return shown if self.selectors.fit(shown) else None
 
 
 def choice_options(function: CommandBody) -> CommandBody:
-    """Add the options that choose objects; the function gets `choice`."""
+    """Add the object selection options to a command, which receives them as its `choice` argument."""
     parameters = [
         click.Option(["--namespace", "-n"], help="The namespace to read from. Default: `default`."),
         click.Option(["--all-namespaces", "-A", "everywhere"], is_flag=True, help="List objects across all namespaces."),
@@ -121,7 +123,7 @@ def command(
     selects_fields = output.form.names_fields or output.listing.order is not None or bool(choice.selectors.fields.terms)
     is_any_field_needed = selects_fields or output.form.name == "writers"
     kube = replace(kube, with_managed_fields=output.managed_fields or is_any_field_needed)
-    # On a terminal, objects that are printed one by one replace the progress display.
+    # Suppress the progress display on a terminal if objects are printed incrementally.
     reporting = replace(call.reporting, quiet=True) if output.comes_in_parts and sys.stdout.isatty() else call.reporting
     has_values = not output.form.is_table and output.form.name != "name"
     with (
@@ -160,7 +162,7 @@ def command(
 
 
 class _Reading:
-    """Reads the objects while they are printed, and counts those that are missing or cannot be decoded."""
+    """Reads objects lazily as they are printed, and tracks those that are missing or cannot be decoded."""
 
     def __init__(
         self,
@@ -176,15 +178,15 @@ class _Reading:
         self.missing: list[errors.BackstayError] = []
         self.unreadable = 0
         self.why_unreadable = ""
-        """Why the first of the unreadable objects could not be decoded."""
+        """The reason why the first unreadable object could not be decoded."""
         self.as_stored = 0
         self.why_as_stored = ""
-        """The first object that is shown as stored because it cannot be converted, with the reason."""
+        """The name of the first object that could not be converted from its stored API version, and the reason."""
         self.count = 0
-        """How many objects were shown."""
+        """The number of objects printed so far."""
 
     def groups(self) -> Iterator[tuple[Resource | None, Iterable[KubernetesObject]]]:
-        """The objects of each resource, read when they are iterated; a resource that is named twice in a row is one group."""
+        """Yield each resource type with a lazy iterable of its objects. Consecutive requests for the same type form one group."""
         for resource, requests in itertools.groupby(self._question.requests, lambda asked: asked.resource):
             if resource is not None:
                 yield resource, itertools.chain.from_iterable(map(self._found, tuple(requests)))
@@ -213,7 +215,9 @@ class _Reading:
                 return
 
     def _there(self, request: ObjectRequest) -> Iterator[KubernetesObject]:
-        """The objects of a request. If the user asked for several objects and one is missing, the others are still shown."""
+        """Yield the objects that match a request. If several objects were requested, a missing one is recorded instead
+        of raising an error, so that the others are still shown.
+        """
         try:
             yield from self._question.found(request, self._objects)
         except errors.ObjectNotFound as problem:
@@ -239,5 +243,5 @@ def _refuse_single(question: Question, obj: KubernetesObject) -> None:
 
 
 def _resource(found: list[KubernetesObject], objects: Objects) -> Resource | None:
-    """The resource of an object that was named by its key."""
+    """Return the resource type of an object that was specified by its etcd key."""
     return objects.resources.find(found[0].identity.group_resource) if found else None

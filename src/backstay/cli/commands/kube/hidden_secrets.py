@@ -1,4 +1,6 @@
-"""Tells the user of a kube command why a Secret has no values. The note goes to stderr, so that the output stays the same."""
+"""Redacts Secret values in `kube` commands and notifies the user. The notice is written to stderr so that it does not
+affect the output.
+"""
 
 from backstay.cli.output.reporter import Reporting
 lazy from backstay.kube.compare import ObjectChange, shown
@@ -9,7 +11,9 @@ HIDDEN_NOTE = "Secret values are hidden; add --show-secrets to print them"
 
 
 class HiddenSecrets:
-    """Redacts Secrets unless the user has given --show-secrets. If it did, the `with` block ends with a note."""
+    """A context manager that redacts Secrets unless --show-secrets was specified, and prints a notice on exit if any
+    were redacted.
+    """
 
     def __init__(self, reporting: Reporting, *, show_secrets: bool) -> None:
         self._reporting, self._show_secrets = reporting, show_secrets
@@ -19,15 +23,18 @@ class HiddenSecrets:
         return self
 
     def __exit__(self, *_: object) -> None:
-        if self._has_hidden:  # also before an error, such as that of a template that decodes the value
+        # Print the notice even on an error, such as a template failing to decode a redacted value.
+        if self._has_hidden:
             self._reporting.note(HIDDEN_NOTE)
 
     def count(self, obj: KubernetesObject | None) -> None:
-        """Remember that `obj` is printed. The caller has redacted it."""
+        """Record that `obj` is being printed. The caller is responsible for redacting it."""
         self._has_hidden |= not self._show_secrets and obj is not None and is_secret(obj.identity, obj.json)
 
     def change(self, change: ObjectChange, *, only_fields: bool = False) -> ObjectChange:
-        """`change` as it may be printed. With `only_fields`, the caller prints no whole objects."""
+        """Return `change` with Secret values redacted unless --show-secrets is set. Pass `only_fields` if only the
+        changed fields will be printed rather than whole objects.
+        """
         for obj in (change.before, change.after) if change.fields or not only_fields else ():
             self.count(obj)
         return change if self._show_secrets else shown(change)

@@ -1,4 +1,4 @@
-"""`backstay kube history`: every stored revision of one object."""
+"""The `backstay kube history` command, which shows every stored revision of an object."""
 
 from collections.abc import Mapping
 from functools import partial
@@ -89,7 +89,7 @@ def history(
     with HiddenSecrets(call.reporting, show_secrets=show_secrets) as secrets:
         for entry in found:
             secrets.count(entry.object if entry.fields else None)
-        if call.output is Format.TABLE:  # `show` would escape the colours
+        if call.output is Format.TABLE:  # Bypass `call.show`, which would escape the colour codes.
             click.echo(_text(found, deleted, all_fields=all_fields), color=wants_colours())
         else:
             call.show([_plain(entry, deleted.get(entry.revision)) for entry in found], lambda: "")
@@ -105,11 +105,11 @@ class _Read(NamedTuple):
     where: str
     period: str = ""
     states: Mapping[Revision, tuple[str, str]] = {}
-    """The SOURCE and the --at that have each version."""
+    """The SOURCE and --at arguments with which each revision of the object can be read."""
 
 
 def _way_back(call: Call, read: _Read) -> str:
-    """The command that restores a deleted object, or the version before the last change of its content."""
+    """Return a hint with the command that restores a deleted object or reverts the last change to its content."""
     if (found := version_to_restore(read.versions)) is None or found.revision not in read.states:
         return ""
     name = name_of(found.object.identity)
@@ -141,7 +141,7 @@ def _read_repository(call: Call, kube: KubeSettings, source: str, find_keys: Fin
 
 
 def _keys(words: tuple[str, ...], namespace: str | None, objects: Objects) -> list[bytes]:
-    """The keys that the object may have."""
+    """Return the etcd keys under which the object may be stored."""
     question = ask(words, objects, namespace=namespace, everywhere=False)
     if not question.is_single:
         raise errors.Usage(

@@ -1,4 +1,4 @@
-"""`backstay kube lost`: list what was deleted or changed between two states of a cluster."""
+"""The `backstay kube lost` command, which lists the objects that were deleted or changed between two points in time."""
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
@@ -212,7 +212,9 @@ def lost(
 
 
 def _present_source(call: Call, kube: KubeSettings, first: str) -> str:
-    """Return `live`, or the repository of `first` if this host cannot read etcd and the user has not asked for it explicitly."""
+    """Return the source that represents the current cluster. This is `live`, unless etcd is unreadable from this host
+    and the user did not request it explicitly, in which case it is the repository of `first`.
+    """
     found = find_repository(first, kube.sources.access)
     context = click.get_current_context()
     if (
@@ -278,7 +280,7 @@ def _when(deleted: Moments | None) -> str:
 def _restoring(
     restore: Command, last: str, namespace: str | None, types: Sequence[str], deleted: Collection[Identity]
 ) -> list[Command]:
-    """The commands that restore what was deleted between the two states, and nothing that the user has not asked about."""
+    """Return the commands that restore the deleted objects, limited to the objects that the user asked about."""
     line = fragment("{}{}", restore, options("--missing-in", [] if last == _LIVE else [last]))
     if any("/" in word for word in types):
         places: dict[str, list[Identity]] = {}
@@ -289,7 +291,7 @@ def _restoring(
     if types:
         return [fragment("{} {}{}", line, arguments(types), place)]
     nodes = [identity for identity in deleted if identity.group_resource == "nodes"]
-    if nodes and len(deleted) <= _MOST_NAMED:  # a restore leaves out each Node that nobody names
+    if nodes and len(deleted) <= _MOST_NAMED:  # Nodes are restored only if they are specified by name.
         names = ("/".join(filter(None, (one.group_resource, one.namespace, one.name))) for one in deleted)
         return [fragment("{} {}", line, arguments(names))]
     commands = [_naming(line, nodes)] if nodes else []
@@ -299,7 +301,7 @@ def _restoring(
 
 
 def _naming(restore: Command, identities: Sequence[Identity]) -> Command:
-    """The command that restores these objects of one namespace."""
+    """Return the command that restores the given objects, which must be in the same namespace."""
     names = arguments(f"{identity.group_resource}/{identity.name}" for identity in identities)
     return fragment("{} {}{}", restore, names, options("-n", filter(None, [identities[0].namespace])))
 

@@ -1,12 +1,12 @@
-"""The options of all kube commands for opening the Kubernetes objects of a SOURCE.
+"""Options shared by the `kube` commands for opening the Kubernetes objects in a SOURCE.
 
-    @kube_options                                          -> kube: KubeSettings
-    with kube.open(source, reporting) as objects:          an `Objects`, closed at the end of the block
-    with kube.open(other, reporting, at="...") as second:  the `Objects` of another source; `at` replaces --at
-    with kube.both(first, second, reporting) as (a, b):    the `Objects` of two sources
+    @kube_options                                          passes `kube: KubeSettings`
+    with kube.open(source, reporting) as objects:          opens one source as `Objects`
+    with kube.open(other, reporting, at="...") as second:  `at` overrides --at
+    with kube.both(first, second, reporting) as (a, b):    opens two sources
 
-SOURCE is a snapshot file, a data directory, `live`, or a repository (also `REPO@BACKUP`). For a repository, --at names the backup;
-for other sources, the revision.
+SOURCE is a snapshot file, a data directory, `live` or a repository (optionally `REPO@BACKUP`). --at selects a backup in
+a repository, or a revision in any other source.
 """
 
 from pathlib import Path
@@ -23,7 +23,7 @@ KUBERNETES = "Kubernetes"
 
 
 def kube_options(function: CommandBody) -> CommandBody:
-    """Add the options for reading Kubernetes objects; the function gets `kube`."""
+    """Add the options for reading Kubernetes objects to a command, which receives them as its `kube` argument."""
 
     file = click.Path(path_type=Path, dir_okay=False)
     parameters = [

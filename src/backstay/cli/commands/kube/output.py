@@ -1,7 +1,6 @@
-"""Prints the objects of `kube get`: as kubectl's table or in the format of -o, in the order of --sort-by.
+"""Prints the objects for `kube get` as a kubectl-style table or in the -o format, sorted according to --sort-by.
 
-@printing_options                     -> output: Output
-for part in output.text(groups, objects, question): ...
+A command decorated with `@printing_options` receives an `Output` and prints the chunks returned by `Output.text`.
 """
 
 import itertools
@@ -29,12 +28,12 @@ lazy from backstay.resolve.kube_settings import KubeSettings
 lazy from backstay.runtime.clock import SystemClock
 
 type Group = tuple[Resource | None, Iterable[KubernetesObject]]
-"""A resource and its objects. The resource is None if the user named an object by its key, and its resource is unknown."""
+"""A resource type and its objects. The type is None if the object was specified by its etcd key and its type is unknown."""
 
 
 @dataclass(frozen=True, slots=True)
 class Output:
-    """The printing options. Ages are computed up to `now`."""
+    """The output options of `kube get`. Object ages are calculated relative to `now`."""
 
     form: Form
     listing: Listing
@@ -47,11 +46,11 @@ class Output:
 
     @property
     def comes_in_parts(self) -> bool:
-        """Whether the first object is printed before the last object is read."""
+        """Whether objects are printed incrementally as they are read."""
         return self.form.comes_in_parts and self.listing.order is None
 
     def text(self, groups: Sequence[Group], objects: Objects, question: Question) -> Iterable[str]:
-        """The text of all groups, part by part. Raises `Usage` for a template that cannot be applied."""
+        """Return the output for all groups as a sequence of chunks. Raise `Usage` if the template cannot be applied."""
         if self.form.is_table:
             return self._table(groups, objects, question)
         every = itertools.chain.from_iterable(found for _, found in groups)
@@ -79,7 +78,9 @@ class Output:
 
 
 def printing_options(function: CommandBody) -> CommandBody:
-    """Add -o and the options of the table; the function gets `output`. `kube_options` must be above this decorator."""
+    """Add -o and the table options to a command, which receives them as its `output` argument. `kube_options` must be
+    placed above this decorator.
+    """
     parameters = [
         click.Option(["--sort-by"], default="", metavar="PATH", help="Sort by the value at this JSONPath."),
         click.Option(["--show-labels"], is_flag=True, help="Show all labels in the last column of tables."),
@@ -119,7 +120,7 @@ def _output(
 
 
 def _order(path: str) -> Callable[[JsonObject], SortKey] | None:
-    """The sort key for --sort-by; None for the order in which objects are read."""
+    """Return the sort key function for --sort-by, or None to keep the objects in the order in which they are read."""
     if not path:
         return None
 

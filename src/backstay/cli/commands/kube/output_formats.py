@@ -1,6 +1,7 @@
-"""The forms in which `kube get` prints: a table, YAML, JSON, names, a JSONPath template, or custom columns.
+"""The output formats of `kube get`: tables, YAML, JSON, names, JSONPath templates and custom columns.
 
--o wide | yaml | json | name | writers | jsonpath='{.items[*].metadata.name}' | jsonpath-as-json=...
+-o wide | yaml | json | name | writers
+-o jsonpath='{.items[*].metadata.name}' | jsonpath-as-json=...
 -o custom-columns=NAME:.metadata.name
 """
 
@@ -34,34 +35,34 @@ METAVAR = "table|wide|yaml|json|name|writers|jsonpath=...|custom-columns=..."
 
 
 class Form(NamedTuple):
-    """An output form, with its template or columns."""
+    """An output format, with its template or column specification if it has one."""
 
     name: str
     argument: str = ""
 
     @property
     def is_table(self) -> bool:
-        """Whether it is a table."""
+        """Whether the format is `table` or `wide`."""
         return self.name in TABLES
 
     @property
     def is_wide(self) -> bool:
-        """Whether the table has all columns."""
+        """Whether the format is `wide`, which shows all table columns."""
         return self.name == "wide"
 
     @property
     def comes_in_parts(self) -> bool:
-        """Whether the first object can be printed before the last object is read."""
+        """Whether this format can print objects incrementally as they are read."""
         return self.name in PLAIN
 
     @property
     def names_fields(self) -> bool:
-        """Whether the user selects the fields."""
+        """Whether the user selects the fields to print, using a JSONPath template or custom columns."""
         return self.name in WITH_ARGUMENT
 
 
 def read_form(text: str) -> Form:
-    """Parse the value of -o. Raises `Usage`."""
+    """Parse the value of -o. Raise `Usage` if it is invalid."""
     name, equals, argument = text.partition("=")
     if name in WITH_ARGUMENT:
         if not argument:
@@ -77,7 +78,7 @@ def read_form(text: str) -> Form:
 
 
 def form_option(function: CommandBody) -> CommandBody:
-    """Add -o with kubectl's forms; the function gets `form`."""
+    """Add an -o option that accepts kubectl's output formats. The command receives it as its `form` argument."""
     shown = collecting(
         ["--output", "-o", "output"],
         "output",
@@ -90,7 +91,7 @@ def form_option(function: CommandBody) -> CommandBody:
 
 
 def _given_form() -> Form:
-    """The form from -o, else from BACKSTAY_OUTPUT. The user may type -o before or after the name of the command."""
+    """Return the output format from -o, falling back to BACKSTAY_OUTPUT. -o may appear before or after the command name."""
     given = given_flags(click.get_current_context()).get("output", ())
     return read_form(given[-1] if given else invocation.current().environment.get("BACKSTAY_OUTPUT") or "table")
 
@@ -104,14 +105,14 @@ def text_of(
     headers: bool,
     managed: bool,
 ) -> Iterable[str]:
-    """The text of objects in every form except a table. The text ends with a line break only if it does in kubectl.
+    """Render objects in any format other than a table, sorted by `listing`. Trailing newlines match kubectl's output.
 
-    Objects are not kept in memory, except for a JSONPath template about the whole list. `listing` sorts the output.
-    Raises `Usage` for an invalid template.
+    Objects are streamed rather than kept in memory, unless a JSONPath template needs the whole list. Raise `Usage` if
+    the template is invalid.
     """
     if form.name == "name":
         return listing.texts((obj.json, one_line(f"{_kind(obj)}/{obj.identity.name}") + "\n") for obj in every)
-    # Leave out objects that could not be decoded, because `kubectl apply` would create empty objects.
+    # Omit objects that could not be decoded, because `kubectl apply` would create them as empty objects.
     items: Iterable[JsonObject] = (obj.json for obj in every if obj.json is not None)
     if form.name in ("json", "yaml") and not managed:
         items = map(without_managed_fields, items)
@@ -172,7 +173,7 @@ def _written(
 
 
 def _with_writers(item: JsonObject) -> str:
-    """The YAML of an object, and beside each line the field manager that wrote it."""
+    """Return the object's YAML with each line prefixed by the field manager that wrote it."""
     text = yaml_of(without_managed_fields(item))
     writers = list(map(printable, line_writers(text, item)))
     width = max(map(len, writers), default=0)
@@ -181,7 +182,7 @@ def _with_writers(item: JsonObject) -> str:
 
 
 def _unquoted(template: str) -> str:
-    """Remove the quotes that a shell has left around a template."""
+    """Strip single quotes around a template if the shell has not removed them."""
     if len(template) > 1 and template[0] == template[-1] == "'":
         template = template[1:-1]
     return template

@@ -1,7 +1,7 @@
-"""Progress of listings and searches, which have no known size.
+"""Progress display for listings and searches whose total size is unknown.
 
-watched(objects, ...)      shows how much was read
-awaited(changes, ...)      shows progress only while the next item takes long
+* `watched` shows how much data has been read.
+* `awaited` shows progress only while the next item is slow to arrive.
 """
 
 import itertools
@@ -14,15 +14,15 @@ lazy from backstay.telemetry.progress import Progress
 
 _STEP = 1 << 20
 _BEGINS_AT = 8 << 20
-"""The progress bar appears after this number of bytes, because less data is read quickly."""
+"""The number of bytes to read before showing the progress bar. Smaller reads finish too quickly to need one."""
 
 
 def watched(every: Iterable[KubernetesObject], reporting: Reporting, phase: str) -> Iterator[KubernetesObject]:
-    """The objects of `every`, with a progress bar while they are read."""
+    """Yield the objects in `every`, showing a progress bar while they are read."""
     progress: Progress | None = None
     done = 0
     every = iter(every)
-    with reporting.waiting(phase):  # the first object of a large file can take long
+    with reporting.waiting(phase):  # Reading the first object from a large file can take a long time.
         first = list(itertools.islice(every, 1))
     try:
         for obj in itertools.chain(first, every):
@@ -40,7 +40,7 @@ def watched(every: Iterable[KubernetesObject], reporting: Reporting, phase: str)
 
 
 def awaited[Item](found: Iterable[Item], reporting: Reporting, phase: str) -> Iterator[Item]:
-    """`found`, with progress for `phase` while the next item takes longer than a second."""
+    """Yield the items in `found`, showing a progress indicator for `phase` whenever the next item takes more than a second."""
     waiting = _Waiting(reporting, phase)
     try:
         for item in found:
@@ -52,7 +52,7 @@ def awaited[Item](found: Iterable[Item], reporting: Reporting, phase: str) -> It
 
 
 class _Waiting:
-    """Shows progress from its own thread, because the main thread is busy."""
+    """Displays progress from a background thread while the main thread is busy."""
 
     def __init__(self, reporting: Reporting, phase: str) -> None:
         self._reporting, self._phase = reporting, phase
@@ -60,7 +60,7 @@ class _Waiting:
         self._ended = threading.Event()
         self._progress: Progress | None = None
         self._checks_left = 2
-        """The number of checks before progress is shown; 0 while nobody waits."""
+        """The number of polls remaining before progress is shown, or 0 while the display is paused."""
         self._thread = threading.Thread(target=self._check, daemon=True)
         self._thread.start()
 

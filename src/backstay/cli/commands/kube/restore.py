@@ -1,4 +1,6 @@
-"""`backstay kube restore`: put deleted or changed objects of a backup back into the running cluster, through its API server."""
+"""The `backstay kube restore` command, which restores deleted or changed objects from a backup into the running cluster
+through its API server.
+"""
 
 from pathlib import Path
 from typing import Any

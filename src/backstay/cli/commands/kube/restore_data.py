@@ -17,7 +17,7 @@ from backstay.kube.values import Identity
 
 
 def other_losses_plain(plan: Plan) -> Plain:
-    """What is missing outside the selection, as data."""
+    """Return the missing objects outside the selection."""
     if (losses := plan.other_losses) is None:
         return None
 
@@ -33,12 +33,12 @@ def other_losses_plain(plan: Plan) -> Plain:
 
 
 def gap_plain(gap: Gap | None, now: datetime) -> Plain:
-    """The time whose changes may be missing, as data."""
+    """Return the period for which changes may be missing."""
     return None if gap is None else {"since": time_plain(gap.since), "until": time_plain(gap.until or now)}
 
 
 def added_plain(plan: Plan) -> list[Plain]:
-    """The added objects as data."""
+    """Return the objects that were added since the backup."""
     return [
         {
             "action": "delete" if addition.is_pruned else "keep",
@@ -53,7 +53,7 @@ def added_plain(plan: Plan) -> list[Plain]:
 
 
 def obstacles_plain(plan: Plan) -> list[Plain]:
-    """The objects in the way as data."""
+    """Return the objects that block the restore."""
     return [
         {
             "action": "replace" if obstacle.is_allowed else "keep",
@@ -71,7 +71,7 @@ def obstacles_plain(plan: Plan) -> list[Plain]:
 
 
 def lacks_plain(plan: Plan) -> list[Plain]:
-    """What the restored objects lack, as data."""
+    """Return the missing dependencies of the restored objects."""
     return [
         {
             "kind": lack.reference.kind,
@@ -86,7 +86,7 @@ def lacks_plain(plan: Plan) -> list[Plain]:
 
 
 def plan_plain(plan: Plan, *, is_verified: bool) -> list[Plain]:
-    """All steps as data. A plan that has not run has no outcomes."""
+    """Return the plan's steps. Their outcomes are empty if the plan has not been executed."""
     return [
         {
             "action": step.action.value,

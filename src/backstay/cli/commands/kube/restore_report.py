@@ -1,4 +1,4 @@
-"""The plan and the result of `kube restore`, as text."""
+"""Formats the plan and the result of `kube restore` as text."""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -57,7 +57,7 @@ _UNRETAINED = (
 
 
 def plan_text(plan: Plan) -> str:
-    """The plan: what is written, what stays, and what a person must know before the restore."""
+    """Format the restore plan: the objects to be written, the objects left unchanged and any caveats to review first."""
     sections = (
         _creations, _changes, _deletions, _kept_objects, _removals, _waiting_objects, _conflicts, _other_differences,
         _storage, _adaptations, _side_effects, _omissions, _rest_of_accident,
@@ -112,7 +112,7 @@ def _kept_objects(plan: Plan) -> Iterator[str]:
 
 
 def _has_fallback(step: Step) -> bool:
-    """Check whether the restore creates an awaited object if its controller does not."""
+    """Check whether the restore will create an expected object itself if its controller does not."""
     return step.creator is Creator.CONTROLLER and not step.is_spared
 
 
@@ -236,7 +236,9 @@ def _rest_of_accident(plan: Plan) -> Iterator[str]:
 
 
 def ending_text(plan: Plan, time: datetime | None, now: datetime) -> str:
-    """The last lines for a person: what is back, and what was left. `time` is that of the restored state, if it is known."""
+    """Format the closing summary of which objects were restored and which were not. `time` is the time of the restore
+    point, if known.
+    """
     back = sum(step.is_done for step in plan.writing)
     since = "" if time is None else f" to the state as of {moment_text(time, now)} UTC"
     lines = [f"{counted(back, 'object was', 'objects were')} restored{since}."]
@@ -253,7 +255,7 @@ def ending_text(plan: Plan, time: datetime | None, now: datetime) -> str:
 
 
 def question(plan: Plan) -> str:
-    """What a person must confirm."""
+    """Return the confirmation prompt for the plan."""
     deletion = f", and delete {len(plan.pruned)}" if plan.pruned else ""
     removal = f", and remove {len(plan.removed)} blocking the restore" if plan.removed else ""
     retention = f", and retain {counted(len(plan.retained), 'volume')}" if plan.retained else ""
@@ -264,20 +266,22 @@ def question(plan: Plan) -> str:
 
 
 def cautions(plan: Plan) -> list[str]:
-    """What a person must read right before any question."""
+    """Return the warnings to show immediately before the confirmation prompt."""
     takeover = ["Make sure that the old cluster no longer uses the disks."] if plan.takes_over_disks else []
     return [*takeover, *_unretained(plan)]
 
 
 def needs_second_command(plan: Plan) -> bool:
-    """Whether the plan advises a person to do something, and then to repeat the command."""
+    """Check whether the plan advises the user to take some action and then rerun the command."""
     return not plan.is_complete or any(
         step.fate is Fate.ELSEWHERE or (step.remedy and not _is_routine(step)) for step in plan.steps
     )
 
 
 def result_text(plan: Plan) -> str:
-    """The number of restored objects, then every object that is missing, does not work, differs or contains an old uid."""
+    """Format the restore result: the number of restored objects, followed by each object that is missing, has a
+    problem, differs from the backup or refers to an old UID.
+    """
     outcomes = Counter(step.outcome for step in plan.steps if step.problem or not _is_routine(step))
     added = _added_result(plan)
     whole = sum(step.is_as_in_source for step in plan.steps)
@@ -332,7 +336,9 @@ def _restored_text(done: Sequence[Step], matching: int) -> str:
 
 
 def other_losses_text(plan: Plan) -> str:
-    """The end of the result: what is missing outside the selection, and one command for all of it."""
+    """Format the final section of the result, which lists missing objects outside the selection and the command that
+    restores them.
+    """
     if plan.why_unsearched:
         return wrapped_lines(f"\n\nUNKNOWN  whether other objects are missing: {printable(plan.why_unsearched)}")
     if (losses := plan.other_losses) is None:
@@ -363,7 +369,7 @@ def _new_addresses(plan: Plan) -> Iterator[str]:
 
 
 def warnings_of(plan: Plan, copy: NamespaceCopy | None) -> Iterator[str]:
-    """What a person must know about other tools, and about a copy."""
+    """Yield the warnings for a restore plan, including those about Helm, GitOps tools and restoring into another namespace."""
     yield from plan.warnings
     yield from plan.helm_advice
     replaced: list[Step | Addition | Obstacle] = [*plan.of(Action.OVERWRITE), *plan.pruned]
@@ -393,14 +399,14 @@ def warnings_of(plan: Plan, copy: NamespaceCopy | None) -> Iterator[str]:
 
 
 def displacement_text(volume: str) -> str:
-    """What a person must know about the volume of a replaced claim."""
+    """Return a notice that the volume of a replaced PVC is retained because it may contain newer data."""
     return printable(
         f"volume {volume} belonged to the replaced PVC and may contain newer data, so it is kept with reclaim policy Retain"
     )
 
 
 def _by_kind(steps: Sequence[Step]) -> Iterator[str]:
-    """A line for each kind. Names have their namespace if there are several."""
+    """Yield one line of object names per kind. Names include the namespace if the objects span several namespaces."""
     is_mixed = len({step.identity.namespace for step in steps} - {""}) > 1
     kinds: dict[str, list[str]] = {}
     for identity in (step.identity for step in steps):
@@ -417,7 +423,7 @@ def _differing(steps: Sequence[Step]) -> Iterator[str]:
 
 
 def _step_lines(step: Step) -> Iterator[str]:
-    """An object, and the first fields that differ."""
+    """Yield a line with the object's name and its first three differing fields."""
     fields = shown_fields(step, step.fields)
     changes = [
         f"{printable(field.path)}: {value_text(field.before)} -> {value_text(field.after)}" for field in fields[:3]
@@ -458,7 +464,9 @@ def _in_the_way(plan: Plan) -> Iterator[str]:
 
 
 def _obstacles(plan: Plan, obstacles: Sequence[Obstacle], heading: str) -> Iterator[str]:
-    """All are listed, because a person decides about each."""
+    """Yield a section that describes the objects blocking the restore. The list is not truncated because the user must
+    decide on each object.
+    """
     restored = {step.reference for step in plan.steps if step.is_expected or step.problem}
     if obstacles:
         yield from ("", heading)
@@ -493,7 +501,7 @@ def _removal_text(obstacle: Obstacle) -> str:
 
 
 def _other_volumes(plan: Plan) -> Iterator[str]:
-    """The volumes that are retained or displaced, and the old ones of claims that keep a new volume."""
+    """Yield lines for retained and displaced volumes, and for the original volumes of PVCs that remain bound to a new volume."""
     if plan.retained:
         yield f"  {_named(plan.retained)}: reclaim policy set to Retain so that the data survives deletion of the PVC"
     for obstacle in plan.removed:
@@ -546,8 +554,11 @@ def _unlisted(items: Sequence[object]) -> Iterator[str]:
 
 
 def _omissions(plan: Plan) -> Iterator[str]:
-    """The objects that stay missing on purpose or may be missing, and those that the restored objects lack."""
-    if left := [step for step in reversed(plan.steps) if step.is_left_out and not _is_routine(step)]:  # owners first
+    """Yield the sections for objects that were deliberately skipped, objects whose existence cannot be checked, and
+    missing dependencies.
+    """
+    # Reverse the steps so that owners are listed first.
+    if left := [step for step in reversed(plan.steps) if step.is_left_out and not _is_routine(step)]:
         yield from ("", "LEFT OUT", *_by_reason(left, lambda step: step.why))
     if unseen := [_title(step) for step in plan.steps if step.is_unseen and not step.problem]:
         yield from (
@@ -563,12 +574,12 @@ def _omissions(plan: Plan) -> Iterator[str]:
 
 
 def _is_routine(step: Step) -> bool:
-    """Whether the object has gone with its Pod, and has held no data."""
+    """Check whether the object was deleted along with its pod and did not store any data."""
     return step.left is Left.OF_POD and step.identity.kind not in STORAGE
 
 
 def _by_reason(steps: Sequence[Step], reason: Callable[[Step], str]) -> Iterator[str]:
-    """The names of the objects with the same reason, that reason, and the remedy of the first."""
+    """Group the steps by reason, and yield each group's object names, its reason and the remedy for its first object."""
     groups: dict[str, list[Step]] = {}
     for step in steps:
         groups.setdefault(reason(step), []).append(step)
@@ -600,7 +611,7 @@ def _volumes(steps: Iterable[Step]) -> Iterator[str]:
 
 
 def _reservations(plan: Plan) -> Iterator[str]:
-    """The volumes that come from another cluster without their claims."""
+    """Yield a line for each volume that is restored from another cluster without its PVC."""
     bound = {step.volume for step in plan.steps}
     for step in plan.of(Action.CREATE) if plan.takes_over_disks else ():
         claim = claim_named_by(step.body)
@@ -609,7 +620,9 @@ def _reservations(plan: Plan) -> Iterator[str]:
 
 
 def _title(step: Step | Addition | Obstacle) -> str:
-    """The name of an object, with its namespace if it has one: `configmaps/app -n shop`, `namespaces/shop`."""
+    """Return an object's display name, including its namespace if it has one, such as `configmaps/app -n shop` or
+    `namespaces/shop`.
+    """
     namespace_flag = f" -n {step.identity.namespace}" if step.identity.namespace else ""
     return printable(f"{step.identity.group_resource}/{step.identity.name}{namespace_flag}")
 

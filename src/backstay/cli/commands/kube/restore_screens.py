@@ -1,4 +1,4 @@
-"""Prints the warnings, the plan, the question and the result of `kube restore`. `restore_report` has their texts."""
+"""Prints the warnings, plan, confirmation prompt and result of `kube restore`. The text is formatted by `restore_report`."""
 
 from collections.abc import Mapping, Sequence
 from enum import Enum, auto
@@ -23,11 +23,11 @@ from backstay.kube.restore.steps import Plan
 
 
 class Answer(Enum):
-    """How much of the plan a person takes."""
+    """How much of the restore plan the user accepts."""
 
     ALL = auto()
     SELECTION = auto()
-    """What the same command does with --yes."""
+    """Only the part of the plan that the command would apply with --yes."""
     NOTHING = auto()
 
 
@@ -37,11 +37,13 @@ _ALL_OR_NOTHING = {
 }
 _TWO_CHOICES = _ALL_OR_NOTHING | dict.fromkeys(("y", "yes"), Answer.ALL)
 _THREE_CHOICES = _ALL_OR_NOTHING | dict.fromkeys(("m", "missing"), Answer.SELECTION)
-"""`y` is not accepted here, because it would be ambiguous."""
+"""The answers to the three-way prompt. `y` is not accepted because it would be ambiguous."""
 
 
 def ask_person(shown: Plan, named: Plan, place: str | None) -> Answer:
-    """Ask about the plan that was `shown`, and the `named` part of it. `place` is the selected namespace."""
+    """Ask the user whether to apply the full plan (`shown`), only the explicitly selected part (`named`) or nothing.
+    `place` is the selected namespace.
+    """
     if shown is named or not named.changes_cluster:
         return _ask(f"{question(shown)} [y/N]:", _TWO_CHOICES, "Enter y or n.")
     where = printable(f" in {place}" if place else " from your selection")
@@ -62,7 +64,9 @@ def _ask(text: str, answers: Mapping[str, Answer], hint: str) -> Answer:
 
 
 class Screens:
-    """The screens of one job. If a namespace that stays Terminating ends the `with` block, it shows what is missing."""
+    """The terminal output of a restore job. Used as a context manager, it lists the missing objects if the restore
+    fails because a namespace is stuck in Terminating.
+    """
 
     def __init__(self, call: Call, job: RestoreJob) -> None:
         self._call = call
@@ -77,7 +81,7 @@ class Screens:
             self.show_result(self._job.abandoned_plan())
 
     def warn(self, plan: Plan) -> None:
-        """Print the warnings about `plan`, and keep them for -o json."""
+        """Print the plan's warnings and record them for the JSON output."""
         for warning in report.warnings_of(plan, self._job.copy):
             self._warnings.append(warning)
             self._call.reporting.warn(printable(warning))
@@ -93,9 +97,10 @@ class Screens:
         )
 
     def ask(self, named: Plan) -> Plan | None:
-        """Print the plan, and ask once. Returns the plan to carry out; None if a person at a terminal wants nothing.
+        """Print the plan and ask for confirmation once. Return the plan to apply, or None if the user declines
+        interactively.
 
-        Raises `Interrupted` if a script does not confirm.
+        Raise `Interrupted` if a non-interactive run is not confirmed.
         """
         job = self._job
         shown = named if job.whole is None else job.whole.plan
@@ -116,7 +121,9 @@ class Screens:
         return job.choose(named, takes_all=answer is Answer.ALL)
 
     def show_ending(self, plan: Plan, remarks: Sequence[errors.BackstayError]) -> None:
-        """Print the last lines. Raises the first remark for a program that reads JSON or YAML, and has chosen nothing."""
+        """Print any remaining problems and the closing summary. With machine-readable output, raise the first problem
+        instead, unless the plan was chosen interactively.
+        """
         reporting = self._call.reporting
         is_program = self._call.output is not Format.TABLE or reporting.log_format is LogFormat.JSON
         for remark in remarks:
@@ -130,7 +137,7 @@ class Screens:
             click.echo(wrapped_lines(report.ending_text(plan, time, self._call.now())), err=True)
 
     def show_result(self, plan: Plan) -> None:
-        """Print what has happened, what is still missing, and the way back."""
+        """Print the restore result, the objects that are still missing and the commands to undo the changes."""
         undo = self._job.undo_command
         way_back = f"\n\nTo undo the replacements and deletions:\n  {undo}" if undo else ""
         for earlier in self._job.earlier_undos:

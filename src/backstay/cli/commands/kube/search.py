@@ -1,6 +1,7 @@
-"""`backstay kube search`: find objects by text, label, field or JSONPath, also in older revisions.
+"""The `backstay kube search` command, which finds objects by text, label, field or JSONPath, optionally including older
+revisions.
 
-A match in the value of a Secret is listed without that value.
+By default, a match in a Secret is listed without its value.
 """
 
 from collections.abc import Callable, Iterator
@@ -42,7 +43,7 @@ _SECRETS_HIDDEN = "Secret values were not searched; remove --skip-secrets to inc
 
 
 class Hit(NamedTuple):
-    """A match and its object."""
+    """A search match and the object in which it was found."""
 
     object: KubernetesObject
     match: Match
@@ -167,7 +168,7 @@ def _report_no_match(call: Call, objects: Objects, types: str, namespace: str | 
 
 
 def _is_there(objects: Objects, resources: list[Resource], namespace: str | None) -> bool:
-    """Whether any object was searched. If not, the command reports which objects exist."""
+    """Check whether the source contains any objects of the given types in the namespace."""
     choices = [Choice(resource, namespace) for resource in resources] or [Choice(None, namespace)]
     return any(True for choice in choices for _ in objects.heads(choice))
 
@@ -213,7 +214,7 @@ def _objects(
     history: bool,
     reads_secrets: bool,
 ) -> Iterator[KubernetesObject]:
-    """The objects to search, without those that obviously do not contain `wanted`."""
+    """Yield the objects to search, skipping those whose raw value cannot contain `wanted`."""
     is_default = bool(wanted) and may_be_default(wanted, objects)
     sieve = sieve_for(wanted, objects.release, shows_secrets=reads_secrets, is_default=is_default)
     chosen = [Choice(objects.find(type_name), namespace) for type_name in types.split(",") if type_name]
@@ -231,9 +232,9 @@ def _objects(
 def _hits(
     every: Iterator[KubernetesObject], searches: list[Search], *, show_secrets: bool, reads_secrets: bool, managed: bool
 ) -> Iterator[Hit]:
-    """Yield the matches of the last search, which is the most specific, in the objects that meet all `searches`.
+    """For each object that satisfies all `searches`, yield the matches of the last search, which is the most specific.
 
-    With `reads_secrets`, the last search also looks at redacted values, and reports only the paths that match.
+    With `reads_secrets`, the last search also examines redacted values, but reports only the matching paths.
     """
 
     def searched(json: JsonObject) -> JsonObject:

@@ -1,4 +1,4 @@
-"""`backstay kube shell`: kubectl, helm and other clients of Kubernetes on any source."""
+"""The `backstay kube shell` command, which lets kubectl, helm and other Kubernetes clients read from any source."""
 
 import shutil
 from pathlib import Path

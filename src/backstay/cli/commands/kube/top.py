@@ -1,4 +1,4 @@
-"""`backstay kube top`: what fills etcd, by kind, namespace and object."""
+"""The `backstay kube top` command, which shows etcd's space usage by kind, namespace and object."""
 
 from typing import Any
 
@@ -78,7 +78,7 @@ def _top_text(usage: Usage) -> str:
     size_heading = Cell("BYTES", "SIZE")
 
     def name_cell(name: str, other_columns: int) -> Cell:
-        """On a terminal, a name that would break its row loses its middle."""
+        """Return a table cell for `name`. On a terminal, the middle of the name is elided if the row would otherwise wrap."""
         room = max(20, (width() or 1000) - other_columns)
         return Cell(name, name if len(name) <= room else f"{name[: room // 2]}…{name[room // 2 + 1 - room :]}")
 

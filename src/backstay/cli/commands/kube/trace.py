@@ -1,4 +1,4 @@
-"""`backstay kube trace`: the history of an object, and of the objects that it causes."""
+"""The `backstay kube trace` command, which follows the changes to an object and to the objects that it owns."""
 
 from contextlib import closing
 
@@ -88,7 +88,7 @@ def trace(
         else:
             steps = stored_steps(objects, story, wanted)
         with closing(steps):
-            # Show no progress for a running etcd, because its next change may come much later.
+            # Do not show progress when watching a running etcd, because the next change may not arrive for a long time.
             current_steps = (
                 steps if isinstance(objects.source, LiveSource) else awaited(steps, call.reporting, "reading")
             )

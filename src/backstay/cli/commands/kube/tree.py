@@ -1,4 +1,4 @@
-"""`backstay kube tree`: the hierarchy of keys, with counts and bytes."""
+"""The `backstay kube tree` command, which shows the key hierarchy with key counts and sizes."""
 
 from typing import Any
 

@@ -1,8 +1,9 @@
 """Runs the user's shell or command for `kube shell`.
 
-On a control-plane host, the shell's startup file often sets KUBECONFIG to the real cluster. Somebody who believes to be in a backup
-might then change that cluster. So our variables are set again after the startup files, and an unknown shell is not used.
-A tool such as direnv may still change KUBECONFIG later. So each prompt checks it, and names the backup only if it is ours.
+On a control-plane host, shell startup files often point KUBECONFIG at the real cluster, so a user who believes they are
+browsing a backup could modify that cluster. To prevent this, the environment variables are set again after the startup
+files have run, and only known shells are used. Because tools such as direnv can still change KUBECONFIG later, the
+prompt checks it each time and shows the backup's name only if it is unchanged.
 """
 
 import asyncio
@@ -19,9 +20,9 @@ from backstay import errors
 from backstay.durable.os_errors import translated
 
 REDIRECTING = ("KUBERNETES_MASTER", "HELM_KUBEAPISERVER", "HELM_KUBECONTEXT", "HELM_KUBETOKEN", "HELM_KUBECAFILE")
-"""The variables that would take precedence over the kubeconfig."""
+"""Environment variables that would override the kubeconfig."""
 _FROM_THE_TERMINAL = (signal.SIGINT, signal.SIGQUIT)
-"""The program gets these signals too, and decides whether it ends."""
+"""Signals that the terminal also delivers to the child process, which decides whether to exit."""
 _KILLED = 128
 _KNOWN_SHELLS = ("bash", "zsh", "fish", "sh", "dash", "ash")
 _WITHOUT_ALIASES = (
@@ -35,27 +36,31 @@ _UNSAFE_IN_A_PROMPT = re.compile(r"[^\w.:@+-]", re.ASCII)
 
 
 class Program(NamedTuple):
-    """A command and its whole environment."""
+    """A command line and the complete environment to run it in."""
 
     words: Sequence[str]
     environment: Mapping[str, str]
 
 
 def with_variables(words: Sequence[str], environment: Mapping[str, str], variables: Mapping[str, str]) -> Program:
-    """A command whose clients of Kubernetes follow `variables`."""
+    """Return a `Program` with `variables` added to its environment and any kubeconfig overrides removed."""
     kept = {name: value for name, value in environment.items() if name not in REDIRECTING}
     return Program(words, {**kept, **variables})
 
 
 def is_shell(words: Sequence[str]) -> bool:
-    """Whether a command is an interactive shell, which will read startup files. No command stands for the user's shell."""
+    """Check whether a command starts an interactive shell, which reads startup files. An empty command means the user's
+    default shell.
+    """
     return not words or (len(words) == 1 and Path(words[0]).name in _KNOWN_SHELLS)
 
 
 def shell(
     words: Sequence[str], environment: Mapping[str, str], variables: Mapping[str, str], context: str, private: Path
 ) -> Program:
-    """The shell in `words`, or the user's, with `context` in its prompt. Writes its startup files into `private`."""
+    """Return a `Program` for the shell in `words` or the user's default shell, with `context` in its prompt. The
+    startup files are written to the `private` directory.
+    """
     path = shutil.which(words[0] if words else environment.get("SHELL", ""), path=environment.get("PATH"))
     if path is None or Path(path).name not in _KNOWN_SHELLS:
         path = shutil.which("bash", path=environment.get("PATH")) or "/bin/sh"
@@ -79,7 +84,7 @@ def shell(
     if name == "zsh":
         theirs, ours = environment.get("ZDOTDIR") or home, shlex.quote(str(private))
         before = f"ZDOTDIR={shlex.quote(str(theirs))}\n"
-        # Their .zshenv may move ZDOTDIR, and with it their .zshrc.
+        # The user's .zshenv may change ZDOTDIR, which determines where their .zshrc is located.
         back = f"own_zdotdir=$ZDOTDIR; ZDOTDIR={ours}\n"
         _write(private / ".zshenv", f'{before}[ -f "$ZDOTDIR/.zshenv" ] && . "$ZDOTDIR/.zshenv"\n{back}{exports}')
         _write(private / ".zshrc", f'ZDOTDIR=$own_zdotdir\n[ -f "$ZDOTDIR/.zshrc" ] && . "$ZDOTDIR/.zshrc"\n{after}')
@@ -101,7 +106,9 @@ def _write(file: Path, text: str) -> None:
 
 @contextlib.contextmanager
 def stop_signals() -> Iterator[asyncio.Queue[signal.Signals]]:
-    """In the block, the signals that ask this process to end are queued. Ignored ones stay ignored, as under nohup."""
+    """Queue termination signals for the duration of the `with` block. Signals that are already ignored, for example
+    under nohup, remain ignored.
+    """
     loop, caught = asyncio.get_running_loop(), asyncio.Queue[signal.Signals]()
     with contextlib.ExitStack() as handlers:
         for number in (*_FROM_THE_TERMINAL, signal.SIGTERM, signal.SIGHUP):
@@ -112,7 +119,9 @@ def stop_signals() -> Iterator[asyncio.Queue[signal.Signals]]:
 
 
 async def run(program: Program, caught: asyncio.Queue[signal.Signals]) -> int:
-    """Run `program` to its end, and pass on the signals that are `caught`. Returns its exit status as a shell does."""
+    """Run `program` to completion, forwarding the `caught` signals that do not come from the terminal. Return its exit
+    status, or 128 plus the signal number if it was killed.
+    """
     try:
         child = await asyncio.create_subprocess_exec(*program.words, env=program.environment)
     except OSError as problem:

@@ -1,1 +1,1 @@
-"""`backstay lab`: the commands and texts for learners. `backstay.lab` does the work."""
+"""The commands and terminal output of `backstay lab`. The labs themselves are implemented in `backstay.lab`."""

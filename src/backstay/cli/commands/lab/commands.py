@@ -1,4 +1,4 @@
-"""The commands of `backstay lab` that do not open a shell; `start.py` has the commands that open one."""
+"""The `backstay lab` subcommands that do not open a shell. The others are in `start.py`."""
 
 import time
 from collections.abc import Mapping
@@ -45,7 +45,7 @@ def list_labs(call: Call) -> None:
 
 
 def _labs_plain(progress: Progress, current: Current | None, left: Mapping[str, Attempt]) -> dict[str, Plain]:
-    """The list for JSON and YAML. Scripts rely on the names of its fields."""
+    """Return the list of labs for JSON and YAML output. Scripts depend on the field names."""
     labs: list[Plain] = []
     for name in NAMES:
         words, done = words_of(name), progress.labs.get(name)
@@ -68,7 +68,7 @@ def _labs_plain(progress: Progress, current: Current | None, left: Mapping[str, 
 
 
 def _labs_text(progress: Progress, current: Current | None, left: Mapping[str, Attempt]) -> str:
-    """The list for a person."""
+    """Format the list of labs as a table, followed by the user's progress and the next command."""
     rows = []
     for number, name in enumerate(NAMES, start=1):
         words = words_of(name)
@@ -91,7 +91,7 @@ def _labs_text(progress: Progress, current: Current | None, left: Mapping[str, A
 
 
 def _state(name: str, progress: Progress, current: Current | None, left: Mapping[str, Attempt]) -> str:
-    """The state of a lab in a few words."""
+    """Return a short description of a lab's status."""
     is_current = current is not None and current.lab.name == name and current.attempt.solved_after is None
     attempt = current.attempt if current is not None and is_current else left.get(name)
     if attempt is not None:
@@ -108,7 +108,7 @@ def _state(name: str, progress: Progress, current: Current | None, left: Mapping
 
 
 def _next_line(progress: Progress, current: Current | None, left: Mapping[str, Attempt]) -> str:
-    """The next command."""
+    """Return the command that the user should run next."""
     name = output.command_name()
     if current is not None and current.attempt.solved_after is None:
         if current.attempt.is_running and output.is_inside(current.place):
@@ -175,7 +175,9 @@ _NAMES = (
 )
 
 _HARMLESS = " || true"
-"""In a solution, this text follows a command that may fail. Only a script that stops at the first failure needs the text."""
+"""The suffix of solution commands that are allowed to fail. It is needed only when the solution runs as a script that
+stops at the first error.
+"""
 
 
 @own_command(examples="backstay lab hint")
@@ -216,7 +218,7 @@ def solution(call: Call) -> None:
 
 
 def _begun() -> tuple[Practice, Current]:
-    """The lab that was started last, running or not. Raises `LabAbsent`."""
+    """Return the most recently started lab, even if it is not running. Raise `LabAbsent` if no lab has been started."""
     practice = output.practice()
     current = practice.current()
     if current is None:
@@ -261,7 +263,7 @@ def report(call: Call) -> None:
 
 
 def _as_markdown(current: Current) -> str:
-    """The report for people."""
+    """Format the report of a lab attempt as Markdown."""
     attempt, words = current.attempt, current.lab.words
     spent = output.clock(attempt.solved_after if attempt.solved_after is not None else attempt.seconds(now()))
     outcome = f"solved in {spent}" if attempt.solved_after is not None else f"not solved yet, {spent} spent"

@@ -1,4 +1,4 @@
-"""Texts that several commands of the labs share: clocks, stories, judgements."""
+"""Output formatting shared by the lab commands: elapsed times, task descriptions and check results."""
 
 import textwrap
 import time
@@ -29,9 +29,10 @@ _SIGNS = {FactState.YES: "yes", FactState.NO: "NO"}
 
 
 class Steps(SilentProgress):
-    """Prints a line for each step.
+    """A progress reporter that prints one line per step.
 
-    A progress bar would need a thread, and a process with threads cannot enter a lab (`isolation/`).
+    A progress bar would require a thread, and a multithreaded process cannot enter a lab's isolated environment (see
+    `isolation/`).
     """
 
     def __init__(self, reporting: Reporting) -> None:
@@ -42,23 +43,25 @@ class Steps(SilentProgress):
 
 
 def practice() -> Practice:
-    """The labs of the current user."""
+    """Return the `Practice` object that manages the current user's labs."""
     environment = invocation.current().environment
     return Practice(labs_directory(environment), environment)
 
 
 def is_inside(lab_dir: LabDirectory) -> bool:
-    """Whether this process runs in the shell of the lab at `lab_dir`."""
+    """Check whether this process is running inside the shell of the lab at `lab_dir`."""
     return invocation.current().environment.get(process_marks.INSIDE) == str(lab_dir.behind)
 
 
 def typed(environment: Mapping[str, str]) -> str:
-    """The name of the command: `lab` in the shell of a lab, else `backstay lab`."""
+    """Return the command name that the user types: `lab` inside a lab shell, otherwise `backstay lab`."""
     return "lab" if process_marks.INSIDE in environment else "backstay lab"
 
 
 def lab_argument(*, required: bool) -> Callable[[CommandBody], CommandBody]:
-    """Add the argument NAME, which may also be a number from the list of labs. The function gets the `name`."""
+    """Add the NAME argument, which accepts a lab's name or its number in the list. The command receives the lab's name
+    as `name`.
+    """
     return click.argument(
         "name",
         required=required,
@@ -68,21 +71,21 @@ def lab_argument(*, required: bool) -> Callable[[CommandBody], CommandBody]:
 
 
 def command_name() -> str:
-    """The name of the command in the current shell."""
+    """Return `lab` or `backstay lab`, depending on whether the current shell is a lab shell."""
     return typed(invocation.current().environment)
 
 
 def clock(seconds: float) -> str:
-    """Minutes and seconds, such as `6:10`."""
+    """Format a duration as minutes and seconds, such as `6:10`."""
     return f"{int(seconds) // 60}:{int(seconds) % 60:02}"
 
 
 def story(words: Words, *, is_blind: bool = False) -> str:
-    """The task. With `is_blind`, its title is left out."""
+    """Format the lab's task description. With `is_blind`, the title is omitted."""
     lines = words.story.strip().splitlines()
     limit = width()
     if limit is not None and any(len(line) + len(_INDENT) > limit for line in lines):
-        # Join the lines of each paragraph first. Otherwise, the end of each long line would get a line of its own.
+        # Join the lines of each paragraph before wrapping so that long lines do not leave short fragments behind.
         blocks = (" ".join(part.split()) for part in words.story.strip().split("\n\n"))
         lines = "\n\n".join("\n".join(wrapped(block, limit - len(_INDENT))) for block in blocks).splitlines()
     indented = [f"{_INDENT}{line}" if line else "" for line in lines]
@@ -90,12 +93,14 @@ def story(words: Words, *, is_blind: bool = False) -> str:
 
 
 def _room() -> int:
-    """The width of a line of text."""
+    """Return the maximum line width for the output."""
     return min(WIDTH, width() or WIDTH)
 
 
 def orientation(words: Words, attempt: Attempt) -> str:
-    """The lines below the story: where the files are, how to begin, and the other commands."""
+    """Return the instructions shown below the task description: where the files are, how to begin and which commands
+    are available.
+    """
     others = "Other commands: lab check, hint, story, pause. To leave: exit"
     lines = ["This directory acts as the host's root, so /etc/kubernetes is at ./etc/kubernetes."]
     if not attempt.answered:
@@ -104,7 +109,7 @@ def orientation(words: Words, attempt: Attempt) -> str:
 
 
 def judgement_text(current: Current, judgement: Judgement, progress: Progress) -> str:
-    """The result of the judge."""
+    """Format the result of `lab check`."""
     attempt, words = current.attempt, current.lab.words
     if judgement.is_solved:
         return solved_text(attempt, words, progress)
@@ -131,7 +136,7 @@ def judgement_text(current: Current, judgement: Judgement, progress: Progress) -
 
 
 def solved_text(attempt: Attempt, words: Words, progress: Progress) -> str:
-    """The text after a solved lab."""
+    """Format the message shown when a lab is solved."""
     spent = attempt.solved_after if attempt.solved_after is not None else attempt.seconds(now())
     hints = f"with {counted(attempt.hints, 'hint')}" if attempt.hints else "without hints"
     seen = ' (marked as "solution viewed" until you reset it and solve it again)' if attempt.saw_solution else ""
@@ -147,25 +152,27 @@ def solved_text(attempt: Attempt, words: Words, progress: Progress) -> str:
 
 
 def solved_count(progress: Progress) -> str:
-    """The number of solved labs, such as `Solved: 2 of 10.`"""
+    """Format the number of solved labs, such as `Solved: 2 of 10.`"""
     return f"Solved: {sum(progress.is_solved(name) for name in NAMES)} of {len(NAMES)}."
 
 
 def next_step(progress: Progress, name: str) -> str:
-    """The next command after this lab."""
+    """Return the command that starts the next unsolved lab, or `backstay quiz` if all labs are solved."""
     following = next((lab_name for lab_name in NAMES if not progress.is_solved(lab_name)), "")
     return f"{name} start {following}" if following else "backstay quiz"
 
 
 def moment(at: float) -> str:
-    """A time of day, with the date if it is not today."""
+    """Format a timestamp as a local time of day, including the date if it is not today."""
     then, today = time.localtime(at), time.localtime(now())
     is_today = (then.tm_year, then.tm_yday) == (today.tm_year, today.tm_yday)
     return time.strftime("%H:%M" if is_today else "%Y-%m-%d %H:%M", then)
 
 
 def last_change(host: Path) -> str:
-    """A sentence about the file that was changed last, to remind the learner after a pause; empty if there is no file."""
+    """Return a sentence naming the most recently modified file, as a reminder after a pause. Return an empty string if
+    there are no files.
+    """
     newest, found = 0.0, ""
     for part in ("etc", "opt", "notes", "backup", "cronjob"):
         for path in file_status.glob(host / part, "**/*"):

@@ -1,4 +1,4 @@
-"""`backstay lab start`, `resume` and `reset`: create the broken state of a lab, and open a shell in it."""
+"""The `backstay lab start`, `resume` and `reset` commands, which set up a lab's broken cluster and open a shell in it."""
 
 import random
 import signal
@@ -98,7 +98,9 @@ def resume(call: Call, *, name: str | None, length: str, no_shell: bool) -> None
     reported = f"Elapsed time: {output.clock(current.attempt.seconds(now()))}. {change}".rstrip()
 
     def text() -> str:
-        """The story and the clock. Called when the text is printed, because the width of the terminal is known only then."""
+        """Format the task description and elapsed time. This is deferred until printing because the terminal width is
+        not known earlier.
+        """
         story = output.story(current.lab.words, is_blind=current.attempt.is_blind)
         return "\n".join([story, "", reported, output.orientation(current.lab.words, current.attempt)])
 
@@ -120,7 +122,8 @@ def reset(call: Call, *, name: str | None, etcd: Path | None, length: str) -> No
         raise errors.LabAbsent("there is no lab to reset")
     call.confirm("This recreates the broken cluster and resets the clock to 0:00. Continue?")
     if current is not None and find_supervisor(current.place) is not None:
-        current = practice.inside()  # the new lab uses the same isolation as the shell
+        # Enter the running lab so that the recreated lab shares the isolated environment of the open shell.
+        current = practice.inside()
     before = current.settings if current is not None and current.lab.name == chosen else None
     engine = _engine(etcd)
     if before is not None and etcd is None and before.engine != BACKSTAY:
@@ -130,7 +133,7 @@ def reset(call: Call, *, name: str | None, etcd: Path | None, length: str) -> No
 
 
 def _chosen(practice: Practice, is_blind: bool) -> str:
-    """The name of the next unsolved lab. With `is_blind`, the name of a random lab."""
+    """Return the name of the next unsolved lab, or of a random lab if `is_blind` is set."""
     if is_blind:
         return random.choice(NAMES)
     progress = practice.progress
@@ -170,7 +173,7 @@ def _begin(practice: Practice, lab: Lab, options: Start, call: Call) -> None:
 
 
 def _opening(current: Current, supervisor: Supervisor, took: float) -> str:
-    """The first screen of a lab."""
+    """Format the introduction shown when a lab starts."""
     settings, attempt = current.settings, current.attempt
     who = "embedded server instead of etcd" if settings.engine == BACKSTAY else f"etcd {settings.version}"
     lines = [f"The cluster is up ({took:.0f} s, {who}). The rest of this machine is not affected."]
@@ -189,7 +192,9 @@ def _opening(current: Current, supervisor: Supervisor, took: float) -> str:
 
 
 def _console_socket(call: Call) -> int:
-    """The descriptor of a socket outside the lab, which stays open until the command ends. Call this before entering the lab."""
+    """Open a console socket outside the lab and return its file descriptor, which stays open until the command exits.
+    This must be called before entering the lab.
+    """
     return click.get_current_context().with_resource(console_socket.open_socket(call.environment)).fileno()
 
 
@@ -199,7 +204,8 @@ def _shell(practice: Practice, current: Current, console: int, *, is_owner: bool
     environment[console_socket.VARIABLE] = str(console)
     if current.attempt.is_blind:
         environment["LAB_NAME"] = "lab"
-    before = signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C is for the programs in the shell
+    # Ignore Ctrl-C here because it is intended for the processes running in the shell.
+    before = signal.signal(signal.SIGINT, signal.SIG_IGN)
     try:
         subprocess.run(
             shell_command(current.place), cwd=current.place.host, env=environment, pass_fds=[console], check=False
@@ -218,7 +224,7 @@ def _shell(practice: Practice, current: Current, console: int, *, is_owner: bool
 
 
 def _data(current: Current) -> dict[str, object]:
-    """The data that a program needs to use the lab."""
+    """Return the details that a script needs to use the lab, such as its directory, endpoint and environment variables."""
     settings = current.settings
     environment = shell_environment(current.lab, current.place, settings, {})
     return {

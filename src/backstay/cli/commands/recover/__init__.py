@@ -1,1 +1,3 @@
-"""`backstay recover`: the command, its texts, and distributions that reset their etcd themselves."""
+"""The `backstay recover` command, its output, and support for Kubernetes distributions that have their own etcd restore
+procedure.
+"""

@@ -1,6 +1,8 @@
-"""`backstay recover`: restore the control plane of this host, or undo an earlier restore. The cluster may have several hosts.
+"""The `backstay recover` command, which restores the control plane on this host or undoes an earlier recovery. The
+cluster may span several hosts.
 
-`request` parses the options. `prompts` shows the plan, asks, and shows the report. `backstay.recover` does the work.
+The `request` module parses the options, and `prompts` shows the plan, asks for confirmation and prints the report. The
+recovery itself is implemented in `backstay.recover`.
 """
 
 from contextlib import ExitStack
@@ -273,7 +275,9 @@ def _recover_this_host(call: Call, host: LocalHost, request: RecoverRequest) -> 
         ending.callback(progress.finish)
         if not call.dry_run:
             ending.enter_context(full_speed())
-            if call.yes:  # the sources are fetched before the plan is shown
+            # With --yes, allow use of the reserved disk space now, because restore sources are downloaded before the
+            # plan is shown.
+            if call.yes:
                 ending.enter_context(using_reserve())
         ending.enter_context(selecting(selector))
         match mode:
@@ -297,7 +301,9 @@ def _recover_this_host(call: Call, host: LocalHost, request: RecoverRequest) -> 
 
 
 def _replace_data(conversation: Conversation, mode: NewData, source: SourceRequest, found: EtcdHost) -> int:
-    """Join a cluster or create one. For a distribution that does this itself, print its steps."""
+    """Join an existing cluster or create a new one. If the Kubernetes distribution has its own procedure for this,
+    print the steps instead.
+    """
     call, here, join = conversation.call, conversation.here, mode.join
     if join and source.text and not is_new(found):
         raise errors.Usage("--from and --join cannot be combined")
@@ -332,7 +338,7 @@ def _check(call: Call, here: RecoveryHost) -> None:
 def _prepare(
     conversation: Conversation, distribution: Distribution, options: RecoverOptions, request: SourceRequest
 ) -> int:
-    """Prepare the restore of a distribution from the chosen source."""
+    """Choose a restore source and prepare it for the Kubernetes distribution's own restore procedure."""
     conversation.recovery.refuse_unfinished()
     with conversation.here.chooser(conversation.asking(request)) as chooser:
         chosen = chooser.for_distribution(options)

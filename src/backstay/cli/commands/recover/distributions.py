@@ -1,7 +1,8 @@
-"""`backstay recover` for distributions that have their own commands to restore etcd.
+"""Implements `backstay recover` for Kubernetes distributions that have their own etcd restore commands.
 
-backstay only prepares the file or the setting, and prints the commands. The exit status is 3, because the user has to type them.
-The only controller of a k0s is recovered like any other host instead, if a person is there or --apply is given.
+backstay prepares the restore file or setting and prints the commands, then exits with status 3 because the user still
+has to run them. The exception is a single-controller k0s cluster, which is recovered like any other host when the
+command runs interactively or with --apply.
 """
 
 import sys
@@ -28,9 +29,11 @@ SEVERAL = "this k0s cluster has multiple controllers and cannot be recovered fro
 
 
 def carries_out(call: Call, here: RecoveryHost, distribution: Distribution, *, applies: bool, is_join: bool) -> bool:
-    """Whether backstay stops and starts the distribution itself. If it `applies` but cannot, raises `LayoutUnsupported`.
+    """Check whether backstay should stop and start the distribution itself. Raise `LayoutUnsupported` if --apply was
+    specified but is not supported here.
 
-    Scripts for earlier releases expect the printed steps. So it does that unasked only for a person at a terminal.
+    Without --apply, backstay does so only in an interactive session, because scripts written for earlier releases
+    expect the steps to be printed.
     """
     why = (
         why_k0s_needs_steps(here.discover())
@@ -59,7 +62,9 @@ def carries_out(call: Call, here: RecoveryHost, distribution: Distribution, *, a
 
 
 def needs_all_controllers(what: str, names: Sequence[str] = ()) -> errors.BackstayError:
-    """The error for a way that needs the client ports of other controllers, which k0s opens only to their own hosts."""
+    """Return the error for an operation that needs to reach etcd on the other k0s controllers. k0s makes etcd's client
+    port accessible only from the local host.
+    """
     return errors.LayoutUnsupported(
         what,
         next_step=advice(
@@ -83,7 +88,9 @@ def prepare_file(
     *,
     companions: Sequence[CompanionFile] = (),
 ) -> int:
-    """Create the file or folder for the restore, and print the commands for each host. `companions` are those of the backup."""
+    """Create the file or directory to restore from, and print the commands to run on each host. `companions` are the
+    control-plane files in the backup.
+    """
     identifier = call.now().strftime(ID_FORMAT)
     way = prepare(
         distribution, options, companions, host.root, identifier, disk=None if call.dry_run else disk, progress=progress
@@ -94,10 +101,10 @@ def prepare_file(
 
 
 def prepare_join(call: Call, distribution: Distribution, url: str, here: RecoveryHost, disk: Disk) -> int:
-    """Write the settings that this host needs to join, and print the commands."""
+    """Write the settings that this host needs to join the cluster, and print the commands to run."""
     way = plan_join(distribution, url, here.tools.host.root)
     warnings = printed_join_warnings(state, url) if (state := here.observe()) is not None else []
-    for warning in warnings:  # before the question
+    for warning in warnings:  # Print the warnings before asking for confirmation.
         call.reporting.warn(warning)
     rows: list[tuple[str, object]] = [("Distribution", distribution.title)]
     if way.settings is not None and way.lines:
@@ -129,7 +136,7 @@ def _procedure_text(distribution: Distribution, way: DistributionProcedure, *, d
 
 
 def _text(rows: list[tuple[str, object]], notes: Sequence[str], steps: Sequence[Step], *, dry_run: bool) -> str:
-    """Each command has a line of its own, so that it can be copied."""
+    """Format the summary, notes and steps. Each command is on its own line so that it can be copied."""
     heading = "Nothing was written. The commands would be:" if dry_run else "Run these commands in order:"
     typed = (
         printable(f"# {number}. {step.where}: {step.what}") + f"\n{step.command}"

@@ -1,4 +1,4 @@
-"""The plans and reports of `backstay recover --hosts` for people. They have the same rows as those of one host."""
+"""Formats the plans and reports of `backstay recover --hosts`, using the same rows as a single-host recovery."""
 
 from collections.abc import Iterator, Sequence
 
@@ -22,7 +22,7 @@ _ACTIONS = {
 
 
 def plan_text(plan: ClusterPlan, *, in_full: bool) -> str:
-    """The plan for all hosts."""
+    """Format the recovery plan for all hosts."""
     rows = [(host.host, host.member or "-", state_cell(host.state), _action_text(host)) for host in plan.hosts]
     rows += [
         ("-", name, state_cell("gone"), "leaves the cluster")
@@ -99,7 +99,7 @@ def _hosts(plan: ClusterPlan, action: Action) -> str:
 
 
 def report_text(report: ClusterReport, *, in_full: bool) -> str:
-    """The report for all hosts."""
+    """Format the recovery report for all hosts."""
     recovered, last_join = report.recovered, report.joined[-1:]
     details = [
         *(reports.report_details(recovered) if recovered else ()),
@@ -134,7 +134,7 @@ def report_text(report: ClusterReport, *, in_full: bool) -> str:
 
 
 def rollback_plan_text(plan: ClusterPlan, losses: Sequence[RollbackLoss], *, has_restored_pki: bool) -> str:
-    """What a rollback does."""
+    """Format the plan for rolling back a multi-host recovery."""
     hosts = ", ".join(host.host for host in plan.hosts if host.action is not Action.KEEP)
     return pairs(
         [
@@ -147,7 +147,7 @@ def rollback_plan_text(plan: ClusterPlan, losses: Sequence[RollbackLoss], *, has
 
 
 def rollback_text(report: ClusterRollback) -> str:
-    """The report of a rollback."""
+    """Format the report of a multi-host rollback."""
     kept = [("Kept", f"{path} on {host}") for host, paths in report.kept.items() for path in paths]
     state = (
         "State",

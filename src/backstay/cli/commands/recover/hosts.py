@@ -1,4 +1,6 @@
-"""`backstay recover --hosts`: one plan, one question and one report for all hosts. `backstay.remote.recovery` does the work."""
+"""The `backstay recover --hosts` command, which recovers all hosts with a single plan, confirmation and report. The
+recovery itself is implemented in `backstay.remote.recovery`.
+"""
 
 import sys
 from collections.abc import Iterator, Mapping
@@ -61,7 +63,7 @@ _PLAN_OPTIONS = ("--plan", "--resume", "--rollback", "--gone", "--cluster-name",
 def replace_member(
     call: Call, target: Target, statefulset: StatefulSet, pod: str, login: Login, *, is_paused: bool
 ) -> int:
-    """Show the plan, ask, and replace the member of `pod`. Returns the exit status."""
+    """Show the plan, ask for confirmation and replace the etcd member in `pod`. Return the exit status."""
     with (
         call.progress() as progress,
         connect(target, statefulset, caller_of(call, progress), is_recovery=False, needs_volumes=False) as volumes,
@@ -110,7 +112,7 @@ def _report_text(plan: ReplacementPlan, report: ReplacementReport) -> str:
 
 
 def recover_hosts(call: Call, where: str | Target, given: Mapping[str, Any]) -> int:
-    """Recover the cluster on these hosts or pods, resume that, or roll it back. Returns the exit status."""
+    """Start, resume or roll back the recovery of a cluster on the given hosts or pods. Return the exit status."""
     way = "--hosts" if isinstance(where, str) else "--statefulset"
     refuse_other_options((*_SOURCE_OPTIONS, *_ACCESS_OPTIONS, *_PLAN_OPTIONS, *_STATEFULSET_OPTIONS), way)
     options = parse_request(**given)
@@ -206,7 +208,9 @@ def _roll_back(call: Call, driver: Driver, progress: Progress, options: RecoverR
 
 
 def _confirm(call: Call, plan: ClusterPlan, cluster_name: str) -> None:
-    """Ask once. If the guard wants it, the answer is the name of any member."""
+    """Ask the user to confirm the plan. If it discards data that is in use or newer, the user must enter the name of
+    one of the members.
+    """
     guarded, names = plan.replaces_serving, [host.member for host in plan.hosts if host.member]
     if not guarded or cluster_name in names:
         call.confirm(question("Recover", in_full=wants_details(call)))

@@ -1,4 +1,4 @@
-"""The dialogue of `backstay recover`: the plan, the question, and the report."""
+"""The user interaction of `backstay recover`: showing the plan, asking for confirmation and printing the report."""
 
 import sys
 from collections.abc import Callable, Sequence
@@ -54,7 +54,9 @@ from backstay.text.typed_json import from_json
 
 @dataclass(frozen=True, slots=True)
 class Conversation:
-    """Shows the plan, asks the user, carries out the plan, and shows the report, for each kind of recovery."""
+    """Guides the user through each kind of recovery: shows the plan, asks for confirmation, applies the plan and prints
+    the report.
+    """
 
     call: Call
     here: RecoveryHost
@@ -62,21 +64,21 @@ class Conversation:
 
     @property
     def recovery(self) -> Recovery:
-        """The recoveries of this host."""
+        """The object that manages recoveries on this host."""
         return self.here.recovery
 
     @property
     def progress(self) -> Progress:
-        """It must be finished before anything is printed."""
+        """The progress display, which must be finished before anything else is printed."""
         return self.here.tools.progress
 
     @property
     def _has_asked(self) -> bool:
-        """Whether a person may have taken time over a question, so that the facts must be observed again."""
+        """Whether the user may have been prompted, in which case time has passed and the host must be inspected again."""
         return not self.call.yes or (not self.cluster_name and sys.stdin.isatty())
 
     def bootstrap(self, options: RecoverOptions, request: SourceRequest, program: Path | None) -> int:
-        """Start a new cluster on this host from the source that `request` names, or from the best one."""
+        """Start a new cluster on this host from the source specified in `request`, or from the best available source."""
         request = self.asking(request)
         try:
             return self._bootstrap(options, replace(request, defers=True), program)
@@ -104,13 +106,13 @@ class Conversation:
                 return self.carry_out(partial(job.run, typed, has_asked=self._has_asked))
 
     def restore_pki(self, pki: SavedPki) -> int:
-        """Bring the keys back that the last recovery has left away."""
+        """Restore the saved CAs and keys that the last recovery did not install."""
         plan, job = plan_on_this_host(self.here, pki)
         work = partial(restore_on_this_host, self.here, plan, job)
         return confirm_and_restore_pki(self.call, self.progress, plan, work, suggest(OWN, "sudo backstay doctor"))
 
     def asking(self, request: SourceRequest) -> SourceRequest:
-        """`request`, with the questions for an operator about the source and the keys."""
+        """Return `request` with callbacks that prompt the user to choose the restore source and the keys."""
         return replace(
             request,
             ask=partial(ask_for_source, self.call, self.progress),
@@ -118,7 +120,7 @@ class Conversation:
         )
 
     def join(self, options: JoinOptions, request: SourceRequest) -> int:
-        """Join a running cluster. A new host gets its certificates and manifests from the repository of `request`."""
+        """Join a running cluster. A new host gets its certificates and manifests from the repository specified in `request`."""
         with self.here.plan_join(request, options) as (plan, facts):
             text = partial(texts.join_plan_text, plan, in_full=wants_details(self.call))
             if not show_plan(self.call, self.progress, plan, text, has_heading=True):
@@ -130,7 +132,7 @@ class Conversation:
             return self.carry_out(lambda: self.recovery.join(plan, facts.staged))
 
     def roll_back(self, before: str, answers: Answers) -> int:
-        """Undo the last recovery, or the one with the id `before`."""
+        """Roll back the most recent recovery, or the recovery whose ID is `before`."""
         job = RollbackJob(self.here, before, self.cluster_name)
         loss = job.loss
         keys = job.keys
@@ -148,13 +150,15 @@ class Conversation:
         return self.carry_out(partial(job.run, answers, typed), problem=unreadable_problem(keys.unreadable))
 
     def show_open_recovery(self) -> None:
-        """The dry run of --resume."""
+        """Show which recovery --resume would continue, without resuming it."""
         if (stopped := self.recovery.stopped()) is None:
             raise errors.RecoveryAbsent("there is no recovery to resume on this host")
         show_plan(self.call, self.progress, {"id": stopped.id}, lambda: f"resume {texts.recovery_title(stopped.id)}")
 
     def watch(self) -> bool:
-        """Show the progress of a recovery that is running, and its report. Returns whether there was one that has succeeded."""
+        """Follow a recovery that is already running and print its report. Return True if there was such a recovery and
+        it succeeded.
+        """
         journal = watch_recovery(self.here.tools.host, LocalDisk(), self.call.clock, self.call.reporting)
         if journal is None or journal.report is None:
             return False
@@ -175,7 +179,7 @@ class Conversation:
             self.carry_out(lambda: self.recovery.stand_by(plan, answers))
 
     def carry_out(self, work: Callable[[], Any], problem: str = "") -> int:
-        """Do the confirmed `work`, show its report, and return the exit status."""
+        """Run the confirmed `work`, print its report and return the exit status."""
         with outliving_the_terminal():
             report = carry_out(work, HostEnding(self.here), self.call.clock)
         if isinstance(report, RecoverReport | JoinReport):
@@ -187,7 +191,9 @@ class Conversation:
     def _confirm(
         self, verb: str, name: str, guard: Callable[[str], None], unreadable: Sequence[str], *, other_sources: int = 0
     ) -> str:
-        """Ask once: for the member's `name` if the `guard` wants one, else for a yes. Returns the name that the user has given."""
+        """Ask for confirmation, either by having the user type the member `name` if one is required or with a yes/no
+        prompt. Return the name that the user provided.
+        """
         is_asked = bool(name) and not self.cluster_name and sys.stdin.isatty()
         typed = ask_for_name(self.call, verb, name) if is_asked else self.cluster_name
         guard(typed)
@@ -198,24 +204,26 @@ class Conversation:
 
 
 def wants_details(call: Call) -> bool:
-    """Whether plans and reports are shown in full."""
+    """Check whether plans and reports should be shown in full (-v)."""
     return call.reporting.verbose
 
 
 def has_person(call: Call) -> bool:
-    """Whether somebody reads the plan, and can refuse it."""
+    """Check whether the user can be prompted, which requires that stdin is a terminal and --yes was not specified."""
     return not call.yes and sys.stdin.isatty()
 
 
 def ask_for_name(call: Call, verb: str, name: str) -> str:
-    """What the person types for the member `name`."""
+    """Prompt the user to confirm by typing the member name, and return the input."""
     question = texts.name_question(verb, name, in_full=wants_details(call))
     typed: str = click.prompt(question, default="", show_default=False, err=True)
     return typed
 
 
 def lockout_status(report: object) -> int:
-    """Return the exit status for a healthy cluster, which is a warning if part of the saved control plane is not back."""
+    """Return the exit status for a healthy cluster: a warning if the saved keys or other parts of the saved control
+    plane were not restored.
+    """
     is_locked_out = isinstance(report, RecoverReport) and report.pki is PkiAction.KEEP
     has_omissions = isinstance(report, RecoverReport | PkiReport) and bool(report.omissions)
     return ExitStatus.WARNINGS if is_locked_out or has_omissions else ExitStatus.OK
@@ -224,7 +232,7 @@ def lockout_status(report: object) -> int:
 def confirm_and_restore_pki(
     call: Call, progress: Progress, plan: PkiPlan, work: Callable[[], PkiReport], doctor: Command
 ) -> int:
-    """The dialogue that only brings the saved keys back. Returns the exit status."""
+    """Show the plan for restoring only the saved CAs and keys, ask for confirmation and apply it. Return the exit status."""
     if not show_plan(call, progress, plan, partial(texts.pki_plan_text, plan)):
         return ExitStatus.OK
     call.confirm("Restore the saved keys?")
@@ -236,7 +244,9 @@ def confirm_and_restore_pki(
 
 
 def show_plan(call: Call, progress: Progress, plan: Any, text: Callable[[], str], *, has_heading: bool = False) -> bool:
-    """Show the plan, whose `text` may have a heading of its own. Returns whether to carry it out."""
+    """Print the plan and return whether to apply it, which is False for a dry run. Set `has_heading` if `text` includes
+    its own heading.
+    """
     progress.finish()
     if call.dry_run:
         hint = "\n\nUse -v to show the steps." if has_heading and not wants_details(call) else ""
@@ -247,14 +257,18 @@ def show_plan(call: Call, progress: Progress, plan: Any, text: Callable[[], str]
 
 
 def show_report(call: Call, report: object, text: Callable[[], str], problem: str, doctor: Command) -> int:
-    """Returns the exit status: 0 only if the next verdict is "healthy". `problem` describes any other verdict."""
+    """Print the report and return the exit status, which is 0 only if the cluster is healthy. `problem` describes what
+    is still wrong, if anything.
+    """
     ending = f"\n\n{paragraph(f'Not healthy yet: {problem}. Run `{doctor}`')}" if problem else ""
     call.show(report, lambda: text() + ending)
     return ExitStatus.VERIFICATION_FAILED if problem else ExitStatus.OK
 
 
 def confirm_unreadable(call: Call, unreadable: Sequence[str], *, skip: bool) -> None:
-    """Raise `StartPrevented` unless a person accepts the `unreadable` values. --yes does not: a running cluster would stop."""
+    """Raise `StartPrevented` unless the user interactively agrees to continue despite the `unreadable` values. --yes is
+    not sufficient, because continuing could take down a running cluster.
+    """
     if not unreadable or skip:
         return
     question = "The API server may not become ready because some objects are unreadable. Continue?"
@@ -263,7 +277,9 @@ def confirm_unreadable(call: Call, unreadable: Sequence[str], *, skip: bool) -> 
 
 
 def ask_for_source(call: Call, progress: Progress, sources: Sequence[str]) -> int | None:
-    """--yes confirms a plan, but does not answer this question."""
+    """Ask the user to choose a restore source and return its index. Return None if the user cancels or cannot be
+    prompted; --yes does not make this choice.
+    """
     if not has_person(call):
         return None
     progress.finish()
@@ -280,7 +296,9 @@ def ask_for_source(call: Call, progress: Progress, sources: Sequence[str]) -> in
 
 
 def ask_for_pki(call: Call, progress: Progress, doubt: str) -> PkiWish:
-    """Ask which keys the cluster gets. --yes does not answer this question, and a dry run only mentions it."""
+    """Ask the user whether to restore the saved keys or keep the current ones. Return `PkiWish.NONE` in a dry run or if
+    the user cannot be prompted; --yes does not make this choice.
+    """
     if not has_person(call) or call.dry_run:
         return PkiWish.NONE
     progress.finish()

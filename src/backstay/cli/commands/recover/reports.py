@@ -1,8 +1,8 @@
-"""The plans and reports of `backstay recover` for people.
+"""Formats the plans and reports of `backstay recover`.
 
-Each fits into 24 lines of 80 columns. A plan has one sentence about what is wrong, then its warnings, then the same rows for every
-kind of recovery. `in_full` is for -v: it adds steps, ids, routine notices and the other sources above those rows, which a terminal
-keeps in view.
+Each is designed to fit an 80x24 terminal. A plan consists of a sentence describing the problem, any warnings, and
+summary rows that are the same for every kind of recovery. `in_full` (-v) adds the steps, IDs, routine notices and
+alternative sources above the summary, so that the summary stays visible.
 """
 
 from collections.abc import Iterable, Sequence
@@ -50,7 +50,7 @@ _PKI_RESTORED = "the saved CAs, service account key and flags are restored"
 
 
 def plan_text(plan: RecoverPlan, *, in_full: bool) -> str:
-    """The plan to create a cluster on this host."""
+    """Format the plan for creating a new cluster on this host."""
     owner, row = plan.owner, plan.sources[0]
     basis = ", based on the last restore test" if plan.is_timed_by_drill else ""
     exact: list[tuple[str, object]] = [
@@ -82,32 +82,34 @@ def plan_text(plan: RecoverPlan, *, in_full: bool) -> str:
 def plan_screen(
     plan: WithNotices, situation: str, details: Sequence[str], summary: Sequence[str], *, in_full: bool
 ) -> str:
-    """The paragraphs of any plan, in their order. The plans of earlier releases have no `situation`."""
+    """Assemble the paragraphs of a plan. `situation` is empty in plans created by earlier releases."""
     heading = [paragraph(printable(f"{_capitalized(situation)}."), indent="")] if situation else []
     middle = [*details, *notes(plan.notices)] if in_full else notes(warnings_of(plan))
     return "\n\n".join([*heading, *middle, *summary])
 
 
 def _capitalized(sentence: str) -> str:
-    """The name of etcd has no capital letter. No `situation` begins with another name."""
+    """Capitalise a sentence unless it starts with "etcd", which is the only name that can begin a plan's `situation`."""
     return sentence if sentence.startswith(f"{ETCD} ") else sentence[0].upper() + sentence[1:]
 
 
 def question(verb: str, other_sources: int = 0, *, in_full: bool) -> str:
-    """The question below a plan. It says what -v would add."""
+    """Return the confirmation prompt for a plan, with a hint about what -v would show."""
     others = f" and {counted(other_sources, 'other restore source')}" if other_sources else ""
     return f"{verb}?" if in_full else f"{verb}? (-v shows the steps{others})"
 
 
 def name_question(verb: str, name: str, *, in_full: bool) -> str:
-    """The question below a plan that gives up the data of a running member."""
+    """Return the prompt that asks for the member name before a running member's data is discarded."""
     text = f"To {verb[0].lower()}{verb[1:]}, type the member name {name}"
     with_hint = f"{text} (-v shows the steps)"
     return text if in_full or len(with_hint) > _LONGEST_QUESTION else with_hint
 
 
 def restores_row(row: SourceRow, missing: int | None, *, own: str = "", host: str = "") -> tuple[str, object]:
-    """The source and its keys. It lacks `missing` keys of the newest backup."""
+    """Return the "Restores" row, which shows the source and its key count. `missing` is the number of keys in the
+    latest backup that the source does not contain.
+    """
     text = source_title(row, own)
     if host:
         text += f", restored on {host}" if row.repository and not row.added_log else f" on {host}"
@@ -118,12 +120,12 @@ def restores_row(row: SourceRow, missing: int | None, *, own: str = "", host: st
 
 
 def _keys_text(keys: int, row: SourceRow | None) -> str:
-    """Return the number of keys in a source, worded so that it is not mistaken for the number of keys in its WAL."""
+    """Format a source's key count so that it cannot be mistaken for the number of keys in its WAL."""
     return counted(keys, "key") + (" in total" if row is not None and row.added_log else "")
 
 
 def loses_row(row: SourceRow, why_incomplete: str, *, adopts_log: bool, is_reinstalled: bool) -> tuple[str, object]:
-    """`why_incomplete` is empty if no acknowledged write is lost."""
+    """Return the "Data loss" row. `why_incomplete` is empty if no acknowledged writes will be lost."""
     if not why_incomplete:
         return "Data loss", "none"
     lost = loss_text(row, why_incomplete if adopts_log else "")
@@ -131,7 +133,7 @@ def loses_row(row: SourceRow, why_incomplete: str, *, adopts_log: bool, is_reins
 
 
 def pki_rows(pki: PkiAction) -> list[tuple[str, object]]:
-    """The row about the CA and the key for tokens, if the host has others than the backup."""
+    """Return the "Keys" row if the host's CA or service account signing key differs from the backup."""
     return [("Keys", _PKI[pki])] if pki else []
 
 
@@ -155,17 +157,17 @@ def _effects(plan: RecoverPlan | JoinPlan) -> list[tuple[str, object]]:
 
 
 def unreadable_rows(unreadable: Sequence[str]) -> list[tuple[str, object]]:
-    """The rows about the values for which nobody has a key."""
+    """Return a row for each description of values that no available key can decrypt."""
     return [("Unreadable", line) for line in unreadable]
 
 
 def notes(lines: Sequence[str]) -> list[str]:
-    """The paragraph with these lines, if there are any."""
+    """Return a "Note:" paragraph that lists `lines`, or an empty list if there are none."""
     return [f"Note:\n{bullets(lines)}"] if lines else []
 
 
 def source_title(row: SourceRow, own: str = "") -> str:
-    """A source as people say it. `own` is the data directory of this host's member."""
+    """Return a human-readable description of a restore source. `own` is the data directory of this host's member."""
     if not row.repository:
         return row.title or row.name
     time = moment(datetime.fromisoformat(row.backup_time), seconds=row.needs_seconds)
@@ -177,7 +179,7 @@ def source_title(row: SourceRow, own: str = "") -> str:
 
 
 def runners_up(rows: Sequence[SourceRow]) -> list[str]:
-    """The paragraphs about the sources after the first: those that could be used, and those that were left out."""
+    """Return the paragraphs that list the alternative restore sources and the sources that were rejected."""
     usable = [
         (row.options, _time_cell(row), _known(row.revision), _known(row.keys), _lost(row, "later writes"))
         for row in rows[1:]
@@ -194,7 +196,7 @@ def runners_up(rows: Sequence[SourceRow]) -> list[str]:
 
 
 def source_text(choice: SourceChoice, *, in_full: bool) -> str:
-    """The chosen source, for a distribution that restores the data itself."""
+    """Describe the chosen restore source, for a Kubernetes distribution that restores the data itself."""
     row = choice.rows[0]
     lost = "none (all writes acknowledged by this member are preserved)"
     if choice.why_incomplete:
@@ -205,7 +207,9 @@ def source_text(choice: SourceChoice, *, in_full: bool) -> str:
 
 
 def loss_text(row: SourceRow, why_incomplete: str) -> str:
-    """What an incomplete source loses. `why_incomplete` is only for a source with a member's log."""
+    """Describe the data that is lost by restoring from an incomplete source. Pass `why_incomplete` only if the source
+    includes a member's WAL.
+    """
     when = moment(datetime.fromisoformat(row.time), seconds=True) if row.time else ""
     if row.lost_revisions is not None:
         return f"{_lost(row)}, written after {when}" if row.lost_seconds is None and when else _lost(row)
@@ -219,7 +223,7 @@ def _lost(row: SourceRow, otherwise: str = "unknown") -> str:
 
 
 def _amounts(seconds: int | None, revisions: int | None) -> str:
-    """A loss in time and in revisions, as far as they are known."""
+    """Format a data loss as a duration and a number of revisions, omitting whichever is unknown."""
     time = "" if seconds is None else span_text(timedelta(seconds=seconds))
     count = "" if revisions is None else counted(revisions, "revision")
     return ", ".join(filter(None, (time, count)))
@@ -234,7 +238,7 @@ def _known(number: int | None) -> object:
 
 
 def join_plan_text(plan: JoinPlan, *, in_full: bool) -> str:
-    """The plan of a join."""
+    """Format the plan for joining a cluster."""
     exact = [
         ("Joins as", f"{plan.cluster_name} at {', '.join(plan.peer_urls)}"),
         ("Through", f"{plan.url} (cluster {plan.cluster})"),
@@ -247,7 +251,9 @@ def join_plan_text(plan: JoinPlan, *, in_full: bool) -> str:
 
 
 def join_rows(kept: Sequence[str], losing: Sequence[str]) -> list[tuple[str, object]]:
-    """The first rows of a plan in which the `kept` members go on serving. The `losing` ones may have writes of their own."""
+    """Return the first rows of a join plan. `kept` lists the members that keep running, and `losing` lists those whose
+    unreplicated writes may be lost.
+    """
     lost = "none (all acknowledged writes are preserved)"
     if losing:
         lost = f"any writes that exist only on {', '.join(losing)}"
@@ -258,23 +264,23 @@ def join_rows(kept: Sequence[str], losing: Sequence[str]) -> list[tuple[str, obj
 
 
 def leave_plan_text(plan: LeavePlan) -> str:
-    """The plan to remove a member, for people."""
+    """Format the plan for removing a member."""
     summary = pairs([("Removes", plan.name), ("Remaining", ", ".join(plan.remaining))])
     return "\n\n".join([*notes(plan.notices), summary])
 
 
 def leave_text(report: LeaveReport) -> str:
-    """The report of a removed member, for people."""
+    """Format the report shown after a member has been removed."""
     return pairs([("Removed", report.name), ("Remaining", ", ".join(report.remaining))])
 
 
 def stand_by_plan_text(plan: StandByPlan) -> str:
-    """The plan of `recover --stand-by` for people."""
+    """Format the plan for `recover --stand-by`."""
     return f"{_steps(plan.steps)}\n\nNote:\n{bullets(plan.notices)}"
 
 
 def report_text(report: RecoverReport, *, in_full: bool) -> str:
-    """The report of a new cluster on this host."""
+    """Format the report shown after a new cluster has been created on this host."""
     rows = [*recovered_rows(report), *backup_rows(report.backups, in_full=in_full), *_kept_rows(report.kept)]
     parts = [
         *([*report_details(report), *lost_keys(report)] if in_full else ()),
@@ -289,12 +295,12 @@ def report_text(report: RecoverReport, *, in_full: bool) -> str:
 
 
 def shown_notes(report: RecoverReport | JoinReport, *, in_full: bool) -> list[str]:
-    """Only -v shows a note that leaves nothing to do."""
+    """Return the notes to display. Notes that do not require any action are shown only with -v."""
     return [note for note in report.notes if in_full or note not in report.routine_notes]
 
 
 def report_details(report: RecoverReport) -> list[str]:
-    """The paragraphs that -v adds: the seconds of each step, the keys of each resource, and the proof."""
+    """Return the paragraphs that -v adds to the report: step durations, key counts per resource and how the data was verified."""
     who = "a real etcd" if report.proven_by.startswith("etcd") or not report.proven_by else report.proven_by
     proof = f"a restore test with {who}" if report.proof == "quarantine" else "file checksums only (no restore test)"
     rows = [
@@ -312,7 +318,7 @@ def report_details(report: RecoverReport) -> list[str]:
 
 
 def recovered_rows(report: RecoverReport) -> list[tuple[str, object]]:
-    """The first rows of a report."""
+    """Return the first rows of a recovery report, which show what was recovered and from which source."""
     keys = _keys_text(report.keys, report.source)
     recovered = ("Recovered", f"{report.cluster_name} from {_title_in(report)} ({keys})")
     return [recovered, ("Keys", _PKI_RESTORED)] if report.pki is PkiAction.RESTORE else [recovered]
@@ -323,7 +329,7 @@ def _title_in(report: RecoverReport) -> str:
 
 
 def backup_rows(backups: Sequence[str], *, in_full: bool) -> list[tuple[str, object]]:
-    """The row about the new backups, if there are any. Each is given as REPO@BACKUP."""
+    """Return the "Backed up" row if any new backups were taken. Each backup is given as REPO@BACKUP."""
     repositories = dict.fromkeys(backup.partition("@")[0] for backup in backups)
     destinations = f"a new backup was saved to {plural(len(repositories), 'repository', 'repositories')} {enumerated(repositories)}"
     return [("Backed up", ", ".join(backups) if in_full else destinations)] if backups else []
@@ -334,12 +340,12 @@ def _kept_rows(kept: Sequence[str]) -> list[tuple[str, object]]:
 
 
 def reminders(lines: Sequence[str]) -> list[str]:
-    """The paragraph about what a person still has to do, if there is anything."""
+    """Return a paragraph that lists the remaining manual steps, or an empty list if there are none."""
     return [f"Now:\n{bullets(dict.fromkeys(lines))}"] if lines else []
 
 
 def join_text(report: JoinReport, *, in_full: bool) -> str:
-    """The report of a join; the command for the next host comes last."""
+    """Format the report of a join, ending with the command to run on the next host."""
     rows = [
         ("Joined", f"{report.joined}, through {report.url}"),
         members_row(report),
@@ -353,7 +359,7 @@ def join_text(report: JoinReport, *, in_full: bool) -> str:
 
 
 def members_row(report: JoinReport) -> tuple[str, object]:
-    """The members after a join, and whether they were compared."""
+    """Return the row that lists the members after a join and states whether their data was compared."""
     names = ", ".join(sorted(member["name"] or member["id"] for member in report.members))
     compared = (
         "all with the same data" if report.hash is not None else "not compared because etcd requires authentication"
@@ -362,7 +368,7 @@ def members_row(report: JoinReport) -> tuple[str, object]:
 
 
 def join_details(report: JoinReport) -> list[str]:
-    """The paragraphs that -v adds: ids, seconds and the hash."""
+    """Return the paragraphs that -v adds to a join report: member IDs, timings and the checksum."""
     members = [(member["name"], member["role"], member["id"], member["url"]) for member in report.members]
     rows = [
         ("Promoted after", f"{report.seconds_to_voter:.1f} s"),
@@ -374,7 +380,7 @@ def join_details(report: JoinReport) -> list[str]:
 
 
 def stand_by_text(report: StandByReport, *, in_full: bool) -> str:
-    """The stopped parts, and the line for the host that recovers the cluster."""
+    """Format the report of `recover --stand-by`, including the --seen option to pass on the host that will recover the cluster."""
     rows = [("On standby", report.host)]
     if in_full:
         rows += [("Manifests", f"moved to {report.aside}"), ("Journal", report.journal)]
@@ -392,7 +398,7 @@ def stand_by_text(report: StandByReport, *, in_full: bool) -> str:
 
 
 def lost_text(report: RecoverReport, *, in_full: bool) -> str:
-    """How much a recovery has lost."""
+    """Describe how much data was lost in a recovery."""
     loss = report.loss
     if report.lost_nothing:
         lost = "nothing. All acknowledged writes were recovered."
@@ -413,7 +419,9 @@ def lost_text(report: RecoverReport, *, in_full: bool) -> str:
 
 
 def _changed_keys(report: RecoverReport) -> list[tuple[str, Keys]]:
-    """Empty if they are unknown."""
+    """Return the keys whose creation, change or deletion was undone by the recovery. The list is empty if nothing was
+    lost or the loss is unknown.
+    """
     loss = report.loss
     if report.lost_nothing or loss.why_unknown:
         return []
@@ -425,7 +433,7 @@ def _changed_keys(report: RecoverReport) -> list[tuple[str, Keys]]:
 
 
 def lost_keys(report: RecoverReport) -> list[str]:
-    """The paragraph that lists the keys whose changes are lost, if they are known."""
+    """Return the paragraph that lists the keys whose changes were lost, if they are known."""
     if not (kinds := _changed_keys(report)):
         return []
     lines = [paragraph(f"Since {printable(_title_in(report))}:")]
@@ -438,13 +446,13 @@ def lost_keys(report: RecoverReport) -> list[str]:
 
 
 def recovery_title(identifier: str) -> str:
-    """A recovery as people say it. Its id is its time."""
+    """Return a human-readable description of a recovery from its ID, which is its start time."""
     began = datetime.strptime(identifier, ID_FORMAT).replace(tzinfo=UTC)
     return f"the recovery started at {moment(began, seconds=True)}"
 
 
 def pki_plan_text(plan: PkiPlan) -> str:
-    """The plan that only brings the saved keys back."""
+    """Format the plan for restoring only the saved CAs and keys."""
     rows = [
         ("Keys", f"{_PKI_RESTORED} so that the nodes can reconnect"),
         ("Locks out", "clients with a certificate or token issued since the reinstallation"),
@@ -455,7 +463,7 @@ def pki_plan_text(plan: PkiPlan) -> str:
 
 
 def pki_question_text(doubt: str) -> str:
-    """Return the explanation above the question about the keys."""
+    """Return the explanation shown before the user is asked whether to restore the saved keys."""
     heading = paragraph(
         printable(f"The CA or the service account signing key differs from the backup, and {doubt}."), indent=""
     )
@@ -470,7 +478,7 @@ def pki_question_text(doubt: str) -> str:
 
 
 def pki_text(report: PkiReport, *, in_full: bool) -> str:
-    """The report of that plan."""
+    """Format the report shown after the saved CAs and keys have been restored."""
     rows = [
         ("Keys", f"{_PKI_RESTORED} on {', '.join(report.hosts)}"),
         *backup_rows(report.backups, in_full=in_full),
@@ -479,7 +487,7 @@ def pki_text(report: PkiReport, *, in_full: bool) -> str:
 
 
 def rollback_text(report: RollbackReport, *, in_full: bool) -> str:
-    """The report of a rollback for a person."""
+    """Format the report of a rollback."""
     rows: list[tuple[str, object]] = [
         ("Rolled back", recovery_title(report.id)),
         ("Old data", ", ".join(report.restored) or "none"),
@@ -506,6 +514,6 @@ def _steps(steps: Iterable[PlannedStep]) -> str:
 
 
 def _next(hosts: tuple[str, ...], command: str) -> str:
-    """The command for the next host, on its own line for copying."""
+    """Format the command to run on the next host, on its own line so that it can be copied."""
     others = f", then on {', '.join(hosts[1:])}" if hosts[1:] else ""
     return f"Next, on {hosts[0]}{others}:\n  {command}"

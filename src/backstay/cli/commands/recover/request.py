@@ -1,4 +1,4 @@
-"""The options of `backstay recover` as a request with exactly one mode."""
+"""Parses the options of `backstay recover` into a request with exactly one mode."""
 
 from pathlib import Path
 from typing import NamedTuple
@@ -13,7 +13,9 @@ from backstay.resolve.sources import Sources
 
 
 class NewData(NamedTuple):
-    """--join, --from, --at, or none of them: then the verdict chooses between a join and a bootstrap."""
+    """The recovery mode for --join, --from and --at, which is also the default. If none of these options is given, the
+    cluster's health determines whether the host joins or bootstraps a cluster.
+    """
 
     join: JoinOptions | None
     bootstrap: RecoverOptions
@@ -23,31 +25,31 @@ class NewData(NamedTuple):
 
 
 class StandBy(NamedTuple):
-    """--stand-by, or --leave."""
+    """The recovery mode for --stand-by and --leave."""
 
     leaving: str
     founder: str
 
 
 class Rollback(NamedTuple):
-    """--rollback."""
+    """The recovery mode for --rollback."""
 
     before: str
 
 
 class Resume:
-    """--resume."""
+    """The recovery mode for --resume."""
 
 
 class Inspection:
-    """--look."""
+    """The recovery mode that prints a summary of this host's etcd data (`--look`)."""
 
 
 Mode = NewData | StandBy | Rollback | Resume | Inspection
 
 
 class RecoverRequest(NamedTuple):
-    """The mode, and the options that several modes share."""
+    """A parsed `recover` invocation: the recovery mode and the options shared by several modes."""
 
     mode: Mode
     source: SourceRequest
@@ -58,7 +60,7 @@ class RecoverRequest(NamedTuple):
 
     @property
     def may_want_only_pki(self) -> bool:
-        """Whether the options ask for the saved keys, and name no data."""
+        """Whether `--pki restore` was given without any option that selects the data to restore."""
         if not isinstance(self.mode, NewData) or self.mode.bootstrap.pki is not PkiWish.RESTORE:
             return False
         return not (self.source.text or self.source.sources.at or self.answers.seen or self.answers.gone)
@@ -91,7 +93,7 @@ def parse_request(
     sources: Sources,
     pki: str | None,
 ) -> RecoverRequest:
-    """Raises `Usage` if the options do not fit together."""
+    """Build a `RecoverRequest` from the command-line options. Raise `Usage` if the options conflict."""
     _refuse_empty({"--from": source, "SOURCE": argument, "--join": join, "--leave": leave_name})
     _refuse_contradictions({"--from": source, "SOURCE": argument})
     source = source or argument
@@ -173,7 +175,9 @@ def _distribution(name: str) -> Distribution:
 
 
 def _refuse_empty(given: dict[str, str | None]) -> None:
-    """An empty value must not count as a missing option, because `recover` without options replaces the data."""
+    """Raise `Usage` if an option has an empty value. It must not be treated as omitted, because `recover` without
+    options replaces the data.
+    """
     if empty := next((name for name, value in given.items() if value == ""), ""):
         raise errors.Usage(
             f"{empty} is empty", next_step="if the value comes from a shell variable, check that the variable is set"

@@ -1,4 +1,4 @@
-"""The plan and the question of `backstay recover --rollback`, for one host and for several."""
+"""The plan output and confirmation prompt of `backstay recover --rollback`, for one or several hosts."""
 
 import sys
 from collections.abc import Sequence
@@ -11,7 +11,7 @@ from backstay.recover.rollback import OldData, RollbackLoss, greatest_loss, refu
 
 
 def loss_rows(losses: Sequence[RollbackLoss]) -> list[tuple[str, object]]:
-    """The writes since the recovery, as a row of a plan."""
+    """Return the "Data loss" row of a rollback plan, which describes the writes made since the recovery."""
     if not losses:
         return [("Data loss", "none")]
     loss = greatest_loss(losses)
@@ -25,7 +25,7 @@ def loss_rows(losses: Sequence[RollbackLoss]) -> list[tuple[str, object]]:
 
 
 def key_rows(notices: Sequence[str], unreadable: Sequence[str], *, has_restored_pki: bool) -> list[tuple[str, object]]:
-    """The keys that change with the old data, as rows of a plan."""
+    """Return the rollback plan rows that describe how the CAs and encryption keys change when the old data is restored."""
     pki = (
         [("Keys", "the CAs, service account key and flags from before the recovery are restored")]
         if has_restored_pki
@@ -35,7 +35,9 @@ def key_rows(notices: Sequence[str], unreadable: Sequence[str], *, has_restored_
 
 
 def confirm_rollback(call: Call, losses: Sequence[RollbackLoss], cluster_name: str) -> str:
-    """Ask once, and return the name of the member that the user has given. Raises `RollbackRefused` and `Interrupted`."""
+    """Ask the user to confirm the rollback, and return the member name that was provided. Raise `RollbackRefused` if a
+    required name is missing or wrong, and `Interrupted` if the user declines.
+    """
     if any(loss.needs_name for loss in losses) and not cluster_name and sys.stdin.isatty():
         question = f"To discard these writes, type the member name {greatest_loss(losses).member}"
         typed: str = click.prompt(question, default="", show_default=False, err=True)

@@ -1,1 +1,1 @@
-"""`backstay restore`: the command, its plan, and its targets."""
+"""The `backstay restore` command, including its plan output and restore targets."""

@@ -1,4 +1,4 @@
-"""`backstay restore`: restore a backup as a snapshot file or as a data directory, and verify the result."""
+"""The `backstay restore` command, which restores a backup to a snapshot file or data directory and verifies the result."""
 
 import os
 from collections.abc import Callable, Iterator
@@ -201,14 +201,15 @@ def command(
     call.show(data, lambda: _with_companions(text(), beside, call.reporting))
     chosen = choice.chosen
     is_doubtful = bool(opened.unchecked or chosen.elsewhere) or (copies is not None and copies.is_doubtful)
-    if chosen.unread and (target or only_plan or state.doubt):  # the companions are not in the archive
+    # Unreadable archived changes do not affect a restore of only the control-plane files, which are not archived.
+    if chosen.unread and (target or only_plan or state.doubt):
         report_unread(chosen, call.reporting)
         is_doubtful = True
     return ExitStatus.WARNINGS if is_doubtful else ExitStatus.OK
 
 
 def _refuse_repository_options(location: str, *, of_folder: bool, of_repository: bool) -> None:
-    """Raise `Usage` for options that a file or a folder cannot follow."""
+    """Raise `Usage` if an option is not supported for a snapshot file or a directory of snapshots."""
     is_directory = os.path.isdir(location)
     if of_repository or (of_folder and not is_directory):
         kind, options = ("a directory of snapshots", "") if is_directory else ("a file", "--at, --cluster, ")
@@ -219,7 +220,7 @@ def _refuse_repository_options(location: str, *, of_folder: bool, of_repository:
 
 
 def _from_file(call: RepositoryCall, target: str, options: DataDirOptions | None, at: str, cluster: str) -> None:
-    """Restore a snapshot file, or the file of a folder that `at` and `cluster` choose."""
+    """Restore a snapshot file. If the source is a directory of snapshots, `at` and `cluster` select the file."""
     unpacking = call.access.unpacking()
     source = Path(call.location)
     if file_status.is_dir(source):
@@ -307,7 +308,7 @@ def _with_companions(text: str, beside: CompanionsRestore | None, reporting: Rep
 
 
 def as_data(restored: RestoredPoint, state: State) -> dict[str, Plain]:
-    """The result for JSON and YAML; keys are stable."""
+    """Return the restore result as plain data for JSON and YAML output. The field names are stable."""
     plan, directory = restored.plan, restored.directory
     return {
         **state_plain(state, plan.facts, restored.rebuilt.keys),
@@ -330,7 +331,9 @@ def as_data(restored: RestoredPoint, state: State) -> dict[str, Plain]:
 
 
 def as_text(restored: RestoredPoint, state: State, *, in_full: bool) -> str:
-    """The result for people: one sentence, and what they must know to use it. `in_full` adds the proof and every change."""
+    """Format the restore result as a one-sentence summary with notes on using the data. `in_full` adds the verification
+    details and all changes made to the data.
+    """
     plan, directory_plan = restored.plan, restored.directory_plan
     origin = f" in {name}" if (name := implied_repository()) else ""
     following = _next_with_file(plan) if in_full else ""
@@ -408,7 +411,9 @@ def _next_with_file(plan: PointPlan) -> str:
 
 
 def _announce(target: Path, options: DataDirOptions | None, reporting: Reporting) -> None:
-    """A name without a suffix, or with etcd's, may be meant as a directory."""
+    """Report the restore target. If a file name has no extension or ends in `.etcd`, add a hint, because the user may
+    have meant a data directory.
+    """
     sentence = f"restoring to {target}, {_kind(options)}"
     if options is None and target.suffix in ("", ".etcd"):
         reporting.note(f"{sentence} (add a trailing slash to restore to a data directory)")

@@ -1,4 +1,4 @@
-"""`backstay restore --companions DIR`: restore the files that were stored with a backup, below a new directory."""
+"""The `backstay restore --companions DIR` command, which restores a backup's control-plane files into a new directory."""
 
 import os
 from pathlib import Path
@@ -16,7 +16,9 @@ from backstay.text.values import size_text
 
 
 class CompanionsRestore:
-    """Restores the companions of one backup to one directory. Raises `CompanionsMissing`, `TargetExists`."""
+    """Restores a backup's control-plane files to a directory. Raises `CompanionsMissing` if the backup has none, and
+    `TargetExists` if the directory already exists.
+    """
 
     def __init__(self, point: PointReader, directory: Path, access: Access) -> None:
         self._point, self._directory, self._access = point, directory, access
@@ -25,14 +27,14 @@ class CompanionsRestore:
         self._owners_kept = False
 
     def run(self) -> None:
-        """Write the files, all or none. Raises the errors of `restore_companions`."""
+        """Write the control-plane files atomically. Errors from `restore_companions` are propagated."""
         brought = restore_companions(
             self._point, self._directory, self._access.identities(), disk=LocalDisk(), as_root=os.geteuid() == 0
         )
         self._done, self._owners_kept = True, brought.owners_kept
 
     def as_data(self) -> dict[str, Plain]:
-        """The files, and whether they were restored, for JSON and YAML."""
+        """Return the file list and whether the files were restored, for JSON and YAML output."""
         return {
             "directory": str(self._directory),
             "changed": self._done,
@@ -41,7 +43,7 @@ class CompanionsRestore:
         }
 
     def as_text(self, *, with_files: bool) -> str:
-        """The result for people. A dry run always lists the files."""
+        """Format the result as text. A dry run always lists the files."""
         word = "Certificates and configuration in" if self._done else "Would write certificates and configuration to"
         text = f"{word} {self._directory}:\n\n{companions_table(self._files)}"
         if self._done and not with_files:
@@ -53,7 +55,7 @@ class CompanionsRestore:
 
 
 def companion_plain(file: Companion) -> Plain:
-    """One file for JSON and YAML, without its content."""
+    """Return a control-plane file's metadata for JSON and YAML output."""
     return {
         "path": file.path,
         "kind": file.kind,
@@ -66,7 +68,7 @@ def companion_plain(file: Companion) -> Plain:
 
 
 def companions_table(files: tuple[Companion, ...]) -> str:
-    """The files as a table."""
+    """Format the control-plane files as a table."""
     rows = [
         (
             file.kind,

@@ -1,7 +1,7 @@
-"""The options of `backstay restore` for data directories.
+"""The options of `backstay restore` for restoring to a data directory.
 
-@directory_options      -> directory: DirectoryOptions
-directory.directory_options("DIR/")  the argument for `plan_restore`; None for a file
+The `@directory_options` decorator passes a `DirectoryOptions` to the command. Its `directory_options` method returns
+the argument for `plan_restore`, or None if the target is a file.
 """
 
 import functools
@@ -24,7 +24,7 @@ _MOST = (1 << 63) - 1
 
 @dataclass(frozen=True, slots=True)
 class DirectoryOptions:
-    """The given options. An option that was not given is None or False."""
+    """The data directory options from the command line. Omitted options are None or False."""
 
     name: str | None
     initial_cluster: str | None
@@ -38,10 +38,12 @@ class DirectoryOptions:
     clear_alarms: bool
 
     def directory_options(self, target: str) -> DataDirOptions | None:
-        """The directories to create for `--to target`; None if `target` is a file. Raises `Usage`, `MembershipInvalid`."""
+        """Return the data directories to create for `--to target`, or None if `target` is a file. Raise `Usage` if the
+        options conflict, and `MembershipInvalid` if the member settings are invalid.
+        """
         has_usual_name = (
             Path(target).name == f"{self.name or members.DEFAULT_NAME}.etcd"
-        )  # etcd's default for --data-dir
+        )  # NAME.etcd is etcd's default for --data-dir.
         if not (is_directory_target(target) or has_usual_name or self.all_members):
             self._refuse_any(target)
             return None
@@ -89,7 +91,7 @@ class DirectoryOptions:
 
 
 def directory_options(function: CommandBody) -> CommandBody:
-    """Add these options to a command; its body gets them as `directory`."""
+    """Add the data directory options to a command, which receives them as its `directory` argument."""
 
     add = functools.partial(Option, section=SECTION)
     parameters: list[click.Parameter] = [

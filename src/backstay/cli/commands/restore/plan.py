@@ -1,4 +1,6 @@
-"""`backstay restore --plan`: the bytes to read and write, the time, the Kubernetes objects, and what no backup of etcd has."""
+"""The `backstay restore --plan` output: the bytes to read and write, the estimated duration, the Kubernetes objects in
+the backup and what an etcd backup does not include.
+"""
 
 import os
 import tempfile
@@ -25,7 +27,7 @@ from backstay.text.values import size_text, span_text
 
 
 class RestorePreview:
-    """The forecast of a restore."""
+    """A preview of what a restore would produce and how long it would take."""
 
     def __init__(
         self, repository: Repository, point: PointReader, state: State, decryption: Decryption | None = None
@@ -46,7 +48,7 @@ class RestorePreview:
         self._keys = sum(self.seen.resources.values()) + self.seen.other_keys
 
     def as_data(self, target: str) -> dict[str, Plain]:
-        """The forecast for JSON and YAML; keys are stable."""
+        """Return the restore preview as plain data for JSON and YAML output. The field names are stable."""
         seen = self.seen
         return {
             **state_plain(self.state, self.facts, self._keys),
@@ -79,7 +81,7 @@ class RestorePreview:
         }
 
     def as_text(self, target: str, *, in_full: bool) -> str:
-        """The forecast for people. `in_full` adds the hashes of the backup."""
+        """Format the restore preview as text. `in_full` adds the backup's hashes."""
         seen, took = self.seen, self.duration
         how = f"based on its verification on {day(took.measured)}" if took.measured else "estimated from its size"
         rows: list[tuple[str, object]] = [

@@ -1,1 +1,1 @@
-"""`backstay retention`: which backups a repository keeps."""
+"""The `backstay retention` commands, which control which backups a repository keeps."""

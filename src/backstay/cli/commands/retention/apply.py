@@ -1,4 +1,4 @@
-"""`backstay retention apply`: mark the backups that the policy does not keep."""
+"""The `backstay retention apply` command, which marks expired backups for deletion."""
 
 import re
 from datetime import datetime
@@ -77,7 +77,9 @@ def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str
 
 
 def _require_one_policy(plan: Plan, configured: ConfiguredPolicy, now: datetime) -> None:
-    """Raise `RetentionRefused` if the plan drops backups that backstay.toml keeps: no sweep would delete them."""
+    """Raise `RetentionRefused` if the plan would mark backups that the policy in backstay.toml retains, because they
+    would never be pruned.
+    """
     own = (point for point in plan.decision.points if point.cluster == configured.cluster.name)
     reasons = decide(own, now, configured.policy).reasons
     if kept := [point.id for point in plan.decision.drop if reasons.get(point.id)]:

@@ -1,4 +1,4 @@
-"""`backstay retention break-lease`: take the maintenance lock from a host that hangs."""
+"""The `backstay retention break-lease` command, which breaks the maintenance lock held by an unresponsive host."""
 
 import click
 

@@ -1,4 +1,4 @@
-"""`backstay retention merge`: merge the data files that only later backups need."""
+"""The `backstay retention merge` command, which merges data files that are kept only because later backups depend on them."""
 
 import os
 

@@ -1,4 +1,4 @@
-"""`backstay retention plan`: show which backups a policy keeps and deletes."""
+"""The `backstay retention plan` command, which shows which backups a retention policy would keep or delete."""
 
 from collections.abc import Collection
 
@@ -26,7 +26,7 @@ from backstay.text.plural import counted
 from backstay.text.values import size_text
 
 SHORT_HASH = 8
-"""So many digits of the hash of a plan are enough for `retention apply`."""
+"""The minimum number of hex digits of a plan hash that `retention apply` accepts."""
 
 WHY_REFUSED = {
     Guard.WINDOW_REDUCED: "the policy has a shorter retention period than before",
@@ -80,7 +80,7 @@ def plan(call: RepositoryCall, *, retention: RetentionOptions, now: str) -> int:
 
 
 def as_plain(plan: Plan, policy_source: str) -> dict[str, Plain]:
-    """A plan for JSON and YAML."""
+    """Convert a retention plan to plain data for JSON and YAML output."""
     decision = plan.decision
     fading, ends = {point.id for point in plan.remove_history_of}, kept_until(decision, plan.policy)
     return {
@@ -113,13 +113,13 @@ def as_plain(plan: Plan, policy_source: str) -> dict[str, Plain]:
 
 
 def _without_rules(policy: Policy) -> str:
-    """A policy that is only a period, as with `--keep 30d`, or only a number."""
+    """Describe a retention policy that consists only of a period (as with `--keep 30d`) or a number of backups."""
     last = f"the last {policy.minimum_points}"
     return f"all backups for {Period.of(policy.all_within)}, and {last}" if policy.all_within else last
 
 
 def as_text(plan: Plan, policy_source: str, *, verbose: bool) -> str:
-    """A plan for people. A terminal gets the reasons in short, and with `verbose` also in full."""
+    """Format a retention plan as text. On a terminal, the reasons are abbreviated; `verbose` also lists them in full."""
     decision = plan.decision
     if not decision.points:
         return "No backups yet."
@@ -182,7 +182,9 @@ def _table(plan: Plan, fading: Collection[str]) -> str:
 
 
 def _how_to_apply(plan: Plan) -> str:
-    """The last line on a terminal, which has the hash only if somebody needs it."""
+    """Return the closing hint on how to apply the plan, including its hash. The hint is shown only on a terminal and
+    only if the plan changes anything.
+    """
     if not is_screen() or not (plan.decision.drop or plan.remove_history_of):
         return ""
     allowed = options("--allow", [guard.value for guard in plan.refused])

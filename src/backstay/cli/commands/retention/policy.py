@@ -1,9 +1,9 @@
-"""The policy that the retention commands use, from their options or from backstay.toml, and the plan that follows from it.
+"""Builds the retention policy from command-line options or backstay.toml, and computes the resulting plan.
 
-@policy_options    -> retention: RetentionOptions     (--keep, --all-within, --minimum-points, --zone, --allow, --requires-copy)
-retention.plan(repository, access, reporting, now)    the plan, and where its policy comes from
+The `@policy_options` decorator adds --keep, --all-within, --minimum-points, --zone, --allow and --requires-copy, and
+passes them to the command as a `RetentionOptions`. Its `plan` method returns the plan and the source of the policy.
 
-If backstay.toml has REPO, by its name or its location, the policy comes from the tier of its cluster, unless --keep is given.
+If backstay.toml lists REPO by name or location, the policy comes from its cluster's tier unless --keep is given.
 """
 
 import re
@@ -38,10 +38,10 @@ _LENGTH = re.compile(r"\d+ ?[a-z]+")
 
 @dataclass(frozen=True, slots=True)
 class RetentionOptions:
-    """The options of a policy. An option that was not given is None.
+    """The retention policy options from the command line. Omitted options are None or empty.
 
-    An empty `cluster` means all clusters. If `requires_copy` names a repository, a backup is deleted only if that repository has
-    it too.
+    An empty `cluster` means all clusters. If `requires_copy` specifies a repository, a backup is deleted only if that
+    repository also contains it.
     """
 
     keep: tuple[str, ...]
@@ -53,7 +53,9 @@ class RetentionOptions:
     requires_copy: str
 
     def plan(self, repository: Repository, access: Access, reporting: Reporting, now: datetime) -> tuple[Plan, str]:
-        """The plan at `now`, and the origin of its policy. Raises the errors of reading `repository` and its second copy."""
+        """Return the retention plan as of `now` and the source of its policy. Errors from reading `repository` or the
+        required second repository are propagated.
+        """
         configured = None if self.keep else configured_policy(access, self.cluster)
         policy = self._policy(DEFAULT if configured is None else configured.policy)
         cluster = self.cluster if configured is None else configured.cluster.name
@@ -76,11 +78,11 @@ class RetentionOptions:
         return plan, policy_source
 
     def check(self) -> None:
-        """Raise `Usage` for an invalid policy, before opening anything."""
+        """Validate the policy options without opening a repository. Raise `Usage` if they are invalid."""
         self._policy(DEFAULT)
 
     def _policy(self, base: Policy) -> Policy:
-        """`base`, with the values of the given options instead of its own. Raises `Usage`."""
+        """Return the `base` policy with the command-line overrides applied. Raise `Usage` if an option is invalid."""
         lengths = [spec for spec in self.keep if _LENGTH.fullmatch(spec)]
         whole = [parse_period(length, "--keep") for length in lengths]
         whole += [] if self.all_within is None else [parse_period(self.all_within, "--all-within")]
@@ -104,7 +106,9 @@ class RetentionOptions:
         access: Access,
         reporting: Reporting,
     ) -> Collection[str] | None:
-        """The backups that may be deleted because another repository has them; None if no second copy is required."""
+        """Return the IDs of the backups that may be deleted because another repository contains them, or None if no
+        second repository is required.
+        """
         if self.requires_copy:
             with opened_repository(self.requires_copy, access, reporting) as other:
                 return held_by(catalogue.points, other)
@@ -112,7 +116,7 @@ class RetentionOptions:
 
 
 def policy_options(function: CommandBody) -> CommandBody:
-    """Add the options of a policy to a command; its body gets them as `retention`."""
+    """Add the retention policy options to a command, which receives them as its `retention` argument."""
 
     parameters = [
         Option(["--keep"], multiple=True, metavar="EVERY:FOR", section=POLICY,
@@ -156,7 +160,7 @@ def _policy_options(
 
 
 def parse_period(text: str, where: str) -> timedelta:
-    """The length of time in `text`, such as `24h`, `7d` or `0`. Raises `Usage`."""
+    """Parse a duration such as `24h`, `7d` or `0`. Raise `Usage` if it is invalid."""
     try:
         return timedelta(0) if text == "0" else Period.parse(text).length
     except ValueError as problem:

@@ -1,4 +1,4 @@
-"""`backstay retention retire`: record that a repository expects no more backups of a cluster."""
+"""The `backstay retention retire` command, which records that a repository should no longer expect backups of a cluster."""
 
 import click
 

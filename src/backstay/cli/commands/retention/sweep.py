@@ -1,4 +1,4 @@
-"""`backstay retention sweep`: prune a repository. It deletes the data that no remaining backup needs."""
+"""The `backstay retention sweep` command, which prunes a repository by deleting the data that no remaining backup needs."""
 
 import click
 
@@ -18,7 +18,7 @@ from backstay.text.values import size_text
 
 
 def report_merges(merges: MergeProofs, reporting: Reporting) -> ExitStatus:
-    """Warn about merged files that are wrong or could not be decrypted. Returns the exit status."""
+    """Warn about merged data files that failed verification or could not be decrypted, and return the exit status."""
     if merges.unread:
         count = len(merges.unread)
         reporting.warn(

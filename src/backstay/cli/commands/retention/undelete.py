@@ -1,4 +1,4 @@
-"""`backstay retention undelete`: keep backups that were marked for deletion."""
+"""The `backstay retention undelete` command, which cancels the pending deletion of backups."""
 
 from collections.abc import Sequence
 from datetime import datetime
@@ -69,7 +69,9 @@ def undelete_backups(call: RepositoryCall, *, points: tuple[str, ...], everythin
 
 
 def _choose(copies: AllCopies, words: Sequence[str], now: datetime) -> list[Backup]:
-    """The marked copies of the backups that `words` name, or of all backups. Raises `PointNotExpired`."""
+    """Return the backups specified in `words` that are marked for deletion, or all marked backups if `words` is empty.
+    Raise `PointNotExpired` if a specified backup is not marked.
+    """
     backups = copies.backups
     recallable = copies.run(lambda place: place.recallable())
 

@@ -1,1 +1,1 @@
-"""`backstay run`: the command that timers and pods start."""
+"""The `backstay run` command, which systemd timers and pods invoke to take scheduled backups."""

@@ -1,4 +1,4 @@
-"""`backstay run`: back up one cluster whenever a backup is due, or check once with --once."""
+"""The `backstay run` command, which backs up a cluster whenever a backup is due. With --once, it checks once and exits."""
 
 from collections.abc import Mapping
 from functools import partial

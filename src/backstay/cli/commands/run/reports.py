@@ -1,4 +1,6 @@
-"""The output of `backstay run` for a plan, an agent and a maintainer: as plain data with stable keys, and for people."""
+"""Formats the plans and results of `backstay run` for backup agents and maintenance hosts, as text and as structured
+data with stable field names.
+"""
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime
@@ -30,7 +32,7 @@ lazy from backstay.repository.notes.verification_results import DRILLED, SAME_FI
 
 
 def show_plan(call: Call, plan: AgentPlan | Mapping[str, bool]) -> None:
-    """Print the plan of an agent or a maintainer."""
+    """Print the dry-run plan for a backup agent or a maintenance host."""
     if isinstance(plan, AgentPlan):
         call.show(plan_plain(plan), lambda: plan_text(plan))
     else:
@@ -38,7 +40,7 @@ def show_plan(call: Call, plan: AgentPlan | Mapping[str, bool]) -> None:
 
 
 def show_result(call: Call, result: RunResult) -> None:
-    """Print what a run has done. With --quiet, only failures: in cron, every line becomes a mail."""
+    """Print the result of a scheduled run. With --quiet, only failures are printed, because cron sends any output by email."""
     report, has_failed = result.report, result.status is not ExitStatus.OK
     if call.reporting.quiet and call.output is Format.TABLE and not (result.has_worked and has_failed):
         return
@@ -59,7 +61,7 @@ def show_result(call: Call, result: RunResult) -> None:
 
 
 def plan_plain(plan: AgentPlan) -> dict[str, Plain]:
-    """The plan of a run for JSON and YAML."""
+    """Convert the plan for a scheduled run to plain data for JSON and YAML output."""
     return {
         "now": time_plain(plan.now),
         "due": bool(plan.due),
@@ -80,7 +82,7 @@ def plan_plain(plan: AgentPlan) -> dict[str, Plain]:
 
 
 def plan_text(plan: AgentPlan) -> str:
-    """The plan of a run for people."""
+    """Format the plan for a scheduled run as text."""
     head = (
         f"Would back up now to {named_repositories(plan.due)}"
         if plan.due
@@ -105,7 +107,9 @@ def plan_text(plan: AgentPlan) -> str:
 
 
 def agent_plain(report: AgentReport, restored: RestoredPoint | None = None) -> dict[str, Plain]:
-    """The run of an agent for JSON and YAML; keys are stable. `restored` is the restore of `run --test`."""
+    """Convert a backup agent's report to plain data for JSON and YAML output, with stable field names. `restored` is
+    the result of the restore test in `run --test`.
+    """
     failure = report.source_failure
     return {
         **({} if restored is None else {"restored": _restored_plain(restored)}),
@@ -188,13 +192,15 @@ def _problem_plain(problem: errors.BackstayError) -> dict[str, Plain]:
 
 
 def _own_warnings(outcome: CopyOutcome) -> list[Finding]:
-    """Events are left out, because they are printed once for all repositories."""
+    """Return a repository's warnings, excluding events, which are printed once for all repositories."""
     found = one_per_event(list(dict.fromkeys(outcome.findings)))
     return [one for one in found if isinstance(one, Finding) and one.severity > Severity.NOTE]
 
 
 def _unmounted_files(outcome: CopyOutcome) -> list[Finding]:
-    """These notes are printed too, because only a pod can see what it lacks."""
+    """Return the notes about control-plane files that are not mounted. They are printed here because missing mounts can
+    be detected only from inside the pod.
+    """
     return [one for one in dict.fromkeys(outcome.findings) if one.code == COMPANION_NOT_MOUNTED.code]
 
 
@@ -209,9 +215,10 @@ def _needs_attention(outcome: CopyOutcome) -> bool:
 
 
 def agent_text(report: AgentReport, restored: RestoredPoint | None = None, *, every_repository: bool) -> str:
-    """The run of an agent for people: one line, and the repositories that need attention, or `every_repository`.
+    """Format a backup agent's report as a summary line followed by the repositories that need attention, or by all of
+    them if `every_repository` is set.
 
-    `restored` is the restore of `run --test`.
+    `restored` is the result of the restore test in `run --test`.
     """
     following = f"next run {moment(report.next_start)}"
     if report.turn_of and not report.due:
@@ -220,7 +227,8 @@ def agent_text(report: AgentReport, restored: RestoredPoint | None = None, *, ev
             "a few minutes, this host will take over"
         )
     if not report.due:
-        # After a failure, nothing is due for a while. Report the failure again, because "nothing is due" sounds like a success.
+        # No backup is due during the retry delay after a failure. Repeat the error, because "no backup is due" would
+        # suggest success.
         waiting = {name: problem for name in report.copies if (problem := report.memory.of(name).problem)}
         if problem := report.memory.source_problem or next(iter(waiting.values()), ""):
             kind = errors.catalogue().get(problem)
@@ -296,7 +304,7 @@ def _event_lines(outcomes: Sequence[CopyOutcome], now: datetime) -> list[str]:
 
 
 def maintenance_plain(report: MaintenanceReport) -> dict[str, Plain]:
-    """The run of a maintainer for JSON and YAML; keys are stable."""
+    """Convert a maintenance report to plain data for JSON and YAML output. The field names are stable."""
     return {
         "cluster": report.cluster,
         "started": time_plain(report.started),
@@ -320,7 +328,7 @@ def _maintenance_as_plain(outcome: MaintenanceOutcome) -> dict[str, Plain]:
 
 
 def maintenance_text(report: MaintenanceReport) -> str:
-    """The run of a maintainer for people."""
+    """Format a maintenance report as text."""
     lines = [f"{report.cluster}: maintenance completed in {report.seconds:.1f} s"]
     for outcome in report.outcomes:
         if outcome.result is None:
@@ -341,12 +349,14 @@ def maintenance_text(report: MaintenanceReport) -> str:
 
 
 def rebuilds_plain(rebuilds: Mapping[str, bool]) -> dict[str, Plain]:
-    """The plan of a maintainer: for each copy, whether it would rebuild the newest backup."""
+    """Convert a maintenance plan to plain data that shows, for each repository, whether the latest backup would be
+    test-restored.
+    """
     return {"copies": [{"name": name, "rebuild": wanted} for name, wanted in rebuilds.items()]}
 
 
 def rebuilds_text(rebuilds: Mapping[str, bool]) -> str:
-    """The plan of a maintainer for people."""
+    """Format a maintenance plan as text."""
     return "\n".join(
         f"{name}: would verify{' and test-restore the latest backup' if wanted else ''}, merge data files and delete "
         "the backups that are marked for deletion"

@@ -1,1 +1,1 @@
-"""`backstay serve`: the embedded store as a server process, with etcd's flags, log lines and signals."""
+"""The `backstay serve` command, which runs the embedded server with etcd-compatible flags, logging and signal handling."""

@@ -1,7 +1,9 @@
-"""`backstay serve`: read the settings from flags, variables or a file, and serve the store until a signal arrives.
+"""The `backstay serve` command, which reads settings from flags, environment variables or a file and runs the embedded
+server until it receives a signal.
 
-The settings are checked before anything is opened. If a port is in use, a certificate is invalid or the directory is locked, the
-command ends without changes. While the command serves, it writes a log in etcd's format to stderr.
+The settings are validated before anything is opened. If a port is in use, a certificate is invalid or the data
+directory is locked, the command exits without making changes. While running, the server logs to stderr in etcd's
+format.
 """
 
 import gc
@@ -49,9 +51,10 @@ _log = logging.getLogger(__name__)
 
 
 def private_url() -> str:
-    """Return the URL of a socket in this user's private directory. Raises `ListeningFailed`.
+    """Return the URL of a Unix socket in this user's private directory. Raise `ListeningFailed` if the directory cannot
+    be created.
 
-    This is the default address of `serve --from`, because a backup contains every Secret.
+    `serve --from` listens on this socket by default, because a backup contains all of the cluster's Secrets.
     """
     directory = private_directory(creates=True)
     if directory is None:
@@ -210,7 +213,9 @@ def command(
 
 
 def _serve(resolved: Resolved, backup: ServedBackup | None, encryption: StoreEncryption | None, greeting: str) -> None:
-    gc.disable()  # imported modules and loaded data stay for ever, so garbage collection of them would waste time
+    # Disable garbage collection during startup, because the imported modules and loaded data live for the rest of the
+    # process.
+    gc.disable()
     try:
         prepare_process()
         resolve_lazy_imports("backstay.formats")
@@ -253,7 +258,7 @@ def _described(settings: ServerSettings, source: str | None) -> Any:
         advertise_client_urls=list(settings.advertise_client_urls),
         snapshot_count=settings.snapshot_count,
         quota_backend_bytes=settings.quota_bytes,
-        v2_deprecation="write-only",  # the value that etcd logs if it does not serve the v2 API
+        v2_deprecation="write-only",  # etcd logs this value when it does not serve the v2 API.
     )
 
 

@@ -1,4 +1,4 @@
-"""What `backstay serve` prints instead of serving: the plan of --dry-run, and the unit of --print-systemd-unit."""
+"""The output of `backstay serve --dry-run` and `backstay serve --print-systemd-unit`."""
 
 from collections.abc import Sequence
 from pathlib import Path
@@ -16,13 +16,13 @@ _DEFAULT_QUOTA = 2 << 30
 
 
 def show_plan(resolved: Resolved, source: str | None, output: Format) -> None:
-    """Print the plan."""
+    """Print the server's effective settings for --dry-run."""
     plan = planned(resolved, source)
     show(plan, output, lambda: "\n".join(_lines(plan)))
 
 
 def planned(resolved: Resolved, source: str | None) -> dict[str, Any]:
-    """The plan for JSON and YAML; keys are stable."""
+    """Return the server's effective settings for JSON and YAML output. The field names are stable."""
     settings = resolved.settings
     there = file_status.exists(settings.data_directory / MEMBER)
     return {
@@ -117,6 +117,6 @@ LimitCORE=0
 
 
 def systemd_unit(program: Sequence[str], arguments: Sequence[str], directory: Path, *, has_keys: bool = False) -> str:
-    """The unit that runs `program` with `arguments` in `directory`. Both paths are absolute."""
+    """Return a systemd unit that runs `program` with `arguments` in `directory`. Both paths must be absolute."""
     command = " \\\n    ".join(quoted(word) for word in (*program, *arguments))
     return _UNIT.format(command=command, keys=_KEYS if has_keys else "", directory=str(directory).replace("%", "%%"))

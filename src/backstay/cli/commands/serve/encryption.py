@@ -1,4 +1,4 @@
-"""The options of `backstay serve` for encryption at rest: the file with the keys, and the keys that are lost."""
+"""The encryption-at-rest options of `backstay serve`: the key file and the names of any lost keys."""
 
 import asyncio
 import logging
@@ -21,14 +21,16 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class StoreEncryption:
-    """The file that --encryption-config names, and the names of the lost keys, which --without-key lists."""
+    """The key file from --encryption-config and the names of the lost keys from --without-key."""
 
     file: Path
     given_up: tuple[str, ...] = ()
 
     @classmethod
     def given(cls, file: Path | None, given_up: tuple[str, ...]) -> StoreEncryption | None:
-        """The options of the command; None if no file is given. Raises `Usage` for --without-key alone."""
+        """Build the encryption settings from the command-line options, or return None if no key file was given. Raise
+        `Usage` if --without-key is used without a key file.
+        """
         if file is None and given_up:
             raise errors.Usage(
                 "--without-key can only be used with --encryption-config",
@@ -40,22 +42,27 @@ class StoreEncryption:
 
     @property
     def arguments(self) -> tuple[str, ...]:
-        """These options as arguments for a systemd unit."""
+        """The encryption options as command-line arguments for a systemd unit."""
         return f"--encryption-config={self.file}", *(f"--without-key={name}" for name in self.given_up)
 
     def checked(self) -> StoreOptions:
-        """The keys, for checking a store without opening it. Raises the errors of `read_store_keys`."""
+        """Read the encryption keys so that a database can be checked without opening it. Errors from `read_store_keys`
+        are propagated.
+        """
         return StoreOptions(sealing=read_store_keys(self.file), given_up=self.given_up)
 
     async def change_keys(self, server: OpenedServer) -> None:
-        """Read the file again, and make a running server use it. Raises `StoreKeyMissing` and the errors of `read_store_keys`."""
-        # On another thread, because a KMS plugin may take seconds to answer.
+        """Reload the key file and apply it to the running server. Raise `StoreKeyMissing` if a required key is missing;
+        errors from `read_store_keys` are propagated.
+        """
+        # Read the keys in a separate thread because a KMS plugin may take seconds to respond.
         server.change_keys(await asyncio.to_thread(read_store_keys, self.file))
 
     def read(self) -> StoreOptions:
-        """The keys. Also turns off core dumps of this process, which would contain the keys. Waits up to a minute for a KMS plugin.
+        """Read the encryption keys, waiting up to a minute for a KMS plugin. Also disable core dumps, which would
+        contain the keys.
 
-        Raises the errors of `read_store_keys`.
+        Errors from `read_store_keys` are propagated.
         """
         resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
 

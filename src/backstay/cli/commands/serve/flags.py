@@ -1,7 +1,8 @@
-"""etcd's flags as options of `backstay serve`, created from the table in `server/settings`.
+"""Defines etcd's flags as options of `backstay serve`, based on the table in `server/settings`.
 
-Like in Go, flags can have one dash or two, and a switch takes its value only after an equals sign. This module accepts every flag
-of etcd, and `resolve` then ignores or refuses the flags that backstay does not support. The help lists only supported flags.
+As in Go, flags may start with one or two dashes, and a boolean flag takes a value only after an equals sign. Every etcd
+flag is accepted here; `resolve` later ignores or rejects those that backstay does not support. The help text lists only
+the supported flags.
 """
 
 from collections.abc import Mapping, Sequence
@@ -27,7 +28,7 @@ _PREFIX = "etcd_"
 
 
 class ServeCommand(Command):
-    """A command with all of etcd's flags. Its body reads them with `given_flags`."""
+    """A command that accepts all of etcd's flags. The command function retrieves them with `given_flags`."""
 
     def __init__(self, *args: Any, **attributes: Any) -> None:
         attributes["params"] = [*(attributes.get("params") or ()), *etcd_options()]
@@ -38,7 +39,7 @@ class ServeCommand(Command):
 
 
 def given_flags(values: Mapping[str, Any]) -> dict[str, str]:
-    """The given flags as text, from the arguments of a command's body."""
+    """Extract the etcd flags that were specified from a command's keyword arguments, with their values as strings."""
     return {
         name.removeprefix(_PREFIX).replace("_", "-"): str(value).lower() if isinstance(value, bool) else str(value)
         for name, value in values.items()
@@ -47,7 +48,7 @@ def given_flags(values: Mapping[str, Any]) -> dict[str, str]:
 
 
 def with_two_dashes(arguments: Sequence[str]) -> list[str]:
-    """Replace `-name a` by `--name a`, only for etcd's flags."""
+    """Rewrite single-dash etcd flags such as `-name` to `--name`, leaving other arguments unchanged."""
 
     def rewritten(argument: str) -> str:
         name = argument.removeprefix("-").partition("=")[0]
@@ -58,7 +59,7 @@ def with_two_dashes(arguments: Sequence[str]) -> list[str]:
 
 
 def etcd_options() -> list[click.Parameter]:
-    """An option for every flag of etcd."""
+    """Return a click option for each etcd flag."""
     options: list[click.Parameter] = [
         Option(
             [f"--{CONFIG_FILE}", f"{_PREFIX}config_file"],

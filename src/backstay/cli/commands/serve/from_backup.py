@@ -1,6 +1,7 @@
-"""`backstay serve --from`: serve a file or a directory directly, or a backup of a repository after rebuilding it.
+"""Implements `backstay serve --from`. A snapshot or data directory is served directly; a backup in a repository is
+first restored to a temporary file.
 
-Messages go to the server's log. The repository is closed before the server starts.
+Messages are written to the server's log. The repository is closed before the server starts.
 """
 
 import logging
@@ -31,7 +32,7 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class ServedBackup:
-    """The options for the backup to serve."""
+    """The command-line options that select the backup to serve."""
 
     source: str
     at: str
@@ -43,7 +44,9 @@ class ServedBackup:
 
     @property
     def arguments(self) -> tuple[str, ...]:
-        """These options as arguments for a systemd unit. Secrets stay in files and in the environment."""
+        """The backup options as command-line arguments for a systemd unit. They do not include secrets, which remain in
+        files and environment variables.
+        """
         options = [f"--from={self.source}"]
         options += [f"--at={self.at}"] if self.at else []
         options += [f"--at-revision={self.at_revision}"] if self.at_revision is not None else []
@@ -54,16 +57,16 @@ class ServedBackup:
         return tuple(options)
 
     def check(self) -> None:
-        """Check that a file or a directory can be opened. A repository or a folder of snapshots is not checked."""
+        """Check that the snapshot or data directory can be opened. Repositories and directories of snapshots are not checked."""
         if not has_several_backups(self.source, self.access):
             unpacking = self.access.unpacking(scratch=self.scratch, adopt_log=self.adopt_log)
             with local_snapshot(self.source, self.access, SilentProgress(), self.scratch) as path:
                 open_store(path, refuse_in_use=False, unpacking=unpacking).close()
 
     def open(self, settings: ServerSettings, keys: StoreOptions | None = None) -> OpenedServer:
-        """Open the server. `keys` has the keys of an encrypted store.
+        """Open a server for the backup. `keys` contains the encryption keys if the data is encrypted.
 
-        Raises the errors of `open_backup`, `open_point_server` and of opening a repository.
+        Errors from `open_backup`, `open_point_server` and opening the repository are propagated.
         """
         beside_log = Reporting(log_format=LogFormat.JSON, progress=ProgressMode.NEVER)
         found = find_repository(self.source, self.access)

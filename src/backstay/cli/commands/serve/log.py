@@ -1,7 +1,7 @@
-"""The server's log in etcd's format, so that tools for etcd's log can read it.
+"""Writes the server's log in etcd's JSON or console format so that existing tools can parse it.
 
-json       {"level":"info","ts":"2026-11-25T00:05:55.401219Z","caller":"cli/commands/serve/process.py:63","msg":"...","name":"a"}
-console    2026-11-25T00:05:55.401219Z <tab> info <tab> cli/commands/serve/process.py:63 <tab> ... <tab> {"name": "a"}
+{"level":"info","ts":"2026-11-25T00:05:55.401219Z","caller":"serve/process.py:63","msg":"...","name":"a"}
+2026-11-25T00:05:55.401219Z <tab> info <tab> serve/process.py:63 <tab> ... <tab> {"name": "a"}
 """
 
 import contextlib
@@ -41,7 +41,7 @@ _STREAMS = ("default", "stderr", "stdout")
 
 
 class EtcdFormatter(logging.Formatter):
-    """Writes each record as one line, in one of etcd's two formats."""
+    """Formats each log record as a single line in etcd's JSON or console format."""
 
     def __init__(self, layout: LogFormat) -> None:
         super().__init__()
@@ -65,7 +65,7 @@ class EtcdFormatter(logging.Formatter):
 
 @contextlib.contextmanager
 def http2_debugging(environment: Mapping[str, str]) -> Iterator[None]:
-    """Log HTTP/2 frames as plain lines if GODEBUG requests it, like programs in Go."""
+    """Log HTTP/2 frames as plain text if GODEBUG contains `http2debug=2`, as Go programs do."""
     if "http2debug=2" not in environment.get("GODEBUG", "").split(","):
         yield
         return
@@ -85,7 +85,9 @@ def http2_debugging(environment: Mapping[str, str]) -> Iterator[None]:
 
 @contextlib.contextmanager
 def logging_to(settings: LogSettings) -> Iterator[None]:
-    """Log everything of this process according to `settings`, until the `with` block ends. Raises `TargetUnwritable`."""
+    """Configure process-wide logging from `settings` for the duration of the `with` block. Raise `TargetUnwritable` if
+    a log file cannot be opened.
+    """
     handlers = [_handler(output) for output in settings.outputs]
     root, own = logging.getLogger(), logging.getLogger("backstay")
     level = _LEVELS[settings.level]
@@ -94,7 +96,7 @@ def logging_to(settings: LogSettings) -> Iterator[None]:
         handler.setFormatter(EtcdFormatter(settings.format))
         root.addHandler(handler)
     own.setLevel(level)
-    root.setLevel(max(level, logging.WARNING))  # debug messages of libraries do not help an operator
+    root.setLevel(max(level, logging.WARNING))  # Debug messages from libraries are not useful to operators.
     try:
         yield
     finally:
@@ -118,7 +120,7 @@ def _handler(output: str) -> logging.Handler:
 
 @contextlib.contextmanager
 def still(phase: str, *, every_seconds: float = 5.0) -> Iterator[None]:
-    """Log regularly that `phase` continues, because opening a large directory can take half a minute."""
+    """Periodically log that `phase` is still in progress, because opening a large data directory can take 30 seconds."""
     over = threading.Event()
     began = time.monotonic()
 

@@ -1,9 +1,9 @@
-"""The serving process: its limits, its signals, and its notifications to systemd.
+"""Manages the server process: resource limits, signal handling and systemd notifications.
 
-SIGTERM, SIGINT    running calls finish, streams end, the directory is closed, and the exit status is 0;
-                   a second signal ends the process at once
-SIGHUP             the certificates, and the keys of an encrypted store, are read again; if the new files cannot be used, the
-                   server continues with the old certificates and keys
+* SIGTERM and SIGINT let in-flight requests finish, close streams and the data directory, and exit with status 0. A
+  second signal stops the server immediately.
+* SIGHUP reloads the certificates and any encryption keys. If the new files are unusable, the server keeps using the old
+  ones.
 """
 
 import asyncio
@@ -23,46 +23,52 @@ from backstay.server import sd_notify
 from backstay.telemetry.log import fields
 
 SWITCH_SECONDS = 0.0005
-"""The longest time for which the store's thread waits for another Python thread. The default of 5 ms would delay every call."""
+"""The interpreter's thread switch interval, which bounds how long the database thread waits for another Python thread.
+The default of 5 ms would add latency to every request.
+"""
 
 
 def prepare_process() -> None:
-    """Switch threads often, keep some freed memory, and allow as many open files as possible: each connection needs three."""
+    """Tune the process for serving: shorten the thread switch interval, retain some freed memory for reuse, and raise
+    the open file limit, because each connection needs three file descriptors.
+    """
     sys.setswitchinterval(SWITCH_SECONDS)
     keep_small_blocks(SERVER_KEPT_BYTES)
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    with contextlib.suppress(OSError, ValueError):  # some systems report a hard limit that cannot be set
+    with contextlib.suppress(OSError, ValueError):  # Some systems report a hard limit that cannot be set.
         resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
 
 
 GRACE_SECONDS = 5.0
-"""After a stop signal, running calls have this much time to finish."""
+"""The time that in-flight requests have to finish after a shutdown signal."""
 
 _log = logging.getLogger(__name__)
 
 
 class Served(Protocol):
-    """An opened server, which listens from `start` to `stop`."""
+    """An opened server, which accepts connections between the calls to `start` and `stop`."""
 
     @property
     def traffic(self) -> tuple[tuple[str, str, bool], ...]:
-        """For each address: the protocol (`grpc+http`), the address, and whether it uses TLS. Known after `start`."""
+        """The protocol (such as `grpc+http`), address and TLS status of each listener. Available after `start`."""
         ...
 
     async def start(self) -> None:
-        """Begin to listen. Raises `ListeningFailed` and `ServerCertificateUnusable`."""
+        """Start listening. Raise `ListeningFailed` if an address cannot be bound, and `ServerCertificateUnusable` if a
+        certificate cannot be loaded.
+        """
         ...
 
     async def wait(self) -> None:
-        """Wait until the server stops. Raises the error that stopped it."""
+        """Wait until the server stops. If an error stopped it, raise that error."""
         ...
 
     async def stop(self, grace_seconds: float) -> None:
-        """Let running calls finish for at most `grace_seconds`, then close everything."""
+        """Wait up to `grace_seconds` for in-flight requests to finish, then shut down."""
         ...
 
     def reload_certificates(self) -> None:
-        """Read certificates again. Raises `ServerCertificateUnusable`."""
+        """Reload the TLS certificates. Raise `ServerCertificateUnusable` if they cannot be loaded."""
         ...
 
 
@@ -72,9 +78,9 @@ async def serve(
     reload_keys: Callable[[], Coroutine[None, None, None]] | None = None,
     greeting: str = "",
 ) -> None:
-    """Serve until a signal arrives, and print `greeting` once clients can connect.
+    """Serve until a shutdown signal is received, printing `greeting` once clients can connect.
 
-    Raises the error of the store if the store cannot continue.
+    If the database fails, raise its error.
     """
     loop = asyncio.get_running_loop()
     signalled = asyncio.Event()
@@ -86,7 +92,7 @@ async def serve(
         _reload(served, environment)
         if reload_keys is not None:
             task = asyncio.ensure_future(_change_keys(reload_keys()))
-            reloading.add(task)  # without a reference, Python could delete the task before it ends
+            reloading.add(task)  # Keep a reference so that the task is not garbage-collected before it finishes.
             task.add_done_callback(reloading.discard)
 
     def stop(number: signal.Signals) -> None:
@@ -95,7 +101,8 @@ async def serve(
 
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop, number)
-    if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # `nohup` ignores SIGHUP, and it must stay ignored
+    # If SIGHUP is ignored, as under `nohup`, leave it ignored.
+    if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:
         loop.add_signal_handler(signal.SIGHUP, reload)
     try:
         await served.start()
@@ -120,7 +127,7 @@ async def serve(
 
 
 async def _stopped(served: Served, signalled: asyncio.Event, *, hurry: bool) -> None:
-    """Stop the server. Running calls can finish first, unless `hurry` is true or a second signal arrives."""
+    """Stop the server, letting in-flight requests finish unless `hurry` is set or a second signal is received."""
     _log.info("closing etcd server")
     stopping = asyncio.ensure_future(served.stop(0.0 if hurry else GRACE_SECONDS))
     again = asyncio.ensure_future(signalled.wait())

@@ -1,3 +1,3 @@
-"""`backstay snapshot`: save, check and restore snapshots."""
+"""The `backstay snapshot` commands, which save, verify and restore etcd snapshots."""
 
 __all__: list[str] = []

@@ -1,6 +1,7 @@
-"""`backstay snapshot restore`: etcdutl's command and flags, with additional checks.
+"""The `backstay snapshot restore` command, which accepts etcdutl's flags and performs additional checks.
 
-This module reads the arguments, and shows the plan or the report. `jobs.restore.snapshot` does the work.
+This module parses the arguments and prints the plan or report. The restore itself is implemented in
+`jobs.restore.snapshot`.
 """
 
 from pathlib import Path

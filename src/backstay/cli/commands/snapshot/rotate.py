@@ -1,4 +1,6 @@
-"""`backstay snapshot rotate`: save a backup as an ordinary file to one or more places, and delete old backups in these places."""
+"""The `backstay snapshot rotate` command, which saves a snapshot as a plain file to one or more destinations and
+deletes old snapshots from them.
+"""
 
 import re
 from contextlib import ExitStack
@@ -159,7 +161,8 @@ def command(
             state_directory=access.state_directory,
             max_key_loss=limit or configured_key_loss(reached.options.endpoints, environment),
         )
-        # The snapshot is in plain text, and a disk keeps the blocks of a deleted file.
+        # Do not stage an encrypted backup on the destination disk, because the staged snapshot is plaintext and its
+        # blocks remain on disk after deletion.
         parent = local[0] if local and sealing.recipients is None else access.scratch()
 
         def rotate_from(sender: Endpoint | None) -> Rotation:
@@ -199,7 +202,7 @@ def _share(text: str) -> float:
 
 
 def as_data(rotation: Rotation) -> dict[str, Plain]:
-    """The result for JSON and YAML; keys are stable."""
+    """Return the rotation result as plain data for JSON and YAML output. The field names are stable."""
     record = rotation.record
     return {
         "file": record.file,
@@ -212,7 +215,7 @@ def as_data(rotation: Rotation) -> dict[str, Plain]:
 
 
 def as_text(rotation: Rotation) -> str:
-    """The result for people."""
+    """Format the rotation result as text."""
     record = rotation.record
     head = f"{record.file}: {size_text(record.size)}, revision {record.revision}, verified: {rotation.saved.reached}"
     return "\n".join([head, *(_arrival_line(arrival) for arrival in rotation.arrivals)])
@@ -258,7 +261,9 @@ def _plan_line(destination: Destination, cleanup: Cleanup) -> str:
 
 
 def _strangers(cleanup: Cleanup) -> list[str]:
-    """A line about old backups that stay, because they may belong to another cluster; empty if there are none."""
+    """Return a line reporting the old backups that were kept because they may belong to another cluster, or an empty
+    list if there are none.
+    """
     names = [
         name for name, why in cleanup.decision.why.items() if why in (Reason.ANOTHER_CLUSTER, Reason.CLUSTER_UNKNOWN)
     ]
@@ -273,7 +278,9 @@ def _strangers(cleanup: Cleanup) -> list[str]:
 
 
 def _open(location: str, access: Access, stack: ExitStack) -> Destination | Arrival:
-    """The destination, or its failure: a disk that is not mounted must not cost the other places their backups."""
+    """Open a destination. If its storage is unavailable, return the failure instead of raising it, so that an unmounted
+    disk does not prevent backups to the other destinations.
+    """
     try:
         return stack.enter_context(opened_plain_destination(location, access))
     except errors.StorageAbsent as problem:
@@ -281,10 +288,10 @@ def _open(location: str, access: Access, stack: ExitStack) -> Destination | Arri
 
 
 def _kept_for(text: str, reporting: Reporting) -> timedelta:
-    """How long old backups stay.
+    """Parse the --keep retention period.
 
-    `1m` can mean a minute or a month, and `0` means "no limit" in many tools. For such a value, the function
-    warns, and all old backups stay.
+    `1m` could mean a minute or a month, and `0` means "no limit" in many tools. For these ambiguous values, print a
+    warning and keep all old backups.
     """
     if re.fullmatch(r"\d+m", text, re.ASCII):
         reporting.warn(
@@ -305,7 +312,7 @@ def _kept_for(text: str, reporting: Reporting) -> timedelta:
         return Period.parse(text).length
     except ValueError as problem:
         try:
-            return timedelta(seconds=duration_seconds(text))  # Go's format, such as 90.5m, is also accepted
+            return timedelta(seconds=duration_seconds(text))  # Also accept Go's duration format, such as 90.5m.
         except ValueError:
             raise click.BadParameter(str(problem), param_hint="--keep") from problem
 

@@ -1,4 +1,6 @@
-"""`backstay snapshot salvage`: rescue the readable keys of a damaged store, and report the missing keys."""
+"""The `backstay snapshot salvage` command, which recovers the readable keys from a corrupt database and reports which
+keys are missing.
+"""
 
 from dataclasses import replace
 from pathlib import Path
@@ -74,7 +76,9 @@ def command(call: Call, *, damaged: Path, target: Path, without_doubtful: bool, 
 
 
 def as_data(salvage: Salvage, target: Path, sha256: str | None) -> dict[str, Plain]:
-    """The report for JSON and YAML; keys are stable. `sha256` is null if nothing was written."""
+    """Return the salvage report as plain data for JSON and YAML output, with stable field names. `sha256` is None if no
+    file was written.
+    """
     counts = salvage.tally.counts
     return {
         "source": shown(salvage.damaged.path),
@@ -110,7 +114,7 @@ def _missing(missing: Missing) -> dict[str, Plain]:
 
 
 def as_text(salvage: Salvage, target: Path, *, is_written: bool) -> str:
-    """The report for a person."""
+    """Format the salvage report as text."""
     counts = salvage.tally.counts
     found = [(counts[Origin.TREE], "in the database")]
     found.append((counts[Origin.STRAY] + counts[Origin.DOUBTFUL], "on pages that the database no longer uses"))
@@ -138,7 +142,9 @@ def as_text(salvage: Salvage, target: Path, *, is_written: bool) -> str:
 
 
 def _lost(salvage: Salvage) -> str:
-    """The missing data: first keys without their newest version, then keys that lost only older versions."""
+    """Format the table of missing data. Keys whose latest version is missing are listed before keys that lost only
+    older versions.
+    """
     rows = [
         (_revisions(missing), _name(missing))
         for missing in sorted(salvage.missing, key=lambda missing: missing.superseded)

@@ -1,6 +1,8 @@
-"""`backstay snapshot save`: etcdctl's command with its arguments, messages and exit statuses, and with verification.
+"""The `backstay snapshot save` command, which matches etcdctl's arguments, messages and exit statuses and also verifies
+the snapshot.
 
-The command prints the same lines as etcdctl, and then the report of the verification. With `-o json` it prints only the report.
+The command prints the same lines as etcdctl, followed by the verification report. With `-o json`, it prints only the
+report.
 """
 
 from collections.abc import Sequence
@@ -195,7 +197,7 @@ def _save_stored(
 
 
 def as_data(report: SaveReport) -> dict[str, Plain]:
-    """The report for JSON and YAML; keys are stable."""
+    """Return the snapshot report as plain data for JSON and YAML output. The field names are stable."""
     kv = report.hash_kv
     return {
         "file": str(report.path),
@@ -231,7 +233,7 @@ def as_data(report: SaveReport) -> dict[str, Plain]:
 
 
 def as_text(report: SaveReport, reporting: Reporting) -> str:
-    """The lines of etcdctl, and the result of the verification; with -v, its whole report."""
+    """Format etcdctl's usual output followed by a verification summary, or by the full report with -v."""
     lines = [f"Snapshot saved at {report.path}"]
     if report.storage_version:
         lines.append(f"Server version {report.storage_version}")

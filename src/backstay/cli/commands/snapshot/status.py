@@ -1,4 +1,4 @@
-"""`backstay snapshot status`: the numbers of a snapshot, printed as etcd's tools print them."""
+"""The `backstay snapshot status` command, which prints a snapshot's statistics in the same format as etcd's tools."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -50,7 +50,8 @@ def status(*, file: Path, release: str, unpacking: Unpacking, output: EtcdFormat
 
     To check the status of scheduled backups, use `backstay status`.
     """
-    # etcd's tool prints nothing to stderr with `-w json`, and scripts read both streams.
+    # Suppress JSON progress events, because etcdutl does not write to stderr with `-w json` and scripts may read both
+    # streams.
     progress = replace(reporting, json_phases=False).watch()
     try:
         with open_store(file, refuse_in_use=False, unpacking=replace(unpacking, progress=progress)) as store:
@@ -82,7 +83,7 @@ def status(*, file: Path, release: str, unpacking: Unpacking, output: EtcdFormat
 
 
 def rendered(status: Status, dialect: Dialect, output: EtcdFormat) -> str:
-    """`status` in one of etcd's formats."""
+    """Format a snapshot's status in one of etcd's output formats."""
     if output is EtcdFormat.JSON:
         return etcd_json(status.as_json())
     if output is EtcdFormat.YAML:

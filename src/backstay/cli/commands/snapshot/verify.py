@@ -1,4 +1,4 @@
-"""`backstay snapshot verify`: verify a snapshot up to a level, and report all checks and findings."""
+"""The `backstay snapshot verify` command, which verifies a snapshot to a given level and reports all checks and findings."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -72,7 +72,7 @@ def command(
 
 
 def verify_file(call: Call, file: Path, unpacking: Unpacking, level: Level, etcd_version: str = "") -> int:
-    """Verify one file or data directory, show the report, and return the exit status."""
+    """Verify a snapshot file or data directory, print the report and return the exit status."""
     with (
         call.progress() as progress,
         open_store(file, refuse_in_use=False, unpacking=replace(unpacking, progress=progress)) as store,
@@ -92,7 +92,7 @@ def verify_file(call: Call, file: Path, unpacking: Unpacking, level: Level, etcd
 
 
 def as_data(file: Path, verification: Verification) -> dict[str, Plain]:
-    """The report for JSON and YAML; keys are stable."""
+    """Return the verification report as plain data for JSON and YAML output. The field names are stable."""
     inspection = verification.inspection
     kv = inspection.hash_kv
     return {
@@ -122,7 +122,7 @@ def as_data(file: Path, verification: Verification) -> dict[str, Plain]:
 
 
 def as_text(file: Path, verification: Verification) -> str:
-    """The report for a person."""
+    """Format the full verification report as text."""
     inspection = verification.inspection
     head = pairs(
         [
@@ -147,13 +147,13 @@ def _truncations(verification: Verification) -> list[Finding]:
 
 
 def _truncated_text(file: Path, verification: Verification) -> str:
-    """The report on a file without its end. All other findings may only follow from that."""
+    """Format the report for a truncated file. Other findings are omitted because they may be a consequence of the truncation."""
     sentence = f"DAMAGED: {shown(file)} is truncated; do not restore it. Use -v to show all checks."
     return f"{findings_table(_truncations(verification))}\n\n{paragraph(printable(sentence))}"
 
 
 def one_line(file: Path, verification: Verification) -> str:
-    """The report on a good file for a terminal. It names the level if that is not the usual one."""
+    """Format a one-line report for a valid file. The verification level is included if it is not the default."""
     inspection = verification.inspection
     facts = f"{counted(inspection.records.key_count, 'key')}, revision {inspection.current_revision}"
     if verification.wanted is not Level.COHERENT:
@@ -162,7 +162,7 @@ def one_line(file: Path, verification: Verification) -> str:
 
 
 def verdict(file: Path, verification: Verification) -> str:
-    """The verdict in one sentence."""
+    """Return a one-sentence summary of the verification result."""
     severity = worst(verification.findings)
     if severity is Severity.ERROR:
         return paragraph(f"DAMAGED: do not restore {shown(file)} until you have reviewed the errors above.")
@@ -174,7 +174,7 @@ def verdict(file: Path, verification: Verification) -> str:
 
 
 def result_of(check: Check) -> str:
-    """The result of a check in one word: passed, note, warning, error, or impossible."""
+    """Return the result of a check: `passed`, `note`, `warning`, `error` or `impossible`."""
     severity = worst(check.findings)
     if severity is not None:
         return str(severity)

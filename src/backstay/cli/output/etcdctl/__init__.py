@@ -1,5 +1,6 @@
-"""The output of etcdctl for each answer of etcd, in every format, byte for byte.
+"""Reproduces etcdctl's output for each etcd response, byte for byte, in every output format.
 
-`response.py` defines an answer, the other modules create answers from etcd's messages, and `golang.py` formats values like Go.
-All functions are pure. Bytes that are not UTF-8 become surrogates, so that the output can contain the original bytes.
+`response.py` defines `Printable`, `golang.py` formats values as Go does, and the other modules build a `Printable` from
+each etcd message. All functions are pure. Bytes that are not valid UTF-8 are decoded as surrogates so that the original
+bytes can be written out.
 """

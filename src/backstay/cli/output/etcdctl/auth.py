@@ -1,4 +1,4 @@
-"""The output of etcdctl for users, roles and authentication."""
+"""etcdctl-compatible output for users, roles and authentication."""
 
 from collections.abc import Iterator, Sequence
 
@@ -27,14 +27,16 @@ HeaderResponse = (
 
 
 def done_answer(sentence: str, response: HeaderResponse, *, is_hex: bool) -> Printable:
-    """For every command that changes users or roles: a sentence, and the header of the response."""
+    """Return the output for commands that modify users or roles: a confirmation message and the response header."""
     return Printable(lambda: sentence, response, lambda: lines(*header_lines(response.header, is_hex=is_hex)))
 
 
 def names_answer(
     names: Sequence[str], response: Message, header: rpc.ResponseHeader | None = None, *, is_hex: bool = False
 ) -> Printable:
-    """For `user list` and `role list`. Only `role list` supports the format `fields`, and passes a `header` for it."""
+    """Return the output for `user list` and `role list`. Only `role list` supports the `fields` format, for which it
+    passes `header`.
+    """
     if header is None:
         return Printable(lambda: lines(*names), response)
     return Printable(
@@ -45,12 +47,12 @@ def names_answer(
 
 
 def user_answer(name: str, response: rpc.AuthUserGetResponse) -> Printable:
-    """For `user get`."""
+    """Return the output for `user get`."""
     return Printable(lambda: lines(f"User: {name}", " ".join(["Roles:", *response.roles])), response)
 
 
 def role_answer(name: str, response: rpc.AuthRoleGetResponse, *, is_hex: bool) -> Printable:
-    """For `role get`, and for each role of `user get --detail`."""
+    """Return the output for `role get`, which is also used for each role in `user get --detail`."""
     return Printable(
         lambda: lines(*_role_simple(name, response.perm)),
         response,
@@ -62,7 +64,7 @@ def role_answer(name: str, response: rpc.AuthRoleGetResponse, *, is_hex: bool) -
 
 
 def auth_status_answer(response: rpc.AuthStatusResponse) -> Printable:
-    """For `auth status`."""
+    """Return the output for `auth status`."""
     return Printable(
         lambda: lines(
             f"Authentication Status: {truth(response.enabled)}",
@@ -73,7 +75,7 @@ def auth_status_answer(response: rpc.AuthStatusResponse) -> Printable:
 
 
 def revoked_sentence(role: str, key: str, range_end: bytes) -> str:
-    """The message of `role revoke-permission`."""
+    """Return the confirmation message for `role revoke-permission`."""
     if not range_end:
         return f"Permission of key {key} is revoked from role {role}"
     end = f"{OPEN_END}" if range_end == FROM_KEY else f"{text_of(range_end)})"
@@ -84,7 +86,7 @@ def _role_simple(name: str, permissions: Sequence[auth.Permission]) -> Iterator[
     yield f"Role {name}"
     for title, kind in (("KV Read:", auth.Permission.READ), ("KV Write:", auth.Permission.WRITE)):
         yield title
-        if name == ROOT and not permissions:  # the role root may do everything
+        if name == ROOT and not permissions:  # The root role implicitly has access to all keys.
             yield f"\t[, {OPEN_END}"
         for permission in permissions:
             if permission.permType in (kind, auth.Permission.READWRITE):

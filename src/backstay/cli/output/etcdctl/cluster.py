@@ -1,4 +1,4 @@
-"""The output of etcdctl for members, alarms, leadership and downgrades."""
+"""etcdctl-compatible output for members, alarms, leadership transfer and downgrades."""
 
 from collections.abc import Iterable
 from typing import Any
@@ -18,7 +18,7 @@ MembersResponse = (
 
 
 def members_answer(response: rpc.MemberListResponse, *, is_hex: bool) -> Printable:
-    """For `member list`."""
+    """Return the output for `member list`."""
     rows = [_member_row(member) for member in response.members]
     return Printable(
         lambda: lines(*(etcd_tables.simple(row) for row in rows)),
@@ -33,14 +33,16 @@ def members_answer(response: rpc.MemberListResponse, *, is_hex: bool) -> Printab
 
 
 def added_answer(response: rpc.MemberAddResponse, name: str, peer_urls: str, *, is_hex: bool) -> Printable:
-    """For `member add`: `simple` includes the variables for the new member."""
+    """Return the output for `member add`. The `simple` format includes the environment variables for starting the new member."""
     return Printable(
         lambda: lines(*_added_lines(response, name, peer_urls)), response, json=lambda: _added_json(response, is_hex)
     )
 
 
 def changed_answer(member: int, did: str, response: MembersResponse, *, is_hex: bool) -> Printable:
-    """For `member remove`, `update` and `promote`. `did` is the verb for the sentence, such as `removed from`."""
+    """Return the output for `member remove`, `member update` and `member promote`. `did` is the verb phrase in the
+    message, such as `removed from`.
+    """
     return Printable(
         lambda: f"Member {hex_id(member):>16} {did} cluster {hex_id(response.header.cluster_id):>16}",
         response,
@@ -49,7 +51,7 @@ def changed_answer(member: int, did: str, response: MembersResponse, *, is_hex: 
 
 
 def alarms_answer(response: rpc.AlarmResponse, *, is_hex: bool) -> Printable:
-    """For `alarm list` and `alarm disarm`."""
+    """Return the output for `alarm list` and `alarm disarm`."""
     return Printable(
         lambda: lines(*(_alarm_text(alarm) for alarm in response.alarms)),
         response,
@@ -61,12 +63,12 @@ def alarms_answer(response: rpc.AlarmResponse, *, is_hex: bool) -> Printable:
 
 
 def moved_answer(leader: int, target: int, response: rpc.MoveLeaderResponse) -> Printable:
-    """For `move-leader`."""
+    """Return the output for `move-leader`."""
     return Printable(lambda: f"Leadership transferred from {hex_id(leader)} to {hex_id(target)}", response)
 
 
 def downgrade_answer(did: str, response: rpc.DowngradeResponse) -> Printable:
-    """For `downgrade validate`, `enable` and `cancel`."""
+    """Return the output for `downgrade validate`, `downgrade enable` and `downgrade cancel`."""
     return Printable(lambda: f"Downgrade {did} success, cluster version {response.version}", response)
 
 
@@ -131,7 +133,7 @@ def _hex_member(member: rpc.Member) -> dict[str, Any]:
 
 
 def _alarm_text(alarm: rpc.AlarmMember) -> str:
-    """An alarm as Go's protobuf library prints it: without fields that are zero."""
+    """Format an alarm as Go's protobuf library does, omitting fields that are zero."""
     parts = (
         f"memberID:{alarm.memberID}" if alarm.memberID else "",
         f"alarm:{_alarm_name(alarm)}" if alarm.alarm else "",

@@ -1,4 +1,4 @@
-"""The output of etcdctl for endpoint health, status and hashkv."""
+"""etcdctl-compatible output for `endpoint health`, `endpoint status` and `endpoint hashkv`."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -30,17 +30,19 @@ class Health:
 
     @property
     def is_healthy(self) -> bool:
-        """Whether the read worked and no alarm is active."""
+        """Whether the test read succeeded and no alarm is active."""
         return not self.problem
 
     @property
     def took(self) -> str:
-        """How long the check took, in Go's format."""
+        """The duration of the health check, formatted as a Go duration."""
         return golang.duration(self.took_seconds)
 
 
 def health_answer(healths: Sequence[Health]) -> Printable:
-    """For `endpoint health`. With `simple`, unhealthy endpoints go to stderr: see `unhealthy_lines`."""
+    """Return the output for `endpoint health`. In the `simple` format, unhealthy endpoints are written to stderr
+    instead; see `unhealthy_lines`.
+    """
     return Printable(
         lambda: lines(*(_healthy_line(health) for health in healths if health.is_healthy)),
         fields=lambda: lines(*(row for health in healths for row in _health_lines(health))),
@@ -57,7 +59,7 @@ def _healthy_line(health: Health) -> str:
 
 
 def unhealthy_lines(healths: Sequence[Health]) -> list[str]:
-    """The lines about unhealthy endpoints, which the format `simple` prints on stderr."""
+    """Return the lines that the `simple` format writes to stderr for unhealthy endpoints."""
     return [
         f"{health.endpoint} is unhealthy: failed to commit proposal: {health.problem}"
         for health in healths
@@ -66,7 +68,7 @@ def unhealthy_lines(healths: Sequence[Health]) -> list[str]:
 
 
 def status_answer(statuses: Sequence[tuple[str, rpc.StatusResponse]], *, is_hex: bool) -> Printable:
-    """For `endpoint status`."""
+    """Return the output for `endpoint status`."""
     return Printable(
         lambda: lines(*(etcd_tables.simple(_status_row(*endpoint_status)) for endpoint_status in statuses)),
         fields=lambda: lines(*(row for endpoint_status in statuses for row in _status_lines(*endpoint_status, is_hex))),
@@ -78,7 +80,7 @@ def status_answer(statuses: Sequence[tuple[str, rpc.StatusResponse]], *, is_hex:
 
 
 def hash_answer(hashes: Sequence[tuple[str, rpc.HashKVResponse]], *, is_hex: bool) -> Printable:
-    """For `endpoint hashkv`."""
+    """Return the output for `endpoint hashkv`."""
     rows: list[tuple[object, ...]] = [
         (endpoint, response.hash, response.hash_revision) for endpoint, response in hashes
     ]

@@ -1,6 +1,6 @@
-"""Formats values like Go, as in etcdctl's output: quoted text, numbers, durations, and JSON of messages.
+"""Formats and parses values as Go does, to match etcdctl: quoted strings, numbers, durations and JSON messages.
 
-Pure. `text_of` converts bytes that are not UTF-8 to surrogates, and `bytes_of` converts them back.
+All functions are pure. `text_of` decodes invalid UTF-8 bytes as surrogates, and `bytes_of` converts them back.
 """
 
 import base64
@@ -19,17 +19,17 @@ _LAST_CHARACTER = 0x10FFFF
 
 
 def text_of(data: bytes) -> str:
-    """`data` as text, with surrogates for bytes that are not UTF-8."""
+    """Decode `data` as UTF-8, representing invalid bytes as surrogates."""
     return data.decode("utf-8", "surrogateescape")
 
 
 def bytes_of(text: str) -> bytes:
-    """The bytes of a text from `text_of` or from the command line."""
+    """Encode a string from `text_of` or the command line back to its original bytes."""
     return text.encode("utf-8", "surrogateescape")
 
 
 def quoted(value: bytes | str) -> str:
-    """`value` in quotes, as Go's `%q` prints it."""
+    """Quote `value` as Go's `%q` verb does."""
     text = text_of(value) if isinstance(value, bytes) else value
     return '"' + "".join(_quoted_character(character) for character in text) + '"'
 
@@ -40,7 +40,7 @@ def _quoted_character(character: str) -> str:
     if character.isprintable():
         return character
     number = ord(character)
-    if 0xDC80 <= number <= 0xDCFF:  # a byte that is not UTF-8
+    if 0xDC80 <= number <= 0xDCFF:  # This surrogate represents a byte that is not valid UTF-8.
         return f"\\x{number - 0xDC00:02x}"
     if number < 0x80:
         return f"\\x{number:02x}"
@@ -48,7 +48,7 @@ def _quoted_character(character: str) -> str:
 
 
 def unquoted(text: str) -> bytes:
-    """The content of a quoted text, `"..."` or between backquotes. Raises ValueError if it is not valid."""
+    """Parse a double-quoted or backquoted Go string literal. Raise `ValueError` if it is invalid."""
     if len(text) >= 2 and text[0] == text[-1] == "`" and "`" not in text[1:-1]:
         return bytes_of(text[1:-1])
     if len(text) < 2 or text[0] != '"' or text[-1] != '"':
@@ -77,24 +77,28 @@ def unquoted(text: str) -> bytes:
 
 
 def truth(value: bool) -> str:
-    """`value` as Go prints a boolean."""
+    """Format a boolean as Go does."""
     return "true" if value else "false"
 
 
 def integer(text: str, base: int = 10) -> int:
-    """Parse a signed 64-bit number like `strconv.ParseInt`; flags use base 0. Raises ValueError in Go's words."""
+    """Parse a signed 64-bit integer like `strconv.ParseInt`; flags use base 0. Raise `ValueError` with Go's error
+    message if the text is invalid.
+    """
     return _number("ParseInt", text, base, -(1 << 63), (1 << 63) - 1, sign="[+-]?")
 
 
 def unsigned(text: str, base: int = 10) -> int:
-    """Parse an unsigned 64-bit number like `strconv.ParseUint`. Raises ValueError in Go's words."""
+    """Parse an unsigned 64-bit integer like `strconv.ParseUint`. Raise `ValueError` with Go's error message if the text
+    is invalid.
+    """
     return _number("ParseUint", text, base, 0, (1 << 64) - 1, sign="")
 
 
 def _number(function: str, text: str, base: int, lowest: int, highest: int, *, sign: str) -> int:
     if not re.fullmatch(f"{sign}(?:{_BASES[base]})", text, re.ASCII):
         raise ValueError(f"strconv.{function}: parsing {quoted(text)}: invalid syntax")
-    if base == 0:  # `010` is an octal number in Go, and an error in Python
+    if base == 0:  # Go parses `010` as octal, whereas Python rejects it.
         text = re.sub(r"^([+-]?)0(?=[0-7]+$)", r"\g<1>0o", text)
     number = int(text, base)
     if not lowest <= number <= highest:
@@ -103,7 +107,7 @@ def _number(function: str, text: str, base: int, lowest: int, highest: int, *, s
 
 
 def duration(seconds: float) -> str:
-    """`seconds` as Go prints a duration: `2.951026ms`, `1.5s`, `1m3s`."""
+    """Format a duration as Go does, for example `2.951026ms`, `1.5s` or `1m3s`."""
     nanoseconds = round(seconds * 1e9)
     if nanoseconds == 0:
         return "0s"
@@ -123,7 +127,7 @@ def _decimal(amount: int, size: int) -> str:
 
 
 def json_of(message: Message) -> dict[str, Any]:
-    """`message` like Go's `encoding/json` prints its struct: without empty fields, and with bytes as base64."""
+    """Convert a protobuf message as Go's `encoding/json` would, omitting empty fields and encoding bytes as base64."""
     plain: dict[str, Any] = {}
     for field in message.DESCRIPTOR.fields:
         value = getattr(message, field.name)

@@ -1,9 +1,10 @@
-"""The output of etcdctl for keys and leases: get, put, del, txn, watch and lease.
+"""etcdctl-compatible output for `get`, `put`, `del`, `txn`, `watch` and `lease`.
 
-The JSON of `watch` and of leases follows the structs of the Go client, so it differs between commands. `watch` has an object
-`Header`, but `lease grant` has the fields of the header beside `ID` and `TTL`. `lease timetolive` writes `id` and `ttl`.
+The JSON for watches and leases mirrors the Go client's structs, so its layout varies by command. `watch` has a nested
+`Header` object, `lease grant` puts the header fields next to `ID` and `TTL`, and `lease timetolive` uses lower-case
+`id` and `ttl`.
 
-With `--write-out protobuf`, backstay writes the whole message. For leases, etcdctl writes only the header.
+With `--write-out protobuf`, backstay writes the whole message, whereas etcdctl writes only the header for leases.
 """
 
 import base64
@@ -25,7 +26,7 @@ from backstay.etcd.pb import rpc_pb2 as rpc
 
 
 def range_answer(response: rpc.RangeResponse, *, is_hex: bool, value_only: bool = False) -> Printable:
-    """For `get`."""
+    """Return the output for `get`."""
     return Printable(
         lambda: lines(*_range_simple(response, is_hex=is_hex, value_only=value_only)),
         response,
@@ -34,21 +35,21 @@ def range_answer(response: rpc.RangeResponse, *, is_hex: bool, value_only: bool 
 
 
 def put_answer(response: rpc.PutResponse, *, is_hex: bool) -> Printable:
-    """For `put`."""
+    """Return the output for `put`."""
     return Printable(
         lambda: lines(*_put_simple(response, is_hex)), response, lambda: lines(*_put_fields(response, is_hex))
     )
 
 
 def delete_answer(response: rpc.DeleteRangeResponse, *, is_hex: bool) -> Printable:
-    """For `del`."""
+    """Return the output for `del`."""
     return Printable(
         lambda: lines(*_delete_simple(response, is_hex)), response, lambda: lines(*_delete_fields(response, is_hex))
     )
 
 
 def transaction_answer(response: rpc.TxnResponse, *, is_hex: bool) -> Printable:
-    """For `txn`."""
+    """Return the output for `txn`."""
     return Printable(
         lambda: lines(*_transaction_simple(response, is_hex)),
         response,
@@ -58,7 +59,7 @@ def transaction_answer(response: rpc.TxnResponse, *, is_hex: bool) -> Printable:
 
 
 def watch_answer(response: rpc.WatchResponse, *, is_hex: bool) -> Printable:
-    """For each response of `watch`. Its JSON follows the struct of the Go client, not the message."""
+    """Return the output for one `watch` response. The JSON mirrors the Go client's struct rather than the protobuf message."""
     return Printable(
         lambda: lines(*_watch_simple(response, is_hex)),
         response,
@@ -68,7 +69,9 @@ def watch_answer(response: rpc.WatchResponse, *, is_hex: bool) -> Printable:
 
 
 def transaction_json(response: rpc.TxnResponse) -> dict[str, Any]:
-    """The response of a transaction with `Response` around each part, as etcdctl 3.7 prints it for older scripts."""
+    """Convert a transaction response to JSON data, wrapping each result in `Response` as etcdctl 3.7 does for
+    compatibility with older scripts.
+    """
     plain: dict[str, Any] = {}
     if response.HasField("header"):
         plain["header"] = golang.json_of(response.header)
@@ -179,12 +182,12 @@ def _watch_fields(response: rpc.WatchResponse, is_hex: bool) -> Iterator[str]:
 
 
 def event_name(event: kv.Event) -> str:
-    """PUT or DELETE."""
+    """Return the watch event's type, `PUT` or `DELETE`."""
     return kv.Event.EventType.Name(event.type)
 
 
 def grant_answer(response: rpc.LeaseGrantResponse, *, is_hex: bool) -> Printable:
-    """For `lease grant`."""
+    """Return the output for `lease grant`."""
     return Printable(
         lambda: f"lease {_lease_id(response.ID)} granted with TTL({response.TTL}s)",
         response,
@@ -199,7 +202,7 @@ def grant_answer(response: rpc.LeaseGrantResponse, *, is_hex: bool) -> Printable
 
 
 def revoke_answer(lease: int, response: rpc.LeaseRevokeResponse, *, is_hex: bool) -> Printable:
-    """For `lease revoke`."""
+    """Return the output for `lease revoke`."""
     return Printable(
         lambda: f"lease {_lease_id(lease)} revoked",
         response,
@@ -208,7 +211,7 @@ def revoke_answer(lease: int, response: rpc.LeaseRevokeResponse, *, is_hex: bool
 
 
 def keep_alive_answer(response: rpc.LeaseKeepAliveResponse, *, is_hex: bool) -> Printable:
-    """For each renewal of `lease keep-alive`."""
+    """Return the output for one renewal in `lease keep-alive`."""
     return Printable(
         lambda: f"lease {_lease_id(response.ID)} keepalived with TTL({response.TTL})",
         response,
@@ -218,7 +221,7 @@ def keep_alive_answer(response: rpc.LeaseKeepAliveResponse, *, is_hex: bool) -> 
 
 
 def time_to_live_answer(response: rpc.LeaseTimeToLiveResponse, *, is_hex: bool, with_keys: bool) -> Printable:
-    """For `lease timetolive`."""
+    """Return the output for `lease timetolive`."""
     return Printable(
         lambda: _time_to_live_simple(response, with_keys),
         response,
@@ -238,7 +241,7 @@ def time_to_live_answer(response: rpc.LeaseTimeToLiveResponse, *, is_hex: bool, 
 
 
 def leases_answer(response: rpc.LeaseLeasesResponse, *, is_hex: bool) -> Printable:
-    """For `lease list`."""
+    """Return the output for `lease list`."""
     ids = [lease.ID for lease in response.leases]
     return Printable(
         lambda: lines(f"found {len(ids)} leases", *(_lease_id(lease_id) for lease_id in ids)),

@@ -1,6 +1,7 @@
-"""An answer of etcd with its output formats, and lines that many answers share.
+"""Defines `Printable`, an etcd response with its output formats, and helpers for lines common to many responses.
 
-If the function of a format is None, etcdctl does not support this format for the answer: it prints an error, with exit status 4.
+A format's function is None if etcdctl does not support that format for the response, in which case it prints an error
+and exits with status 4.
 """
 
 from collections.abc import Callable
@@ -23,10 +24,10 @@ NEWEST_STYLE = etcd_tables.TableStyle.BOX
 
 @dataclass(frozen=True, slots=True)
 class Printable:
-    """One answer, with a function for each format.
+    """An etcd response with a rendering function for each output format.
 
-    `json` returns the data for JSON and YAML; if `json` is None, this data is made from `message`. The format `protobuf`
-    writes the bytes of `message`.
+    `json` returns the data for JSON and YAML output; if it is None, the data is derived from `message`. The `protobuf`
+    format writes the serialised `message`.
     """
 
     simple: Draw
@@ -36,7 +37,7 @@ class Printable:
     json: Callable[[], object] | None = None
 
     def text(self, form: EtcdFormat) -> str | None:
-        """The answer as text, without the last line break; None if etcdctl does not support the format."""
+        """Render the response without a trailing newline, or return None if etcdctl does not support the format."""
         if form is EtcdFormat.SIMPLE:
             return self.simple()
         if form is EtcdFormat.FIELDS:
@@ -51,24 +52,24 @@ class Printable:
         return etcd_json(data)
 
     def data(self) -> object:
-        """The answer as plain data."""
+        """Return the response as plain data for JSON and YAML output."""
         if self.json is not None:
             return self.json()
         return golang.json_of(self.message) if self.message is not None else None
 
 
 def lines(*texts: str) -> str:
-    """The `texts`, each on its own line."""
+    """Join `texts` with newlines."""
     return "\n".join(texts)
 
 
 def box(header: tuple[str, ...], rows: list[tuple[object, ...]]) -> str:
-    """A table as etcdctl 3.7 prints it: headers are in capitals, with spaces instead of underscores."""
+    """Format a table as etcdctl 3.7 does, with upper-case headers and spaces instead of underscores."""
     return etcd_tables.table([title.upper().replace("_", " ") for title in header], rows, NEWEST_STYLE)
 
 
 def header_lines(header: rpc.ResponseHeader, *, is_hex: bool) -> list[str]:
-    """The lines that begin every answer in the format `fields`; a revision of 0 is left out."""
+    """Return the response header lines for the `fields` format. The revision is omitted if it is 0."""
     numbers = (header.cluster_id, header.member_id)
     cluster, member = (hex_id(number) if is_hex else str(number) for number in numbers)
     rows = [f'"ClusterID" : {cluster}', f'"MemberID" : {member}']
@@ -78,7 +79,7 @@ def header_lines(header: rpc.ResponseHeader, *, is_hex: bool) -> list[str]:
 
 
 def key_value_lines(item: kv.KeyValue, *, is_hex: bool, prefix: str = "") -> list[str]:
-    """A key with its value in the format `fields`."""
+    """Return the lines for a key-value pair in the `fields` format."""
     return [
         f'"{prefix}Key" : {quoted(item.key)}',
         f'"{prefix}CreateRevision" : {item.create_revision}',
@@ -90,13 +91,13 @@ def key_value_lines(item: kv.KeyValue, *, is_hex: bool, prefix: str = "") -> lis
 
 
 def key_value_text(item: kv.KeyValue, *, is_hex: bool, value_only: bool = False) -> list[str]:
-    """A key with its value in the format `simple`: two lines."""
+    """Return the key and value as separate lines for the `simple` format."""
     written = [_in_hex(data) if is_hex else text_of(data) for data in (item.key, item.value)]
     return written[1:] if value_only else written
 
 
 def lease_text(lease: int, *, is_hex: bool) -> str:
-    """The id of a lease in the format `fields`."""
+    """Format a lease ID in decimal or as 16 hex digits."""
     return f"{lease & 0xFFFFFFFFFFFFFFFF:016x}" if is_hex else str(lease)
 
 

@@ -1,4 +1,4 @@
-"""Applies a JSONPath template to an object: the values that it finds, and the text that it prints."""
+"""Evaluate a JSONPath template against an object and format the results."""
 
 import operator
 from collections.abc import Callable, Iterator
@@ -31,26 +31,26 @@ _COMPARE: dict[str, Callable[[Any, Any], bool]] = {
 
 
 class Template:
-    """A parsed template; `read_template` creates one."""
+    """A parsed JSONPath template, as returned by `read_template`."""
 
     def __init__(self, parts: tuple[Part, ...]) -> None:
         self.parts = parts
 
     def find(self, value: Any) -> list[list[Any]]:
-        """The values that each part of the template finds in `value`, in order. Raises `FormatError`."""
+        """Return the matches in `value` for each part of the template, in order. Raise `FormatError` if evaluation fails."""
         return list(_found(self.parts, value))
 
     def print(self, value: Any) -> str:
-        """The text that `kubectl -o jsonpath` prints for `value`, without a final line break."""
+        """Return the output of `kubectl -o jsonpath` for `value`, without a trailing newline."""
         return "".join(" ".join(value_text(result) for result in found) for found in self.find(value))
 
     def print_json(self, value: Any) -> str:
-        """What `kubectl -o jsonpath-as-json` prints: a list with the results of each part."""
+        """Return the output of `kubectl -o jsonpath-as-json`, which is one JSON list of results for each part of the template."""
         return "".join(json_of(found) + "\n" for found in self.find(value))
 
 
 def value_text(value: Any) -> str:
-    """One value as a template prints it: strings without quotes, maps and lists as JSON."""
+    """Format a value for JSONPath output. Strings are unquoted, and maps and lists are printed as JSON."""
     if isinstance(value, str):
         return value
     if value is None:
@@ -63,7 +63,7 @@ def value_text(value: Any) -> str:
 
 
 def go_text(value: Any) -> str:
-    """One value as a column prints it, in Go's own format: `map[a:1]`, `[x y]`, `<nil>`."""
+    """Format a value for a table cell in Go's default format, such as `map[a:1]`, `[x y]` or `<nil>`."""
     if value is None:
         return "<nil>"
     if isinstance(value, dict):
@@ -83,7 +83,7 @@ def _found(parts: tuple[Part, ...], value: Any) -> Iterator[list[Any]]:
 
 
 def walk(path: Path, values: list[Any]) -> list[Any]:
-    """The values that a path finds in `values`. Raises `FormatError`."""
+    """Evaluate `path` against each of `values` and return the matches. Raise `FormatError` if evaluation fails."""
     for node in path.nodes:
         values = _apply(node, values)
     return values
@@ -93,7 +93,7 @@ def _apply(node: Node, values: list[Any]) -> list[Any]:
     if isinstance(node, Field):
         return [value[node.name] for value in values if isinstance(value, dict) and node.name in value]
     if isinstance(node, Constant):
-        # A string is printed once. A number or a boolean is printed once for each value that was found before it.
+        # A string constant is printed once, but a number or boolean is repeated for each preceding match.
         return [node.value] if isinstance(node.value, str) else [node.value] * len(values)
     if isinstance(node, Wildcard):
         return [child for value in values for child in _children(value)]
@@ -117,7 +117,7 @@ def _descendants(values: list[Any]) -> Iterator[Any]:
     while waiting:
         value = waiting.pop()
         children = _children(value)
-        # `..` never finds numbers, booleans or empty values.
+        # Recursive descent (`..`) does not match numbers, booleans or empty values.
         if children or (isinstance(value, str) and value):
             yield value
         waiting += reversed(children)

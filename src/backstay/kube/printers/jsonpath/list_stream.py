@@ -1,9 +1,9 @@
-"""Applies a template to a List of many objects while they are read, without keeping the objects.
+"""Evaluate a JSONPath template over a streamed List without keeping its objects in memory.
 
-`kubectl` prints the first part of a template for all objects, then the second part for all objects, and so on. So an `Arrange`
-keeps the texts until the last object is read. If the template fails for one object, nothing is printed, as with `kubectl`. A part
-that uses the list as a whole, such as `{.items[0]}` or `{.items}`, needs all objects at once; this module does not support such
-parts.
+kubectl prints the first part of a template for all objects, then the second part, and so on. To match this order, an
+`Arrange` function buffers the output until the last object has been read. As with kubectl, no output is printed if the
+template fails for any object. Expressions that need the whole list, such as `{.items[0]}` or `{.items}`, are not
+supported by this module.
 """
 
 import itertools
@@ -29,15 +29,15 @@ from backstay.kube.printers.objects import as_list
 from backstay.kube.values import JsonObject
 
 type Arrange = Callable[[Iterable[tuple[int, list[str]]]], Iterator[list[str]]]
-"""Sorts many texts by their numbers; texts with the same number keep their order."""
+"""A function that performs a stable sort of output chunks by their sequence number."""
 
 _ITEMS = Field("items")
 _EVERY = Slice(None, None, None, is_one=False)
-"""`[*]`, as the parser represents it."""
+"""The parsed form of `[*]`."""
 
 
 class _Writing(NamedTuple):
-    """How the values that a path finds are printed."""
+    """An output format for the values that a path matches."""
 
     one: Callable[[Any], str]
     begin: str
@@ -55,7 +55,9 @@ _JSON = _Writing(_one_of_a_list, "[\n    ", ",\n    ", "\n]\n", "[]\n")
 
 
 class _Question(NamedTuple):
-    """A path to apply to each object, as if the object were alone in a list. `body` is None unless the part is a range."""
+    """A path that is evaluated separately for each object, as if it were the only item in the list. `body` is None
+    unless the template part is a range.
+    """
 
     part: int
     path: Path
@@ -65,9 +67,9 @@ class _Question(NamedTuple):
 def print_listed(
     template: Template, items: Iterable[JsonObject], arrange: Arrange, *, as_json: bool
 ) -> Iterator[str] | None:
-    """The text that `template` prints for the List of `items`; None if the template needs all items at once.
+    """Stream the output of `template` for a List of `items`, or return None if the template needs all items at once.
 
-    Raises `FormatError` if the template cannot be applied.
+    Raise `FormatError` if the template cannot be evaluated.
     """
     questions: list[_Question] = []
     for number, part in enumerate(template.parts):
@@ -95,7 +97,7 @@ def _printed(
 
     by_part = itertools.groupby(arrange(answers()), lambda answer: int(answer[0]))
     asked = {question.part for question in questions}
-    found = next(by_part, None)  # now every object has been read
+    found = next(by_part, None)  # Fetching the first result reads all of the objects.
     for number, part in enumerate(parts):
         if found is not None and found[0] == number:
             texts = (text for answer in found[1] for text in answer[1:])
@@ -116,13 +118,15 @@ def _joined(texts: Iterator[str], writing: _Writing) -> Iterator[str]:
 
 
 def _is_fixed(path: Path) -> bool:
-    """Whether the result of a path does not depend on the objects."""
+    """Check whether the result of a path is independent of the list's items."""
     first = path.nodes[0] if path.nodes else None
     return isinstance(first, Constant) or (isinstance(first, Field) and first != _ITEMS)
 
 
 def _of_each(path: Path) -> list[Path]:
-    """Paths that can be applied to one object after the other, with the same result as `path`. Empty if that is impossible."""
+    """Rewrite `path` as equivalent paths that can be evaluated one object at a time. Return an empty list if that is
+    not possible.
+    """
     first = path.nodes[0] if path.nodes else None
     second = path.nodes[1] if len(path.nodes) > 1 else None
     if first == _ITEMS and (second == _EVERY or isinstance(second, Wildcard | Filter)):
@@ -137,7 +141,8 @@ def _of_each(path: Path) -> list[Path]:
 
 def _without_unions(nodes: tuple[Any, ...]) -> list[Path]:
     if any(isinstance(node, Constant) for node in nodes):
-        return []  # text is printed once, however many values were found before it
+        # A string constant is printed once regardless of the number of matches, so it cannot be evaluated per object.
+        return []
     indexes = [position for position, node in enumerate(nodes) if isinstance(node, Union)]
     if not indexes:
         return [Path(nodes)]

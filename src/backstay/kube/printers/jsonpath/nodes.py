@@ -1,30 +1,30 @@
-"""The parts of a JSONPath template, as the parser creates them and the evaluation uses them."""
+"""The syntax tree of a JSONPath template, which the parser builds and the evaluator consumes."""
 
 from typing import Any, NamedTuple
 
 
 class Constant(NamedTuple):
-    """Text between quotes or braces, a number or a boolean."""
+    """A literal: quoted text, text outside braces, a number or a boolean."""
 
     value: Any
 
 
 class Field(NamedTuple):
-    """The value of a field."""
+    """A node that selects a field by name."""
 
     name: str
 
 
 class Wildcard(NamedTuple):
-    """Every value of a map or list."""
+    """A node that selects every value of a map or list."""
 
 
 class Recursive(NamedTuple):
-    """A value and all values below it."""
+    """A recursive descent node, which selects a value and its descendants."""
 
 
 class Slice(NamedTuple):
-    """Elements of a list. `stop` is None for the end; `is_one` is true for a single index."""
+    """A list slice or index. `stop` is None for the end of the list, and `is_one` is true for a single index."""
 
     start: int | None
     stop: int | None
@@ -33,13 +33,15 @@ class Slice(NamedTuple):
 
 
 class Union(NamedTuple):
-    """The results of several paths, one after the other."""
+    """A node that concatenates the results of several paths."""
 
     paths: tuple[Path, ...]
 
 
 class Filter(NamedTuple):
-    """The elements of a list that match. If `operator` is empty, an element matches if the path `left` exists in it."""
+    """A node that selects the list elements that satisfy a comparison. If `operator` is empty, it selects the elements
+    in which the path `left` exists.
+    """
 
     left: Path
     operator: str
@@ -50,13 +52,13 @@ Node = Constant | Field | Wildcard | Recursive | Slice | Union | Filter
 
 
 class Path(NamedTuple):
-    """Nodes. Each node is applied to the results of the previous node."""
+    """A sequence of nodes, each of which is applied to the results of the previous node."""
 
     nodes: tuple[Node, ...]
 
 
 class Range(NamedTuple):
-    """Parts that are evaluated once for each value that a path finds."""
+    """A `range` block, whose body is evaluated once for each value that the path matches."""
 
     path: Path
     body: tuple[Part, ...]

@@ -1,4 +1,4 @@
-"""Parses a JSONPath template. Invalid text raises `FormatError` with the position."""
+"""Parse JSONPath templates. Syntax errors raise `FormatError` with the position of the error."""
 
 import re
 
@@ -31,7 +31,7 @@ _ESCAPES = {"n": "\n", "t": "\t", "r": "\r", "a": "\a", "b": "\b", "f": "\f", "v
 
 
 def read_template(text: str) -> Template:
-    """Parse the template in `text`."""
+    """Parse a JSONPath template."""
     if len(text) > _LONGEST:
         raise FormatError("the JSONPath template is too long", offset=_LONGEST)
     parts: list[Part] = []
@@ -59,14 +59,15 @@ def read_template(text: str) -> Template:
         else:
             parts.append(path)
     while open_ranges:
-        # Without `end`, the rest belongs to the range, and is also printed once outside it.
+        # If `end` is missing, the rest of the template is used as the range body and is also printed once after the
+        # range.
         over, outer = open_ranges.pop()
         parts = [*outer, Range(over, tuple(parts)), *parts]
     return Template(tuple(parts))
 
 
 def relaxed(text: str) -> str:
-    """Convert a path for columns and sorting (`x.y`, `.x.y`, `{.x.y}`) to a template."""
+    """Convert a column or sort path (`x.y`, `.x.y` or `{.x.y}`) to a JSONPath template."""
     found = _RELAXED.fullmatch(text)
     if found is None:
         raise FormatError(
@@ -78,7 +79,7 @@ def relaxed(text: str) -> str:
 
 
 class _Action:
-    """The content of one pair of braces. `word` is `range` or `end` if the content begins with this word, else empty."""
+    """A parser for the expression inside one pair of braces. `word` is the leading `range` or `end` keyword, if there is one."""
 
     def __init__(self, text: str, position: int, depth: int) -> None:
         if depth > _DEEPEST:

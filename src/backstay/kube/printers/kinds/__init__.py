@@ -1,1 +1,3 @@
-"""The columns of each kind: one module per family, one tuple of columns per resource. Other kinds show name and time."""
+"""Table columns for the built-in kinds, with one module per topic and one tuple of columns per resource. Other kinds
+show only the name and creation time.
+"""

@@ -1,4 +1,4 @@
-"""The tables of access rights (RBAC), certificates, and admission control."""
+"""Table columns for RBAC, certificate and admission control resources."""
 
 from typing import Any
 
@@ -101,7 +101,7 @@ def _param(item: JsonObject, _: Context) -> str:
 
 
 def _go_selector(selector: Any) -> str:
-    """A label selector in the format of a Go struct, as the API server prints it here."""
+    """Format a label selector as a Go struct, which is how the API server prints it in this column."""
     labels, expressions = part(selector, "matchLabels"), items(selector, "matchExpressions")
     pairs = "".join(f"{name}: {labels[name]}," for name in sorted(labels)) if isinstance(labels, dict) else ""
     requirements = "".join(

@@ -1,4 +1,4 @@
-"""The tables of the cluster itself: nodes, namespaces, events, configuration, leases, quotas, limits."""
+"""Table columns for cluster resources such as Nodes, namespaces, Events, ConfigMaps, Leases and quotas."""
 
 from backstay.kube.printers.ages import UNKNOWN, age
 from backstay.kube.printers.columns import (

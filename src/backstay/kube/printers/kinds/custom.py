@@ -1,4 +1,4 @@
-"""The columns of custom resources, from `additionalPrinterColumns` in their definition."""
+"""Table columns for custom resources, built from the `additionalPrinterColumns` of their CRD."""
 
 from typing import Any
 
@@ -10,7 +10,7 @@ from backstay.kube.values import JsonObject
 
 
 def custom_columns(definition: JsonObject | None, version: str) -> tuple[Column, ...]:
-    """The columns that a CustomResourceDefinition has for `version`; by default name and age."""
+    """Return the columns that a CRD defines for `version`, defaulting to name and age."""
     for entry in items(definition, "spec", "versions"):
         if entry.get("name") == version:
             columns = tuple(_column(column) for column in items(entry, "additionalPrinterColumns"))
@@ -23,7 +23,7 @@ def _column(column: JsonObject) -> Column:
     try:
         template = read_template(f"{{{path}}}")
     except FormatError:
-        # The API server would reject this path. A damaged definition must not hide the objects.
+        # The API server would reject this path, but an invalid CRD must not prevent its objects from being listed.
         return Column(text(column, "name"), lambda _item, _context: None)
 
     def cell(item: JsonObject, context: Context) -> Cell:
@@ -50,6 +50,6 @@ def _cell(template: Template, kind: str, item: JsonObject, context: Context) -> 
         if kind == "integer":
             return int(value)
         if kind == "number":
-            # The server sends JSON, in which a float without a fraction is a whole number.
+            # The API server sends cells as JSON, so a float with no fractional part is displayed as an integer.
             return int(value) if abs(value) < 1 << 63 and value == int(value) else float(value)
     return None

@@ -1,4 +1,4 @@
-"""The tables of devices (dynamic resource allocation), of autoscaling, and of evictions."""
+"""Table columns for dynamic resource allocation, autoscaling and eviction resources."""
 
 from backstay.kube.printers.ages import UNKNOWN, age, moment_of, until
 from backstay.kube.printers.columns import (
@@ -64,7 +64,9 @@ TAINT_RULE = (
 
 
 def _is_failed(item: JsonObject) -> bool:
-    """Whether the request has failed. If both `Complete` and `Failed` are true, the first condition in the list counts."""
+    """Check whether the request failed. If both `Complete` and `Failed` are true, the one that is listed first takes
+    precedence.
+    """
     for condition in items(item, "status", "conditions"):
         if is_true(condition) and condition.get("type") in ("Complete", "Failed"):
             return condition.get("type") == "Failed"
@@ -119,7 +121,7 @@ _METRICS = {
 
 
 def _metric(spec: JsonObject, status: JsonObject | None) -> str:
-    """`current/target` of one metric."""
+    """Format one autoscaler metric as `current/target`."""
     kind = text(spec, "type")
     name = _METRICS.get(kind)
     if name is None:
@@ -142,7 +144,7 @@ def _metric(spec: JsonObject, status: JsonObject | None) -> str:
 
 
 def _current(now: object, name: str) -> str:
-    """The measured value `name` of a metric. `0` if the metric lacks this value, and `<unknown>` if there is no metric."""
+    """Return the current value `name` of a metric, `0` if that value is missing, or `<unknown>` if the metric has no status."""
     return text(now, name, default="0") if isinstance(now, dict) else UNKNOWN
 
 
@@ -204,9 +206,9 @@ _DONE = ("Canceled", "Interrupted", "Completed")
 
 
 def _active_responder(item: JsonObject) -> tuple[JsonObject | None, int, int]:
-    """The active responder, the number of responders that have started, and the number of all responders.
+    """Return the active responder, the number of responders that have started, and the total number of responders.
 
-    If no responder is active, the first result is the last responder that has finished; None if no responder has started.
+    If no responder is active, the first element is the last finished responder, or None if none has started.
     """
     every = items(item, "status", "targetResponders")
     active = [entry for entry in every if entry.get("state") == "Active"]
@@ -216,7 +218,7 @@ def _active_responder(item: JsonObject) -> tuple[JsonObject | None, int, int]:
 
 
 def _responder(item: JsonObject) -> tuple[str, JsonObject | None]:
-    """The state of the active responder, and its report."""
+    """Return the state of the active eviction responder and its entry in `status.responders`."""
     active, _, _ = _active_responder(item)
     if active is None:
         return "", None

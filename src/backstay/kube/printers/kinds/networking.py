@@ -1,4 +1,4 @@
-"""The tables of network objects: Services, Endpoints, Ingresses, policies, addresses."""
+"""Table columns for networking resources: Services, Endpoints, Ingresses, NetworkPolicies and IP addresses."""
 
 from backstay.kube.printers.columns import (
     AGE,
@@ -22,7 +22,7 @@ _MOST = 3
 
 
 def _balancer(item: JsonObject) -> str:
-    """The addresses of the load balancer, sorted."""
+    """Return the load balancer's addresses as a sorted, comma-separated string."""
     ingress = items(item, "status", "loadBalancer", "ingress")
     return ",".join(sorted({text(entry, "ip") or text(entry, "hostname") for entry in ingress} - {""}))
 

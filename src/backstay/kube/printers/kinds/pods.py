@@ -1,8 +1,12 @@
-"""The table of Pods. Its column `Status` has one word, which is derived from the phase, the conditions and the containers.
+"""Table columns for pods, including the `Status` column, which is derived from the phase, conditions and container
+states.
 
-If the Pod is being deleted and has not ended, the word is `Terminating` or `Unknown`. Otherwise, if an init container blocks the
-Pod, the word shows the state of this container. Otherwise, the word shows the state of the first main container that waits or has
-ended. If there is no such container, the word is usually the phase of the Pod.
+The status comes from the first of the following that applies:
+
+* `Terminating` or `Unknown`, if the pod is being deleted and has not finished.
+* The state of the init container that is blocking the pod.
+* The state of the first main container that is waiting or terminated.
+* In most other cases, the pod's phase.
 """
 
 from typing import NamedTuple
@@ -29,18 +33,20 @@ _ENDED = ("Succeeded", "Failed")
 
 
 class PodState(NamedTuple):
-    """The combined state of a Pod's containers."""
+    """A summary of the states of a pod's containers."""
 
     ready: int
     containers: int
     word: str
     restarts: int
     last_restart: str
-    """The time at which a container ended before the last restart; empty if no container was restarted."""
+    """The time at which a container terminated before the most recent restart, or an empty string if no container has
+    restarted.
+    """
 
 
 def pod_state(pod: JsonObject) -> PodState:
-    """The state of `pod` in `kubectl`'s words."""
+    """Compute the pod's readiness, status and restart count as kubectl displays them."""
     init_containers = items(pod, "spec", "initContainers")
     sidecars = {text(container, "name") for container in init_containers if container.get("restartPolicy") == "Always"}
     containers = len(items(pod, "spec", "containers")) + sum(
@@ -76,7 +82,7 @@ class _Initializing(NamedTuple):
 
 
 def _initializing(pod: JsonObject, sidecars: set[str], word: str, total: int) -> _Initializing:
-    """The state of the init containers, up to the first one that has not finished."""
+    """Summarise the init containers, stopping at the first one that has not finished."""
     ready = restarts = sidecar_restarts = 0
     last = sidecar_last = ""
     for index, status in enumerate(items(pod, "status", "initContainerStatuses")):
@@ -105,7 +111,10 @@ def _initializing(pod: JsonObject, sidecars: set[str], word: str, total: int) ->
 
 
 def _running(pod: JsonObject, first: _Initializing) -> tuple[int, str, int, str]:
-    """The state of the main containers. The loop runs in reverse, so the first container that waits or has ended sets the word."""
+    """Summarise the main containers.
+
+    They are processed in reverse so that the first waiting or terminated container determines the status.
+    """
     ready, word = first.ready, first.word
     restarts, last = first.sidecar_restarts, first.sidecar_last_restart
     has_running, failure = False, ""
@@ -143,7 +152,7 @@ def _ending(terminated: JsonObject) -> str:
 
 
 class _Row:
-    """Caches the state of the current row's Pod, because three cells in a row need it."""
+    """A cache of the pod state for the current table row, which three of the row's cells need."""
 
     def __init__(self) -> None:
         self._last: tuple[JsonObject, PodState] | None = None
@@ -190,12 +199,12 @@ def _gates(pod: JsonObject, _: Context) -> str:
 
 
 def container_names(holder: object, *path: str) -> str:
-    """The names of the containers of the pod spec at `path`."""
+    """Return the comma-separated container names of the pod spec at `path`."""
     return ",".join(text(container, "name") for container in items(holder, *path, "containers"))
 
 
 def container_images(holder: object, *path: str) -> str:
-    """The images of the containers of the pod spec at `path`."""
+    """Return the comma-separated container images of the pod spec at `path`."""
     return ",".join(text(container, "image") for container in items(holder, *path, "containers"))
 
 

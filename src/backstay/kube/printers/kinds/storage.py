@@ -1,4 +1,4 @@
-"""The tables of storage: volumes, claims, classes, drivers, and the attachments between them."""
+"""Table columns for storage resources: PersistentVolumes, PVCs, StorageClasses, CSI drivers and VolumeAttachments."""
 
 from collections.abc import Sequence
 
@@ -24,12 +24,12 @@ _DEFAULTS = ("storageclass.kubernetes.io/is-default-class", "storageclass.beta.k
 
 
 def access_modes(modes: list[str]) -> str:
-    """The short names of access modes, in a fixed order."""
+    """Format access modes as abbreviations such as `RWO`, in a fixed order."""
     return ",".join(short for mode, short in _MODES.items() if mode in modes)
 
 
 def _phase(item: JsonObject, _: Context) -> str:
-    # New volumes and claims are stored without a phase; the API server shows them as pending.
+    # New PersistentVolumes and PVCs are stored without a phase, and the API server shows them as Pending.
     is_deleted = part(item, "metadata", "deletionTimestamp") is not None
     return "Terminating" if is_deleted else text(item, "status", "phase", default="Pending")
 
@@ -86,7 +86,7 @@ CLAIM = (
 
 
 def is_default_class(item: JsonObject) -> bool:
-    """Whether a StorageClass is marked as the default."""
+    """Check whether a StorageClass is annotated as the default."""
     return any(text(item, "metadata", "annotations", name) == "true" for name in _DEFAULTS)
 
 
@@ -105,9 +105,10 @@ STORAGE_CLASS_AS_ANNOTATED = (
 
 
 def storage_class(listed: Sequence[JsonObject]) -> tuple[Column, ...]:
-    """The columns for a list of StorageClasses.
+    """Return the columns for a list of StorageClasses.
 
-    Only the newest default class is marked. If several are equally old, the first of them in alphabetical order is marked.
+    If several classes are annotated as the default, only the newest is marked as such. Ties are broken alphabetically
+    by name.
     """
     defaults = sorted(
         (candidate for candidate in listed if is_default_class(candidate)),
@@ -124,7 +125,7 @@ def storage_class(listed: Sequence[JsonObject]) -> tuple[Column, ...]:
 VOLUME_ATTRIBUTES_CLASS = (NAME, Column("DriverName", at("driverName")), AGE)
 VOLUME_ATTACHMENT = (
     NAME,
-    # The API server's table marks this column as a name too, so it also gets the kind as a prefix.
+    # The API server also marks this column as a name column, so it gets the kind prefix too.
     Column("Attacher", at("spec", "attacher"), is_name=True),
     Column("PV", at("spec", "source", "persistentVolumeName")),
     Column("Node", at("spec", "nodeName")),

@@ -1,4 +1,4 @@
-"""Chooses the columns of a resource, by its group and plural, and by the release of the API server."""
+"""Look up the table columns of a built-in resource by API group, plural name and Kubernetes release."""
 
 from collections.abc import Iterable, Sequence
 
@@ -10,7 +10,7 @@ from backstay.kube.values import JsonObject
 Columns = tuple[Column, ...]
 
 WITHOUT_TABLE: Columns = (NAME, CREATED_AT)
-"""What the API server shows for a kind without a table."""
+"""The columns that the API server shows for a kind that has no dedicated table."""
 
 _TABLES: dict[str, Columns] = {
     "pods": pods.POD,
@@ -81,8 +81,8 @@ _TABLES: dict[str, Columns] = {
 }
 
 
-# The columns of older API servers, each with the first release that has new columns. Only the releases 1.30, 1.34 and 1.37 were
-# compared, so the columns may have changed somewhat earlier.
+# The columns that older API servers use, each with the first release known to have the new columns. Only 1.30, 1.34 and
+# 1.37 were compared, so a change may have occurred in an earlier release.
 _OLDER: dict[str, tuple[Release, Columns]] = {
     "customresourcedefinitions.apiextensions.k8s.io": (Release(1, 37), WITHOUT_TABLE),
     "ingressclasses.networking.k8s.io": (Release(1, 37), (NAME, *networking.INGRESS_CLASS[1:])),
@@ -93,16 +93,16 @@ _OLDER: dict[str, tuple[Release, Columns]] = {
     "storageversionmigrations.storagemigration.k8s.io": (Release(1, 37), cluster.MIGRATION_WITHOUT_STATUS),
 }
 _ONE_DEFAULT = Release(1, 37)
-"""From this release on, only one StorageClass is marked as the default."""
+"""The first Kubernetes release that marks only one StorageClass as the default in its table."""
 
 
 def columns_of(
     group_resource: str, release: Release | None = None, listed: Sequence[JsonObject] = ()
 ) -> tuple[Column, ...]:
-    """The columns of a built-in resource such as `pods` or `deployments.apps`.
+    """Return the columns of a built-in resource such as `pods` or `deployments.apps`.
 
-    `release` is the release of the API server (None: the newest). `listed` are the objects that the table will show; empty for
-    single objects.
+    `release` is the API server's release, or None for the newest. `listed` contains the objects that the table will
+    show, and is empty when a single object is requested.
     """
     if group_resource == "storageclasses.storage.k8s.io":
         is_older = release is not None and release < _ONE_DEFAULT
@@ -114,7 +114,9 @@ def columns_of(
 
 
 def in_order(group_resource: str, listed: Iterable[JsonObject]) -> Iterable[JsonObject]:
-    """Objects in the order of the API server's table: FlowSchemas by precedence, and all other objects by key."""
+    """Return the objects in the order of the API server's table. FlowSchemas are sorted by precedence, and other
+    objects stay in key order.
+    """
     if group_resource != "flowschemas.flowcontrol.apiserver.k8s.io":
         return listed
     return sorted(

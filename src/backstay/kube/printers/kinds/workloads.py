@@ -1,4 +1,4 @@
-"""The tables of objects that run pods: Deployments, ReplicaSets, StatefulSets, DaemonSets, Jobs, and scheduling groups."""
+"""Table columns for workloads: Deployments, ReplicaSets, StatefulSets, DaemonSets, Jobs and scheduling groups."""
 
 from backstay.kube.printers.ages import age, duration_text, moment_of
 from backstay.kube.printers.columns import (
@@ -35,7 +35,7 @@ def _selector(item: JsonObject, _: Context) -> str:
 
 
 def _desired(item: JsonObject, _: Context) -> int:
-    # A missing value means one.
+    # `spec.replicas` defaults to 1 if it is not set.
     return number(item, "spec", "replicas", default=1)
 
 

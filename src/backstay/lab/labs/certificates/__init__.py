@@ -1,9 +1,9 @@
-"""Lab 4, `certificates`: one year and three days after `kubeadm init`."""
+"""Lab 4, `certificates`: a cluster has expired certificates one year and three days after `kubeadm init`."""
 
 from backstay.lab.definition import Lab, Words
 from backstay.lab.labs.certificates import judge, state
 
 
 def make(words: Words) -> Lab:
-    """The lab."""
+    """Return the definition of the `certificates` lab."""
     return Lab(words, build=state.build, answer=judge.answer, facts=judge.FACTS)

@@ -1,6 +1,7 @@
-"""What must hold at the end of `certificates`: valid certificates of the old authority, which every process has loaded.
+"""Success conditions for the `certificates` lab: the certificates are valid, were issued by the original CA and have
+been loaded by every process.
 
-Each condition is a function. It returns "" if the condition holds, otherwise one sentence about the problem.
+Each condition is a function that returns an empty string if it is met, otherwise a one-sentence diagnosis.
 """
 
 from datetime import UTC, datetime, timedelta
@@ -19,14 +20,16 @@ _LEFT = timedelta(days=30)
 
 
 def answer(scene: Scene, word: str) -> str:
-    """A hint if the answer `word` is wrong; "" if it is right: 2, the number of expired certificates."""
+    """Check the learner's answer against the number of expired certificates (2). Returns a hint if the answer is wrong,
+    otherwise an empty string.
+    """
     if word.lower() in ("2", "two"):
         return ""
     return "Check all of the certificates: kubeadm certs check-expiration"
 
 
 def old_authority(scene: Scene) -> str:
-    """The authority is still the one that everyone trusts."""
+    """Check that the original CA, which clients trust, has not been replaced."""
     path = AUTHORITY.certificate_in(scene.path(PKI))
     if not file_status.exists(path) or path.read_text() != scene.truth["authority"]:
         return "etcd/ca.crt contains a new CA, so clients that trust the old one are locked out"
@@ -35,7 +38,9 @@ def old_authority(scene: Scene) -> str:
 
 @once
 def why_invalid(scene: Scene) -> str:
-    """Why a certificate ends within a month, does not match its key, or has another authority; "" if all are good."""
+    """Return a diagnosis if a certificate expires within 30 days, does not match its private key or was issued by a
+    different CA. Returns an empty string if the certificates are valid.
+    """
     if problem := old_authority(scene):
         return problem
     directory = scene.path(PKI)
@@ -62,7 +67,7 @@ def why_invalid(scene: Scene) -> str:
 
 
 def is_ready(scene: Scene) -> str:
-    """etcd and the API server can connect to each other."""
+    """Check that the API server is ready and can connect to etcd."""
     if why_invalid(scene):
         return "fix the certificates first"
     if scene.running("etcd") is None:
@@ -77,7 +82,7 @@ def is_ready(scene: Scene) -> str:
 
 
 def demands_certificates(scene: Scene) -> str:
-    """etcd requires client certificates."""
+    """Check that etcd still requires client certificates."""
     container = scene.running("etcd")
     if container is not None and "--client-cert-auth=true" in container.command:
         return ""

@@ -1,4 +1,6 @@
-"""etcd's server certificate and the API server's client certificate expired three days ago; everything else is right."""
+"""Sets up the `certificates` lab, in which etcd's server certificate and the API server's client certificate expired
+three days ago. The cluster has no other faults.
+"""
 
 from datetime import UTC, datetime, timedelta
 
@@ -13,7 +15,7 @@ EXPIRED = (SERVER, API_SERVER)
 
 
 def build(scene: Scene) -> None:
-    """A server whose etcd and API server no longer trust each other."""
+    """Create a control-plane host on which etcd and the API server reject each other's expired certificates."""
     control_plane.lay_out(scene, "before")
     ended = datetime.now(UTC) - timedelta(days=3, hours=1)
     for kind in EXPIRED:

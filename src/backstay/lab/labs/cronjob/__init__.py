@@ -1,11 +1,11 @@
-"""Lab 6, `cronjob`: success, every six hours."""
+"""Lab 6, `cronjob`: a backup job reports success every six hours without saving a backup."""
 
 from backstay.lab.definition import Lab, Words
 from backstay.lab.labs.cronjob import judge, state
 
 
 def make(words: Words) -> Lab:
-    """The lab."""
+    """Return the definition of the `cronjob` lab."""
     return Lab(
         words,
         build=state.build,

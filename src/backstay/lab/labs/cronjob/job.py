@@ -1,7 +1,7 @@
-"""Runs the lab's CronJob once: its script, with the paths as its container would have them.
+"""Runs the script of the lab's CronJob once, simulating the file system of its container.
 
-There is no real container. If a volume in cronjob.yaml covers a path, the path is replaced by the volume's path on the host. Every
-other path is replaced by a path in an empty directory, because a real container would not have the host's files either.
+No real container is used. Paths that are backed by a volume in cronjob.yaml are mapped to the volume's host path. Other
+paths are mapped into an empty directory, because a real container could not access those host files either.
 """
 
 import os
@@ -24,19 +24,19 @@ from backstay.runtime import file_status
 MANIFEST, LOG, REQUEST = "cronjob/cronjob.yaml", "cronjob/jobs.log", "job-request"
 RUN_SECONDS = 60.0
 _SEEN = ("/backup", "/scripts", "/etc/kubernetes", "/var/lib")
-"""The directories that a backup script uses. Paths below them are replaced even if no volume covers them."""
+"""The directories that a backup script typically uses. Paths under them are remapped even if they are not backed by a volume."""
 
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """The exit status of a run, and its output."""
+    """The exit status and output of a job run."""
 
     status: int
     output: str
 
 
 def run_job(scene: Scene, *, port: int | None = None, backup: Path | None = None, seconds: float = RUN_SECONDS) -> Run:
-    """Run the job once. With `port`, every address uses that port; with `backup`, that directory replaces the host's backup/."""
+    """Run the backup job once. If given, `port` replaces etcd's client port and `backup` replaces the host's backup/ directory."""
     try:
         command, mounts = _read(scene.path(MANIFEST))
     except (OSError, ValueError, KeyError, TypeError, IndexError, yaml.YAMLError) as problem:
@@ -61,7 +61,7 @@ def run_job(scene: Scene, *, port: int | None = None, backup: Path | None = None
 
 
 def _run(words: list[str], directory: str, environment: dict[str, str], seconds: float) -> Run:
-    """Run a command. If it takes too long, it is killed with every process that it started, and counts as failed."""
+    """Run a command. On timeout, kill its process group and report the run as failed."""
     try:
         process = subprocess.Popen(
             words,
@@ -86,7 +86,7 @@ def _run(words: list[str], directory: str, environment: dict[str, str], seconds:
 
 
 def note(scene: Scene, name: str, run: Run) -> None:
-    """Log a run as the cluster would: its state, and the end of its output."""
+    """Append the status of a job run and its last line of output to the simulated job log."""
     state = "Complete  1/1" if run.status == 0 else f"Failed    0/1  exit status {run.status}"
     last = run.output.strip().splitlines()[-1:] or [""]
     with scene.path(LOG).open("a") as log:
@@ -94,7 +94,7 @@ def note(scene: Scene, name: str, run: Run) -> None:
 
 
 def _read(path: Path) -> tuple[list[str], dict[str, str]]:
-    """The command of the job's container, and its mounts."""
+    """Return the command and the hostPath mounts of the CronJob's container."""
     body: dict[str, Any] = yaml.safe_load(path.read_text("utf-8"))
     spec = body["spec"]["jobTemplate"]["spec"]["template"]["spec"]
     container = spec["containers"][0]
@@ -109,7 +109,7 @@ def _read(path: Path) -> tuple[list[str], dict[str, str]]:
 
 
 def _mapped(text: str, host_paths: dict[str, str], container: str) -> str:
-    """`text` with the container's paths replaced by those of this machine."""
+    """Replace the container paths in `text` with the corresponding local paths."""
     known = sorted({*host_paths, *_SEEN}, key=len, reverse=True)
     pattern = re.compile(rf"(?<![\w./-])({'|'.join(map(re.escape, known))})(?![\w.-])")
     return pattern.sub(lambda found: host_paths.get(found[1], f"{container}{found[1]}"), text)

@@ -1,6 +1,6 @@
-"""What must hold at the end of `cronjob`: a run that saved a backup, and a job that fails if it cannot save one.
+"""Success conditions for the `cronjob` lab: the job has saved a backup, and it reports failure if it cannot save one.
 
-Each condition is a function. It returns "" if the condition holds, otherwise one sentence about the problem.
+Each condition is a function that returns an empty string if it is met, otherwise a one-sentence diagnosis.
 """
 
 import json
@@ -20,11 +20,13 @@ from backstay.runtime import file_status
 
 _OLD_SECONDS = 40 * 86_400
 _WAIT_SECONDS = 6.0
-"""How long the job may run if etcd is dead. Without a limit, etcdctl would wait forever."""
+"""The timeout for the job when etcd is down. Without a timeout, etcdctl would wait indefinitely."""
 
 
 def answer(scene: Scene, word: str) -> str:
-    """A hint if the answer `word` is wrong; "" if it is right: 0, the number of runs that saved anything."""
+    """Check the learner's answer against the number of job runs that saved a backup (0). Returns a hint if the answer
+    is wrong, otherwise an empty string.
+    """
     if word.lower() in ("0", "none", "no one", "zero"):
         return ""
     return "Count the backup files, not the runs that reported success: ls -l backup/"
@@ -32,7 +34,7 @@ def answer(scene: Scene, word: str) -> str:
 
 @once
 def why_not_saved(scene: Scene) -> str:
-    """Why no run has saved a complete backup of today; "" if one has."""
+    """Return the reason why the job has not saved a complete backup of today's data, or an empty string if it has."""
     newest = sorted(file_status.glob(scene.path("backup"), "*.db"), key=lambda path: path.stat().st_mtime, reverse=True)
     for path in newest:
         if value_in(path, MARKER) is not None and not problem_of(path):
@@ -52,7 +54,9 @@ def why_not_saved(scene: Scene) -> str:
 
 
 def _status_file(path: Path) -> str:
-    """Why the status file beside the backup is not JSON; "" if it is, or if there is none."""
+    """Return a diagnosis if the backup's status file is not valid JSON. Returns an empty string if the file is valid or
+    does not exist.
+    """
     if not file_status.exists(path):
         return ""
     try:
@@ -66,7 +70,7 @@ def _status_file(path: Path) -> str:
 
 
 def fails_loudly(scene: Scene) -> str:
-    """If etcd is dead, the job fails and removes nothing."""
+    """Check that the job fails without deleting any backups when etcd is down."""
     if why_not_saved(scene):
         return "the job must save a backup first"
     with tempfile.TemporaryDirectory(prefix="trial-", dir=scene.place.behind) as directory:
@@ -90,7 +94,7 @@ def fails_loudly(scene: Scene) -> str:
 
 
 def one_was_left(scene: Scene) -> str:
-    """There was a good backup at every moment."""
+    """Check that a valid backup existed at all times during the lab."""
     if not file_status.exists(mark := scene.place.behind / NONE_LEFT):
         return ""
     return (

@@ -1,7 +1,8 @@
-"""Starts the job: `python -m backstay.lab.labs.cronjob.schedule DIRECTORY`, a process of the lab beside its pods.
+"""Schedules the lab's CronJob. It runs as a background process alongside the pods:
+`python -m backstay.lab.labs.cronjob.schedule DIRECTORY`.
 
-The first run starts five minutes after the lab began, and another run starts every minute. `kubectl create job` starts a run at
-once. This process also records the time when no good backup was left.
+The job first runs five minutes after the lab starts, and then once a minute. `kubectl create job` triggers a run
+immediately. The scheduler also records the time at which a run left no valid backup.
 """
 
 import sys
@@ -21,7 +22,7 @@ NONE_LEFT = "none-left"
 
 
 def main(directory: str) -> int:
-    """Run jobs until the lab ends."""
+    """Run the CronJob on schedule and on request until the lab stops."""
     lab_dir = LabDirectory(Path(directory))
     settings = read_settings(lab_dir)
     assert settings is not None

@@ -1,4 +1,6 @@
-"""Creates a cluster whose backup job saved nothing for five weeks, but reported success. The next run removes the old backups."""
+"""Sets up a cluster whose backup job has reported success for five weeks without saving a backup. The job's next run
+will delete the old backups.
+"""
 
 import os
 import shutil
@@ -61,7 +63,7 @@ spec:
 
 
 def build(scene: Scene) -> None:
-    """Create the server, its old backups, the job, and the traces of its runs."""
+    """Create the control-plane host, its old backups, the CronJob and the logs of past job runs."""
     control_plane.set_up(scene, "before")
     first = control_plane.take_snapshot(scene, scene.path("backup/first.db"))
     for days in _OLD_DAYS:
@@ -79,7 +81,7 @@ def build(scene: Scene) -> None:
 
 
 def _write_history(scene: Scene) -> None:
-    """Write the log of five weeks of such runs."""
+    """Write logs for five weeks of job runs that reported success without saving a backup."""
     lines, now = [], time.time()
     for hours in range(33 * 24, 0, -6):
         at = time.localtime(now - hours * 3600)

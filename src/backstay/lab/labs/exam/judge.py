@@ -1,6 +1,6 @@
-"""What must hold at the end of `exam`, and the explanations of known mistakes.
+"""Success conditions for the `exam` lab, with diagnoses of common mistakes.
 
-Each condition is a function. It returns "" if the condition holds, otherwise one sentence about the problem.
+Each condition is a function that returns an empty string if it is met, otherwise a one-sentence diagnosis.
 """
 
 from pathlib import Path
@@ -17,7 +17,9 @@ WANTED, OLD = "var/lib/etcd-restore", "var/lib/etcd"
 
 
 def answer(scene: Scene, word: str) -> str:
-    """A hint if the answer `word` is wrong; "" if it is right: the port for clients in etcd's manifest."""
+    """Check the learner's answer against the client port in etcd's manifest. Returns a hint if the answer is wrong,
+    otherwise an empty string.
+    """
     if word == str(scene.truth["port"]):
         return ""
     if word == str(scene.settings.ports["peer"]):
@@ -29,7 +31,7 @@ def answer(scene: Scene, word: str) -> str:
 
 
 def saved(scene: Scene) -> str:
-    """The snapshot is complete, and from today."""
+    """Check that the learner's snapshot is complete and was saved after the lab started."""
     path = scene.path(SAVED)
     if not file_status.exists(path):
         return _elsewhere(scene, path)
@@ -52,14 +54,14 @@ def _elsewhere(scene: Scene, path: Path) -> str:
 
 @once
 def why_not_on_it(scene: Scene) -> str:
-    """Why etcd does not use the new directory; "" if it does."""
+    """Return the reason why etcd is not using the restored data directory, or an empty string if it is."""
     if not file_status.exists(scene.path(PREVIOUS)):
         raise Unsolvable(f"{PREVIOUS} has been deleted")
     return why_not_on(scene, WANTED)
 
 
 def has_state(scene: Scene) -> str:
-    """etcd serves the backup's content."""
+    """Check that the data in etcd matches the backup."""
     if why_not_on_it(scene):
         return "etcd is not using the new directory yet"
     return why_not_state_of(scene, scene.truth["previous"], PREVIOUS)

@@ -1,4 +1,4 @@
-"""Creates a working cluster without the namespace `production`, and yesterday's backup, which contains that namespace."""
+"""Sets up a healthy cluster that is missing the `production` namespace, and a backup from yesterday that contains it."""
 
 import json
 import secrets
@@ -12,7 +12,7 @@ MARKER = "/registry/configmaps/default/exam-marker"
 
 
 def build(scene: Scene) -> None:
-    """Create the server and its backup, then delete the namespace."""
+    """Create the control-plane host, take a backup and then delete the `production` namespace."""
     control_plane.set_up(scene, "before")
     previous = control_plane.take_snapshot(scene, scene.path("opt/previous.db"))
     with scene.client() as client:
@@ -22,7 +22,7 @@ def build(scene: Scene) -> None:
 
 
 def harm(scene: Scene) -> None:
-    """Write the marker. It shows that a saved file is from today."""
+    """Write a random marker to etcd so that grading can tell whether a snapshot was saved after the lab started."""
     marker = secrets.token_hex(8)
     body = {
         "kind": "ConfigMap",

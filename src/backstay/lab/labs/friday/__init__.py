@@ -1,11 +1,11 @@
-"""Lab 7, `friday`: 18:30, the disk under etcd is full, and the database is damaged."""
+"""Lab 7, `friday`: at 18:30 on a Friday, etcd's disk is full and its database is corrupt."""
 
 from backstay.lab.definition import Lab, Words
 from backstay.lab.labs.friday import judge, state
 
 
 def make(words: Words) -> Lab:
-    """The lab."""
+    """Return the definition of the `friday` lab."""
     return Lab(
         words,
         build=state.build,

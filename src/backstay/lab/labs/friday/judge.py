@@ -1,6 +1,7 @@
-"""What must hold at the end of `friday`: free space, the orders of 18:00, and a new backup.
+"""Success conditions for the `friday` lab: the disk has free space, the orders from the 18:00 backup are restored and a
+new backup has been taken.
 
-Each condition is a function. It returns "" if the condition holds, otherwise one sentence about the problem.
+Each condition is a function that returns an empty string if it is met, otherwise a one-sentence diagnosis.
 """
 
 from backstay.lab.cluster.control_plane import DATA
@@ -15,7 +16,9 @@ _WANTED_SHARE = 0.1
 
 
 def answer(scene: Scene, word: str) -> str:
-    """A hint if the answer `word` is wrong; "" if it is right: the disk, or the quota if the lab has no disk of its own."""
+    """Check that the learner's answer names the disk, or the quota if the lab has no dedicated disk. Returns a hint if
+    the answer is wrong, otherwise an empty string.
+    """
     lowered = word.lower()
     if any(phrase in lowered for phrase in ("disk", "var/lib", "file system", "filesystem", "platte")):
         return ""
@@ -25,7 +28,7 @@ def answer(scene: Scene, word: str) -> str:
 
 
 def has_room(scene: Scene) -> str:
-    """The disk under etcd has free space again."""
+    """Check that space has been freed on etcd's disk."""
     if file_status.exists(scene.path(DUMP)) and scene.path(DUMP).stat().st_size:
         return f"{DUMP} is still using the disk space and is not needed"
     if has_disk(scene) and free_share(scene.path(DISK)) < _WANTED_SHARE:
@@ -38,7 +41,7 @@ def has_room(scene: Scene) -> str:
 
 @once
 def why_not_served(scene: Scene) -> str:
-    """Why etcd does not serve all orders of 18:00; "" if it does."""
+    """Return a diagnosis if etcd is not serving all of the orders from the 18:00 backup, otherwise an empty string."""
     if not file_status.exists(scene.path(BACKUP)):
         raise Unsolvable(f"{BACKUP} has been deleted")
     if scene.running("etcd") is None:
@@ -56,7 +59,7 @@ def why_not_served(scene: Scene) -> str:
 
 
 def is_saved_again(scene: Scene) -> str:
-    """There is a backup of the repaired cluster."""
+    """Check that a valid backup was taken after the cluster was repaired."""
     container = scene.running("etcd")
     if why_not_served(scene) or container is None:
         return "repair the cluster first"
@@ -72,7 +75,7 @@ def is_saved_again(scene: Scene) -> str:
 
 
 def damage_is_kept(scene: Scene) -> str:
-    """The damaged directory still exists under some name."""
+    """Check that the corrupt data directory has been kept, even if it was renamed."""
     for path in file_status.glob(scene.host, "**/snap/db"):
         if file_status.is_file(path) and head_of(path) == scene.truth["damaged"]:
             return ""

@@ -1,6 +1,7 @@
-"""Creates a cluster whose etcd has died: a crash dump filled the disk, and etcd left a damaged database.
+"""Sets up a cluster in which a crash dump has filled the disk and etcd has crashed, leaving a corrupt database.
 
-The disk is a small file system in memory. If the kernel does not let an ordinary user mount it, etcd gets a low quota instead.
+The disk is a small tmpfs. If the kernel does not allow an unprivileged user to mount it, etcd is given a low storage
+quota instead.
 """
 
 import hashlib
@@ -29,7 +30,7 @@ _RESERVED_SECONDS = 10.0
 
 
 def build(scene: Scene) -> None:
-    """Create the server and its orders, and save them at 18:00."""
+    """Create the control-plane host, write the sample orders and take the 18:00 backup."""
     flags = () if has_disk(scene) else (_QUOTA_FLAG,)
     control_plane.set_up(scene, "before", *flags)
     with scene.client() as client:
@@ -39,10 +40,11 @@ def build(scene: Scene) -> None:
 
 
 def harm(scene: Scene) -> None:
-    """Fill the disk until etcd dies."""
+    """Fill the disk, kill etcd and corrupt its database."""
     disk = scene.path(DISK)
     if has_disk(scene):
-        if scene.settings.engine == ETCD:  # etcd reserves its next log segment in the background
+        # Wait for etcd to preallocate its next WAL segment, which it does in the background.
+        if scene.settings.engine == ETCD:
             wait_for(lambda: any(file_status.glob(scene.path(DATA), "member/wal/*.tmp")), _RESERVED_SECONDS)
         with scene.path(DUMP).open("wb") as dump:
             os.posix_fallocate(dump.fileno(), 0, _free(disk) - _LEFT_BYTES)
@@ -53,7 +55,7 @@ def harm(scene: Scene) -> None:
     if container is not None:
         process_marks.signal_marked(container.pid, scene.settings.mark, signal.SIGKILL)
     database = scene.path(DATA) / "member/snap/db"
-    with database.open("r+b") as file:  # pages that exist already, because a full disk has no space for new ones
+    with database.open("r+b") as file:  # Overwrite existing pages, because the full disk has no space for new ones.
         for page in range(2, 12):
             file.seek(page * _PAGE)
             file.write(b"\xde\xad" * 100)
@@ -61,18 +63,18 @@ def harm(scene: Scene) -> None:
 
 
 def has_disk(scene: Scene) -> bool:
-    """Whether the lab has a disk of its own."""
+    """Check whether the lab has a dedicated disk mounted."""
     return os.path.ismount(scene.path(DISK))
 
 
 def head_of(database: Path) -> str:
-    """A hash that identifies the damaged database."""
+    """Return the SHA-256 of the database's first 12 pages, which identifies the corrupt file."""
     with database.open("rb") as file:
         return hashlib.sha256(file.read(12 * _PAGE)).hexdigest()
 
 
 def free_share(disk: Path) -> float:
-    """The free share of a file system."""
+    """Return the fraction of a file system that is free."""
     status = os.statvfs(disk)
     return status.f_bavail / status.f_blocks
 

@@ -1,11 +1,11 @@
-"""Lab 1, `namespace`: `production` was deleted, and others have worked on since."""
+"""Lab 1, `namespace`: the `production` namespace was deleted, and other users have modified the cluster since then."""
 
 from backstay.lab.definition import Lab, Words
 from backstay.lab.labs.namespace import judge, state
 
 
 def make(words: Words) -> Lab:
-    """The lab."""
+    """Return the definition of the `namespace` lab."""
     return Lab(
         words,
         build=state.build,

@@ -1,6 +1,7 @@
-"""What must hold at the end of `namespace`: Monday's objects are back, and the newer work of others is still there.
+"""Success conditions for the `namespace` lab: the objects from Monday's backup are restored, and newer changes by other
+users are preserved.
 
-Each condition is a function. It returns "" if the condition holds, otherwise one sentence about the problem.
+Each condition is a function that returns an empty string if it is met, otherwise a one-sentence diagnosis.
 """
 
 from backstay.kube.compare import Change, ObjectChange
@@ -20,7 +21,9 @@ OBJECTS = 9
 
 
 def answer(scene: Scene, word: str) -> str:
-    """A hint if the answer `word` is wrong; "" if it is right: the number of deleted objects that no controller creates again."""
+    """Check the learner's answer against the number of deleted objects that controllers would not recreate. Returns a
+    hint if the answer is wrong, otherwise an empty string.
+    """
     if word == str(OBJECTS):
         return ""
     if word.isdigit() and int(word) > OBJECTS:
@@ -32,7 +35,7 @@ def answer(scene: Scene, word: str) -> str:
 
 
 def is_back(scene: Scene) -> str:
-    """People's objects are as they were on Monday."""
+    """Check that the user-created objects in `production` match Monday's backup."""
     if not file_status.exists(scene.path(BACKUP)):
         raise Unsolvable(f"{BACKUP} has been deleted")
     if scene.values is None:
@@ -62,19 +65,23 @@ def is_back(scene: Scene) -> str:
 
 
 def _is_missing_or_edited(change: ObjectChange) -> bool:
-    """An export is a right solution, although its Service gets a new address, and its claim a new volume."""
+    """Check whether an object is missing or has different user-specified fields. Other differences are ignored because
+    applying an export is a valid solution, although it gives the Service a new address and the PVC a new volume.
+    """
     if change.change is Change.DELETED or change.before is None or change.after is None:
         return True
     return bool(written_fields(change.identity, change.before.json or {}, change.after.json or {}, ExportContext()))
 
 
 def _is_of_a_controller(obj: KubernetesObject) -> bool:
-    """`kube lost` lists these if they are missing, but the lab's kubectl runs no controllers."""
+    """Check whether an object is created by a controller. `kube lost` reports missing objects of this kind, but the lab
+    has no controllers to recreate them.
+    """
     return obj.identity.resource == "replicasets" or left_out(obj.identity, obj.json, ExportContext()) is Left.MADE
 
 
 def others_kept(scene: Scene) -> str:
-    """The objects that others have written since still exist."""
+    """Check that the objects written by other users after the backup still exist."""
     missing = [key for key in NEWER if scene.values is not None and key not in scene.values]
     if missing:
         return (
@@ -85,7 +92,7 @@ def others_kept(scene: Scene) -> str:
 
 
 def went_on(scene: Scene) -> str:
-    """The revision never went back."""
+    """Check that etcd's revision has not decreased."""
     with scene.client() as client:
         revision = client.kv.range(b"/registry/", limit=1).header.revision
     return (

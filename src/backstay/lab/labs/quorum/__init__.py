@@ -1,11 +1,11 @@
-"""Lab 9, `quorum`: one of three members is left."""
+"""Lab 9, `quorum`: only one of three etcd members has survived."""
 
 from backstay.lab.definition import Lab, Words
 from backstay.lab.labs.quorum import judge, state
 
 
 def make(words: Words) -> Lab:
-    """The lab."""
+    """Return the definition of the `quorum` lab."""
     variables = {f"E{n}": f"http://127.0.0.1:{{{state.client_port(n)}}}" for n in state.NUMBERS}
     variables |= {f"P{n}": f"http://127.0.0.1:{{peer{n}}}" for n in state.NUMBERS}
     variables["ALL"] = ",".join(f"etcd-{n}=http://127.0.0.1:{{peer{n}}}" for n in state.NUMBERS)

@@ -1,6 +1,6 @@
-"""What must hold at the end of `quorum`: three members, one cluster, all forty orders.
+"""Success conditions for the `quorum` lab: the three members form a single cluster that contains all 40 orders.
 
-Each condition is a function. It returns "" if the condition holds, otherwise one sentence about the problem.
+Each condition is a function that returns an empty string if it is met, otherwise a one-sentence diagnosis.
 """
 
 from backstay.errors import BackstayError
@@ -13,7 +13,9 @@ _END = PREFIX[:-1] + b"0"
 
 
 def answer(scene: Scene, word: str) -> str:
-    """A hint if the answer `word` is wrong; "" if it is right: 40 orders, or 41 with the one in last night's backup."""
+    """Check the learner's answer against the number of orders: 40, or 41 including the order in last night's backup.
+    Returns a hint if the answer is wrong, otherwise an empty string.
+    """
     if word in (str(ORDERS), str(ORDERS + 1)):
         return ""
     return "Use a serializable read, which does not require a quorum: --consistency=s"
@@ -21,7 +23,9 @@ def answer(scene: Scene, word: str) -> str:
 
 @once
 def why_not_all_serve(scene: Scene) -> str:
-    """Why there are not three members that answer as one cluster; "" if there are."""
+    """Return a diagnosis unless all three members are healthy and belong to the same cluster, in which case the result
+    is an empty string.
+    """
     identities: dict[int, int] = {}
     silent = []
     for number in NUMBERS:
@@ -50,7 +54,7 @@ def why_not_all_serve(scene: Scene) -> str:
 
 
 def has_orders(scene: Scene) -> str:
-    """All orders exist."""
+    """Check that etcd contains all of the sample orders."""
     if why_not_all_serve(scene):
         return "repair the members first"
     with scene.client() as client:
@@ -64,7 +68,7 @@ def has_orders(scene: Scene) -> str:
 
 
 def agree(scene: Scene) -> str:
-    """All members have the same HashKV."""
+    """Check that all members report the same HashKV value."""
     if why_not_all_serve(scene):
         return "repair the members first"
     found = set()
@@ -79,7 +83,7 @@ def agree(scene: Scene) -> str:
 
 
 def old_is_kept(scene: Scene) -> str:
-    """The survivor's directory, or a copy of it, still exists under some name."""
+    """Check that the surviving member's data directory, or a copy of it, has been kept, even if it was renamed."""
     if any(path.stat().st_ino == scene.truth["survivor"] for path in file_status.glob(scene.place.host, "**/member")):
         return ""
     if sum(1 for _ in file_status.glob(scene.place.host, "etcd-1/**/member/snap/db")) > 1 or list(

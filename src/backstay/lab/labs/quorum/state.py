@@ -1,4 +1,4 @@
-"""Three members get forty orders after the last backup; then two machines are replaced by empty ones."""
+"""Sets up a three-member cluster, writes 40 orders after the last backup and then replaces two of the hosts with empty ones."""
 
 from functools import partial
 
@@ -16,17 +16,17 @@ BACKUP = "backup/last-night.db"
 
 
 def client_port(number: int) -> str:
-    """The name of a member's client port; the first member has the lab's main port."""
+    """Return the name of a member's client port. The first member uses the lab's main client port."""
     return "client" if number == 1 else f"client{number}"
 
 
 def hosts(scene: Scene) -> list[Scene]:
-    """A scene for each of the three hosts."""
+    """Return a `Scene` for each of the lab's three hosts."""
     return [Scene(scene.place, scene.settings, host=name) for name in scene.settings.hosts]
 
 
 def build(scene: Scene) -> None:
-    """Start the members, write the orders, and replace two machines."""
+    """Start the three members, write the sample orders and then erase the data of two members."""
     members = hosts(scene)
     for number, member in zip(NUMBERS, members, strict=True):
         member.manifests.mkdir(parents=True, exist_ok=True)
@@ -51,12 +51,12 @@ def build(scene: Scene) -> None:
 
 
 def _has_ended(scene: Scene, host: str) -> bool:
-    """Whether no etcd runs on `host`. A scene caches what it has read, so this function creates a new scene."""
+    """Check whether etcd has stopped on `host`. A new `Scene` is created because scenes cache their results."""
     return Scene(scene.place, scene.settings, host=host).running("etcd") is None
 
 
 def _has_all(scene: Scene) -> bool:
-    """Whether the first member, which survives, has received every order."""
+    """Check whether the first member, which will be the only survivor, has received all of the orders."""
     try:
         with scene.client() as client:
             return (

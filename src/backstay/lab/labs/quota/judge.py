@@ -1,6 +1,6 @@
-"""What must hold at the end of `quota`: free space, no alarm, and no lost data.
+"""Success conditions for the `quota` lab: space has been reclaimed, no alarm is active and no data has been lost.
 
-Each condition is a function. It returns "" if the condition holds, otherwise one sentence about the problem.
+Each condition is a function that returns an empty string if it is met, otherwise a one-sentence diagnosis.
 """
 
 from backstay.etcd.messages.results import MemberStatus
@@ -13,7 +13,9 @@ _HALF = QUOTA_BYTES // 2
 
 
 def answer(scene: Scene, word: str) -> str:
-    """A hint if the answer `word` is wrong; "" if it is right: the key with seven hundred versions."""
+    """Check that the learner's answer names the key that has 700 versions. Returns a hint if the answer is wrong,
+    otherwise an empty string.
+    """
     if STORM.endswith(word.rstrip("/")) and "storm" in word:
         return ""
     return "That is not the correct key. Look for a key with many revisions:  backstay kube top live"
@@ -21,7 +23,7 @@ def answer(scene: Scene, word: str) -> str:
 
 @once
 def why_no_room(scene: Scene) -> str:
-    """Why the file is not below half of the original quota; "" if it is."""
+    """Return a diagnosis if the database file is larger than half of the original quota, otherwise an empty string."""
     status = _status(scene)
     in_use, size = status.database_in_use_bytes, status.database_size_bytes
     if in_use > _HALF:
@@ -45,7 +47,7 @@ def why_no_room(scene: Scene) -> str:
 
 
 def is_disarmed(scene: Scene) -> str:
-    """No alarm is active."""
+    """Check that etcd has no active alarms."""
     if _alarms(scene):
         return (
             "the NOSPACE alarm is still active; etcd rejects new data until you disarm it, even if space is available"
@@ -54,21 +56,21 @@ def is_disarmed(scene: Scene) -> str:
 
 
 def takes_writes(scene: Scene) -> str:
-    """etcd grants a lease."""
+    """Check that etcd accepts writes by requesting a lease."""
     if why_no_room(scene):
         return "free up space first"
     return "" if scene.takes_writes() else "etcd still refuses to grant a lease"
 
 
 def nothing_lost(scene: Scene) -> str:
-    """Every other key is unchanged."""
+    """Check that the cluster's objects are unchanged, ignoring events and other short-lived keys."""
     values = scene.values or {}
     lost = [key for key, value in lasting(scene.truth["values"]).items() if values.get(key) != value]
     return f"changed objects: {len(lost)}, for example {lost[0]}" if lost else ""
 
 
 def went_on(scene: Scene) -> str:
-    """The revision never went back."""
+    """Check that etcd's revision has not decreased."""
     return (
         ""
         if _status(scene).header.revision >= scene.truth["revision"]

@@ -1,4 +1,6 @@
-"""Writes seven hundred versions of one Event, then restarts etcd with a lower quota, so that one write raises the alarm."""
+"""Sets up the `quota` lab by writing 700 versions of one Event and restarting etcd with a lower quota, so that the next
+write raises the NOSPACE alarm.
+"""
 
 from concurrent.futures import ThreadPoolExecutor
 
@@ -12,12 +14,12 @@ _VERSIONS, _VALUE_BYTES, _AT_ONCE = 700, 30_000, 8
 
 
 def build(scene: Scene) -> None:
-    """Create the server with etcd's usual quota, which is large enough for the versions that `harm` writes."""
+    """Create the control-plane host with etcd's default quota, which is large enough for the data that `harm` writes."""
     control_plane.set_up(scene, "after")
 
 
 def harm(scene: Scene) -> None:
-    """Write the versions, then lower the quota."""
+    """Write 700 versions of one Event, then lower etcd's quota."""
     with scene.client() as client:
         value = b"x" * _VALUE_BYTES
         with ThreadPoolExecutor(_AT_ONCE) as writers:
@@ -29,7 +31,7 @@ def harm(scene: Scene) -> None:
 
 
 def _is_full(scene: Scene) -> bool:
-    """Write once; returns whether etcd refuses for lack of space."""
+    """Attempt a write and return whether etcd rejected it because the quota was exceeded."""
     try:
         with scene.client() as client:
             client.kv.put(STORM.encode(), b"x" * _VALUE_BYTES)

@@ -1,9 +1,9 @@
-"""Lab 10, `ransom`: an intruder was on the backup server, and etcd was emptied."""
+"""Lab 10, `ransom`: an intruder has compromised the backup server, and etcd has been wiped."""
 
 from backstay.lab.definition import Lab, Words
 from backstay.lab.labs.ransom import judge, state
 
 
 def make(words: Words) -> Lab:
-    """The lab."""
+    """Return the definition of the `ransom` lab."""
     return Lab(words, build=state.build, answer=judge.answer, facts=judge.FACTS, watched_key=state.BINDING)

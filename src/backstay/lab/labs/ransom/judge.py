@@ -1,6 +1,7 @@
-"""What must hold at the end of `ransom`: the cluster of 02:00 without the intruder, who had no access during the repair.
+"""Success conditions for the `ransom` lab: the cluster is restored from the 02:00 backup, the intruder's access is
+removed and the intruder had no access during the repair.
 
-Each condition is a function. It returns "" if the condition holds, otherwise one sentence about the problem.
+Each condition is a function that returns an empty string if it is met, otherwise a one-sentence diagnosis.
 """
 
 import hashlib
@@ -15,7 +16,9 @@ from backstay.runtime import file_status
 
 
 def answer(scene: Scene, word: str) -> str:
-    """A hint if the answer `word` is wrong; "" if it is right: the backup file of 02:00."""
+    """Check that the learner's answer names the 02:00 backup file. Returns a hint if the answer is wrong, otherwise an
+    empty string.
+    """
     if ("02" in word.rpartition("-")[2] and "0200" in word.replace(":", "")) or word in ("02:00", "2:00", "02"):
         return ""
     if "06" in word.rpartition("-")[2][:2]:
@@ -33,7 +36,7 @@ def answer(scene: Scene, word: str) -> str:
 
 @once
 def why_not_back(scene: Scene) -> str:
-    """Why etcd does not serve the state of 02:00; "" if it does."""
+    """Return a diagnosis if etcd is not serving the data from the 02:00 backup, otherwise an empty string."""
     if not file_status.exists(scene.path(scene.truth["night"])):
         raise Unsolvable(f"{scene.truth['night']} has been deleted")
     if scene.running("etcd") is None:
@@ -57,7 +60,7 @@ def _binding(values: object) -> dict[str, str]:
 
 
 def visitor_is_out(scene: Scene) -> str:
-    """The intruder's ClusterRoleBinding is gone."""
+    """Check that the intruder's ClusterRoleBinding has been deleted."""
     if why_not_back(scene):
         return "the cluster has not been restored yet"
     if BINDING in (scene.values or {}):
@@ -66,7 +69,9 @@ def visitor_is_out(scene: Scene) -> str:
 
 
 def door_was_closed(scene: Scene) -> str:
-    """No API server has served while the binding existed, since this etcd was started."""
+    """Check that, since etcd was last started, the API server has not accepted requests while the intruder's
+    ClusterRoleBinding existed.
+    """
     container = scene.running("etcd")
     notes = scene.place.behind / OPEN_DOOR
     begun = container.created if container is not None else 0.0
@@ -81,7 +86,7 @@ def door_was_closed(scene: Scene) -> str:
 
 
 def evidence_kept(scene: Scene) -> str:
-    """All files from before the repair are unchanged, and no new backup contains the intruder's binding."""
+    """Check that the original backup files are unchanged and that no new backup contains the intruder's ClusterRoleBinding."""
     known = scene.truth["files"]
     for name, digest in known.items():
         path = scene.path(name)

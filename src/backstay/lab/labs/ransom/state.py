@@ -1,4 +1,6 @@
-"""An emptied etcd, and five files: two of random bytes, one empty, one with an intruder, and a tape that lacks an order."""
+"""Sets up a wiped etcd and five backup files: two contain random bytes, one has no keys, one includes the intruder's
+ClusterRoleBinding and one is an older tape backup that is missing an order.
+"""
 
 import hashlib
 import json
@@ -19,7 +21,7 @@ _NAME = "etcd-backup-%Y%m%d-%H%M%S.db"
 
 
 def build(scene: Scene) -> None:
-    """Create the files of the evening, the night and the morning."""
+    """Create the backup files from the previous evening, the night and the morning."""
     today = datetime.now().replace(hour=0, minute=0, second=0, microsecond=0)
     control_plane.set_up(scene, "before")
     tape = control_plane.take_snapshot(scene, _file(scene, "tape", today - timedelta(hours=6)))

@@ -1,6 +1,7 @@
-"""What must hold at the end of `rotten`: the cluster runs on the newest complete state, and the files are unchanged.
+"""Success conditions for the `rotten` lab: the cluster is restored from the newest complete backup, and the backup
+files are unchanged.
 
-Each condition is a function. It returns "" if the condition holds, otherwise one sentence about the problem.
+Each condition is a function that returns an empty string if it is met, otherwise a one-sentence diagnosis.
 """
 
 from backstay.errors.suggest import OWN, suggest
@@ -15,7 +16,9 @@ _CONFIG = "/registry/configmaps/production/app-config"
 
 
 def answer(scene: Scene, word: str) -> str:
-    """A hint if the answer `word` is wrong; "" if it is right: 06.db, the file without a SHA-256."""
+    """Check that the learner's answer names 06.db, the snapshot that has no SHA-256 trailer. Returns a hint if the
+    answer is wrong, otherwise an empty string.
+    """
     name = word.rpartition("/")[2].removesuffix(".db")
     if name == "06":
         return ""
@@ -29,14 +32,14 @@ def answer(scene: Scene, word: str) -> str:
 
 @once
 def why_not_running(scene: Scene) -> str:
-    """Why etcd does not run on a restored directory; "" if it does."""
+    """Return the reason why etcd is not running on a restored data directory, or an empty string if it is."""
     if not digest(scene, WHOLE):
         raise Unsolvable(f"{WHOLE} has been deleted")
     return why_not_on(scene, DATA)
 
 
 def has_state(scene: Scene) -> str:
-    """etcd serves the content of 06.db."""
+    """Check that the data in etcd matches the snapshot 06.db."""
     if why_not_running(scene):
         return "etcd is not running on that directory yet"
     if len(lasting(scene.values or {})) < 10:
@@ -59,7 +62,7 @@ def has_state(scene: Scene) -> str:
 
 
 def files_kept(scene: Scene) -> str:
-    """All four files are unchanged."""
+    """Check that the four backup files are unchanged."""
     changed = [name for name in FILES if digest(scene, name) != scene.truth["files"][name]]
     return (
         f"{changed[0]} has been modified, but in this lab you must keep the original file for the insurance company. "

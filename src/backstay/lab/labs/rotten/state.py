@@ -1,4 +1,6 @@
-"""Removes etcd's data and leaves four backups: one cut in half, one with a changed letter, one without its SHA-256, one old."""
+"""Sets up the `rotten` lab by deleting etcd's data and leaving four backups: one is truncated, one has a modified
+character, one has no SHA-256 trailer and one is out of date.
+"""
 
 import hashlib
 import os
@@ -13,13 +15,13 @@ from backstay.runtime import file_status
 
 MONDAY, HALF, CHANGED, WHOLE = "backup/monday.db", "backup/18.db", "backup/12.db", "backup/06.db"
 FILES = {MONDAY: 72.0, WHOLE: 12.0, CHANGED: 6.0, HALF: 0.5}
-"""Each file and its age in hours."""
+"""The age of each backup file, in hours."""
 NAME, WRONG_NAME = b"postgres.production.svc", b"postgres.Production.svc"
 _TRAILER_BYTES = 32
 
 
 def build(scene: Scene) -> None:
-    """Save the states, damage two files, and stop the machine."""
+    """Create the backup files, corrupt two of them, stop the control plane and delete etcd's data."""
     control_plane.set_up(scene, "before")
     control_plane.take_snapshot(scene, scene.path(MONDAY))
     with scene.client() as client:
@@ -39,6 +41,6 @@ def build(scene: Scene) -> None:
 
 
 def digest(scene: Scene, name: str) -> str:
-    """The SHA-256 of a file; "" if it does not exist."""
+    """Return the SHA-256 of a file, or an empty string if the file does not exist."""
     path = scene.path(name)
     return hashlib.sha256(path.read_bytes()).hexdigest() if file_status.is_file(path) else ""

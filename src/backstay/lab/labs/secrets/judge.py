@@ -1,6 +1,7 @@
-"""What must hold at the end of `secrets`: no password is left in the values, their history, or the pages of the file.
+"""Success conditions for the `secrets` lab: no plain-text password remains in etcd's current values, revision history
+or database file.
 
-Each condition is a function. It returns "" if the condition holds, otherwise one sentence about the problem.
+Each condition is a function that returns an empty string if it is met, otherwise a one-sentence diagnosis.
 """
 
 import base64
@@ -18,7 +19,9 @@ _FLAG = "--encryption-provider-config="
 
 
 def answer(scene: Scene, word: str) -> str:
-    """A hint if the answer `word` is wrong; "" if it is right: the password in plain text, as etcd stores it."""
+    """Check the learner's answer against the plain-text password stored in etcd. Returns a hint if the answer is wrong,
+    otherwise an empty string.
+    """
     if word.encode() == PASSWORDS[0]:
         return ""
     if word == base64.b64encode(PASSWORDS[0]).decode():
@@ -31,7 +34,9 @@ def answer(scene: Scene, word: str) -> str:
 
 @once
 def why_not_sealed(scene: Scene) -> str:
-    """Why a stored Secret is not encrypted, or the API server lacks its key; "" if all is well."""
+    """Return a diagnosis if a stored Secret is unencrypted or cannot be decrypted with the API server's keys, otherwise
+    an empty string.
+    """
     if scene.running("etcd") is None:
         return why_no_etcd(scene)
     with scene.client() as client:
@@ -71,7 +76,7 @@ def why_not_sealed(scene: Scene) -> str:
 
 @once
 def why_past_remains(scene: Scene) -> str:
-    """Why an older revision can still be read; "" if none can."""
+    """Return a diagnosis if an unencrypted Secret is still readable at an older revision, otherwise an empty string."""
     if why_not_sealed(scene):
         return "encrypt the current values first"
     with scene.client() as client:
@@ -79,7 +84,7 @@ def why_past_remains(scene: Scene) -> str:
             try:
                 found = client.kv.get(key.encode(), revision=revision)
             except BackstayError:
-                continue  # compacted
+                continue  # The revision has been compacted.
             if found is not None and not found.value.startswith(ENCRYPTED_MAGIC):
                 return (
                     f"the unencrypted value of {key} is still readable at revision {revision}; compact the history to "
@@ -89,7 +94,7 @@ def why_past_remains(scene: Scene) -> str:
 
 
 def file_leaks_no_secret(scene: Scene) -> str:
-    """No page of the database contains a password."""
+    """Check that etcd's database file does not contain any of the passwords."""
     directory = scene.etcd_directory
     if why_past_remains(scene) or directory is None:
         return "remove the older revisions first"
@@ -103,7 +108,7 @@ def file_leaks_no_secret(scene: Scene) -> str:
 
 
 def key_is_elsewhere(scene: Scene) -> str:
-    """The key is not beside the backups."""
+    """Check that the encryption key is not stored in the backup directory."""
     path = _configuration(scene)
     if path is not None and path.is_relative_to(scene.path("backup")):
         return (
@@ -113,7 +118,7 @@ def key_is_elsewhere(scene: Scene) -> str:
 
 
 def _configuration(scene: Scene) -> Path | None:
-    """The configuration file of the running API server."""
+    """Return the path of the running API server's encryption configuration, or None if it has none."""
     container = scene.running("kube-apiserver")
     words = [word for word in container.command if word.startswith(_FLAG)] if container is not None else []
     return Path(words[-1].removeprefix(_FLAG)) if words else None

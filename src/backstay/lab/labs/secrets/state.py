@@ -1,4 +1,4 @@
-"""The default of every cluster: two Secrets, as plain in etcd as every other object."""
+"""Sets up a cluster with two Secrets that are stored unencrypted in etcd, which is the Kubernetes default."""
 
 from backstay.lab.cluster import control_plane
 from backstay.lab.cluster.scene import Scene
@@ -8,7 +8,9 @@ PASSWORDS = (b"password123", b"s3cret-of-the-shop")
 
 
 def build(scene: Scene) -> None:
-    """Create the server, and record the revisions, to check later whether the history is gone."""
+    """Create the control-plane host and record the revisions of the Secrets, so that grading can check whether they
+    have been compacted.
+    """
     control_plane.set_up(scene, "before")
     with scene.client() as client:
         found = [client.kv.get(key.encode()) for key in KEYS]

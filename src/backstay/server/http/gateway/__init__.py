@@ -1,4 +1,4 @@
-"""etcd's JSON gateway."""
+"""An implementation of etcd's gRPC-to-JSON gateway."""
 
 from backstay.server.http.gateway.gateway import Gateway
 

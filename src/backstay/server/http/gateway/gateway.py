@@ -1,10 +1,12 @@
-"""The JSON gateway: converts requests under `/v3/` to the same calls as over gRPC, and the answers to JSON.
+"""The JSON gateway, which translates HTTP requests under `/v3/` into the equivalent gRPC calls and returns the
+responses as JSON.
 
-POST /v3/kv/range {"key":"YQ=="}            200 {"header":{...}, "kvs":[...], "count":"1"}
-                                            400 {"code":3, "message":"etcdserver: key is not provided"}
-POST /v3/watch {"create_request":{...}}     200, then a line {"result":{...}} for every message, until one side disconnects
+    POST /v3/kv/range {"key":"YQ=="}          200 {"header":{...}, "kvs":[...], "count":"1"}
+                                              400 {"code":3, "message":"etcdserver: key is not provided"}
+    POST /v3/watch {"create_request":{...}}   200, then one {"result":{...}} line per message until disconnected
 
-Python needs seconds for a megabyte of JSON. So a worker thread converts long messages, and other clients do not wait.
+Converting a megabyte of JSON takes seconds in Python, so large messages are converted on a worker thread to avoid
+blocking other clients.
 """
 
 import asyncio
@@ -30,7 +32,7 @@ from backstay.server.identity import MemberIdentity
 
 STATUSES = (
     HTTPStatus.OK,
-    499,  # "client closed request", a number that nginx has introduced
+    499,  # "Client Closed Request", a non-standard nginx status.
     HTTPStatus.INTERNAL_SERVER_ERROR,
     HTTPStatus.BAD_REQUEST,
     HTTPStatus.GATEWAY_TIMEOUT,
@@ -47,18 +49,18 @@ STATUSES = (
     HTTPStatus.INTERNAL_SERVER_ERROR,
     HTTPStatus.UNAUTHORIZED,
 )
-"""The HTTP status of each gRPC code."""
+"""The HTTP status for each gRPC status code, indexed by that code."""
 
 ANSWERED = (*JSON, ("Grpc-Metadata-Content-Type", "application/grpc"))
 
 AT_ONCE_BYTES = 8 << 10
-"""Longer messages are converted by the worker thread."""
+"""The message size above which JSON conversion runs on the worker thread."""
 
 Deliver = Callable[[Reply], None]
 
 
 class Gateway:
-    """Serves `/v3/`. `limit_bytes` is the largest size of one message in protobuf."""
+    """The HTTP handler for `/v3/`. `limit_bytes` is the maximum size of a protobuf-encoded message."""
 
     def __init__(self, inbox: Inbox, traffic: Traffic, identity: MemberIdentity, limit_bytes: int) -> None:
         self._inbox = inbox
@@ -66,11 +68,13 @@ class Gateway:
         self._identity = identity
         self._limit = limit_bytes
         self._body_limit = limit_bytes * 2
-        """The limit for a message as JSON, which is longer than protobuf: base64 adds a third, and there are field names."""
+        """The size limit for a JSON message. It exceeds the protobuf limit because base64 adds a third and JSON
+        includes field names.
+        """
         self._worker = ThreadPoolExecutor(1, thread_name_prefix="json")
 
     async def serve(self, exchange: Exchange) -> None:
-        """Answer a request whose path begins with `/v3/`."""
+        """Handle a request whose path starts with `/v3/`."""
         request = exchange.request
         route = ROUTES.get(request.path.removeprefix(PREFIX))
         if route is None:
@@ -100,7 +104,7 @@ class Gateway:
         return Response(HTTPStatus.OK, ANSWERED, await self._long(_answer, route, reply))
 
     async def _request(self, exchange: Exchange, route: Route) -> bytes | Response:
-        """Return the message in a request as protobuf, or an error response if the message is invalid."""
+        """Read the request body and convert it to protobuf, or return an error response if the body is invalid."""
         try:
             body = await exchange.body(self._body_limit)
             return await self._long(_asked, route, body)
@@ -110,7 +114,7 @@ class Gateway:
             return failure((INVALID_ARGUMENT, str(problem)))
 
     async def _long(self, work: Callable[[Route, bytes], bytes], route: Route, message: bytes) -> bytes:
-        """Call `work`. If `message` is long, `work` runs on the worker thread."""
+        """Apply `work` to `message`, on the worker thread if the message is large."""
         if len(message) <= AT_ONCE_BYTES:
             return work(route, message)
         return await asyncio.get_running_loop().run_in_executor(self._worker, work, route, message)
@@ -152,7 +156,9 @@ class Gateway:
         await self._send(exchange, route, stream, outgoing)
 
     async def _converse(self, exchange: Exchange, route: Route) -> None:
-        """Serve a bidirectional stream. An invalid first message gets an error; etcd 3.7 never answers it."""
+        """Serve a bidirectional stream. An invalid first message returns an error, whereas etcd 3.7 does not respond to
+        it at all.
+        """
         messages = JsonStream(exchange.pieces(), self._body_limit)
 
         async def listen() -> bytes | None:
@@ -181,13 +187,13 @@ class Gateway:
             await self._inbox.room()
             await outgoing.room()
             self._inbox.event(Op.MESSAGE, stream, message)
-            await asyncio.sleep(
-                0
-            )  # let the store answer this message first, so that `room` includes the answer before the next message
+            # Let the handler process this message so that its response counts towards backpressure before the next
+            # message is queued.
+            await asyncio.sleep(0)
             try:
                 message = await listen()
             except JsonError:
-                break  # as in etcd, an unreadable message ends the client's stream
+                break  # As in etcd, a malformed message closes the client's side of the stream.
         self._inbox.event(Op.HALF_CLOSE, stream)
 
     async def _send(self, exchange: Exchange, route: Route, stream: StreamId, outgoing: Outgoing) -> None:
@@ -220,7 +226,7 @@ class Gateway:
 
 
 def _asked(route: Route, body: bytes) -> bytes:
-    """Convert a request from JSON to protobuf. Raises `JsonError`."""
+    """Convert a request from JSON to protobuf. Raises `JsonError` if the request is invalid."""
     message = route.request()
     protojson.decode(body, message)
     return message.SerializeToString()
@@ -235,13 +241,13 @@ def _line(route: Route, reply: bytes) -> bytes:
 
 
 def token_of(request: Request) -> Token:
-    """The auth token: `Grpc-Metadata-Token`, else `Authorization`."""
+    """Return the auth token from the `Grpc-Metadata-Token` header, falling back to `Authorization`."""
     found = request.headers.get("grpc-metadata-token", request.headers.get("authorization"))
     return found.encode("latin-1") if found is not None else None
 
 
 def failure(status: Status) -> Response:
-    """The response for an error."""
+    """Build the HTTP error response for a gRPC status."""
     return Response(_http_status(status), JSON, _error(status))
 
 
@@ -260,20 +266,21 @@ def _error_line(status: Status) -> bytes:
 
 # --- streams of JSON ---
 #
-# Splits the body of a streaming request into JSON values. The body arrives in pieces that can end anywhere.
+# Split the body of a streaming request into JSON values. The body arrives in chunks that may end in the middle of a
+# value.
 #
 #     {"create_request":{"key":"YQ=="}}{"progress_request":{}}  {"cancel_reque
 #                                     ^                       ^
 #
-# This part only counts brackets to find the end of each value. So it reads each byte once, even if a value arrives in many pieces.
-# `protojson` then parses the values.
+# The end of each value is found by counting brackets, so each byte is scanned once even if a value spans many chunks.
+# The values are then parsed by `protojson`.
 
 
 _MARKS = re.compile(rb'\\.|["\[\]{}]', re.DOTALL)
 
 
 class JsonStream:
-    """The JSON values in a body that arrives as `pieces`. No value may be longer than `limit_bytes`."""
+    """A reader that splits a streamed request body into JSON values of at most `limit_bytes` each."""
 
     def __init__(self, pieces: AsyncIterator[bytes], limit_bytes: int) -> None:
         self._pieces = pieces
@@ -282,12 +289,14 @@ class JsonStream:
         self._ends: deque[int] = deque()
         """The lengths of the complete values in the buffer."""
         self._scanned = 0
-        """How many bytes of the incomplete last value were scanned."""
+        """The number of bytes already scanned in the last, incomplete value."""
         self._depth = 0
         self._is_text = False
 
     async def next(self) -> bytes | None:
-        """The next value, or the incomplete rest of the body; None at the end. Raises `JsonError`."""
+        """Return the next JSON value, or None at the end of the body. Incomplete trailing data is returned as it is.
+        Raises `JsonError` if the size limit is exceeded.
+        """
         while not self._ends:
             piece = await anext(self._pieces, None)
             if piece is None:
@@ -303,7 +312,7 @@ class JsonStream:
         return value
 
     def _scan(self) -> None:
-        """Find the ends of values in the new part of the buffer."""
+        """Find value boundaries in the part of the buffer that has not been scanned yet."""
         begin, at = 0, self._scanned
         for found in _MARKS.finditer(self._buffer, self._scanned):
             mark, at = found[0], found.end()
@@ -315,5 +324,6 @@ class JsonStream:
                     self._depth = 0
                     self._ends.append(at - begin)
                     begin = at
-        is_half = at < len(self._buffer) and self._buffer.endswith(b"\\")  # the escaped character has not arrived
+        # The buffer ends in the middle of an escape sequence.
+        is_half = at < len(self._buffer) and self._buffer.endswith(b"\\")
         self._scanned = len(self._buffer) - is_half - begin

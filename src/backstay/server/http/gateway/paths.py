@@ -1,4 +1,4 @@
-"""The gateway's paths, each with its gRPC method and message types."""
+"""The JSON gateway's routing table, which maps URL paths to gRPC methods and message types."""
 
 from dataclasses import dataclass
 
@@ -11,12 +11,12 @@ from backstay.server.calls.methods import Op
 
 PREFIX = "/v3/"
 OLD_PREFIX = "/v3beta/"
-"""etcd 3.7 still accepts this prefix and treats it like `/v3/`."""
+"""A legacy prefix that etcd 3.7 still accepts as an alias for `/v3/`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Route:
-    """A gRPC method, with the types of its request and response."""
+    """A gRPC method and its request and response message types."""
 
     op: Op
     request: type[Message]
@@ -84,4 +84,4 @@ ROUTES: dict[str, Route] = {
     "election/observe": Route(Op.OBSERVE, election.LeaderRequest, election.LeaderResponse),
     "election/resign": Route(Op.RESIGN, election.ResignRequest, election.ResignResponse),
 }
-"""The gRPC method for each path after `/v3/`. The method RangeStream has no path."""
+"""The gateway routes, keyed by the path after `/v3/`. RangeStream is not exposed through the gateway."""

@@ -1,12 +1,15 @@
-"""Converts protobuf messages to JSON and back with protobuf's `json_format`, accepting the same requests as etcd's gateway.
+"""Convert between protobuf messages and JSON using protobuf's `json_format`, accepting the same requests as etcd's
+gateway.
 
     {"header":{"cluster_id":"14841639068965178418", "revision":"2"}, "kvs":[{"key":"YQ==", "version":"1"}]}
 
-To JSON: names as in the .proto files, 64-bit integers as strings, bytes in base64, enumerations by name; zeros are omitted.
-From JSON: names may also be in camel case, numbers may be strings, and enumerations may be numbers; unknown names are ignored.
+Output uses the field names from the .proto files, strings for 64-bit integers, base64 for bytes and names for enum
+values, and omits zero values. Input may also use camel-case names, quoted numbers and numeric enum values. Unknown
+names are ignored.
 
-`json_format` is more lenient than Go: it skips invalid characters in base64, rounds large numbers, and reads a list as an empty
-message. Such a request would change the wrong key or lease, so these values are checked first.
+`json_format` is more lenient than the Go implementation: it skips invalid base64 characters, rounds large numbers and
+reads a list as an empty message. These values are validated first, because such a request could otherwise modify the
+wrong key or lease.
 """
 
 import itertools
@@ -22,15 +25,17 @@ from google.protobuf.message import Message
 from backstay.formats.size_limits import has_too_many_values
 
 DEPTH_LIMIT = 128
-"""The deepest nesting that is accepted. No useful transaction is that deep, and Python's stack is large enough for it."""
+"""The maximum JSON nesting depth. It exceeds the depth of any realistic transaction and stays within Python's stack limit."""
 VALUES_LIMIT = 250_000
-"""The most values in one message, enough for 60,000 operations in a transaction."""
+"""The maximum number of JSON values in a message, which is enough for a transaction with 60,000 operations."""
 
 _SPACE = b" \t\r\n"
 _NUMBER = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][+-]?[0-9]+)?")
 _BASE64 = re.compile(r"([A-Za-z0-9+/]*+|[A-Za-z0-9_-]*+)(={0,2})")
 _TO_URL_SAFE_BASE64 = str.maketrans("+/", "-_", "\r\n=")
-"""`json_format` decodes with `urlsafe_b64decode`, which warns that it will discard `+` and `/` in a future Python."""
+"""A translation table to URL-safe base64. `json_format` uses `urlsafe_b64decode`, which warns that a future Python
+version will discard `+` and `/`.
+"""
 _FOR_WEB_PAGES = {ord(char): f"\\u{ord(char):04x}" for char in "<>&\u2028\u2029"}
 
 
@@ -45,20 +50,22 @@ def encode(message: Message, separator: str = ", ") -> str:
 
 
 def encode_compact(message: Message) -> str:
-    """Format a message for a stream: without spaces, and with the escapes that make JSON safe in a web page."""
+    """Format a message as compact JSON for a streaming response, escaping characters that are unsafe in HTML."""
     return encode(message, ",").translate(_FOR_WEB_PAGES)
 
 
 def quoted(text: str) -> str:
-    """Format a string as JSON."""
+    """Encode a string as a JSON string literal."""
     return json.dumps(text, ensure_ascii=False)
 
 
 def decode(data: bytes, message: Message) -> None:
-    """Fill `message` from the first JSON value in `data`. White space alone is an empty message. Raises `JsonError`."""
+    """Populate `message` from the first JSON value in `data`. Blank input is treated as an empty message. Raises
+    `JsonError` if the input is invalid.
+    """
     if has_too_many_values(data, VALUES_LIMIT):
         raise JsonError(f"the request has more than {VALUES_LIMIT:,} values")
-    # An object becomes a tuple of pairs, so that a duplicate field can be detected.
+    # Decode objects as tuples of pairs so that duplicate fields can be detected.
     decoder = json.JSONDecoder(object_pairs_hook=tuple, parse_float=Decimal, parse_constant=_reject_constant)
     try:
         value, _ = decoder.raw_decode((data.lstrip(_SPACE) or b"{}").decode())
@@ -75,11 +82,11 @@ def _reject_constant(name: str) -> NoReturn:
 
 
 def _check_depth_and_text(value: Any, depth: int) -> None:
-    """Check all values, including those of unknown fields."""
+    """Check the nesting depth and string encoding of all values, including those in unknown fields."""
     if depth > DEPTH_LIMIT:
         raise RecursionError
     if isinstance(value, str):
-        value.encode()  # fails for half of a surrogate pair
+        value.encode()  # Raises an error for an unpaired surrogate.
     elif isinstance(value, tuple | list):
         for item in itertools.chain.from_iterable(value) if isinstance(value, tuple) else value:
             _check_depth_and_text(item, depth + 1)
@@ -114,7 +121,8 @@ def _checked_value(value: Any, field: FieldDescriptor) -> Any:
             raise ValueError(f"the field {field.name} must be a base64-encoded string")
         return value.translate(_TO_URL_SAFE_BASE64)
     if field.enum_type is not None and isinstance(value, str):
-        return value if value in field.enum_type.values_by_name else ""  # an unknown name is ignored, even "1"
+        # Unknown enum names are ignored, even numeric strings such as "1".
+        return value if value in field.enum_type.values_by_name else ""
     return _integer(value, field)
 
 
@@ -128,7 +136,9 @@ def _integer(value: Any, field: FieldDescriptor) -> int:
 
 
 def _is_base64(text: str) -> bool:
-    """Check whether `text` is base64 in either alphabet, with or without padding. Line breaks count only for the length."""
+    """Check whether `text` is standard or URL-safe base64, with or without padding. Line breaks are ignored except that
+    they count towards the length.
+    """
     found = _BASE64.fullmatch(text.replace("\r", "").replace("\n", ""))
     if found is None:
         return False
